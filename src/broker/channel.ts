@@ -336,12 +336,8 @@ export class Channel {
     return unacked.putBack(await releaseAll(deliveries.filter(({ instance }) => instance === unacked.instance)));
   }
 
-  /**
-   * Puts back what is being acknowledged for tasks that do not start after all. Returns how many went back.
-   *
-   * @param redelivered - whether they are marked as such. @defaultValue true
-   */
-  async takeBack(acknowledging: readonly Acknowledging[], redelivered = true): Promise<number> {
+  /** Puts back what is being acknowledged for tasks that do not start after all. Returns how many went back. */
+  async takeBack(acknowledging: readonly Acknowledging[]): Promise<number> {
     const { keys, prioritySteps } = this.#options;
     const stored = acknowledging.filter(({ delivery }) => !this.isBroadcast(delivery));
     for (const { delivery } of stored) delivery.undoAck();
@@ -350,7 +346,7 @@ export class Channel {
     const ours = stored.filter((_, i) => (answers[i] as PromiseFulfilledResult<boolean>).value);
     await Promise.all(
       ours.toReversed().map(({ delivery: { queue, raw }, priority }) => {
-        return this.#unacked.takeBack(keys.list(queue, priorityStep(priority, prioritySteps)), raw, redelivered);
+        return this.#unacked.takeBack(keys.list(queue, priorityStep(priority, prioritySteps)), raw);
       }),
     );
     return ours.length;

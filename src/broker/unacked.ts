@@ -180,8 +180,8 @@ export class Unacked {
   }
 
   /** Puts a message that is held no more back at the front of a list. */
-  async takeBack(list: string, raw: string, redelivered: boolean): Promise<void> {
-    await this.#calls.run(TAKE_BACK, [list], [redelivered ? markRedelivered(raw) : raw]);
+  async takeBack(list: string, raw: string): Promise<void> {
+    await this.#calls.run(TAKE_BACK, [list], [markRedelivered(raw)]);
   }
 
   /** Waits until what was asked for has been answered. */

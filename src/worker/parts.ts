@@ -142,7 +142,7 @@ export class Parts {
       isAwaited: () => this.gates.limits?.isAwaited === true,
       accept: (request) => (this.road as Road).acceptance.accept(request),
       mayWait: (request) =>
-        !this.channel.isBroadcast(request.delivery) && (this.road as Road).acceptance.isPlain(request),
+        (this.road as Road).acceptance.mayWait(request) && !this.channel.isBroadcast(request.delivery),
       handBack: (request) => this.unfinished.handBack(request),
       started: (request) => {
         this.#taskEvents.started(request);

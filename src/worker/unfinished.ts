@@ -44,7 +44,7 @@ export class Unfinished {
   /** The worker ends: tells what still runs, ignores its outcome, and puts back what acknowledges late or has not begun. */
   async endRunning(): Promise<void> {
     const { dispatcher, events, pool, state } = this.#options;
-    await dispatcher.abandon();
+    dispatcher.abandon();
     const begun = [...state.active, ...state.starting];
     // Before others can take them: monitors show what they hear last.
     for (const request of begun) if (request.isRunning) events.cancelled(request);
@@ -63,7 +63,7 @@ export class Unfinished {
 
   /** It was accepted ahead of a slot and gets none soon. Its message goes back to the front of its queue, as if nobody had seen it. */
   async handBack(request: Request): Promise<void> {
-    const handing = this.#handBack(request);
+    const handing = this.#options.channel.leaveToOthers([request.delivery]);
     this.#handing.add(handing);
     try {
       await handing;
@@ -95,17 +95,6 @@ export class Unfinished {
       logger.warn(sentences.taskCancelled(request.name, request.id), request.logFields);
       void dispatcher.giveUp(request, { kind: 'ignored', runtimeSeconds: 0 });
       pool.terminate(request, 'SIGTERM');
-    }
-  }
-
-  async #handBack(request: Request): Promise<void> {
-    const { channel } = this.#options;
-    const { acknowledging, delivery, envelope } = request;
-    request.acknowledging = null;
-    if (acknowledging === null) await channel.leaveToOthers([delivery]);
-    else {
-      const priority = envelope.properties['priority'];
-      await channel.takeBack([{ delivery, priority, answer: acknowledging }], false);
     }
   }
 

@@ -1,6 +1,6 @@
 /**
  * Sends runs to busy children ahead of time, as long as tasks are quick: they travel together then, which costs a fraction.
- * What has to wait for too long is taken back; tickets.ts decides who has it.
+ * None of them is acknowledged (Acceptance.mayWait). What has to wait for too long is taken back; tickets.ts decides who has it.
  *
  *   queued in a child -one before it ends----------------------------------> begins there
  *                     -the child is slow, dies or retires-> taken back ----> begins in a free child, or goes back to its queue

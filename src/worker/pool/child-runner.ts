@@ -139,7 +139,7 @@ export class ChildRunner {
   #free(seq: number): void {
     this.#busy.delete(seq);
     // The event loop turns between two tasks.
-    if (this.#line.length > 0) (process.env['IMM'] ? setImmediate : queueMicrotask)(() => this.#fill());
+    if (this.#line.length > 0) setImmediate(() => this.#fill());
   }
 
   #startRun(frame: Frame): void {

@@ -47,7 +47,7 @@ export interface AcceptancePorts {
 }
 
 /** Larger messages are not sent to a process before it is free: there they would take memory for nothing. */
-const LONGEST_PLAIN = 64 * 1024;
+const LONGEST_AHEAD = 64 * 1024;
 
 export class Acceptance {
   readonly #ports: AcceptancePorts;
@@ -80,10 +80,14 @@ export class Acceptance {
     return this.#discard(request, 'revoked');
   }
 
-  /** Nothing happens at its start but its acknowledgement, and that can be undone. */
-  isPlain(request: Request): boolean {
+  /**
+   * Whether it may wait in a busy process, which begins it without asking: nothing has to happen before its start. An early
+   * acknowledgement has to. Given ahead, a killed worker would lose the task; given afterwards, the task could run twice.
+   */
+  mayWait(request: Request): boolean {
+    if (!request.acksLate) return false;
     const { type, crashes, delivery } = request;
-    if (crashes !== null || delivery.slot !== null || delivery.raw.length > LONGEST_PLAIN) return false;
+    if (crashes !== null || delivery.slot !== null || delivery.raw.length > LONGEST_AHEAD) return false;
     if (type.trackStarted || type.deduplicates || type.memoryMebibytes !== null || hasEnd(type.definition))
       return false;
     return this.#ports.unique()?.mustBegin(request) !== true && this.#ports.jobs?.isJob(request) !== true;

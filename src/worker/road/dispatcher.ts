@@ -188,15 +188,10 @@ export class Dispatcher {
   }
 
   /** What still runs is no longer settled: its messages were put back, or go with the process. */
-  async abandon(): Promise<void> {
+  abandon(): void {
     this.#stopped = true;
-    const { pool } = this.#options;
-    if (pool.takeBack !== undefined) {
-      pool.takeBack();
-      // Those that have begun go on to where that is known.
-      await new Promise((resolve) => setImmediate(resolve));
-    }
     this.#abandoned = true;
+    this.#options.pool.takeBack?.();
   }
 
   #fill(): void {
@@ -239,14 +234,15 @@ export class Dispatcher {
       const accepted = accept(request);
       if (!(typeof accepted === 'boolean' ? accepted : await accepted)) return;
       const turn = pool.turn?.(request);
-      if (turn !== undefined && !(await turn)) {
+      const hasTurn = turn === undefined || (await turn);
+      // Whoever abandons it puts it back, also where it is acknowledged by now: `acknowledging` tells.
+      if (this.#isAbandoned()) return;
+      if (!hasTurn) {
         hasSlot = false;
         this.#leaveSlot();
         await handBack?.(request);
         return;
       }
-      // Whoever abandons it also takes back what is acknowledged by now: `acknowledging` tells.
-      if (this.#isAbandoned()) return;
       if (request.mayWait) state.accepted(request);
       if (turn !== undefined) request.startedAt = Date.now() / 1000;
       started(request);
@@ -258,6 +254,9 @@ export class Dispatcher {
       // Terminated while it was being accepted, when there was nothing to end yet.
       const outcome: Outcome =
         signum === null ? await pool.run(request) : { kind: 'revoked', reason: 'terminated', signum };
+      // Its successor is taken while its result is on the way.
+      if (isLate) this.#late -= 1;
+      isLate = false;
       isGivenUp = !endRun(request);
       if (isGivenUp) return;
       // Hooks and signals run in the slot, so that in pool solo, too, one task's do not meet the next task.

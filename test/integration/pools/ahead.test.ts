@@ -1,6 +1,6 @@
 /**
- * Quick tasks are sent to busy processes ahead of time. Nobody must notice: one that goes on holds up no other, none is lost and
- * none runs twice, whatever dies.
+ * Quick tasks that acknowledge late are sent to busy processes ahead of time; those that acknowledge early never are. Nobody must
+ * notice: one that goes on holds up no other, none is lost and none runs twice, whatever process dies.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { existsSync, readFileSync } from 'node:fs';
@@ -37,13 +37,30 @@ afterEach(async () => {
   await killLeftovers();
 });
 
-const start = (pool: string, ...args: readonly string[]): Promise<RunningWorker> =>
-  startWorker({ broker: url }, { app: APP, args: ['-P', pool, '-c', '2', ...args], env: { QUICK_NOTES: notes } });
+const ACKS = ['early', 'late'] as const;
+const start = (pool: string, acks: (typeof ACKS)[number], ...args: readonly string[]): Promise<RunningWorker> =>
+  startWorker(
+    { broker: url },
+    { app: APP, args: ['-P', pool, '-c', '2', ...args], env: { QUICK_NOTES: notes, QUICK_ACKS: acks } },
+  );
 const noted = (): string[] => (existsSync(notes) ? readFileSync(notes, 'utf8').trim().split('\n') : []);
 const names = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 const send = (task: string, ...args: unknown[]): Promise<AsyncResult> => client.sendTask(`quick.${task}`, { args });
-const sendAll = (texts: readonly string[], task = 'mark'): Promise<AsyncResult[]> =>
-  Promise.all(texts.map((text) => send(task, text)));
+const sendAll = (texts: readonly string[]): Promise<AsyncResult[]> =>
+  Promise.all(texts.map((text) => send('mark', text)));
+/** The first argument of each message that is queued or held. */
+const inRedis = async (): Promise<string[]> => {
+  const redis = testPort(url);
+  const [queued, held] = (await redis.transaction([
+    ['LRANGE', 'celery', 0, -1],
+    ['HVALS', 'unacked'],
+  ])) as [string[], string[]];
+  await redis.close();
+  return [...queued, ...held].map((raw) => {
+    const [{ body }] = [JSON.parse(raw)].flat() as [{ body: string }];
+    return (JSON.parse(atob(body)) as [[string]])[0][0];
+  });
+};
 /** After these the worker sends ahead. */
 const warmUp = async (): Promise<string[]> => {
   const texts = names('warm', 100);
@@ -52,8 +69,8 @@ const warmUp = async (): Promise<string[]> => {
 };
 
 describe.each(['prefork', 'threads'])('pool %s', (pool) => {
-  test('a task that computes holds up none behind it; if all processes compute, what waits is in the queue', async () => {
-    await start(pool);
+  test.each(ACKS)('%s acks: a task that computes holds up none; if all do, what waits is in Redis', async (acks) => {
+    await start(pool, acks);
     const warm = await warmUp();
     const [one, other] = [closedGate(), closedGate()];
     const around = [...names('a', 50), ...names('b', 50)];
@@ -68,22 +85,49 @@ describe.each(['prefork', 'threads'])('pool %s', (pool) => {
     computing.push(await send('compute', other.path));
     waiting.push(...(await sendAll(texts.slice(10))));
     await until('both compute', () => one.hasBegun() && other.hasBegun());
-    const redis = testPort(url);
-    const inRedis = async (): Promise<number> =>
-      Number(await redis.command('LLEN', 'celery')) + Number(await redis.command('HLEN', 'unacked'));
     await until('all others are in Redis, where they are safe', async () => {
-      const begun = noted().filter((text) => text.startsWith('c')).length;
-      return begun + (await inRedis()) === texts.length;
+      const known = [...noted(), ...(await inRedis())];
+      return known.filter((text) => texts.includes(text)).length === texts.length;
     });
     one.open();
     other.open();
     for (const result of [...waiting, ...computing]) await result.get({ timeout: 60 });
     expect(noted().sort()).toEqual([...warm, ...around, ...texts].sort());
-    await redis.close();
   });
 
+  // What would travel with it depends on its place in the queue.
+  test.each([300, 303])('if the worker is killed at task %i, only early acks that had a slot are gone', async (at) => {
+    const texts = names('m', 400);
+    await Promise.all(texts.map((text, i) => send(i === at ? 'kill_worker' : 'mark', text)));
+    const worker = await start(pool, 'early');
+    await worker.ended;
+    const kept = await inRedis();
+    const begun = noted();
+    expect(begun).toContain(texts[at]);
+    expect(begun.filter((text) => kept.includes(text))).toEqual([]);
+    // The task in the other slot may not have come to its note.
+    expect(texts.filter((text) => !begun.includes(text) && !kept.includes(text)).length).toBeLessThanOrEqual(1);
+  });
+
+  test.each(['SIGKILL', 'SIGQUIT'] as const)(
+    'late acks: after %s each task has a result or is in Redis',
+    async (signal) => {
+      const texts = names('m', 3000);
+      const results = await sendAll(texts);
+      const worker = await start(pool, 'late');
+      await until('it is at work', () => noted().length > 200);
+      await worker.kill(signal);
+      await worker.ended;
+      const kept = await inRedis();
+      expect(kept.length).toBeGreaterThan(0);
+      expect(new Set(kept).size).toBe(kept.length);
+      const gone = results.filter((_, i) => !kept.includes(texts[i] as string));
+      expect(new Set(await Promise.all(gone.map((result) => result.state())))).toEqual(new Set(['SUCCESS']));
+    },
+  );
+
   test('a cold stop puts back what has not begun', async () => {
-    const worker = await start(pool);
+    const worker = await start(pool, 'early');
     const warm = await warmUp();
     const texts = names('m', 3000);
     await sendAll(texts);
@@ -102,14 +146,14 @@ describe.each(['prefork', 'threads'])('pool %s', (pool) => {
   });
 });
 
-test('quick and slow ones, and those that end their process, mixed at random: each runs once', async () => {
-  await start('prefork');
+test.each(ACKS)('mostly %s acks: quick, slow and fatal tasks, mixed at random, each run once', async (acks) => {
+  await start('prefork', acks);
   const warm = await warmUp();
   const random = seededRandom(57);
   const texts = names('m', 1000);
   const tasks = texts.map(() => {
     const at = random.below(100);
-    return at === 0 ? 'die' : at === 1 ? 'hang' : at < 10 ? 'nap' : at < 40 ? 'late' : 'mark';
+    return at === 0 ? 'die' : at === 1 ? 'hang' : at < 10 ? 'nap' : at < 20 ? 'late' : at < 30 ? 'early' : 'mark';
   });
   const results: AsyncResult[] = [];
   for (const [i, text] of texts.entries())
@@ -125,8 +169,8 @@ test('quick and slow ones, and those that end their process, mixed at random: ea
   expect(noted().sort()).toEqual([...warm, ...texts].sort());
 });
 
-test('with two tasks at once in each process, one that never ends keeps none of those that wait there', async () => {
-  await start('prefork', '--child-concurrency', '2');
+test.each(ACKS)('%s acks, two at once in each process: one that never ends keeps no other', async (acks) => {
+  await start('prefork', acks, '--child-concurrency', '2');
   const warm = await warmUp();
   const texts = names('m', 300);
   const hanging = names('hang', 5);
@@ -139,14 +183,14 @@ test('with two tasks at once in each process, one that never ends keeps none of 
   expect(noted().sort()).toEqual([...warm, ...hanging, ...texts].sort());
 });
 
-test.each(['mark', 'late'])('a process that dies takes only its own task with it: %s', async (task) => {
-  await start('prefork');
+test.each(ACKS)('%s acks: a process that dies takes only its own task with it', async (acks) => {
+  await start('prefork', acks);
   const warm = await warmUp();
   const texts = names('m', 200);
   const results: AsyncResult[] = [];
   const fatal: AsyncResult[] = [];
   for (let i = 0; i < texts.length; i += 20) {
-    results.push(...(await sendAll(texts.slice(i, i + 20), task)));
+    results.push(...(await sendAll(texts.slice(i, i + 20))));
     fatal.push(await send('die', `die${i}`));
   }
   for (const result of fatal) await expect(result.get({ timeout: 120 })).rejects.toThrow(/WorkerLostError|exited/);

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { Outcome } from '../../../../src/tasks/outcome.ts';
-import { Dispatcher } from '../../../../src/worker/road/dispatcher.ts';
+import { Dispatcher, type DispatcherOptions } from '../../../../src/worker/road/dispatcher.ts';
 import { fakePool } from '../fake-pool.ts';
 import type { Request } from '../../../../src/worker/request/request.ts';
 import { resolveConfig } from '../../../../src/config/config.ts';
@@ -18,7 +18,7 @@ interface Rig {
   isAlone: boolean;
 }
 
-function rig(concurrency: number, prefetchMultiplier: number): Rig {
+function rig(concurrency: number, prefetchMultiplier: number, more: Partial<DispatcherOptions> = {}): Rig {
   const settled: Request[] = [];
   const finish: (() => void)[] = [];
   const state: Rig = { settled, finish, limited: 0, isAlone: false, dispatcher: undefined as unknown as Dispatcher };
@@ -39,6 +39,7 @@ function rig(concurrency: number, prefetchMultiplier: number): Rig {
     failed: () => undefined,
     done: () => undefined,
     changed: () => undefined,
+    ...more,
   });
   return Object.assign(state, { dispatcher });
 }
@@ -86,12 +87,32 @@ test('abandoned, it settles nothing more', async () => {
   subject.finish[0]?.();
   await turn();
   expect(subject.settled).toHaveLength(1);
-  await subject.dispatcher.abandon();
+  subject.dispatcher.abandon();
   subject.finish[1]?.();
   await turn();
   expect(subject.settled).toHaveLength(1);
   subject.dispatcher.reserve(makeRequest().request);
   expect(subject.finish).toHaveLength(2);
+});
+
+test('one whose acknowledgement is answered in the moment of a cold stop does not start', async () => {
+  const ran: Request[] = [];
+  const pool = fakePool({ takeBack: () => undefined, run: (request) => new Promise(() => void ran.push(request)) });
+  const { dispatcher } = rig(2, 4, { pool, accept: () => Promise.resolve(true) });
+  dispatcher.reserve(makeRequest().request);
+  expect(dispatcher.running).toBe(1);
+  dispatcher.abandon();
+  await turn();
+  expect(ran).toEqual([]);
+});
+
+test('the successor of one that acknowledges late is wanted while its result is on the way', async () => {
+  const subject = rig(2, 4, { isAlone: () => true, settle: () => new Promise(() => undefined) });
+  subject.dispatcher.reserve(makeRequest({ options: { acksLate: true } }).request);
+  expect(subject.dispatcher.demand().free).toBe(7);
+  subject.finish[0]?.();
+  await turn();
+  expect(subject.dispatcher.demand().free).toBe(8);
 });
 
 test('ahead of the slots go only those that may wait; one that gets no slot soon is handed back, and is never active', async () => {
@@ -106,7 +127,7 @@ test('ahead of the slots go only those that may wait; one that gets no slot soon
       turn: ({ mayWait }) => (mayWait ? new Promise((resolve) => turns.push(resolve)) : undefined),
     }),
     prefetchMultiplier: 4,
-    mayWait: ({ acksLate }) => !acksLate,
+    mayWait: ({ acksLate }) => acksLate,
     handBack: async ({ id }) => void back?.push(id),
     accept: ({ id }) => accepted?.push(id) !== 0,
     started: () => undefined,
@@ -115,18 +136,18 @@ test('ahead of the slots go only those that may wait; one that gets no slot soon
     done: () => undefined,
     changed: () => undefined,
   });
-  for (const id of ['first', 'second', 'late', 'last']) {
-    dispatcher.reserve(makeRequest({ message: { id }, options: { acksLate: id === 'late' } }).request);
+  for (const id of ['first', 'second', 'early', 'last']) {
+    dispatcher.reserve(makeRequest({ message: { id }, options: { acksLate: id !== 'early' } }).request);
   }
   expect(accepted).toEqual(['first', 'second']);
   expect(state.active.size).toBe(0);
   turns[0]?.(true);
   turns[1]?.(false);
   await turn();
-  expect([settled, back]).toEqual([['first', 'late'], ['second']]);
+  expect([settled, back]).toEqual([['first', 'early'], ['second']]);
   // `accept` counts those that got a slot.
   expect([...state.active].map(({ id }) => id)).toEqual(['first']);
-  expect(accepted).toEqual(['first', 'second', 'late', 'last']);
+  expect(accepted).toEqual(['first', 'second', 'early', 'last']);
 });
 
 test('one that was terminated while it was being accepted does not run', async () => {
