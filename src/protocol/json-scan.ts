@@ -39,6 +39,8 @@ const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
 
 const NUMBER = /-?(?:0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?/y;
+/** All but control characters, quotes and backslashes. */
+const UNESCAPED = /[ !#-[\]-\uffff]+/y;
 const WORD = /true|false|null|NaN|-?Infinity/y;
 
 /** First position at or after `pos` that is no white space. */
@@ -163,16 +165,20 @@ function skipKey(text: string, pos: number): number {
 }
 
 function skipString(text: string, pos: number): number {
-  // A loop, not a pattern: V8's matcher runs out of stack on a string of some million escapes.
+  // One pattern for all of it would not do: V8's matcher runs out of stack on a string of some million escapes.
   pos = expect(text, pos, QUOTE);
   for (;;) {
     const code = text.charCodeAt(pos);
     if (code === QUOTE) return pos + 1;
-    if (code === BACKSLASH) pos = skipEscape(text, pos);
-    // Negated, so that the NaN past the end of the text is refused with the control characters.
-    else if (!(code >= 0x20)) throw unexpected(text, pos);
-    else pos++;
+    pos = code === BACKSLASH ? skipEscape(text, pos) : skipUnescaped(text, pos);
   }
+}
+
+/** The body of a message is one such stretch, and may have megabytes. */
+function skipUnescaped(text: string, pos: number): number {
+  UNESCAPED.lastIndex = pos;
+  if (!UNESCAPED.test(text)) throw unexpected(text, pos);
+  return UNESCAPED.lastIndex;
 }
 
 function skipEscape(text: string, pos: number): number {

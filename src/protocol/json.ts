@@ -113,21 +113,22 @@ function encode(value: unknown, ancestors: object[]): string {
   }
 }
 
-const ESCAPES: string[] = [];
-for (const character of '"\\') ESCAPES[character.charCodeAt(0)] = `\\${character}`;
-for (const [letter, character] of Object.entries({ b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' })) {
-  ESCAPES[character.charCodeAt(0)] = `\\${letter}`;
-}
-
 /** Remembered by code unit: text beyond ASCII is written twice as fast. */
-function escapeUnit(unit: string): string {
-  const code = unit.charCodeAt(0);
-  return (ESCAPES[code] ??= `\\u${code.toString(16).padStart(4, '0')}`);
+const ESCAPES: string[] = [];
+
+function escapeUnits(units: string): string {
+  let text = '';
+  for (let at = 0; at < units.length; at += 1) {
+    const code = units.charCodeAt(at);
+    text += ESCAPES[code] ??= `\\u${code.toString(16).padStart(4, '0')}`;
+  }
+  return text;
 }
 
 function encodeString(text: string): string {
   if (!/[^ !#-[\]-~]/.test(text)) return `"${text}"`;
-  return `"${text.replace(/[^ !#-[\]-~]/g, escapeUnit)}"`;
+  // What JSON.stringify escapes, it escapes as Python does.
+  return JSON.stringify(text).replace(/[^ -~]+/g, escapeUnits);
 }
 
 function encodeObject(value: object, ancestors: object[]): string {

@@ -77,6 +77,7 @@ describe('the scanner', () => {
     expect(() => scan('['.repeat(1e6) + ']'.repeat(1e6))).not.toThrow();
     expect(() => scan('{"a":'.repeat(3e5) + '1' + '}'.repeat(3e5))).not.toThrow();
     expect(() => scan(`"${'\\\\'.repeat(2e6)}"`)).not.toThrow();
+    expect(() => scan(`"${'x'.repeat(3e7)}"`)).not.toThrow();
     expect(() => scan('['.repeat(1e6))).toThrow('JSON ends too early');
   });
 
