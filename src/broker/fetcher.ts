@@ -19,7 +19,6 @@ import { Inboxes } from './inboxes.ts';
 import type { BrokerKeys } from './keys.ts';
 import { Landings } from './landings.ts';
 import type { PassedBy } from './passed-by.ts';
-import { JUDGE_BYTES } from './quick-look.ts';
 import { explainWithKey, kindOf } from './refusals.ts';
 import { DUE } from './scripts/due.ts';
 import { NO_MEMBER } from './scripts/hold.ts';
@@ -121,6 +120,7 @@ export class Fetcher {
       landed,
       inboxes: this.#inboxes,
       sources,
+      maxMessageBytes,
       deliver: options.deliver,
       isFree: ({ headers: { task } }, queue) => this.#isFree(task, queue),
       isKnown: (field) => this.#inHand.has(field),
@@ -316,7 +316,7 @@ export class Fetcher {
 
   /** @param isMeant - of a queue. @defaultValue all are */
   async #take(demand: Demand, isMeant?: (queue: string) => boolean): Promise<number> {
-    const { redis, keys, sources, passedBy, maxBytesPerTake } = this.#options;
+    const { redis, keys, sources, passedBy, maxBytesPerTake, maxMessageBytes } = this.#options;
     const allLanded = await this.#inboxes.own();
     const landed = isMeant === undefined ? allLanded : allLanded.filter(([, list]) => isMeant(sources.queueOf(list)));
     // The process may join anew while it waits for the answer.
@@ -334,7 +334,7 @@ export class Fetcher {
           Math.min(demand.room, MAX_BATCH),
           demand.ahead,
           maxBytesPerTake,
-          JUDGE_BYTES,
+          maxMessageBytes,
           this.#served,
           lists.width,
           keys.inbox(instance, ''),

@@ -12,6 +12,7 @@ export interface LandingsOptions {
   readonly landed: Landed;
   readonly inboxes: Inboxes;
   readonly sources: Sources;
+  readonly maxMessageBytes: number;
   readonly deliver: (deliveries: Delivery[]) => void;
   /** Whether a message may start at once: what may have to wait, or is left to others, is taken as all others are. */
   readonly isFree: (envelope: Envelope, queue: string) => boolean;
@@ -42,13 +43,13 @@ export class Landings {
    * @returns how many were delivered
    */
   receive(unacked: Unacked, free: number): number {
-    const { landed, inboxes, sources, deliver, isFree, isKnown } = this.#options;
+    const { landed, inboxes, sources, deliver, isFree, isKnown, maxMessageBytes } = this.#options;
     if (landed.size > free) return 0;
     const landings: Landing[] = [];
     for (const [inbox, { list, message }] of landed) {
       // What landed for an instance that we were is not ours to hold.
       const envelope = message === undefined || inbox !== inboxes.of(list) ? undefined : readPlain(message);
-      if (message === undefined || envelope === undefined) return 0;
+      if (message === undefined || envelope === undefined || Buffer.byteLength(message) > maxMessageBytes) return 0;
       const queue = sources.queueOf(list);
       if (!isFree(envelope, queue)) return 0;
       // Restored by somebody, and here again: until Redis has answered, the end of the run before would end this one's hold.

@@ -6,9 +6,8 @@
 import { decodeEnvelope, type Envelope } from '../protocol/envelope.ts';
 import { MAX_INT_DIGITS } from '../protocol/python-number.ts';
 import { isPlainObject } from '../util/objects.ts';
+import { JUDGE_BYTES } from './scripts/hold.ts';
 
-/** Envelopes larger than this are judged by the full check: a quick look at them would not be quick. */
-export const JUDGE_BYTES = 65_536;
 /** Fewer brackets of a kind than this can't be nested deeper than a restore by Python bears. */
 const FEW_BRACKETS = 50;
 /** Bytes that were no UTF-8, typed values, and keys written with escapes. */

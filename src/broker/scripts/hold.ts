@@ -17,6 +17,9 @@ export const LONG = `string.rep('-', 100)`;
 /** For fewer members than that it does not pay. */
 export const MANY = 30;
 
+/** Envelopes larger than this are judged by the full check: a quick look at them would not be quick. */
+export const JUDGE_BYTES = 65_536;
+
 /** `seconds.microseconds` of Redis' clock, as text: the same text is the score in both sorted sets of the fence. */
 export const NOW = `
 local t = redis.call('TIME')
@@ -43,7 +46,8 @@ if redis.call('EXISTS', member_key) == 0 then return redis.error_reply('${NO_MEM
 `;
 
 /**
- * `judge(message)`: its delivery tag when it may surely enter `unacked`, its eta header and its task; else nil.
+ * `judge(message, most_bytes)`: its delivery tag when it may surely enter `unacked`, its eta header and its task; else nil.
+ * A large one is judged without its body.
  *
  * Scans with patterns cost Lua 5 to 17 ns a byte, plain finds next to nothing: so plain finds look, and a pattern only
  * confirms. Measured on Redis 7.0.15 with a message of 939 bytes: 11 us, of which the JSON reader takes 5; with patterns
@@ -74,11 +78,21 @@ local function odd_number(m)
   end
 end
 
-local function judge(m, judge_bytes)
-  if #m > judge_bytes then return nil end
+-- A body without escapes, as base64 is, is one string to every reader. Whoever writes envelopes begins with it.
+local function without_body(m)
+  local _, opens = find(m, '^{"body": ?"')
+  local closes = opens and find(m, '"', opens + 1, true)
+  if not closes or (find(m, '\\\\', opens, true) or closes) < closes then return m end
+  return '{"body":"' .. string.sub(m, closes)
+end
+
+local function judge(whole, most_bytes)
+  if #whole > most_bytes then return nil end
+  local m = #whole > 4300 and without_body(whole) or whole
+  if #m > ${JUDGE_BYTES} then return nil end
   -- Python refuses control characters inside strings; as white space between tokens they are rare enough
   for code = 0, 31 do
-    if find(m, controls[code], 1, true) then return nil end
+    if find(whole, controls[code], 1, true) then return nil end
   end
   if find(m, '"__type__"', 1, true) then return nil end
   -- no encoder escapes ASCII letters: somebody hides a key

@@ -8,7 +8,7 @@ import { CROWDED, POP } from './pass-by.ts';
  *
  * KEYS  1 unacked, 2 unacked_index, 3 held, 4 aside, 5 member:<instance>, 6... source lists in rows of `width`: a row is emptied before the next, its lists take turns
  * ARGV  1 free slots, 2 how many more may be held ahead, 3 how many are held ahead now, 4 byte cap of the call,
- *       5 largest message to judge here, 6 the place in a row (from 1) served last, 7 width, 8 what the names of this
+ *       5 largest message that is allowed, 6 the place in a row (from 1) served last, 7 width, 8 what the names of this
  *       instance's inboxes begin with, 9 what is passed by, or '', 10 the marks of earlier looks, or '' (pass-by.ts; both
  *       JSON, by a queue's name as JSON text and by list), 11 tasks that mostly have to wait for a limit, or '' (JSON, by name),
  *       12... for each list its queue's name as JSON text
@@ -31,7 +31,7 @@ export const TAKE: Script = {
 local unacked_key, index_key, held_key, aside_key, member_key = KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5]
 ${MEMBERS_ONLY}
 local free, room, ahead = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3])
-local max_bytes, judge_bytes = tonumber(ARGV[4]), tonumber(ARGV[5])
+local max_bytes, max_message_bytes = tonumber(ARGV[4]), tonumber(ARGV[5])
 local served, width = tonumber(ARGV[6]), tonumber(ARGV[7])
 -- raises on a wrong type while nothing has been popped yet
 redis.call('HLEN', unacked_key) redis.call('ZCARD', index_key) redis.call('ZCARD', held_key) redis.call('LLEN', aside_key)
@@ -44,7 +44,7 @@ local taken, wrong, set_aside, bytes, count, later = {}, {}, 0, 0, 0, 0
 
 local function keep(list, m)
   bytes = bytes + #m
-  local tag, eta, task = judge(m, judge_bytes)
+  local tag, eta, task = judge(m, max_message_bytes)
   if (eta and later < ${MOST_LATER} and is_later(eta)) or (limited[task or ''] and later < ${MOST_LIMITED}) then
     later = later + 1
   else

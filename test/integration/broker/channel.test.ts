@@ -187,11 +187,12 @@ describe('what must not enter unacked', () => {
     ],
     ['white space between tokens', JSON.stringify(JSON.parse(envelope()), null, 2)],
     ['a large message', envelope({ body: Buffer.alloc(100_000, 'x').toString('base64') })],
+    ['a large message that is not base64', envelope({ body: '"x"'.repeat(30_000) })],
     ['an empty list somewhere', envelope({ headers: { task: 't', id: 'x', stamped_headers: [] } })],
     ['empty headers', envelope({ headers: {} })],
   ];
 
-  test.each(doubtful)('%s is admitted after the full check, every byte kept', async (_what, raw) => {
+  test.each(doubtful)('%s is admitted, every byte kept', async (_what, raw) => {
     await redis.command('LPUSH', 'celery', raw);
     const { channel, deliveries } = open();
     await channel.start();
@@ -199,6 +200,19 @@ describe('what must not enter unacked', () => {
     expect(deliveries[0]?.raw).toBe(raw);
     expect(await redis.command('HVALS', 'unacked')).toEqual([`[${raw}, "", "celery"]`]);
     expect(await redis.command('XLEN', keys.quarantine)).toBe(0);
+  });
+});
+
+describe('a message over the limit of its size', () => {
+  test.each([2000, 200_000])('of %i bytes is quarantined, waiting or not; one at the limit is taken', async (size) => {
+    const [fits, over] = [envelope({ body: 'x'.repeat(size) }), envelope({ body: 'x'.repeat(size + 1) })];
+    await redis.command('LPUSH', 'celery', over, fits);
+    const { channel, deliveries } = open({ maxMessageBytes: fits.length });
+    await channel.start();
+    await until('it is idle', async () => /flags=b/.test(String(await redis.command('CLIENT', 'LIST'))));
+    await redis.command('LPUSH', 'celery', over);
+    await until('both are refused', async () => (await redis.command('XLEN', keys.quarantine)) === 2);
+    expect(deliveries.map(({ raw }) => raw)).toEqual([fits]);
   });
 });
 
