@@ -58,7 +58,7 @@ export function judge(turns, flat, kinds, reads, light) {
   const timesPlain = (name) => kindOf(name)?.cpuMicroseconds / kindOf('plain-many')?.cpuMicroseconds;
   const cpu = (above, below) => ratio(turns, 'cpuMicroseconds', above, below);
   const goals = [
-    { goal: 'CPU per task: at most 0.5x the limit in plain commands', value: cpu('celeriac', 'limit'), most: 0.5 },
+    { goal: 'CPU per task: at most 0.45x the limit in plain commands', value: cpu('celeriac', 'limit'), most: 0.45 },
     { goal: 'CPU per task: at least 20x below Celery prefork', value: cpu('celery-prefork', 'celeriac'), least: 20 },
     {
       goal: "pool prefork, CPU per task: at most 0.125x Celery prefork's",
@@ -68,6 +68,16 @@ export function judge(turns, flat, kinds, reads, light) {
     {
       goal: "pool prefork, throughput: at least 6x Celery prefork's",
       value: ratio(turns, 'tasksPerSecond', 'celeriac-prefork', 'celery-prefork'),
+      least: 6,
+    },
+    {
+      goal: "pool prefork with late acks, CPU per task: at most 0.125x Celery prefork's",
+      value: cpu('celeriac-prefork-late', 'celery-prefork-late'),
+      most: 0.125,
+    },
+    {
+      goal: "pool prefork with late acks, throughput: at least 6x Celery prefork's",
+      value: ratio(turns, 'tasksPerSecond', 'celeriac-prefork-late', 'celery-prefork-late'),
       least: 6,
     },
     {

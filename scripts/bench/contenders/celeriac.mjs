@@ -4,9 +4,9 @@ import { projectRoot, workers } from '../places.mjs';
 
 const cli = join(projectRoot, 'dist', 'cli', 'main.js');
 
-const withPool = (id, pool, concurrency, { flags = [], ...more } = {}) => ({
+const withPool = (id, pool, concurrency, { flags = [], isLate = false, ...more } = {}) => ({
   id,
-  label: ['celeriac', pool, `-c ${concurrency}`, ...flags].join(' '),
+  label: ['celeriac', pool, `-c ${concurrency}`, ...flags].join(' ') + (isLate ? ', late ack' : ''),
   workload: 'celery',
   pace: 1,
   resultsAreReal: true,
@@ -15,7 +15,11 @@ const withPool = (id, pool, concurrency, { flags = [], ...more } = {}) => ({
     file: process.execPath,
     args: [cli, '-A', join(workers, 'celeriac-app.mjs'), 'worker', '-P', pool, '-c', String(concurrency), ...flags],
     cwd: projectRoot,
-    env: { CELERY_BROKER_URL: server.brokerUrl, CELERY_RESULT_BACKEND: server.backendUrl },
+    env: {
+      CELERY_BROKER_URL: server.brokerUrl,
+      CELERY_RESULT_BACKEND: server.backendUrl,
+      BENCH_ACKS: isLate ? 'late' : 'early',
+    },
   }),
   ...more,
 });
@@ -25,6 +29,7 @@ export const celeriac = [
   withPool('celeriac-events', 'async', 100, { flags: ['-E'] }),
   withPool('celeriac-10', 'async', 10),
   withPool('celeriac-prefork', 'prefork', 2, { pace: 0.5 }),
+  withPool('celeriac-prefork-late', 'prefork', 2, { pace: 0.5, isLate: true }),
   withPool('celeriac-threads', 'threads', 2, { pace: 0.5 }),
 ];
 

@@ -1,9 +1,9 @@
 /** Real Celery in the project's Python, with its defaults but for pool and concurrency. */
 import { workers } from '../places.mjs';
 
-const withPool = (id, pool, concurrency) => ({
+const withPool = (id, pool, concurrency, { isLate = false } = {}) => ({
   id,
-  label: `Celery ${pool}${pool === 'solo' ? '' : ` -c ${concurrency}`}`,
+  label: `Celery ${pool}${pool === 'solo' ? '' : ` -c ${concurrency}`}${isLate ? ', late ack' : ''}`,
   workload: 'celery',
   // A quarter of the backlog: an order of magnitude slower, and a run has to end.
   pace: 1 / 4,
@@ -16,6 +16,7 @@ const withPool = (id, pool, concurrency) => ({
     env: {
       CELERY_BROKER_URL: server.brokerUrl,
       CELERY_RESULT_BACKEND: server.backendUrl,
+      BENCH_ACKS: isLate ? 'late' : 'early',
       PYTHONWARNINGS: 'ignore',
     },
   }),
@@ -23,6 +24,7 @@ const withPool = (id, pool, concurrency) => ({
 
 export const celery = [
   withPool('celery-prefork', 'prefork', 2),
+  withPool('celery-prefork-late', 'prefork', 2, { isLate: true }),
   withPool('celery-threads', 'threads', 10),
   withPool('celery-solo', 'solo', 1),
 ];

@@ -13,6 +13,13 @@ export const kinds = [
   { id: 'plain', label: 'plain', tasks: 4000, contenders: ['celeriac', 'celery-prefork'] },
   { id: 'plain-many', label: 'plain, a longer queue', tasks: 40_000, contenders: ['celeriac'] },
   {
+    id: 'large',
+    label: 'an argument of 1 MB',
+    tasks: 100,
+    contenders: ['celeriac', 'celery-prefork'],
+    kind: () => ({ task: 'bench.large', text: 'some words'.repeat(100_000) }),
+  },
+  {
     id: 'eta',
     label: 'ETA 6 s ahead',
     tasks: 4000,

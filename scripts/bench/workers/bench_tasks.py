@@ -1,15 +1,22 @@
 """The bench's tasks for real Celery. Broker and result backend come from CELERY_BROKER_URL, CELERY_RESULT_BACKEND."""
 
+import os
 import time
 
 from celery import Celery
 
 app = Celery("bench_tasks")
+app.conf.task_acks_late = os.environ.get("BENCH_ACKS") == "late"
 
 
 @app.task(name="bench.add")
 def add(x, y):
     return x + y
+
+
+@app.task(name="bench.large")
+def large(x, y, text):
+    return x + y if len(text) == 1_000_000 else None
 
 
 @app.task(name="bench.sleep")

@@ -2,9 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac } from '../../../dist/index.js';
 
-export const app = new Celeriac('bench');
+export const app = new Celeriac('bench', { taskAcksLate: process.env.BENCH_ACKS === 'late' });
 
 app.task('bench.add', (x, y) => x + y);
+
+app.task('bench.large', (x, y, text) => (text.length === 1e6 ? x + y : null));
 
 app.task('bench.sleep', async (x, y) => {
   await sleep(1000);

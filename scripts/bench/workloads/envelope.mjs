@@ -30,13 +30,15 @@ export const indexOf = (id) => Number(id.slice(-12));
 /**
  * One envelope, ready for LPUSH.
  * @param {number} batch @param {number} index
- * @param {{ task?: string, eta?: string | null, keys?: number }} [kind] eta in ISO form; how many keys the tasks have in turn
+ * @param {{ task?: string, eta?: string | null, keys?: number, text?: string }} [kind] eta in ISO form; how many keys the tasks
+ *   have in turn; a further argument
  */
-export function envelope(batch, index, { task = TASK, eta = null, keys } = {}) {
+export function envelope(batch, index, { task = TASK, eta = null, keys, text } = {}) {
   const id = taskId(batch, index);
   const tag = `${id.slice(0, 9)}1${id.slice(10)}`;
   const kwargs = keys === undefined ? '{}' : `{"key": ${firstArgument(index % keys)}}`;
-  const body = Buffer.from(`[[${firstArgument(index)}, 1], ${kwargs}, ${EMBED}]`).toString('base64');
+  const further = text === undefined ? '' : `, ${JSON.stringify(text)}`;
+  const body = Buffer.from(`[[${firstArgument(index)}, 1${further}], ${kwargs}, ${EMBED}]`).toString('base64');
   return (
     `{"body": "${body}", "content-encoding": "utf-8", "content-type": "application/json", ` +
     `"headers": {"lang": "py", "task": "${task}", "id": "${id}", "shadow": null, "eta": ${JSON.stringify(eta)}, "expires": null, ` +
