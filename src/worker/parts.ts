@@ -20,6 +20,7 @@ import { sayGivenUp } from './broker-loss.ts';
 import { Cluster, HEARTBEAT_SECONDS } from './cluster.ts';
 import { Deputy } from './control/deputy.ts';
 import { Dispatcher } from './road/dispatcher.ts';
+import { prefetchBytes } from './road/prefetch-bytes.ts';
 import { Trials } from './road/trials.ts';
 import { openEvents } from './telling/events.ts';
 import { announceInternalError } from './telling/announce.ts';
@@ -134,6 +135,7 @@ export class Parts {
       trials: this.#trials,
       pool: this.pool,
       prefetchMultiplier,
+      prefetchBytes: prefetchBytes(),
       ...(this.autoscaler === undefined ? {} : { mostSlots: () => this.#mostSlots() }),
       isAlone: () => this.cluster?.isAlone === true,
       limited: () => this.rateLimits.excess,

@@ -38,7 +38,7 @@ export class Unfinished {
   async putBackWaiting(): Promise<void> {
     const { gates, rateLimits, state } = this.#options;
     await gates.idle();
-    await this.#putBack([...rateLimits.stop(), ...state.reserved.splice(0)]);
+    await this.#putBack([...rateLimits.stop(), ...state.unreserveAll()]);
   }
 
   /** The worker ends: tells what still runs, ignores its outcome, and puts back what acknowledges late or has not begun. */
@@ -75,11 +75,9 @@ export class Unfinished {
   /** Lets others have what waits for a slot, as if it had never been here. */
   async leaveWaiting(but: Request | undefined): Promise<void> {
     const { channel, gates, state } = this.#options;
-    const { reserved } = state;
     // Of a broadcast each worker has its own copy.
     const stays = (request: Request): boolean => request === but || channel.isBroadcast(request.delivery);
-    const leaving = reserved.filter((request) => !stays(request));
-    reserved.splice(0, reserved.length, ...reserved.filter(stays));
+    const leaving = state.unreserveAll(stays);
     await channel.leaveToOthers(leaving.map(({ delivery }) => delivery));
     for (const request of leaving) gates.limits?.ended(request);
   }

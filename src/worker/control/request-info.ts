@@ -1,9 +1,8 @@
 /** What replies say of a task. Counterpart: Request.info, celery/worker/request.py, 5.6.3. */
-import type { Envelope } from '../../protocol/envelope.ts';
 import type { TaskHeaders } from '../../protocol/task-message.ts';
 import { pyRepr } from '../../protocol/python-repr.ts';
 import { idToWrite } from '../../protocol/typed-ids.ts';
-import { deliveryInfoOf } from '../request/task-request.ts';
+import { deliveryInfoOf, type OpenedEnvelope } from '../request/task-request.ts';
 import type { Request } from '../request/request.ts';
 
 /** @param safe - arguments as texts, for monitors. */
@@ -27,7 +26,7 @@ export function requestInfo(request: Request, safe = false): Record<string, unkn
 export function waitingInfo(
   headers: TaskHeaders,
   { args, kwargs }: { readonly args: unknown; readonly kwargs: unknown },
-  { envelope, queue }: { readonly envelope: Envelope; readonly queue: string },
+  { envelope, queue }: { readonly envelope: OpenedEnvelope; readonly queue: string },
   hostname: string,
 ): Record<string, unknown> {
   return {
@@ -45,7 +44,7 @@ export function waitingInfo(
 }
 
 /** The priority as it was sent: some send a text. */
-function deliveryInfo(envelope: Envelope, queue: string): Record<string, unknown> {
+function deliveryInfo(envelope: OpenedEnvelope, queue: string): Record<string, unknown> {
   const { exchange, routingKey, redelivered } = deliveryInfoOf(envelope, queue);
   return { exchange, routing_key: routingKey, priority: envelope.properties['priority'] ?? null, redelivered };
 }

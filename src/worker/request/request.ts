@@ -8,18 +8,17 @@
 import type { Delivery } from '../../broker/delivery.ts';
 import type { LogFields } from '../../log.ts';
 import { readCrashes, type Crashes } from '../../protocol/crashes.ts';
-import type { Envelope } from '../../protocol/envelope.ts';
 import type { MessageRecord } from '../../jobs/record.ts';
 import type { TaskBody, TaskEmbed, TaskHeaders, WireSignature } from '../../protocol/task-message.ts';
 import type { DeliveryInfo, TaskRequest } from '../../tasks/request.ts';
 import { logFields } from './log-fields.ts';
-import { deliveryInfoOf, taskRequestOf } from './task-request.ts';
+import { deliveryInfoOf, taskRequestOf, type OpenedEnvelope } from './task-request.ts';
 import type { TaskType } from './task-type.ts';
 
 export class Request {
   readonly type: TaskType;
   readonly delivery: Delivery;
-  readonly envelope: Envelope;
+  readonly envelope: OpenedEnvelope;
   headers: TaskHeaders;
   body: TaskBody;
   /** Unix time in milliseconds after which the task must not start; null: it does not expire. */
@@ -57,7 +56,7 @@ export class Request {
     this.type = fields.type;
     this.acksLate = fields.type.acksLate;
     this.delivery = fields.delivery;
-    this.envelope = fields.envelope;
+    this.envelope = { properties: fields.envelope.properties };
     this.crashes = readCrashes(fields.envelope.properties);
     this.headers = fields.headers;
     this.body = fields.body;

@@ -10,6 +10,8 @@ import type { Request } from './request.ts';
 export class WorkerState {
   /** Received, waiting for a slot, in order. */
   readonly reserved: Request[] = [];
+  /** The size of their messages. */
+  reservedBytes = 0;
   /** Have a slot, while Redis is asked whether they may start. */
   readonly starting = new Set<Request>();
   /** Accepted and not settled yet. Two may have one id: a message can be sent, or delivered, twice. */
@@ -41,6 +43,25 @@ export class WorkerState {
 
   revokeStamps(name: string, values: readonly unknown[]): void {
     this.revokedStamps.set(name, [...new Set([...(this.revokedStamps.get(name) ?? []), ...values])]);
+  }
+
+  reserve(request: Request, place: 'first' | 'last'): void {
+    this.reservedBytes += request.delivery.raw.length;
+    if (place === 'first') this.reserved.unshift(request);
+    else this.reserved.push(request);
+  }
+
+  /** The first of those that wait does so no more. */
+  unreserveFirst(): void {
+    this.reservedBytes -= this.reserved.shift()?.delivery.raw.length ?? 0;
+  }
+
+  /** @returns those that wait no more, in order */
+  unreserveAll(but: (request: Request) => boolean = () => false): Request[] {
+    const all = this.reserved.splice(0);
+    this.reservedBytes = 0;
+    for (const request of all.filter(but)) this.reserve(request, 'last');
+    return all.filter((request) => !but(request));
   }
 
   /** It has its slot, and is about to run. */

@@ -7,14 +7,17 @@ import { joinedHeaders, type TaskBody, type TaskHeaders } from '../../protocol/t
 import type { DeliveryInfo, TaskRequest } from '../../tasks/request.ts';
 import { textOrNull } from '../../util/text-or-null.ts';
 
+/** What is still needed of an envelope that was read. Its body may have megabytes. */
+export type OpenedEnvelope = Pick<Envelope, 'properties'>;
+
 export interface ReadMessage {
-  readonly envelope: Envelope;
+  readonly envelope: OpenedEnvelope;
   readonly headers: TaskHeaders;
   readonly body: TaskBody;
 }
 
 /** @param queue - the queue that the message came from. */
-export function deliveryInfoOf({ properties }: Envelope, queue: string): DeliveryInfo {
+export function deliveryInfoOf({ properties }: OpenedEnvelope, queue: string): DeliveryInfo {
   const info = (properties['delivery_info'] ?? {}) as Record<string, unknown>;
   const priority = properties['priority'];
   return {

@@ -17,6 +17,8 @@ export interface DispatcherOptions {
   readonly pool: Pool;
   /** How many un-acknowledged messages may be held per slot; 0: no limit. */
   readonly prefetchMultiplier: number;
+  /** While messages of so many bytes wait for a slot, no more are taken ahead. @defaultValue no limit */
+  readonly prefetchBytes?: number;
   /** How many slots that is counted with, where it is not those the pool has now: it may grow. */
   readonly mostSlots?: () => number;
   /** Whether nobody else would take what waits in the queues. @defaultValue somebody may */
@@ -81,6 +83,12 @@ export class Dispatcher {
     return Math.min(MAX_AHEAD, Math.max(0, this.prefetchCount - pool.concurrency));
   }
 
+  /** Differs from Celery, which only counts: 400 large messages, the prefetch of pool async, would fill a container. */
+  get #isLaden(): boolean {
+    const { state, prefetchBytes = Infinity } = this.#options;
+    return state.reservedBytes >= prefetchBytes;
+  }
+
   /** How many un-acknowledged messages may be held; 0: no limit. Celery: prefetch_count. */
   get prefetchCount(): number {
     const { pool, prefetchMultiplier, mostSlots } = this.#options;
@@ -100,7 +108,7 @@ export class Dispatcher {
 
   /** How many more may wait here for a slot, beyond those that are free: what acknowledged early is no longer held. */
   get roomAhead(): number {
-    if (this.#stopped || this.#ahead === 0) return 0;
+    if (this.#stopped || this.#ahead === 0 || this.#isLaden) return 0;
     return Math.max(
       0,
       (this.prefetchCount || MAX_AHEAD) - this.#late - this.#options.state.reserved.length - this.spare,
@@ -111,9 +119,9 @@ export class Dispatcher {
     const { slot, isDue } = request.delivery;
     // Others wait for what it holds of a limit, unless that allows many more.
     if (slot === null || !(isDue || this.#running < this.#options.pool.capacity)) {
-      this.#options.state.reserved.push(request);
+      this.#options.state.reserve(request, 'last');
     } else {
-      this.#options.state.reserved.unshift(request);
+      this.#options.state.reserve(request, 'first');
       this.#isTurnOfAwaited = false;
     }
     this.#reservedAt = performance.now();
@@ -133,7 +141,7 @@ export class Dispatcher {
     const limited = this.#options.limited?.() ?? 0;
     const admitting = this.#options.admitting?.() ?? 0;
     const busy = this.#running + reserved + admitting;
-    if (this.#options.takesNoneAhead?.() === true)
+    if (this.#isLaden || this.#options.takesNoneAhead?.() === true)
       return { free: Math.max(0, pool.capacity - busy), room: 0, ahead: 0 };
     const mayWait = this.#ahead;
     const free = Math.max(0, Math.min(pool.capacity - busy, pool.concurrency + mayWait - busy - limited));
@@ -217,7 +225,8 @@ export class Dispatcher {
     next.mayWait = isQuick && mayWait?.(next) === true;
     if (!next.mayWait && this.#running >= pool.capacity) return undefined;
     if ((next.crashes !== null || trials.isWatching) && !trials.mayBegin(next, this.#running)) return undefined;
-    return state.reserved.shift();
+    state.unreserveFirst();
+    return next;
   }
 
   /**

@@ -7,9 +7,9 @@
  *
  * Three of these steps go through a function that was handed in. Where it is tied:
  *
- *   reserve   strategy to rate limit: task-strategies.ts; rate limit to dispatcher: worker.ts, `new RateLimits`
- *   accept    dispatcher to acceptance: worker.ts, `new Dispatcher`
- *   settle    dispatcher to settlement: worker.ts, `new Dispatcher`
+ *   reserve   strategy to rate limit: task-strategies.ts; rate limit to dispatcher: parts.ts, `new RateLimits`
+ *   accept    dispatcher to acceptance: parts.ts, `new Dispatcher`
+ *   settle    dispatcher to settlement: parts.ts, `new Dispatcher`
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { Delivery } from '../../broker/delivery.ts';

@@ -5,6 +5,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/port.ts';
+import { prefetchBytes } from '../../../src/worker/road/prefetch-bytes.ts';
 import { testPort } from '../../support/channel.ts';
 import { closedGate } from '../../support/gate.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';
@@ -47,6 +48,21 @@ test.each([
   for (let i = 0; i < 20; i += 1) await client.sendTask(task, { args: [600] });
   expect(await reserved()).toHaveLength(count);
   expect(await queued()).toBe(20);
+});
+
+test('of large messages it reserves 16 MiB at most and one take, leaves the rest in the queue, and runs all', async () => {
+  const gate = closedGate();
+  const headers = { ballast: 'x'.repeat(2 ** 20) };
+  const sent = [];
+  for (let i = 0; i < 30; i += 1) sent.push(await client.sendTask('tasks.gated', { args: [gate.path], headers }));
+  await startWorker({ broker: url }, { args: ['-c', '1', '--prefetch-multiplier', '100'] });
+  const least = Math.floor(prefetchBytes() / 2 ** 20);
+  await until('it has taken ahead', async () => (await reserved()).length >= least);
+  // Each answer takes longer than a take.
+  for (let i = 0; i < 5; i += 1) expect((await reserved()).length).toBeLessThanOrEqual(18);
+  expect(await queued()).toBeGreaterThanOrEqual(11);
+  gate.open();
+  for (const result of sent) expect(await result.get({ timeout: 60 })).toBe('done');
 });
 
 test('one that waits there can be revoked, and the others run', async () => {

@@ -8,7 +8,7 @@ let heap: { used: number; young: number };
 let set: string[];
 let now: number;
 let collected: ((list: { getEntries: () => unknown[] }) => void) | undefined;
-let keepHeapLean: () => void;
+let keepHeapLean: (memory: number | null) => void;
 
 beforeEach(async () => {
   heap = { used: 50, young: 8 };
@@ -49,7 +49,7 @@ function after(young: number, { used = 50, duration = 5, kind = MINOR } = {}): s
 
 test('the heap grows as far as it is of use, and a large one as V8 likes', () => {
   now = 1000;
-  keepHeapLean();
+  keepHeapLean(null);
   expect(after(8)).toEqual([]);
   now = 5000;
   expect(after(8)).toEqual(['--heap-growing-percent=100']);
@@ -60,8 +60,17 @@ test('the heap grows as far as it is of use, and a large one as V8 likes', () =>
   expect(after(1)).toEqual(['--heap-growing-percent=100']);
 });
 
+test('a heap that fills much of a small container grows by little, from the start on', () => {
+  now = 1000;
+  keepHeapLean(192 * MEBIBYTE);
+  expect(after(8, { used: 20 })).toEqual([]);
+  expect(after(8, { used: 50 })).toEqual(['--heap-growing-percent=20']);
+  now = 5000;
+  expect(after(8, { used: 20 })).toEqual(['--heap-growing-percent=100']);
+});
+
 test('the space for new objects grows on where it is collected all the time', () => {
-  keepHeapLean();
+  keepHeapLean(null);
   after(8);
   expect(after(16)).toEqual(['--semi-space-growth-factor=1']);
   expect(after(16, { duration: 300, kind: MAJOR })).toEqual([]);
@@ -75,6 +84,6 @@ test('the space for new objects grows on where it is collected all the time', ()
 
 test.each(['--max-semi-space-size=64', '--max_semi_space_size=64'])('%s holds', (option) => {
   process.env['NODE_OPTIONS'] = option;
-  keepHeapLean();
+  keepHeapLean(null);
   expect(after(64)).toEqual(['--heap-growing-percent=100']);
 });

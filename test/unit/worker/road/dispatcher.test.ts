@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { Outcome } from '../../../../src/tasks/outcome.ts';
 import { Dispatcher, type DispatcherOptions } from '../../../../src/worker/road/dispatcher.ts';
+import { prefetchBytes } from '../../../../src/worker/road/prefetch-bytes.ts';
 import { fakePool } from '../fake-pool.ts';
 import type { Request } from '../../../../src/worker/request/request.ts';
 import { resolveConfig } from '../../../../src/config/config.ts';
@@ -78,6 +79,33 @@ test('without a prefetch limit there is one all the same for what waits', () => 
   const subject = rig(2, 0);
   subject.limited = 20_000;
   expect(subject.dispatcher.demand()).toMatchObject({ free: 0, room: 0 });
+});
+
+test.each([true, false])(
+  'what waits is limited by its bytes too, and slots are filled all the same; alone: %s',
+  async (isAlone) => {
+    const state = new WorkerState(resolveConfig({}));
+    const bytes = makeRequest().request.delivery.raw.length;
+    const { dispatcher, finish } = rig(1, 100, { state, isAlone: () => isAlone, prefetchBytes: 2 * bytes });
+    const wanted = (): number => dispatcher.demand().free + dispatcher.demand().room + dispatcher.roomAhead;
+    for (let i = 0; i < 3; i += 1) {
+      expect(wanted()).toBeGreaterThan(0);
+      dispatcher.reserve(makeRequest().request);
+    }
+    expect(wanted()).toBe(0);
+    finish[0]?.();
+    await turn();
+    expect(wanted()).toBeGreaterThan(0);
+    const { request } = makeRequest();
+    dispatcher.reserve(request);
+    expect(state.unreserveAll((each) => each === request)).toHaveLength(1);
+    expect([state.reserved, state.reservedBytes]).toEqual([[request], bytes]);
+  },
+);
+
+test('the bytes that may wait follow the memory of a small container', () => {
+  const MiB = 2 ** 20;
+  expect([192 * MiB, 8192 * MiB, null].map((memory) => prefetchBytes(memory) / MiB)).toEqual([3, 16, 16]);
 });
 
 test('abandoned, it settles nothing more', async () => {
