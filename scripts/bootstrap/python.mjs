@@ -157,9 +157,10 @@ async function makeVenv(python, log, { folder, lists }) {
     // --without-pip: Debian's venv without ensurepip can do that much, and no pip is needed inside.
     await run(python.command, ['-m', 'venv', '--without-pip', home], { env });
   }
+  // With byte code: many images set PYTHONDONTWRITEBYTECODE, and each start of Celery would take three times as long there.
   // prettier-ignore
   const install = [
-    'install', '--quiet', '--progress-bar', 'off', '--only-binary', ':all:', '--no-compile',
+    'install', '--quiet', '--progress-bar', 'off', '--only-binary', ':all:', '--compile',
     ...lists.flatMap((list) => ['--requirement', list]),
   ];
   const stillDoing = { topic: 'python', text: 'still installing', log };
