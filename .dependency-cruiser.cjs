@@ -39,7 +39,7 @@ const rooms = {
   tasks: ['arguments', 'outcome', 'progress', 'context', 'options', 'tracing'],
   // prettier-ignore
   worker: [
-    'request', 'telling', 'pool', 'canvas', 'jobs', 'settling', 'gates', 'road', 'metrics', 'neighbours', 'control', 'probes',
+    'request', 'reporting', 'pool', 'canvas', 'jobs', 'settling', 'gates', 'consumer', 'metrics', 'peers', 'control', 'probes',
   ],
   'worker/pool': ['base', 'loop', 'wire', 'child', 'parent'],
   cli: ['base', 'process', 'worker', 'events', 'doctor', 'adopt', 'commands'],

@@ -25,7 +25,11 @@ const ENTRIES = [
 ];
 
 /** Threads that share no code with the program: each loads one file. */
-const THREADS = ['broker/leases/lease-thread', 'worker/control/deputy-thread', 'worker/probes/probe-thread'];
+const THREADS = [
+  'broker/leases/lease-thread',
+  'worker/control/fallback-responder-thread',
+  'worker/probes/probe-thread',
+];
 
 /**
  * Modules that are always loaded together, named by the modules that import them. A module that several parts need is in

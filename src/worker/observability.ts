@@ -2,7 +2,7 @@
 import type { Celeriac } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../log.ts';
-import { TaskTally } from './metrics/task-tally.ts';
+import { TaskTally } from './metrics/task-counters.ts';
 import type { Probes } from './probes/probes.ts';
 import type { Worker } from './worker.ts';
 

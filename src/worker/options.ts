@@ -2,10 +2,10 @@
 import type { QueueDeclaration } from '../broker/routing/queue.ts';
 import type { AppSource } from '../client/app-source.ts';
 import type { LogMethod } from '../log.ts';
-import type { ClusterFlags } from './cluster.ts';
+import type { ClusterFlags } from './peer-services.ts';
 import type { AutoscaleRange } from './pool/base/autoscale.ts';
 import type { PoolName } from './pool/create.ts';
-import type { TaskObserver } from './telling/task-observer.ts';
+import type { TaskObserver } from './reporting/task-observer.ts';
 
 export interface WorkerOptions extends ClusterFlags {
   /** Full node name, `celery@host`. */

@@ -1,6 +1,6 @@
 /**
  * Decides from a dead worker's record which of its messages are suspected of killing it. A task that was on trial alone
- * (worker/gates/trials.ts) is the killer. Otherwise every task that may have been running is a suspect.
+ * (worker/gates/crash-isolation.ts) is the killer. Otherwise every task that may have been running is a suspect.
  *
  * No message is suspected if the worker had been told to stop, or keeps no such notes (0.1.0, `celeriac migrate`).
  */

@@ -14,7 +14,7 @@ import { countFailed, countPart } from '../../canvas/follow-ups/chord-parts.ts';
 import { isFollowed, sendFollowers } from '../../canvas/follow-ups/continuation.ts';
 import { callErrbacks } from '../../canvas/follow-ups/errbacks.ts';
 import type { FollowUpPorts, Failed, HeaderTask } from '../../canvas/follow-ups/ports.ts';
-import { asTask } from './as-task.ts';
+import { asTask } from './send-in-context.ts';
 
 export interface FollowUps {
   /**

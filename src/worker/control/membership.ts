@@ -3,9 +3,9 @@ import type { EventDispatcher } from '../../events/dispatcher.ts';
 import type { Logger } from '../../log.ts';
 import { idToWrite } from '../../protocol/typed-ids.ts';
 import type { LamportClock } from '../../util/values/lamport-clock.ts';
-import { ASKED_FREQ } from '../neighbours/heart.ts';
-import { readRevoked } from '../neighbours/mingle.ts';
-import { SOFTWARE } from '../neighbours/software.ts';
+import { ASKED_FREQ } from '../peers/heart.ts';
+import { readRevoked } from '../peers/mingle.ts';
+import { SOFTWARE } from '../peers/software.ts';
 import type { WorkerState } from '../request/state.ts';
 import { command, ok, OTHERS, type CommandTable } from './command.ts';
 

@@ -25,7 +25,7 @@ export function sharedLimitCommands({ channel, broker, logger, app, types }: Sha
     limits: command('limits', [OTHERS], async () => {
       const { lookAtLimits } = await import('../../limits/allowances.ts');
       const { takenKeys } = await import('../../limits/unique/uniques.ts');
-      const { isEndedLimit } = await import('../gates/ended-limits.ts');
+      const { isEndedLimit } = await import('../gates/stale-limits.ts');
       const queueLimits = new Map(Object.entries(app.config.celeriacQueueLimits));
       const limits = await lookAtLimits(channel.redis, keys, channel.instance, channel.queues, (name) =>
         isEndedLimit(name, types, queueLimits),

@@ -14,9 +14,9 @@ import { limitName, type LimitOptions, type QueueLimitOptions } from '../../task
 import { nextArguments } from '../../tasks/retry.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import type { End } from '../request/end.ts';
-import { LATER, type Passage, type Resume } from '../request/passage.ts';
+import { LATER, type Passage, type Resume } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
-import type { Keeper } from '../settling/keepers.ts';
+import type { Keeper } from '../settling/cleanup-hooks.ts';
 
 export interface LimitGatePorts {
   readonly lines: Lines;

@@ -16,9 +16,9 @@ import { pythonTasks, type PythonTask } from '../../tasks/python-tasks.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
 import type { End } from '../request/end.ts';
-import type { Passage } from '../request/passage.ts';
+import type { Passage } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
-import type { Keeper } from '../settling/keepers.ts';
+import type { Keeper } from '../settling/cleanup-hooks.ts';
 
 export interface PythonLocksApp {
   readonly config: Config;

@@ -8,7 +8,7 @@ import type { ThrottledTasks } from '../../broker/fetching/throttled-tasks.ts';
 import { parseRate } from '../../tasks/context/rate.ts';
 import type { Clock } from '../../util/async/clock.ts';
 import { TokenBucket } from '../../util/async/token-bucket.ts';
-import { LATER } from '../request/passage.ts';
+import { LATER } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 
 export interface RateLimitsOptions {

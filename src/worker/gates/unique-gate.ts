@@ -26,9 +26,9 @@ import { uniqueReader } from '../../tasks/unique-key.ts';
 import type { Background } from '../../util/async/background.ts';
 import { periodic } from '../../util/async/periodic.ts';
 import type { End } from '../request/end.ts';
-import type { Passage } from '../request/passage.ts';
+import type { Passage } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
-import type { Keeper } from '../settling/keepers.ts';
+import type { Keeper } from '../settling/cleanup-hooks.ts';
 
 export interface UniqueGatePorts {
   readonly channel: Pick<Channel, 'redis' | 'instance' | 'isBroadcast' | 'isSureOfOthers' | 'noteParked' | 'passedOn'>;

@@ -1,5 +1,5 @@
 /**
- * The two gates of a job (road/gates.ts).
+ * The two gates of a job (consumer/gates.ts).
  *
  *   complete, on arrival     the job becomes known; a resumed job gets its arguments and followers (job-succession.ts), or is
  *                            parked until the old job has stopped; an obsolete message is dropped
@@ -21,9 +21,9 @@ import { sleep } from '../../util/async/sleep.ts';
 import type { Request } from '../request/request.ts';
 import { earlierSuccess } from '../canvas/dedup.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
-import { endAs } from './job-ended-before.ts';
+import { endAs } from './job-already-done.ts';
 import type { JobSuccession } from './job-succession.ts';
-import { stopSentence } from './job-words.ts';
+import { stopSentence } from './job-log-messages.ts';
 
 export interface JobAdmissionPorts {
   readonly store: JobStore;

@@ -28,14 +28,14 @@ import { jobKeys } from '../../jobs/keys.ts';
 import { REVOKED } from '../../protocol/states.ts';
 import { isOutage } from '../../redis/trouble.ts';
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
-import { endAs } from './job-ended-before.ts';
+import { endAs } from './job-already-done.ts';
 import { noteJob } from '../../jobs/notes.ts';
-import { stopSentence } from './job-words.ts';
+import { stopSentence } from './job-log-messages.ts';
 import { fateOf } from './job-revoked.ts';
 import { JobSuccession } from './job-succession.ts';
 import { pruneRegularly } from './job-pruning.ts';
 import type { DiscardReason } from '../request/end.ts';
-import type { Passage } from '../request/passage.ts';
+import type { Passage } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 
 export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve' | 'cancel' | 'forget'> {

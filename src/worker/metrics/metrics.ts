@@ -1,12 +1,12 @@
 /**
  * The worker's metrics for Prometheus. Names that other exporters of Celery use are kept: docs/run/monitoring.md. Numbers are
- * read when somebody asks for them; in between only task-tally.ts counts.
+ * read when somebody asks for them; in between only task-counters.ts counts.
  */
 import { collectDefaultMetrics, Counter, Gauge, Registry, type Metric } from 'prom-client';
 import { appMetricsText } from './app-metrics.ts';
-import type { WorkerFigures } from './figures.ts';
+import type { WorkerFigures } from './snapshot.ts';
 import { LoopDelayMeter } from './loop-delay.ts';
-import { BUCKETS, type Histogram, type TaskNumbers, type TaskTally } from './task-tally.ts';
+import { BUCKETS, type Histogram, type TaskNumbers, type TaskTally } from './task-counters.ts';
 import type { QueueFigures } from './queue-watch.ts';
 
 export interface MetricsPorts {

@@ -2,7 +2,7 @@
  * One message accepted for execution, from its receipt to its settlement. Counterpart: celery/worker/request.py
  * Request, 5.6.3. The life of a request:
  *
- *   received -> gates -> waits for a slot -> gates -> running -> settled     (road/gates.ts, road/dispatcher.ts)
+ *   received -> gates -> waits for a slot -> gates -> running -> settled     (consumer/gates.ts, consumer/dispatcher.ts)
  *                 \-> ended, parked or put in a line                         (settling/settle.ts)
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';

@@ -6,7 +6,7 @@ import type { Failure } from './failure-value.ts';
 import { failsByHook } from './hooks.ts';
 import type { SettlementPorts } from './ports.ts';
 import { storeFailure } from './store.ts';
-import { tellFailure } from './tell.ts';
+import { tellFailure } from './log-outcome.ts';
 
 /** @param ending - what the hooks are told. */
 export async function fail(

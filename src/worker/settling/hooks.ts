@@ -8,7 +8,7 @@ import { endHold } from './end-hold.ts';
 import { toWire, type Failure } from './failure-value.ts';
 import type { SettlementPorts } from './ports.ts';
 import { storeFailure } from './store.ts';
-import { tellFailure } from './tell.ts';
+import { tellFailure } from './log-outcome.ts';
 
 /**
  * Calls the hooks. True: one threw, and the request has been settled as failed by it. A stored SUCCESS stays; any other

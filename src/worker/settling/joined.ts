@@ -4,11 +4,11 @@ import { TaskRevokedError } from '../../errors.ts';
 import { readWireException, toWireException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { REVOKED, SUCCESS } from '../../protocol/states.ts';
-import { takeOutcome } from '../canvas/as-another.ts';
+import { takeOutcome } from '../canvas/mirror-outcome.ts';
 import type { Request } from '../request/request.ts';
 import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
-import { tellFailure, tellSuccess } from './tell.ts';
+import { tellFailure, tellSuccess } from './log-outcome.ts';
 
 export async function endAsOther(request: Request, outcome: TaskMeta, ports: SettlementPorts): Promise<void> {
   const { status, result, traceback } = outcome;

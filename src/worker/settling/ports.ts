@@ -1,4 +1,4 @@
-/** What the outcomes need of the worker, tied in road/road.ts. */
+/** What the outcomes need of the worker, tied in consumer/consumer.ts. */
 import type { Backend } from '../../backend/backend.ts';
 import type { Logger } from '../../log.ts';
 import type { Ending, HookFailure } from '../../tasks/hooks.ts';
@@ -6,12 +6,12 @@ import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import type { Settled } from '../../tasks/tracing/instrument.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
 import type { Request } from '../request/request.ts';
-import type { TaskEvents, ToldHeaders } from '../telling/task-events.ts';
+import type { TaskEvents, ToldHeaders } from '../reporting/task-events.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
 import type { JobGate } from '../jobs/job-gate.ts';
-import type { TaskObserver } from '../telling/task-observer.ts';
-import type { KeepFailure } from './keep-failure.ts';
-import type { Keepers } from './keepers.ts';
+import type { TaskObserver } from '../reporting/task-observer.ts';
+import type { KeepFailure } from './record-failure.ts';
+import type { Keepers } from './cleanup-hooks.ts';
 
 export interface SettlementPorts {
   readonly backend: Backend;

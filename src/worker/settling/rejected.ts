@@ -8,7 +8,7 @@ import { PythonError, toWireException } from '../../protocol/exceptions.ts';
 import { signals } from '../../signals/signals.ts';
 import type { RejectedOutcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
-import { announceFailure } from '../telling/announce.ts';
+import { announceFailure } from '../reporting/worker-signals.ts';
 import { endFailed } from './end-failed.ts';
 import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';

@@ -4,7 +4,7 @@ import { PythonError } from '../../protocol/exceptions.ts';
 import type { Settled } from '../../tasks/tracing/instrument.ts';
 import type { End } from '../request/end.ts';
 import type { Request } from '../request/request.ts';
-import { workerLost } from './by-force.ts';
+import { workerLost } from './terminated.ts';
 import { poisonError } from './poison.ts';
 
 export function settledOf({ lateError }: Request, end: End, maxCrashes: number): Settled {

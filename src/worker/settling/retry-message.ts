@@ -15,7 +15,7 @@ import { buildTaskMessage } from '../../protocol/task-publish.ts';
 import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import { nextArguments } from '../../tasks/retry.ts';
 import type { Request } from '../request/request.ts';
-import type { ToldHeaders } from '../telling/task-events.ts';
+import type { ToldHeaders } from '../reporting/task-events.ts';
 
 /** @returns the headers of the next attempt, as far as monitors are told of them */
 export async function sendRetry(

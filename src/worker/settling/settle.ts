@@ -1,5 +1,5 @@
 /**
- * The one way out. Whatever ends a task passes `settle`: the keepers free what the task has (keepers.ts), the state is stored,
+ * The one way out. Whatever ends a task passes `settle`: the keepers free what the task has (cleanup-hooks.ts), the state is stored,
  * the canvas is told, the message is acknowledged, and the log says so. The order is Celery's (app/trace.py, worker/request.py,
  * 5.6.3): with late acknowledgement a message is given up only when its result is durable.
  *
@@ -23,7 +23,7 @@
  *   joined      another's state   ack                 joined
  *                                                     (* option acksOnFailureOrTimeout is off)
  *
- * A message that was acknowledged early was so when it was accepted (road/acceptance.ts).
+ * A message that was acknowledged early was so when it was accepted (consumer/acceptance.ts).
  *
  * A part of a chord is counted once its SUCCESS, FAILURE or REVOKED is stored; with a FAILURE the rest of the chain fails,
  * and errbacks are told (canvas/follow-ups).
@@ -40,10 +40,10 @@ import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
 import type { End } from '../request/end.ts';
 import { isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
-import { stopSentence } from '../jobs/job-words.ts';
-import { announceInternalError } from '../telling/announce.ts';
+import { stopSentence } from '../jobs/job-log-messages.ts';
+import { announceInternalError } from '../reporting/worker-signals.ts';
 import { isPlain } from '../canvas/follow-ups.ts';
-import { lose, timeOut } from './by-force.ts';
+import { lose, timeOut } from './terminated.ts';
 import { endHold } from './end-hold.ts';
 import { fail } from './failure.ts';
 import { failureOf, stackOf, toWire } from './failure-value.ts';
@@ -57,7 +57,7 @@ import { retry } from './retry.ts';
 import { discard, revoke } from './revoked.ts';
 import { storeState } from './store.ts';
 import { succeedInCanvas } from './success-in-canvas.ts';
-import { tellSuccess } from './tell.ts';
+import { tellSuccess } from './log-outcome.ts';
 
 /** The state that receivers of taskPostrun are told. For other ends they died with the process, were told already, or saw no run. */
 const POSTRUN_STATE: Readonly<Partial<Record<End['kind'], string>>> = {

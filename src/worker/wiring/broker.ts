@@ -3,7 +3,7 @@ import { Channel } from '../../broker/channel.ts';
 import { sayGivenUp } from '../broker-loss.ts';
 import { QueuePauses } from '../queue-pauses.ts';
 import { mailboxBinding } from '../control/remote-control.ts';
-import { Unfinished } from '../unfinished.ts';
+import { Unfinished } from '../unfinished-tasks.ts';
 import type { Wired } from './wired.ts';
 
 export function createChannel(parts: Wired): Channel {

@@ -1,13 +1,13 @@
 /** Creates the parts that decide when a request runs, and that run it. */
 import { systemClock } from '../../util/async/clock.ts';
 import { Autoscaler } from '../pool/base/autoscale.ts';
-import { Dispatcher } from '../road/dispatcher.ts';
-import { prefetchBytes } from '../road/prefetch-bytes.ts';
-import { Trials } from '../gates/trials.ts';
-import { announceInternalError } from '../telling/announce.ts';
+import { Dispatcher } from '../consumer/dispatcher.ts';
+import { prefetchBytes } from '../consumer/prefetch-bytes.ts';
+import { Trials } from '../gates/crash-isolation.ts';
+import { announceInternalError } from '../reporting/worker-signals.ts';
 import { createPool } from '../pool/create.ts';
 import type { Pool } from '../pool/base/pool.ts';
-import type { Road } from '../road/road.ts';
+import type { Road } from '../consumer/consumer.ts';
 import type { Wired } from './wired.ts';
 
 export function createWorkerPool(parts: Wired): Pool {

@@ -12,17 +12,17 @@ import type { Logger } from '../../log.ts';
 import type { TaskRuntime } from '../../tasks/context/context.ts';
 import type { Background } from '../../util/async/background.ts';
 import type { Autoscaler } from '../pool/base/autoscale.ts';
-import type { Cluster } from '../cluster.ts';
-import type { Deputy } from '../control/deputy.ts';
-import type { Dispatcher } from '../road/dispatcher.ts';
+import type { Cluster } from '../peer-services.ts';
+import type { Deputy } from '../control/fallback-responder.ts';
+import type { Dispatcher } from '../consumer/dispatcher.ts';
 import type { Pool } from '../pool/base/pool.ts';
 import type { QueuePauses } from '../queue-pauses.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
-import type { OptionalGates } from '../road/optional-gates.ts';
-import type { Road } from '../road/road.ts';
+import type { OptionalGates } from '../consumer/optional-gates.ts';
+import type { Road } from '../consumer/consumer.ts';
 import type { WorkerState } from '../request/state.ts';
-import type { TaskEvents } from '../telling/task-events.ts';
-import type { Unfinished } from '../unfinished.ts';
+import type { TaskEvents } from '../reporting/task-events.ts';
+import type { Unfinished } from '../unfinished-tasks.ts';
 import type { WorkerOptions } from '../options.ts';
 
 export interface PartsPorts {

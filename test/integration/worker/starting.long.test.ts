@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '
 import { ACK, GIVE_BACK } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/port.ts';
-import { Dispatcher } from '../../../src/worker/road/dispatcher.ts';
+import { Dispatcher } from '../../../src/worker/consumer/dispatcher.ts';
 import type { Worker, WorkerOptions } from '../../../src/worker/worker.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';

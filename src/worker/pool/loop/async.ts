@@ -18,7 +18,7 @@ import { runTask } from '../../../tasks/trace.ts';
 import { systemClock, type Clock } from '../../../util/async/clock.ts';
 import type { Request } from '../../request/request.ts';
 import { requireDescriptors } from '../base/descriptors.ts';
-import { LoopShare } from './loop-share.ts';
+import { LoopShare } from './loop-yield.ts';
 import { LoopWatch } from './loop-watch.ts';
 import type { Pool, PoolInfo, TimeLimits } from '../base/pool.ts';
 import { RunScopes } from '../base/run-scopes.ts';

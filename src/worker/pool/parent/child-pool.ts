@@ -26,7 +26,7 @@ import { ChildCalls } from './child-calls.ts';
 import { enabledLevels } from '../child/child-logger.ts';
 import { abortReasonOf } from '../child/child-runner.ts';
 import type { Child } from './child.ts';
-import { Crew } from './crew.ts';
+import { Crew } from './supervisor.ts';
 import { requireDescriptors } from '../base/descriptors.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
 import type { ChildExit, Launch } from '../wire/link.ts';
@@ -36,7 +36,7 @@ import type { Pool, PoolInfo, TimeLimits } from '../base/pool.ts';
 import { wireEnding } from '../wire/run-frames.ts';
 import { lost, newRun, outOfMemory, type Run } from './run.ts';
 import { RunLimits } from './run-limits.ts';
-import { Seats } from './seats.ts';
+import { Seats } from './child-slots.ts';
 import { elapsedMsOf } from '../base/time-limits.ts';
 import { writeStats } from './write-stats.ts';
 

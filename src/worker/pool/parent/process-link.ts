@@ -12,7 +12,7 @@ import { siblingModule } from '../../../util/system/sibling-module.ts';
 import { TOO_FEW_DESCRIPTORS } from '../base/descriptors.ts';
 import { ANSWERS_FD, ORDERS_FD, encodeFrame, FrameReader, type Frame } from '../wire/frames.ts';
 import { inheritedArgv } from './inherited-argv.ts';
-import { KernelKills } from './kernel-kills.ts';
+import { KernelKills } from './oom-kills.ts';
 import { failedLaunch, type ChildExit, type ChildLink, type Launch, type LinkHandlers } from '../wire/link.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 

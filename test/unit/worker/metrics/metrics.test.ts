@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { collectDefaultMetrics, Counter, Gauge, register } from 'prom-client';
-import type { WorkerFigures } from '../../../../src/worker/metrics/figures.ts';
+import type { WorkerFigures } from '../../../../src/worker/metrics/snapshot.ts';
 import { WorkerMetrics } from '../../../../src/worker/metrics/metrics.ts';
-import { TaskTally } from '../../../../src/worker/metrics/task-tally.ts';
+import { TaskTally } from '../../../../src/worker/metrics/task-counters.ts';
 
 const figures: WorkerFigures = {
   isConsuming: true,

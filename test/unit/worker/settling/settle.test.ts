@@ -17,9 +17,9 @@ import { LimitedSet } from '../../../../src/util/values/limited-set.ts';
 import { LamportClock } from '../../../../src/util/values/lamport-clock.ts';
 import { followUps } from '../../../../src/worker/canvas/follow-ups.ts';
 import type { JobGate } from '../../../../src/worker/jobs/job-gate.ts';
-import { Keepers } from '../../../../src/worker/settling/keepers.ts';
+import { Keepers } from '../../../../src/worker/settling/cleanup-hooks.ts';
 import { Settlement } from '../../../../src/worker/settling/settle.ts';
-import { TaskEvents } from '../../../../src/worker/telling/task-events.ts';
+import { TaskEvents } from '../../../../src/worker/reporting/task-events.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { makeRequest } from '../requests.ts';
 

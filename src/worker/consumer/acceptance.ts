@@ -1,0 +1,88 @@
+/**
+ * The last steps before a handler runs. Counterparts: Request.execute_using_pool and on_accepted in celery/worker/request.py,
+ * 5.6.3.
+ *
+ *   got a slot -> a gate stops it (gates.ts)     no start
+ *              -> delivered again, and done?     acknowledged, no start
+ *              -> early acknowledgement          starts when Redis has confirmed it
+ *              -> late acknowledgement           starts at once; `Settlement.settle` acknowledges after the run
+ */
+import type { Backend } from '../../backend/backend.ts';
+import type { Logger } from '../../log.ts';
+import type { Background } from '../../util/async/background.ts';
+import { earlierSuccess } from '../canvas/dedup.ts';
+import type { FollowUps } from '../canvas/follow-ups.ts';
+import type { JobGate } from '../jobs/job-gate.ts';
+import type { Pool } from '../pool/base/pool.ts';
+import type { Passage } from '../request/gate-result.ts';
+import type { Request } from '../request/request.ts';
+import type { WorkerState } from '../request/state.ts';
+import type { Settlement } from '../settling/settle.ts';
+import type { Gates } from './gates.ts';
+
+export interface AcceptancePorts {
+  readonly gates: Gates;
+  readonly state: WorkerState;
+  readonly pool: Pool;
+  readonly backend: Backend;
+  readonly settlement: Settlement;
+  readonly followUps: FollowUps;
+  /** Undefined without a result backend. */
+  readonly jobs: JobGate | undefined;
+  readonly background: Background;
+  readonly logger: Logger;
+}
+
+export class Acceptance {
+  readonly #ports: AcceptancePorts;
+
+  constructor(ports: AcceptancePorts) {
+    this.#ports = ports;
+  }
+
+  /** True: the handler may run now. Returns a promise only if something must be waited for. */
+  accept(request: Request): Passage {
+    const passage = this.#ports.gates.mayStart(request);
+    return typeof passage === 'boolean' ? passage && this.#start(request) : this.#startAfter(passage, request);
+  }
+
+  async #startAfter(passage: Promise<boolean>, request: Request): Promise<boolean> {
+    const starts = (await passage) && (await this.#start(request));
+    if (!starts) this.#ports.jobs?.forget(request.delivery);
+    return starts;
+  }
+
+  #start(request: Request): Passage {
+    const { pool, state } = this.#ports;
+    request.startedAt = Date.now() / 1000;
+    request.workerPid = pool.assign(request);
+    state.accepted(request);
+    if (request.type.deduplicates && request.deliveryInfo.redelivered) return this.#startUnlessDone(request);
+    this.#storeStarted(request);
+    if (request.acksLate) return request.delivery.whenClaimSent();
+    request.isAcknowledged = true;
+    // False means that the lease was lost: another worker may have the message, so this one must not start the task.
+    request.acknowledging = request.delivery.ack();
+    return request.acknowledging;
+  }
+
+  /** For a redelivered task of a type that must not run twice. Such types acknowledge late. */
+  async #startUnlessDone(request: Request): Promise<boolean> {
+    const { state, backend, followUps, logger } = this.#ports;
+    const earlier = await earlierSuccess(request, { backend, successful: state.successful, followUps, logger });
+    if (earlier === 'none') {
+      this.#storeStarted(request);
+      return true;
+    }
+    request.isAcknowledged = true;
+    await (earlier === 'again' ? request.delivery.requeue() : request.delivery.ack());
+    return false;
+  }
+
+  #storeStarted(request: Request): void {
+    const { background, settlement, jobs } = this.#ports;
+    // Python's managers recognise a running job by this state.
+    if (request.type.trackStarted || jobs?.isRunning(request.delivery) === true)
+      background.run('storing STARTED', settlement.storeStarted(request));
+  }
+}

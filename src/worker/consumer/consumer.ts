@@ -1,0 +1,210 @@
+/**
+ * Connects the parts that a message passes in a worker, from its receipt to its acknowledgement. ARCHITECTURE.md says what
+ * each does, and who acknowledges at which exit.
+ *
+ *   Receiver.receive -> strategy -> Gates.admit -> Dispatcher.reserve -> Acceptance.accept -> Gates.mayStart
+ *     -> Pool.run -> Settlement.settle -> Delivery.ack
+ */
+import { jobKeys } from '../../jobs/keys.ts';
+import type { Backend } from '../../backend/backend.ts';
+import { Checkpoint } from '../../tasks/progress/checkpoint.ts';
+import type { Delivery } from '../../broker/holding/delivery.ts';
+import type { Celeriac } from '../../client/app.ts';
+import type { TaskRuntime } from '../../tasks/context/context.ts';
+import type { Background } from '../../util/async/background.ts';
+import { reportSettled } from '../../tasks/tracing/instruments.ts';
+import { systemClock } from '../../util/async/clock.ts';
+import { Acceptance } from './acceptance.ts';
+import { followUps } from '../canvas/follow-ups.ts';
+import { openJobGate, type JobGate } from '../jobs/job-gate.ts';
+import { HookLimit } from '../pool/base/hook-limit.ts';
+import type { Pool } from '../pool/base/pool.ts';
+import type { LimitGate } from '../gates/limit-gate.ts';
+import { PythonLocks } from '../gates/python-locks.ts';
+import type { RateLimits } from '../gates/rate-limits.ts';
+import { Receiver } from './receiver.ts';
+import { asTask } from '../canvas/send-in-context.ts';
+import { sendRetry } from '../settling/retry-message.ts';
+import { Settlement } from '../settling/settle.ts';
+import type { Request } from '../request/request.ts';
+import type { WorkerState } from '../request/state.ts';
+import type { TaskEvents } from '../reporting/task-events.ts';
+import type { TaskObserver } from '../reporting/task-observer.ts';
+import { compileTaskTypes, type TaskType } from '../request/task-type.ts';
+import type { UniqueGate } from '../gates/unique-gate.ts';
+import { refuseUnknown } from './unknown-task.ts';
+import { zoneOf } from '../../client/zone.ts';
+import { failureKeeper } from '../settling/record-failure.ts';
+import { Keepers } from '../settling/cleanup-hooks.ts';
+import { Arrivals } from '../reporting/task-received.ts';
+import { Gates } from './gates.ts';
+import { createStrategy, type Strategy, type StrategyPorts } from './strategy.ts';
+import type { BrokerSettings } from '../../broker/base/settings.ts';
+import type { Channel } from '../../broker/channel.ts';
+import { RevokedMessages } from './revoked-messages.ts';
+
+export interface RoadPorts {
+  readonly app: Celeriac;
+  readonly backend: Backend;
+  readonly nodename: string;
+  readonly channel: Channel;
+  readonly broker: BrokerSettings;
+  /** This worker's current instance. */
+  readonly instance: () => string;
+  /** Which of these instances lost their lease but lived on. */
+  readonly outlived: (instances: readonly string[]) => Promise<string[]>;
+  /** Fired when the worker stops. */
+  readonly leaving: AbortSignal;
+  readonly state: WorkerState;
+  readonly pool: Pool;
+  readonly runtime: TaskRuntime<Celeriac>;
+  readonly rateLimits: RateLimits;
+  /** Undefined if no task or queue has limits. */
+  readonly limits: () => LimitGate | undefined;
+  /** Undefined if no task is unique. */
+  readonly unique: () => UniqueGate | undefined;
+  readonly events: TaskEvents;
+  readonly observer: TaskObserver | undefined;
+  readonly background: Background;
+  /** The content types that are accepted. */
+  readonly accept: ReadonlySet<string>;
+  readonly maxBodyBytes: number;
+  /** Gives a message for later back to Redis. */
+  readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
+  /** Puts back a request that was at a gate when the worker began to stop. */
+  readonly putBack: (request: Request) => Promise<void>;
+  /** Leaves a message whose task is not registered here to the others of its queue. False: nobody runs it. */
+  readonly leaveToOthers: (delivery: Delivery, task: string) => Promise<boolean>;
+  /** Queues a request for a slot. */
+  readonly reserve: (request: Request) => void;
+  /** The worker may want more messages than before. */
+  readonly demandChanged: () => void;
+}
+
+export interface Road {
+  readonly receiver: Receiver;
+  /** The registered tasks, by name. */
+  readonly types: ReadonlyMap<string, TaskType>;
+  readonly gates: Gates;
+  readonly acceptance: Acceptance;
+  readonly keepers: Keepers;
+  readonly revoked: RevokedMessages;
+  readonly settlement: Settlement;
+  /** Undefined without a result backend: what is known of jobs lives there. */
+  readonly jobs: JobGate | undefined;
+}
+
+export function openRoad(ports: RoadPorts): Road {
+  const { app, backend, nodename, state, pool, runtime, events, observer, background, accept, maxBodyBytes } = ports;
+  const { config, logger } = app;
+  const { celeriacHideArguments: hidesArguments, celeriacMaxCrashes: maxCrashes } = config;
+  const followers = followUps({ app, backend, runtime, logger });
+  const jobs = openJobGate(app, backend, {
+    followUps: followers,
+    nodename,
+    instance: ports.instance,
+    signal: ports.leaving,
+    successful: state.successful,
+    park: ports.park,
+    recall: (id, atMs) => void revoked.endAt(id, atMs),
+    putBack: ports.putBack,
+  });
+  const revoked: RevokedMessages = new RevokedMessages({
+    ...{ state, logger, rateLimits: ports.rateLimits, channel: ports.channel, settings: ports.broker },
+    gates: () => gates,
+    signal: ports.leaving,
+  });
+  app.watchFollowUps();
+  const pythonLocks = new PythonLocks(app);
+  const keepers = new Keepers([
+    pythonLocks,
+    revoked,
+    {
+      ending: (request, end) => ports.limits()?.ending(request, end),
+      left: (request) => ports.limits()?.left(request),
+    },
+    {
+      ending: (request, end) => ports.unique()?.ending(request, end),
+      left: (request) => ports.unique()?.left(request),
+    },
+    {
+      ending: (request, { kind }) =>
+        kind === 'discarded' && jobs?.isRunning(request.delivery) === true ? jobs.withdraw(request) : undefined,
+    },
+  ]);
+  const hooks = new HookLimit(pool, systemClock);
+  const settlement = new Settlement({
+    backend,
+    jobs,
+    clearCheckpoint: (id) =>
+      new Checkpoint(id, '', () => backend.values, { keys: jobKeys(config) })
+        .clear()
+        .catch((error: unknown) => logger.warn(`the checkpoint of task ${id} was not deleted`, { error })),
+    followUps: followers,
+    logger,
+    events,
+    hostname: nodename,
+    hidesArguments,
+    maxCrashes,
+    keepFailure: failureKeeper(config, { redis: ports.channel.redis, keys: ports.broker.keys }, logger),
+    leaving: ports.leaving,
+    successful: state.successful,
+    keepers,
+    observer,
+    report: (request, settled) => asTask(request, runtime, async (task) => reportSettled(task, settled)),
+    finish: (request, ending) => hooks.finish(request, ending),
+    sendRetry: (request, outcome) => asTask(request, runtime, () => sendRetry(app.sender, config, request, outcome)),
+  });
+  const { unique, limits, rateLimits, outlived, park, reserve } = ports;
+  const gates: Gates = new Gates({
+    ...{ state, settlement, keepers, observer, background, jobs, unique, limits, rateLimits },
+    ...{ maxCrashes, outlived, park, reserve },
+    pythonLocks,
+    arrivals: new Arrivals(events, logger),
+    answered: ports.demandChanged,
+  });
+  const acceptance = new Acceptance({
+    gates,
+    state,
+    pool,
+    backend,
+    settlement,
+    followUps: followers,
+    jobs,
+    background,
+    logger,
+  });
+  const unknown = {
+    backend,
+    followUps: followers,
+    events,
+    observer,
+    hidesArguments,
+    resultExtended: config.resultExtended,
+    logger,
+  };
+  const receiver: Receiver = new Receiver({
+    logger,
+    background,
+    accept,
+    maxBodyBytes,
+    hidesArguments,
+    strategyOf: (name) => strategies.get(name),
+    refuseUnknown: async (delivery, task, error) => {
+      if (!(await ports.leaveToOthers(delivery, task.task))) await refuseUnknown(delivery, task, error, unknown);
+    },
+  });
+  const types = compileTaskTypes(app.registry, config, logger);
+  const strategyPorts: StrategyPorts = {
+    gates,
+    hostname: nodename,
+    timezone: zoneOf(config),
+    readBody: (envelope) => receiver.readBody(envelope),
+  };
+  const strategies = new Map<string, Strategy>();
+  for (const [name, type] of types) {
+    rateLimits.set(name, type.rateLimit);
+    strategies.set(name, createStrategy(type, strategyPorts));
+  }
+  return { receiver, types, gates, acceptance, keepers, revoked, settlement, jobs };
+}

@@ -1,0 +1,54 @@
+/**
+ * Answers for a task that is not registered: it fails, and so does what waits for it; its message is kept. Counterpart:
+ * on_unknown_task, celery/worker/consumer/consumer.py, 5.6.3, which drops the message.
+ */
+import type { Backend } from '../../backend/backend.ts';
+import type { Delivery } from '../../broker/holding/delivery.ts';
+import type { NotRegisteredError } from '../../errors.ts';
+import { HIDDEN, sentences, type Logger } from '../../log.ts';
+import { toWireException } from '../../protocol/exceptions.ts';
+import { pyRepr } from '../../protocol/values/python-repr.ts';
+import { FAILURE } from '../../protocol/states.ts';
+import { announceUnknown } from '../reporting/worker-signals.ts';
+import type { FollowUps } from '../canvas/follow-ups.ts';
+import type { TaskIdentity } from './receiver.ts';
+import type { TaskEvents } from '../reporting/task-events.ts';
+import type { TaskObserver } from '../reporting/task-observer.ts';
+
+export interface UnknownTaskPorts {
+  readonly backend: Backend;
+  readonly followUps: FollowUps;
+  readonly events: TaskEvents;
+  readonly observer: TaskObserver | undefined;
+  readonly hidesArguments: boolean;
+  readonly resultExtended: boolean;
+  readonly logger: Logger;
+}
+
+/** Celery tells nothing of such a task, its group and its parent included. */
+const NOTHING_KNOWN = { name: null, args: null, kwargs: null, worker: null, retries: null, queue: null };
+
+export async function refuseUnknown(
+  delivery: Delivery,
+  task: TaskIdentity,
+  error: NotRegisteredError,
+  { backend, followUps, events, observer, hidesArguments, resultExtended, logger }: UnknownTaskPorts,
+): Promise<void> {
+  const { id, task: name, group: groupId, groupIndex } = task;
+  const exception = toWireException(error);
+  logger.error(sentences.unknownTask(name, hidesArguments ? HIDDEN : delivery.raw), { task_id: id, task_name: name });
+  await backend.store({
+    taskId: id,
+    state: FAILURE,
+    result: exception,
+    traceback: null,
+    children: [],
+    ...(resultExtended ? { extended: NOTHING_KNOWN } : {}),
+  });
+  events.unknown(id, `NotRegistered(${pyRepr(name)})`);
+  const embed = await task.readEmbed();
+  if (embed !== null) await followUps.followCancelled({ id, groupId, groupIndex, ...embed }, exception, FAILURE);
+  await delivery.deadLetter(error.message);
+  observer?.unknown();
+  announceUnknown(delivery, task, error, logger);
+}

@@ -1,0 +1,38 @@
+/**
+ * A job that runs nothing, since another has done its work: the one that it was to continue, or one with the same key. Its
+ * callers and followers get the same outcome.
+ */
+import type { Backend } from '../../backend/backend.ts';
+import { closeJob, STATUS_OF_STATE } from '../../jobs/ending.ts';
+import { recordOf } from '../../jobs/record.ts';
+import { nowText, type JobStore } from '../../jobs/store.ts';
+import type { Logger } from '../../log.ts';
+import type { Request } from '../request/request.ts';
+import type { FollowUps } from '../canvas/follow-ups.ts';
+import { noteJob } from '../../jobs/notes.ts';
+import type { Succession } from './job-succession.ts';
+import { takeOutcome } from '../canvas/mirror-outcome.ts';
+
+export interface EndedBeforePorts {
+  readonly store: JobStore;
+  readonly backend: Backend;
+  readonly followUps: FollowUps;
+  readonly logger: Logger;
+}
+
+export async function endAs(
+  request: Request,
+  { outcome, continues }: Extract<Succession, { kind: 'ended' }>,
+  ports: EndedBeforePorts,
+): Promise<void> {
+  const { store, logger } = ports;
+  const { id, name, headers, body } = request;
+  const status = STATUS_OF_STATE.get(outcome.status) ?? 'completed';
+  const message = recordOf(headers, body, request.deliveryInfo);
+  await store.keepMessage(id, message);
+  await takeOutcome(request, outcome, { ...ports, ids: [...continues, id] });
+  await noteJob(store, id, message, { status });
+  const ending = { status, startedAt: null, completedAt: nowText() };
+  for (const one of [...continues, id]) await closeJob(store, one, ending);
+  logger.info(`Job ${name}[${id}] runs nothing: the job whose outcome it gets is ${status}`, request.logFields);
+}

@@ -1,0 +1,100 @@
+/**
+ * Counts tasks for the metrics. A task costs one look-up by its name and a few additions; Prometheus' form is made when
+ * somebody asks.
+ */
+import type { Outcome } from '../../tasks/outcome/outcome.ts';
+import type { Request } from '../request/request.ts';
+import type { TaskObserver } from '../reporting/task-observer.ts';
+
+/** Upper bounds in seconds: from a quick look-up to half an hour. */
+export const BUCKETS = [
+  ...[0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800],
+] as const;
+
+/** The label of tasks that are not registered: senders could invent any number of names. */
+const UNKNOWN = 'unknown';
+
+const STATUS: Readonly<Record<Outcome['kind'], string>> = {
+  success: 'SUCCESS',
+  failure: 'FAILURE',
+  timeout: 'FAILURE',
+  lost: 'FAILURE',
+  retry: 'RETRY',
+  ignored: 'IGNORED',
+  rejected: 'REJECTED',
+  revoked: 'REVOKED',
+  paused: 'PAUSED',
+};
+
+/** The numbers of a histogram: a count for each bound and one above them, the sum, and the total count. */
+export class Histogram {
+  readonly counts = new Array<number>(BUCKETS.length + 1).fill(0);
+  sum = 0;
+  count = 0;
+
+  observe(seconds: number): void {
+    let at = 0;
+    while (at < BUCKETS.length && seconds > (BUCKETS[at] as number)) at += 1;
+    this.counts[at] = (this.counts[at] as number) + 1;
+    this.sum += seconds;
+    this.count += 1;
+  }
+}
+
+export class TaskNumbers {
+  /** By status. */
+  readonly ended = new Map(Object.values(STATUS).map((status) => [status, 0]));
+  readonly duration = new Histogram();
+  readonly wait = new Histogram();
+
+  count(status: string): void {
+    this.ended.set(status, (this.ended.get(status) ?? 0) + 1);
+  }
+}
+
+export class TaskTally implements TaskObserver {
+  /** By the task's registered name. */
+  readonly tasks = new Map<string, TaskNumbers>();
+
+  /** Prometheus' `increase` misses the value that a series begins with, so the counters of these tasks begin at 0. */
+  expect(taskNames: readonly string[]): void {
+    for (const name of [...taskNames, UNKNOWN]) this.#of(name);
+  }
+
+  reserved(request: Request): void {
+    request.receivedAtMs = Date.now();
+  }
+
+  started(request: Request): void {
+    const { receivedAtMs } = request;
+    if (receivedAtMs > 0) this.#of(request.headers.task).wait.observe(Math.max(0, Date.now() - receivedAtMs) / 1000);
+  }
+
+  ended(request: Request, outcome: Outcome): void {
+    const numbers = this.#of(request.headers.task);
+    numbers.count(STATUS[outcome.kind]);
+    const seconds = 'runtimeSeconds' in outcome ? outcome.runtimeSeconds : sinceStart(request);
+    if (seconds !== null) numbers.duration.observe(seconds);
+  }
+
+  revoked(taskName: string): void {
+    this.#of(taskName).count('REVOKED');
+  }
+
+  unknown(): void {
+    this.#of(UNKNOWN).count('FAILURE');
+  }
+
+  #of(taskName: string): TaskNumbers {
+    let numbers = this.tasks.get(taskName);
+    if (numbers === undefined) {
+      numbers = new TaskNumbers();
+      this.tasks.set(taskName, numbers);
+    }
+    return numbers;
+  }
+}
+
+function sinceStart({ startedAt }: Request): number | null {
+  return startedAt === null ? null : Math.max(0, Date.now() / 1000 - startedAt);
+}

@@ -1,0 +1,203 @@
+/**
+ * Connects the worker with other workers and monitors, in the order in which the steps must start and stop. Counterpart: the
+ * steps Events, Mingle, Heart, Gossip and Control of celery/worker/consumer, 5.6.3.
+ *
+ *   prepare: revokes from Redis, mingle      before the first message, so that no revoked task runs
+ *   start:   gossip, mailbox, worker-online
+ *   quiet:   mailbox and gossip end          after the last task, which can be inspected and terminated until then
+ *   leave:   worker-offline, the last event
+ */
+import { Askers } from '../broker/control/askers.ts';
+import { Chores } from '../broker/chores.ts';
+import { revokedStore } from '../broker/control/revoked-store.ts';
+import { sweepReplyQueues } from '../broker/control/reply-queue.ts';
+import { NeighbourMemory } from '../broker/control/neighbour-memory.ts';
+import type { Backend } from '../backend/backend.ts';
+import type { EventDispatcher } from '../events/dispatcher.ts';
+import type { WireSignature } from '../protocol/task-message.ts';
+import { untiring } from '../redis/options.ts';
+import type { SubscriberPort } from '../redis/port.ts';
+import { openSubscriber } from '../redis/subscriber.ts';
+import { Census } from './peers/task-discovery.ts';
+import { Gossip } from './peers/gossip.ts';
+import { Heart } from './peers/heart.ts';
+import { mingle } from './peers/mingle.ts';
+import type { Pidbox } from '../client/control/pidbox.ts';
+import { openRemoteControl, type RemoteControlOptions } from './control/remote-control.ts';
+import { ask } from './peers/broadcast-request.ts';
+import { OtherTasks } from './peers/foreign-tasks.ts';
+import { Revokes } from './peers/revokes.ts';
+
+export interface ClusterFlags {
+  /** Sends no heartbeat events. @defaultValue false */
+  readonly withoutHeartbeat?: boolean;
+  /** Does not track other workers, and takes no part in elections. @defaultValue false */
+  readonly withoutGossip?: boolean;
+  /** Does not ask other workers for their clock and revoked ids at the start. @defaultValue false */
+  readonly withoutMingle?: boolean;
+  /** Seconds between two heartbeat events. @defaultValue 2 */
+  readonly heartbeatIntervalSeconds?: number;
+}
+
+export interface ClusterOptions extends Omit<RemoteControlOptions, 'subscriber' | 'revokes' | 'election' | 'askers'> {
+  readonly backend: Backend;
+  readonly events: EventDispatcher;
+  readonly flags: ClusterFlags;
+  readonly beforeHeartbeat: () => void;
+  readonly endRevoked: (names: readonly string[]) => void;
+  readonly onRevoked: (ids: readonly string[]) => Promise<void>;
+}
+
+/** Celery: Heart, worker/heartbeat.py. */
+export const HEARTBEAT_SECONDS = 2;
+/** How often the bindings of dead askers are removed. */
+const SWEEP_SECONDS = 15;
+
+export class Cluster {
+  /** The tasks that only other workers of these queues run. */
+  readonly otherTasks: OtherTasks;
+  readonly #options: ClusterOptions;
+  readonly #census: Census;
+  readonly #revokes: Revokes;
+  readonly #heart: Heart | undefined;
+  readonly #gossip: Gossip | undefined;
+  readonly #pidbox: Pidbox | undefined;
+  readonly #askers: Askers;
+  readonly #subscriber: SubscriberPort | undefined;
+  readonly #ending = new AbortController();
+  readonly #regular: Chores;
+  #chores: Promise<unknown> = Promise.resolve();
+
+  constructor(options: ClusterOptions) {
+    this.#options = options;
+    const { app, nodename, broker, channel, state, events, flags, accept, maxBodyBytes } = options;
+    const { config, logger, clock } = app;
+    const { keys, fanout: channels } = broker;
+    this.#regular = new Chores({ redis: options.channel.redis, keys, logger, signal: this.#ending.signal });
+    this.#revokes = new Revokes({
+      state,
+      backend: options.backend,
+      store: revokedStore(config, channel.redis, keys),
+      logger,
+      endMessages: options.endRevoked,
+      onRevoked: options.onRevoked,
+    });
+    this.#askers = new Askers(channel.redis, keys);
+    const memorySeconds = config.celeriacNeighbourMemory;
+    const asking = { nodename, config, broker, redis: channel.redis, clock, accept, maxBodyBytes, logger };
+    const memory = new NeighbourMemory(channel.redis, keys, memorySeconds);
+    const shared = { channel, memory, memorySeconds, signal: this.#ending.signal };
+    this.#census = new Census({ ...shared, nodename, ask: (method, args) => ask(asking, method, args) });
+    this.otherTasks = new OtherTasks({ ...shared, census: this.#census, logger });
+    if (flags.withoutHeartbeat !== true) {
+      this.#heart = new Heart({
+        events,
+        intervalSeconds: flags.heartbeatIntervalSeconds ?? HEARTBEAT_SECONDS,
+        ...(flags.heartbeatIntervalSeconds === undefined ? { others: () => this.#gossip?.peers.size ?? 0 } : {}),
+        state,
+        beforeSending: options.beforeHeartbeat,
+      });
+    }
+    const hasGossip = flags.withoutGossip !== true;
+    if (!hasGossip && !config.workerEnableRemoteControl) return;
+    const subscriber = openSubscriber(broker.target, untiring(broker.connection));
+    this.#subscriber = subscriber;
+    if (hasGossip) {
+      this.#gossip = new Gossip({
+        ...{ nodename, config, channels, subscriber, clock, events, accept, maxBodyBytes, logger },
+        joined: () => {
+          this.otherTasks.joined();
+          return this.#census.joined();
+        },
+        left: (name) => this.#census.left(name),
+        handlers: { task: (action) => app.signature(action as WireSignature).applyAsync() },
+      });
+    }
+    if (config.workerEnableRemoteControl) {
+      this.#pidbox = openRemoteControl({
+        ...options,
+        subscriber,
+        revokes: this.#revokes,
+        askers: this.#askers,
+        election: (id, topic, action) => this.#gossip?.election(id, topic, action),
+      });
+    }
+  }
+
+  /** Whether this is the only known worker on its queues. */
+  get isAlone(): boolean {
+    return this.#census.isAlone;
+  }
+
+  /** Never rejects: a worker can run without these steps. */
+  async prepare(): Promise<void> {
+    const { app, flags, channel, state, ...rest } = this.#options;
+    await this.#revokes.load();
+    if (flags.withoutMingle === true) return;
+    await mingle({
+      ...rest,
+      ...{ config: app.config, clock: app.clock, logger: app.logger, redis: channel.redis, revoked: state.revoked },
+      learn: (revoked) => this.#revokes.learn(revoked),
+    });
+  }
+
+  async start(): Promise<void> {
+    await this.#connect();
+    await this.#gossip?.start();
+    await this.#pidbox?.start();
+    this.#heart?.start();
+    this.#chores = Promise.all([this.#sweepRegularly(), this.#learnRegularly()]);
+  }
+
+  /** Stops listening to commands and events. Idempotent. */
+  async quiet(): Promise<void> {
+    this.#ending.abort();
+    this.#gossip?.stop();
+    await this.#pidbox?.stop();
+    await this.#subscriber?.close();
+    await this.#chores;
+    await this.#regular.once('Leaving the queues', () => this.#census.left(this.#options.nodename));
+  }
+
+  /** Sends worker-offline. A later event would make monitors believe that the worker is alive. */
+  async leave(): Promise<void> {
+    this.#heart?.stop();
+    await this.#options.events.idle();
+  }
+
+  /** Ends at once. */
+  destroy(): void {
+    this.#ending.abort();
+    this.#gossip?.stop();
+    this.#subscriber?.destroy();
+  }
+
+  async #connect(): Promise<void> {
+    const { app, channel } = this.#options;
+    let isTold = false;
+    this.#subscriber?.on('retrying', (_delayMs, _attempt, error) => {
+      // The broker connection logs an outage that affects all connections.
+      if (isTold || !channel.redis.isReady) return;
+      app.logger.error(
+        `The worker is not ready: Redis accepts some of its connections, but not the one for remote control: ${error?.message ?? 'the server closes it'}`,
+      );
+      isTold = true;
+    });
+    await this.#subscriber?.connect();
+    isTold = true;
+  }
+
+  #learnRegularly(): Promise<void> {
+    const seconds = this.#options.app.config.celeriacNeighbourMemory / 3;
+    return this.#regular.regularly('Asking who else consumes', seconds, () => this.#census.keep());
+  }
+
+  #sweepRegularly(): Promise<void> {
+    const { app, broker, channel } = this.#options;
+    const { keys } = broker;
+    return this.#regular.regularly('Sweep of reply queues', SWEEP_SECONDS, async () => {
+      await sweepReplyQueues(channel.redis, keys, `reply.${app.config.controlExchange}.pidbox`);
+      await this.#askers.sweep();
+    });
+  }
+}

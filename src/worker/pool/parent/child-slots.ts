@@ -1,0 +1,98 @@
+/** Gives each run a slot in a child. A run whose child has died waits here for the replacement. */
+import type { Child } from './child.ts';
+import type { Crew } from './supervisor.ts';
+import { FRAME } from '../wire/frames.ts';
+import { RunHeads } from '../wire/run-frames.ts';
+import type { RunLimits } from './run-limits.ts';
+import type { Run } from './run.ts';
+import { timeLimitsOf } from '../base/time-limits.ts';
+
+export interface SeatsOptions {
+  readonly crew: Crew;
+  readonly limits: RunLimits;
+  readonly maxTasksPerChild: number | null;
+}
+
+export class Seats {
+  readonly #options: SeatsOptions;
+  readonly #heads = new RunHeads();
+  /** The number of runs that have a slot or wait for one. */
+  #taken = 0;
+  /** Runs that lost their child before they were sent, in order. */
+  #waiting: Run[] = [];
+
+  constructor(options: SeatsOptions) {
+    this.#options = options;
+  }
+
+  /** The number of free and taken slots, including taken slots of retiring children. */
+  get count(): number {
+    return this.#options.crew.free + this.#taken;
+  }
+
+  /** Gives the run a slot. If a lost child is still being replaced, the run gets a slot of the replacement. */
+  seat(run: Run): void {
+    if (run.child === undefined) {
+      run.child = this.#options.crew.pick();
+      run.child?.occupy(run.seq);
+    }
+    if (run.hasSlot || run.child?.role === 'dedicated') return;
+    run.hasSlot = true;
+    this.#taken += 1;
+  }
+
+  /** Sends the run to its child, or to the next that is free. */
+  send(run: Run): void {
+    this.seat(run);
+    if (run.child === undefined) this.#waiting.push(run);
+    else this.#send(run, run.child);
+  }
+
+  /** Starts a child for this run alone. */
+  sendToDedicated(run: Run, heapMebibytes: number): void {
+    run.child = this.#options.crew.launchDedicated(heapMebibytes);
+    run.child.occupy(run.seq);
+    this.#waiting.push(run);
+  }
+
+  vacate(run: Run): void {
+    if (run.hasSlot) this.#taken -= 1;
+    run.hasSlot = false;
+    run.child?.vacate(run.seq);
+    if (this.#waiting.length > 0) this.placeWaiting();
+  }
+
+  /** The run never began in its child, which has died, so it is not lost. Another child gets it. */
+  move(run: Run): void {
+    run.child = undefined;
+    run.isSent = false;
+    run.moves += 1;
+    this.#options.limits.end(run);
+    this.#waiting.push(run);
+  }
+
+  /** Sends waiting runs to free children, before the dispatcher can give those slots to new tasks. */
+  placeWaiting(): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const run of waiting) {
+      if (run.isOver) continue;
+      if (run.child?.role === 'dedicated' && run.child.state === 'starting') this.#waiting.push(run);
+      else this.send(run);
+    }
+  }
+
+  #send(run: Run, child: Child): void {
+    const { crew, limits, maxTasksPerChild } = this.#options;
+    const { request, seq, hasHooks } = run;
+    // The run may have moved to another child since it was assigned.
+    request.workerPid = child.pid;
+    limits.begin(run, child);
+    const head = this.#heads.of(request, timeLimitsOf(request).soft, hasHooks);
+    child.taken += 1;
+    run.isSent = true;
+    child.send({ kind: FRAME.run, seq, head, body: request.delivery.raw });
+    if (child.role === 'dedicated') child.retire();
+    if (maxTasksPerChild !== null && child.taken >= maxTasksPerChild) crew.retire(child);
+  }
+}

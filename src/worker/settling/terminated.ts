@@ -1,0 +1,89 @@
+/** Runs that were ended from outside: by the hard time limit, or because their process or thread died. */
+import { TimeLimitExceeded } from '../../errors.ts';
+import { sentences } from '../../log.ts';
+import { exceptionRepr, PythonError, toWireException, type WireException } from '../../protocol/exceptions.ts';
+import type { LostOutcome, RetryOutcome, TimeoutOutcome } from '../../tasks/outcome/outcome.ts';
+import { Retry } from '../../tasks/outcome/predicates.ts';
+import { exitStatus } from '../../util/system/process-signals.ts';
+import type { Request } from '../request/request.ts';
+import { announceFailure } from '../reporting/worker-signals.ts';
+import { endFailed } from './end-failed.ts';
+import { endHold } from './end-hold.ts';
+import { crashesAfter, kills, poisonError } from './poison.ts';
+import type { SettlementPorts } from './ports.ts';
+import { sendNext, tellRetried } from './retry.ts';
+import { storeFailure } from './store.ts';
+import { failureFields } from './log-outcome.ts';
+
+/** FAILURE, TimeLimitExceeded. Celery stores it even where the message goes back to its queue. */
+export async function timeOut(
+  request: Request,
+  { limitSeconds }: TimeoutOutcome,
+  ports: SettlementPorts,
+): Promise<void> {
+  const { events, logger } = ports;
+  const error = new TimeLimitExceeded(limitSeconds);
+  const exception = toWireException(error);
+  const isGivenUp = request.isAcknowledged || request.type.acksOnTimeout;
+  // First, so that the log has it even if the worker dies before it has done the rest.
+  logger.error(sentences.hardTimeLimit(request.name, request.id, limitSeconds), failureFields(request, exception));
+  await storeFailure(request, { exception, traceback: null }, ports);
+  if (isGivenUp) await endFailed(request, 'ack', exception, ports);
+  else await endHold(request, 'requeue', ports);
+  if (isGivenUp) events.failed(request, exceptionRepr(exception), null);
+  await announceFailure(request, error, logger);
+}
+
+/**
+ * FAILURE, WorkerLostError; or another attempt or back to the queue, by `retryOnWorkerLost` and `rejectOnWorkerLost`, unless
+ * its process has died too often.
+ */
+export async function lose(request: Request, outcome: LostOutcome, ports: SettlementPorts): Promise<void> {
+  const { events, logger, maxCrashes } = ports;
+  const { acksOnFailure, rejectOnWorkerLost, retryOnWorkerLost } = request.type;
+  const isLastAttempt = retryOnWorkerLost && !hasRetriesLeft(request);
+  if (retryOnWorkerLost && !isLastAttempt && (await retryLost(request, toWireException(workerLost(outcome)), ports)))
+    return;
+  const isPutBack = rejectOnWorkerLost && !isLastAttempt && !request.isAcknowledged;
+  const crashes = isPutBack ? crashesAfter(request, outcome, ports) : null;
+  const isPoison = crashes !== null && kills(crashes, maxCrashes);
+  request.isPoison = isPoison;
+  const error = isPoison ? poisonError(crashes, maxCrashes) : workerLost(outcome);
+  const exception = toWireException(error);
+  logger.error(
+    sentences.taskFailed(request.name, request.id, exceptionRepr(exception), null),
+    failureFields(request, exception),
+  );
+  if (isPutBack && !isPoison) return endHold(request, 'requeue', ports, crashes ?? undefined);
+  await storeFailure(request, { exception, traceback: null }, ports);
+  await endFailed(request, acksOnFailure ? 'ack' : 'drop', exception, ports);
+  events.failed(request, exceptionRepr(exception), null);
+  await announceFailure(request, error, logger);
+}
+
+function hasRetriesLeft({ headers, type }: Request): boolean {
+  const { maxRetries } = type.definition.options;
+  return maxRetries === null || headers.retries < maxRetries;
+}
+
+/**
+ * As `task.retry()` would, but without the hooks, whose process is gone. False: the next attempt could not be sent. Celery:
+ * Request._retry_worker_lost, 5.7.
+ */
+async function retryLost(request: Request, exception: WireException, ports: SettlementPorts): Promise<boolean> {
+  const { defaultRetryDelay: countdownSeconds } = request.type.definition.options;
+  const retries = request.headers.retries + 1;
+  const plan = { retries, countdownSeconds, eta: null, args: null, kwargs: null, options: {} };
+  const { message } = new Retry(plan, `in ${countdownSeconds}s`, undefined, exceptionRepr(exception));
+  const { exc_type: excType, exc_module: excModule, exc_message: excArgs } = exception;
+  const cause = { excType, excModule, excArgs };
+  const outcome: RetryOutcome = { kind: 'retry', plan, cause, message, traceback: null, runtimeSeconds: 0 };
+  const unsent = await sendNext(request, outcome, ports);
+  if (unsent === null) await tellRetried(request, outcome, ports);
+  return unsent === null;
+}
+
+export function workerLost(outcome: LostOutcome): PythonError {
+  const text = `Worker exited prematurely: ${exitStatus(outcome)} Job: ${outcome.pid}.`;
+  return new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });
+}

@@ -1,0 +1,151 @@
+/** What becomes of tasks that this worker does not finish: they go back to their queues, where others take them at once. */
+import type { Channel } from '../broker/channel.ts';
+import type { Delivery } from '../broker/holding/delivery.ts';
+import { WorkerShutdownError } from '../errors.ts';
+import { sentences, type Logger } from '../log.ts';
+import type { Pool } from './pool/base/pool.ts';
+import type { Request } from './request/request.ts';
+import type { WorkerState } from './request/state.ts';
+import type { Dispatcher } from './consumer/dispatcher.ts';
+import type { OptionalGates } from './consumer/optional-gates.ts';
+import type { Road } from './consumer/consumer.ts';
+import type { RateLimits } from './gates/rate-limits.ts';
+import type { TaskEvents } from './reporting/task-events.ts';
+
+export interface UnfinishedOptions {
+  readonly state: WorkerState;
+  readonly channel: Channel;
+  readonly dispatcher: Dispatcher;
+  readonly gates: OptionalGates;
+  /** Undefined until the worker has opened its result backend. */
+  readonly road: () => Road | undefined;
+  readonly rateLimits: RateLimits;
+  readonly pool: Pool;
+  readonly events: TaskEvents;
+  /** Removes the note that a job runs here, for one that was about to start and goes to another worker. */
+  readonly withdraw: (request: Request) => void;
+  readonly logger: Logger;
+}
+
+export class Unfinished {
+  readonly #options: UnfinishedOptions;
+
+  constructor(options: UnfinishedOptions) {
+    this.#options = options;
+  }
+
+  /** Puts back the requests that wait for a slot or a rate limit, when the worker stops. */
+  async putBackWaiting(): Promise<void> {
+    const { gates, road, rateLimits, state } = this.#options;
+    await road()?.gates.idle();
+    await gates.idle();
+    const waiting = [...rateLimits.remove(() => true), ...state.unreserveAll()];
+    // In its list a message would lose the mark of a revoke that the workers have forgotten.
+    const isForgotten = ({ isRevoked, headers }: Request): boolean => isRevoked && !state.isRevoked(headers);
+    const ending = waiting.filter(isForgotten).map(async (request) => {
+      await road()?.settlement.settle(request, { kind: 'discarded', reason: 'revoked' });
+      road()?.keepers.left(request);
+    });
+    await Promise.all([this.#putBack(waiting.filter((request) => !isForgotten(request))), ...ending]);
+  }
+
+  /** Aborts running tasks and ignores their outcomes. Puts back those that acknowledge late or have not begun. */
+  async endRunning(): Promise<void> {
+    const { dispatcher, events, pool, state } = this.#options;
+    dispatcher.abandon();
+    const begun = [...state.active, ...state.starting];
+    // Sent before other workers can take the messages, because monitors show the last event.
+    for (const request of begun) if (request.isRunning) events.cancelled(request);
+    for (const request of begun) pool.abort(request, new WorkerShutdownError());
+    await Promise.all([
+      this.#putBack(begun.filter(({ isAcknowledged }) => !isAcknowledged)),
+      this.#takeBack(begun.filter(({ acknowledging }) => acknowledging !== null)),
+    ]);
+  }
+
+  /** For a request that was still at a gate when the worker began to stop. */
+  async putBackStarting(request: Request): Promise<void> {
+    await this.#putBack([request]);
+  }
+
+  /** Returns the requests that wait for a slot to their queues, not marked as redelivered. */
+  async leaveWaiting(but: Request | undefined): Promise<void> {
+    const { channel, state } = this.#options;
+    // Of a broadcast each worker has its own copy.
+    await this.#leave(state.unreserveAll((request) => request === but || channel.isBroadcast(request.delivery)));
+  }
+
+  /** The same for chosen requests, also if they wait for their rate. */
+  async giveBack(isMeant: (request: Request) => boolean): Promise<void> {
+    const { rateLimits, state } = this.#options;
+    const leaving = [...state.unreserveAll((request) => !isMeant(request)), ...rateLimits.remove(isMeant)];
+    if (leaving.length > 0) await this.#leave(leaving);
+  }
+
+  async #leave(leaving: readonly Request[]): Promise<void> {
+    const { channel, road } = this.#options;
+    await channel.leaveToOthers(leaving.map(({ delivery }) => delivery));
+    for (const request of leaving) road()?.keepers.left(request);
+  }
+
+  /**
+   * Ends running tasks that run elsewhere by now; their states are the other worker's to store. Celery: Request.cancel, for all
+   * that acknowledge late, with each loss of the connection, since there they are always delivered again.
+   */
+  endTakenOver(isLost: (delivery: Delivery) => boolean): void {
+    const { dispatcher, logger, pool, state } = this.#options;
+    for (const request of [...state.active]) {
+      if (!request.isRunning || request.isAcknowledged || !isLost(request.delivery)) continue;
+      logger.warn(sentences.taskCancelled(request.name, request.id), request.logFields);
+      void dispatcher.giveUp(request, { kind: 'ignored', runtimeSeconds: 0 });
+      pool.terminate(request, 'SIGTERM');
+    }
+  }
+
+  /**
+   * Other workers took this one for dead and freed these slots, so they may have started tasks in their place. Running handlers are
+   * asked to stop, and the other requests do not start here.
+   */
+  async giveUpLimited(slots: ReadonlySet<string>): Promise<void> {
+    const { gates, logger, pool, rateLimits, state } = this.#options;
+    const isLost = (request: Request): boolean =>
+      slots.has(request.delivery.slot ?? '') && gates.limits?.limitsConcurrencyOf(request) === true;
+    for (const request of [...state.active].filter((each) => each.isRunning && isLost(each))) {
+      const { name, id, logFields } = request;
+      logger.warn(
+        `Task ${name}[${id}] is asked to stop: the worker lost its lease, and with it the task's place in its limit`,
+        logFields,
+      );
+      request.hasLostLimit = true;
+      pool.abort(request, new WorkerShutdownError('the worker lost its lease'));
+    }
+    const waiting = [...state.unreserveAll((request) => !isLost(request)), ...rateLimits.remove(isLost)];
+    await this.#putBack(waiting);
+  }
+
+  async #putBack(given: readonly Request[]): Promise<void> {
+    const { channel, road, logger } = this.#options;
+    const requests = given.filter(({ delivery }) => !delivery.isSettled);
+    if (requests.length === 0) return;
+    const restored = await channel.putBack(requests.map((request) => request.delivery));
+    for (const request of requests) road()?.keepers.left(request);
+    if (restored > 0) logger.info(sentences.restoring(restored));
+  }
+
+  /** For requests whose early ack is on its way to Redis, and that will not start here. */
+  async #takeBack(requests: readonly Request[]): Promise<void> {
+    const { channel, logger, withdraw } = this.#options;
+    if (requests.length === 0) return;
+    const restored = await channel.takeBack(
+      requests.map((request) => ({
+        delivery: request.delivery,
+        priority: request.envelope.properties['priority'],
+        answer: (request.acknowledging as Promise<boolean>).then((isOurs) => {
+          if (isOurs) withdraw(request);
+          return isOurs;
+        }),
+      })),
+    );
+    if (restored > 0) logger.info(sentences.restoring(restored));
+  }
+}

@@ -1,0 +1,57 @@
+/** Creates the parts that answer other workers and remote control. */
+import { systemClock } from '../../util/async/clock.ts';
+import { Cluster, HEARTBEAT_SECONDS } from '../peer-services.ts';
+import { Deputy } from '../control/fallback-responder.ts';
+import type { TaskType } from '../request/task-type.ts';
+import { Terminator } from '../pool/base/terminate.ts';
+import { decoding } from './consumer.ts';
+import type { Wired } from './wired.ts';
+
+export function createCluster(parts: Wired, types: ReadonlyMap<string, TaskType>): Cluster {
+  const { backend } = parts;
+  return new Cluster({
+    endRevoked: (names) => parts.road?.revoked.end(names),
+    onRevoked: async (ids) => parts.road?.jobs?.cancelShelved(ids),
+    app: parts.app,
+    nodename: parts.options.nodename,
+    broker: parts.broker,
+    channel: parts.channel,
+    backend,
+    state: parts.state,
+    pool: parts.pool,
+    dispatcher: parts.dispatcher,
+    rateLimits: parts.rateLimits,
+    types,
+    events: parts.events,
+    terminator: createTerminator(parts),
+    autoscaler: parts.autoscaler,
+    readPauses: () => parts.pauses.readSoon(),
+    shutdown: (reason) => parts.ports.shutdownRequested(reason),
+    flags: parts.options,
+    beforeHeartbeat: () => {
+      parts.deputy?.learn(parts.app.clock.value, parts.state);
+      parts.ports.beforeHeartbeat();
+    },
+    ...decoding(parts),
+  });
+}
+
+export function createDeputy(parts: Wired): Deputy | undefined {
+  const { nodename, withoutHeartbeat = false, heartbeatIntervalSeconds = HEARTBEAT_SECONDS } = parts.options;
+  // Tasks in other processes or threads cannot block this event loop.
+  if (parts.options.pool === 'prefork' || parts.options.pool === 'threads') return undefined;
+  const { accept } = decoding(parts);
+  const intervalSeconds = withoutHeartbeat ? null : heartbeatIntervalSeconds;
+  return new Deputy({ config: parts.config, broker: parts.broker, nodename, accept, intervalSeconds });
+}
+
+function createTerminator(parts: Wired): Terminator {
+  return new Terminator({
+    pool: parts.pool,
+    clock: systemClock,
+    graceSeconds: parts.config.celeriacTerminateGrace,
+    logger: parts.logger,
+    isRunning: (request) => request.isRunning,
+    giveUp: (request, outcome) => void parts.dispatcher.giveUp(request, outcome),
+  });
+}

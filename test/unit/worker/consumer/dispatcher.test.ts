@@ -1,0 +1,243 @@
+import { expect, test } from '@jest/globals';
+import type { Outcome } from '../../../../src/tasks/outcome/outcome.ts';
+import { Dispatcher, type DispatcherOptions } from '../../../../src/worker/consumer/dispatcher.ts';
+import { prefetchBytes } from '../../../../src/worker/consumer/prefetch-bytes.ts';
+import { fakePool } from '../fake-pool.ts';
+import type { Request } from '../../../../src/worker/request/request.ts';
+import { resolveConfig } from '../../../../src/config/config.ts';
+import { WorkerState } from '../../../../src/worker/request/state.ts';
+import { makeRequest } from '../requests.ts';
+import { quietTrials } from '../crash-isolation.ts';
+
+const DONE: Outcome = { kind: 'success', value: 1, runtimeSeconds: 0 };
+
+interface Rig {
+  readonly dispatcher: Dispatcher;
+  readonly settled: Request[];
+  readonly finish: (() => void)[];
+  limited: number;
+  isAlone: boolean;
+}
+
+type Road = ReturnType<DispatcherOptions['road']>;
+
+function roadWith({
+  accept = () => true,
+  settle = async () => undefined,
+}: Partial<Road['acceptance'] & Road['settlement']> = {}): () => Road {
+  return () => ({ acceptance: { accept }, settlement: { settle }, keepers: { left: () => undefined } });
+}
+
+function rig(concurrency: number, prefetchMultiplier: number, more: Partial<DispatcherOptions> = {}): Rig {
+  const settled: Request[] = [];
+  const finish: (() => void)[] = [];
+  const state: Rig = { settled, finish, limited: 0, isAlone: false, dispatcher: undefined as unknown as Dispatcher };
+  const pool = fakePool({
+    concurrency,
+    run: () => new Promise((resolve) => finish.push(() => resolve(DONE))),
+  });
+  const dispatcher = new Dispatcher({
+    trials: quietTrials(),
+    state: new WorkerState(resolveConfig({})),
+    pool,
+    prefetchMultiplier,
+    isAlone: () => state.isAlone,
+    limited: () => state.limited,
+    started: () => undefined,
+    road: roadWith({ settle: async (request) => void settled.push(request) }),
+    failed: () => undefined,
+    changed: () => undefined,
+    ...more,
+  });
+  return Object.assign(state, { dispatcher });
+}
+
+const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+test('requests that wait for their rate take prefetch, not slots', () => {
+  const subject = rig(2, 4);
+  expect(subject.dispatcher.demand()).toEqual({ free: 2, room: 6, ahead: 0 });
+  subject.limited = 3;
+  expect(subject.dispatcher.demand()).toEqual({ free: 2, room: 3, ahead: 3 });
+  subject.limited = 7;
+  expect(subject.dispatcher.demand()).toMatchObject({ free: 1, room: 0 });
+  subject.limited = 8;
+  expect(subject.dispatcher.demand()).toMatchObject({ free: 0, room: 0 });
+});
+
+test('alone on its queues it wants all it may hold, and of what runs only what acknowledges late counts', () => {
+  const subject = rig(2, 4);
+  subject.isAlone = true;
+  expect(subject.dispatcher.demand()).toEqual({ free: 8, room: 0, ahead: 0 });
+  subject.dispatcher.reserve(makeRequest().request);
+  subject.dispatcher.reserve(makeRequest({ options: { acksLate: true } }).request);
+  expect(subject.dispatcher.demand()).toMatchObject({ free: 7, room: 0 });
+  for (let i = 0; i < 7; i += 1) subject.dispatcher.reserve(makeRequest().request);
+  expect(subject.dispatcher.demand()).toMatchObject({ free: 0, room: 0 });
+});
+
+test('alone with a multiplier of 1 it takes what it can start', () => {
+  const subject = rig(2, 1);
+  subject.isAlone = true;
+  expect(subject.dispatcher.demand()).toEqual({ free: 2, room: 0, ahead: 0 });
+});
+
+test('without a prefetch limit there is one all the same for what waits', () => {
+  const subject = rig(2, 0);
+  subject.limited = 20_000;
+  expect(subject.dispatcher.demand()).toMatchObject({ free: 0, room: 0 });
+});
+
+test.each([true, false])(
+  'what waits is limited by its bytes too, and slots are filled all the same; alone: %s',
+  async (isAlone) => {
+    const state = new WorkerState(resolveConfig({}));
+    const bytes = makeRequest().request.delivery.raw.length;
+    const { dispatcher, finish } = rig(1, 100, { state, isAlone: () => isAlone, prefetchBytes: 2 * bytes });
+    const wanted = (): number => dispatcher.demand().free + dispatcher.demand().room + dispatcher.roomAhead;
+    for (let i = 0; i < 3; i += 1) {
+      expect(wanted()).toBeGreaterThan(0);
+      dispatcher.reserve(makeRequest().request);
+    }
+    expect(wanted()).toBe(0);
+    finish[0]?.();
+    await turn();
+    expect(wanted()).toBeGreaterThan(0);
+    const { request } = makeRequest();
+    dispatcher.reserve(request);
+    expect(state.unreserveAll((each) => each === request)).toHaveLength(1);
+    expect([state.reserved, state.reservedBytes]).toEqual([[request], bytes]);
+  },
+);
+
+test('the bytes that may wait follow the memory of a small container', () => {
+  const MiB = 2 ** 20;
+  expect([192 * MiB, 8192 * MiB, null].map((memory) => prefetchBytes(memory) / MiB)).toEqual([3, 16, 16]);
+});
+
+test('abandoned, it settles nothing more', async () => {
+  const subject = rig(2, 4);
+  subject.dispatcher.reserve(makeRequest().request);
+  subject.dispatcher.reserve(makeRequest().request);
+  subject.finish[0]?.();
+  await turn();
+  expect(subject.settled).toHaveLength(1);
+  subject.dispatcher.abandon();
+  subject.finish[1]?.();
+  await turn();
+  expect(subject.settled).toHaveLength(1);
+  subject.dispatcher.reserve(makeRequest().request);
+  expect(subject.finish).toHaveLength(2);
+});
+
+test('one whose acknowledgement is answered in the moment of a cold stop does not start', async () => {
+  const ran: Request[] = [];
+  const pool = fakePool({ run: (request) => new Promise(() => void ran.push(request)) });
+  const { dispatcher } = rig(2, 4, { pool, road: roadWith({ accept: () => Promise.resolve(true) }) });
+  dispatcher.reserve(makeRequest().request);
+  expect(dispatcher.running).toBe(1);
+  dispatcher.abandon();
+  await turn();
+  expect(ran).toEqual([]);
+});
+
+test('the successor of one that acknowledges late is wanted while its result is on the way', async () => {
+  const subject = rig(2, 4, { isAlone: () => true, road: roadWith({ settle: () => new Promise(() => undefined) }) });
+  subject.dispatcher.reserve(makeRequest({ options: { acksLate: true } }).request);
+  expect(subject.dispatcher.demand().free).toBe(7);
+  subject.finish[0]?.();
+  await turn();
+  expect(subject.dispatcher.demand().free).toBe(8);
+});
+
+test('an accepted task starts only when the pool gives it a turn', async () => {
+  let giveTurn: (value: unknown) => void = () => undefined;
+  const started: string[] = [];
+  const pool = fakePool({ turn: () => new Promise((resolve) => (giveTurn = resolve)) });
+  const { dispatcher } = rig(1, 4, { pool, started: ({ id }) => void started.push(id) });
+  dispatcher.reserve(makeRequest({ message: { id: 'first' } }).request);
+  await turn();
+  expect(started).toEqual([]);
+  giveTurn(true);
+  await turn();
+  expect(started).toEqual(['first']);
+});
+
+test('one that was terminated while it was being accepted does not run', async () => {
+  let accept: (isAccepted: boolean) => void = () => undefined;
+  const outcomes: unknown[] = [];
+  const subject = new Dispatcher({
+    trials: quietTrials(),
+    state: new WorkerState(resolveConfig({})),
+    pool: fakePool(),
+    prefetchMultiplier: 4,
+    limited: () => 0,
+    started: () => undefined,
+    road: roadWith({
+      accept: () => new Promise((resolve) => (accept = resolve)),
+      settle: async (_request, outcome) => void outcomes.push(outcome),
+    }),
+    failed: () => undefined,
+    changed: () => undefined,
+  });
+  const { request } = makeRequest();
+  subject.reserve(request);
+  request.signum = 15;
+  accept(true);
+  await turn();
+  expect(outcomes).toEqual([{ kind: 'revoked', reason: 'terminated', signum: 15 }]);
+});
+
+test('it starts no more than the pool can run just now, and more when the pool says so', async () => {
+  const finish: (() => void)[] = [];
+  const size = { concurrency: 2, capacity: 1 };
+  const pool = fakePool({ run: () => new Promise((resolve) => finish.push(() => resolve(DONE))) });
+  const subject = new Dispatcher({
+    trials: quietTrials(),
+    state: new WorkerState(resolveConfig({})),
+    pool: Object.defineProperties(pool, {
+      concurrency: { get: () => size.concurrency },
+      capacity: { get: () => size.capacity },
+    }),
+    prefetchMultiplier: 4,
+    limited: () => 0,
+    road: roadWith(),
+    started: () => undefined,
+    failed: () => undefined,
+    changed: () => undefined,
+  });
+  expect(subject.demand()).toEqual({ free: 1, room: 6, ahead: 0 });
+  for (let i = 0; i < 4; i += 1) subject.reserve(makeRequest().request);
+  await turn();
+  expect(finish).toHaveLength(1);
+  size.concurrency = 3;
+  size.capacity = 3;
+  subject.poolChanged();
+  await turn();
+  expect(finish).toHaveLength(3);
+  expect(subject.demand()).toEqual({ free: 0, room: 8, ahead: 1 });
+  expect(subject.prefetchCount).toBe(12);
+});
+
+test('of the last slots every second one is left for what waits in Redis', () => {
+  let isAwaited = false;
+  const state = new WorkerState(resolveConfig({}));
+  const dispatcher = new Dispatcher({
+    trials: quietTrials(),
+    state,
+    pool: fakePool({ concurrency: 2, run: () => new Promise(() => undefined) }),
+    prefetchMultiplier: 4,
+    isAwaited: () => isAwaited,
+    road: roadWith(),
+    started: () => undefined,
+    failed: () => undefined,
+    changed: () => undefined,
+  });
+  dispatcher.reserve(makeRequest().request);
+  isAwaited = true;
+  dispatcher.reserve(makeRequest().request);
+  expect([dispatcher.running, state.reserved.length]).toEqual([1, 1]);
+  isAwaited = false;
+  dispatcher.poolChanged();
+  expect([dispatcher.running, state.reserved.length]).toEqual([2, 0]);
+});

@@ -1,0 +1,189 @@
+/** Tasks that may have killed a worker: each begins while no other does, and for how long that is so. */
+import { beforeEach, expect, test } from '@jest/globals';
+import type { Trial } from '../../../../src/broker/leases/death.ts';
+import { resolveConfig } from '../../../../src/config/config.ts';
+import type { Crashes } from '../../../../src/protocol/crashes.ts';
+import type { Outcome } from '../../../../src/tasks/outcome/outcome.ts';
+import type { Request } from '../../../../src/worker/request/request.ts';
+import { WorkerState } from '../../../../src/worker/request/state.ts';
+import { Dispatcher } from '../../../../src/worker/consumer/dispatcher.ts';
+import type { TrialsOptions } from '../../../../src/worker/gates/crash-isolation.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { fakePool } from '../fake-pool.ts';
+import { makeRequest } from '../requests.ts';
+import { quietTrials } from '../crash-isolation.ts';
+
+const DONE: Outcome = { kind: 'success', value: 1, runtimeSeconds: 0 };
+const ONCE: Crashes = { among: 1, suspects: 5, alone: [] };
+const ALONE: Trial = { running: ['tag'], isAlone: true };
+const BESIDE: Trial = { running: ['tag', 'tag'], isAlone: false };
+
+let clock: FakeClock;
+let state: WorkerState;
+let notes: (Trial | null)[];
+let left: (Request | undefined)[];
+let active: Set<Request>;
+/** Of what runs, in the order it began: ends it. */
+let running: Map<string, () => void>;
+let dispatcher: Dispatcher;
+
+function start(given: Partial<TrialsOptions> = {}): void {
+  clock = new FakeClock();
+  state = new WorkerState(resolveConfig({}));
+  notes = [];
+  left = [];
+  active = new Set();
+  running = new Map();
+  dispatcher = new Dispatcher({
+    trials: quietTrials({
+      clock,
+      begun: () => [...active],
+      note: async (trial) => void notes.push(trial),
+      leaveWaiting: (but) => left.push(but),
+      changed: () => dispatcher.poolChanged(),
+      ...given,
+    }),
+    state,
+    pool: fakePool({
+      concurrency: 5,
+      run: (request) => new Promise((resolve) => running.set(request.name, () => resolve(DONE))),
+    }),
+    prefetchMultiplier: 4,
+    road: () => ({
+      acceptance: { accept: (request) => active.add(request).has(request) },
+      settlement: { settle: async (request) => void running.delete(request.name) },
+      keepers: { left: (request) => active.delete(request) },
+    }),
+    started: () => undefined,
+    failed: (_request, error) => {
+      throw error;
+    },
+    changed: () => undefined,
+  });
+}
+beforeEach(() => start());
+
+const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+async function reserve(name: string, crashes?: Crashes): Promise<Request> {
+  const { request } = makeRequest({
+    options: { acksLate: true },
+    message: { shadow: name },
+    ...(crashes === undefined ? {} : { crashes }),
+  });
+  dispatcher.reserve(request);
+  await turn();
+  return request;
+}
+
+async function end(name: string): Promise<void> {
+  running.get(name)?.();
+  await turn();
+}
+
+const names = (): string[] => [...running.keys()];
+
+test('suspects run one at a time, alone, and Redis knows of each before it begins', async () => {
+  await reserve('s1', ONCE);
+  await reserve('s2', ONCE);
+  await reserve('other');
+  expect(names()).toEqual(['s1']);
+  expect(notes).toEqual([ALONE]);
+  expect(dispatcher.demand()).toEqual({ free: 0, room: 0, ahead: 0 });
+  await end('s1');
+  expect(names()).toEqual(['s2']);
+  expect(notes).toEqual([ALONE, null, ALONE]);
+  await end('s2');
+  await reserve('another');
+  expect(names()).toEqual(['other', 'another']);
+  expect(notes.at(-1)).toBeNull();
+  expect(dispatcher.demand().free).toBe(3);
+  expect(clock.pending).toBe(0);
+});
+
+test('it waits for what runs, but not for long, and is not alone then', async () => {
+  await reserve('long');
+  await reserve('short');
+  const suspect = await reserve('s', ONCE);
+  await reserve('other');
+  clock.advance(900);
+  await end('short');
+  expect(names()).toEqual(['long']);
+  clock.advance(200);
+  expect(left).toHaveLength(1);
+  clock.advance(899);
+  await turn();
+  expect(names()).toEqual(['long']);
+  // Meanwhile others may have what waits.
+  expect(left).toEqual([suspect]);
+  clock.advance(1);
+  await turn();
+  expect(names()).toEqual(['long', 's']);
+  expect(notes).toEqual([BESIDE]);
+});
+
+test('one that runs on lets others begin, and nobody waits for it a second time', async () => {
+  await reserve('s1', ONCE);
+  await reserve('s2', ONCE);
+  await reserve('other');
+  clock.advance(2000);
+  await turn();
+  expect(names()).toEqual(['s1', 's2']);
+  expect(notes).toEqual([ALONE, null, BESIDE]);
+  clock.advance(2000);
+  await turn();
+  expect(names()).toEqual(['s1', 's2', 'other']);
+});
+
+test('it is noted as alone for as long as it is', async () => {
+  await reserve('s', ONCE);
+  clock.advance(600_000);
+  await turn();
+  expect(notes).toHaveLength(1);
+  expect(dispatcher.demand().free).toBe(4);
+  await reserve('other');
+  expect(notes).toEqual([ALONE, null]);
+  expect(names()).toEqual(['s', 'other']);
+});
+
+test('the more workers died with it, the longer it is alone', async () => {
+  await reserve('s', { ...ONCE, among: 3 });
+  await reserve('other');
+  clock.advance(49_999);
+  await turn();
+  expect(names()).toEqual(['s']);
+  clock.advance(1);
+  await turn();
+  expect(names()).toEqual(['s', 'other']);
+});
+
+const killer: Crashes = { among: 0, suspects: 1, alone: ['1234'] };
+type Case = [what: string, isTried: boolean, crashes: Crashes, given?: Partial<TrialsOptions>];
+test.each<Case>([
+  ['that killed a process of a pool', true, killer],
+  ['that killed one, where each task has its own', false, killer, { isolates: true }],
+  ['that was in a whole worker that died', true, ONCE, { isolates: true }],
+  ['that acknowledges early', false, ONCE, { acksLate: () => false }],
+  ['where nobody is to be suspected', false, ONCE, { maxCrashes: 0 }],
+  ['that will not run any more', false, { ...ONCE, alone: ['1', '2', '3', '4'] }],
+])('a task %s: alone is %s', async (...[, isTried, crashes, given]) => {
+  start(given);
+  await reserve('s', crashes);
+  await reserve('other');
+  expect(names()).toEqual(isTried ? ['s'] : ['s', 'other']);
+});
+
+test('where Redis takes no note, the task runs all the same', async () => {
+  start({ note: () => Promise.reject(new Error('away')) });
+  await reserve('s', ONCE);
+  await end('s');
+  await reserve('other');
+  expect(names()).toEqual(['other']);
+});
+
+test('a stop leaves no timer behind', async () => {
+  await reserve('long');
+  await reserve('s', ONCE);
+  void dispatcher.stop();
+  expect(clock.pending).toBe(0);
+});

@@ -1,0 +1,60 @@
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import type { NeighbourMemory } from '../../../../src/broker/control/neighbour-memory.ts';
+import { Census } from '../../../../src/worker/peers/task-discovery.ts';
+
+beforeEach(() => void jest.useFakeTimers());
+afterEach(() => void jest.useRealTimers());
+
+test('for workers that come together it asks once, when the last has had time to get ready', async () => {
+  const asked: string[] = [];
+  const memory = {
+    mayAsk: async () => true,
+    remember: async () => undefined,
+    forget: async () => undefined,
+    workers: async () => ['me'],
+  } as unknown as NeighbourMemory;
+  const census = new Census({
+    nodename: 'me',
+    channel: { queues: ['celery'] },
+    memory,
+    memorySeconds: 600,
+    ask: async (method) => {
+      asked.push(method);
+      return { replies: new Map(), isComplete: true };
+    },
+    signal: new AbortController().signal,
+  });
+  const meetings = [];
+  for (let i = 0; i < 100; i += 1) {
+    meetings.push(census.joined());
+    await jest.advanceTimersByTimeAsync(50);
+  }
+  expect([asked, census.isAlone]).toEqual([[], false]);
+  await jest.advanceTimersByTimeAsync(6000);
+  await Promise.all(meetings);
+  expect(asked).toEqual(['registered', 'active_queues']);
+  expect(census.isAlone).toBe(true);
+  void census.joined();
+  await jest.advanceTimersByTimeAsync(3000);
+  expect(asked).toHaveLength(4);
+});
+
+test('a backlog that a worker reports beside its queue is no queue with workers', async () => {
+  const remembered: string[] = [];
+  const census = new Census({
+    nodename: 'me',
+    channel: { queues: ['reports'] },
+    memory: {
+      remember: async (queue: string) => void remembered.push(queue),
+      forget: async () => undefined,
+    } as unknown as NeighbourMemory,
+    memorySeconds: 600,
+    ask: async () => ({
+      replies: new Map([['me', [{ name: 'reports' }, { name: 'celeriac:backlog:reports' }]]]),
+      isComplete: true,
+    }),
+    signal: new AbortController().signal,
+  });
+  await census.take();
+  expect(remembered).toEqual(['reports']);
+});

@@ -1,0 +1,26 @@
+import { expect, test } from '@jest/globals';
+import { KernelKills } from '../../../../../src/worker/pool/parent/oom-kills.ts';
+
+const MIB = 1024 * 1024;
+
+test('a death is explained where the kernel has killed for memory since', () => {
+  let count: number | null = 3;
+  let limit: number | null = 256 * MIB;
+  const kills = new KernelKills(
+    () => count,
+    () => limit,
+  );
+  // Somebody sent the signal.
+  expect(kills.explain()).toBeUndefined();
+  count = 5;
+  expect(kills.explain()).toMatch(/^the memory of the container ran out \(256 MiB\), and the kernel killed it: /u);
+  limit = null;
+  expect(kills.explain()).toBe('the memory of the machine ran out, and the kernel killed it');
+  expect(kills.explain()).toBeUndefined();
+  count = null;
+  expect(kills.explain()).toBeUndefined();
+});
+
+test('nothing is said where nobody counts', () => {
+  expect(new KernelKills(() => null).explain()).toBeUndefined();
+});
