@@ -8,7 +8,7 @@ import type { BrokerKeys } from './base/keys.ts';
 import type { QueueOrderStrategy } from './base/sources.ts';
 import type { Demand } from './fetching/demand.ts';
 import type { Delivery } from './holding/delivery.ts';
-import type { LeaseDeputy } from './leases/lease-keeper.ts';
+import type { LeaseDeputy } from './leases/lease-manager.ts';
 import type { MemberBinding } from './leases/scripts.ts';
 import type { QueueDeclaration } from './routing/queue.ts';
 

@@ -5,7 +5,7 @@
 import type { Backend } from '../backend/backend.ts';
 import type { Config } from '../config/config.ts';
 import { BackendError } from '../errors.ts';
-import { forgetOldJobs } from '../jobs/forgetting.ts';
+import { forgetOldJobs } from '../jobs/forget.ts';
 import { jobKeysAt } from '../jobs/keys.ts';
 import { pruneIndex } from '../jobs/pruning.ts';
 import { FINAL_STATUSES, readStatus, type JobStatus } from '../jobs/status.ts';

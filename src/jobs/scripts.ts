@@ -62,7 +62,7 @@ export const REPLACE = defineScript({
 });
 
 export const NOTE = defineScript({
-  file: 'jobs/lua/job-note.lua',
+  file: 'jobs/lua/job-set-fields.lua',
   call: (keys: JobKeys, id: string, fields: readonly string[]) => ({
     keys: [keys.record(id)],
     args: [keys.settings.metaSeconds, ...fields],
@@ -71,7 +71,7 @@ export const NOTE = defineScript({
 });
 
 export const KEEP = defineScript({
-  file: 'jobs/lua/job-keep.lua',
+  file: 'jobs/lua/job-extend-ttl.lua',
   call: (keys: JobKeys, id: string, seconds: number) => ({
     keys: [keys.meta(id), keys.record(id), keys.pause(id), keys.checkpoint(id), keys.results(id)],
     args: [seconds],

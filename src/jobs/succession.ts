@@ -5,7 +5,7 @@
 import { readCheckpoint } from './checkpoint.ts';
 import { continuedJobs, ownerOf, withoutContinuation } from './continuation.ts';
 import { CHECKPOINT_KEYWORDS } from './message.ts';
-import { noteJob } from './notes.ts';
+import { noteJob } from './status-writer.ts';
 import type { MessageRecord } from './record.ts';
 import type { Candidate } from './scripts.ts';
 import type { JobStore, StoredJob } from './store.ts';

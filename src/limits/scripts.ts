@@ -1,4 +1,4 @@
-/** The scripts of limits. lua/counts.lua and lua/lines.lua describe what they store. Each does a bounded amount of work. */
+/** The scripts of limits. lua/counts.lua and lua/wait-lists.lua describe what they store. Each does a bounded amount of work. */
 import type { BrokerKeys } from '../broker/base/keys.ts';
 import * as reply from '../redis/reply.ts';
 import { defineScript } from '../redis/script.ts';
@@ -92,7 +92,7 @@ export const START = defineScript({
 });
 
 export const GIVE_BACK_SLOTS = defineScript({
-  file: 'limits/lua/give-back-slots.lua',
+  file: 'limits/lua/release-permits.lua',
   call: (keys: BrokerKeys, instance: string, slots: readonly SlotReturn[], mustBeDead: boolean) => ({
     keys: [keys.slots(instance), keys.members, keys.slotOwners],
     args: [
@@ -109,7 +109,7 @@ export const GIVE_BACK_SLOTS = defineScript({
 });
 
 export const FREE_KEPT = defineScript({
-  file: 'limits/lua/free-kept.lua',
+  file: 'limits/lua/release-reserved.lua',
   call: (keys: BrokerKeys, id: string, since: string | null) => ({
     keys: [keys.kept],
     args: [keys.own, id, since ?? ''],
@@ -118,7 +118,7 @@ export const FREE_KEPT = defineScript({
 });
 
 export const CHECK_KEPT = defineScript({
-  file: 'limits/lua/check-kept.lua',
+  file: 'limits/lua/check-reserved.lua',
   call: (keys: BrokerKeys, found: readonly { id: string; since: string; field: string }[]) => ({
     keys: [keys.kept, keys.keptChecks, keys.unacked],
     args: [keys.own, ...found.flatMap(({ id, since, field }) => [id, since, field])],
@@ -127,7 +127,7 @@ export const CHECK_KEPT = defineScript({
 });
 
 export const OPEN_AGAIN = defineScript({
-  file: 'limits/lua/open-again.lua',
+  file: 'limits/lua/reopen-wait-lists.lua',
   call: (keys: BrokerKeys, queue: string, ended: readonly string[], ks: readonly string[]) => ({
     keys: [keys.lines(queue)],
     args: [keys.own, keys.lineName(queue), setOf(ended), ...ks],
@@ -136,7 +136,7 @@ export const OPEN_AGAIN = defineScript({
 });
 
 export const MOVE_ON = defineScript({
-  file: 'limits/lua/move-on.lua',
+  file: 'limits/lua/maintain-wait-lists.lua',
   call: (keys: BrokerKeys, queue: string, ended: readonly string[], isShown: boolean) => ({
     keys: [keys.unackedIndex, keys.waiting(queue), keys.lines(queue), keys.backlog(queue)],
     args: [keys.own, keys.lineName(queue), setOf(ended), bit(isShown)],
@@ -145,7 +145,7 @@ export const MOVE_ON = defineScript({
 });
 
 export const LOOK_AT_LIMITS = defineScript({
-  file: 'limits/lua/look-at-limits.lua',
+  file: 'limits/lua/inspect-limits.lua',
   call: (keys: BrokerKeys, instance: string, queues: readonly string[], most: number) => ({
     keys: [keys.slots(instance)],
     args: [keys.own, most, ...queues.map((queue) => keys.lineName(queue))],

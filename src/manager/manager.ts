@@ -13,7 +13,7 @@ import { BackendError, JobConflictError, JobNotFoundError } from '../errors.ts';
 import { readCheckpoint, savedAtOf } from '../jobs/checkpoint.ts';
 import { CANCELLED, closeJob } from '../jobs/ending.ts';
 import { jobKeysAt } from '../jobs/keys.ts';
-import { forgetJob } from '../jobs/forgetting.ts';
+import { forgetJob } from '../jobs/forget.ts';
 import { FINAL_STATUSES, PAUSED, readStatus } from '../jobs/status.ts';
 import { JobStore, nowText, type StoredJob } from '../jobs/store.ts';
 import { loads } from '../protocol/serializers/json.ts';

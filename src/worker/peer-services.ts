@@ -7,8 +7,8 @@
  *   quiet:   mailbox and gossip end          after the last task, which can be inspected and terminated until then
  *   leave:   worker-offline, the last event
  */
-import { Askers } from '../broker/control/askers.ts';
-import { Chores } from '../broker/chores.ts';
+import { Askers } from '../broker/control/requesters.ts';
+import { Chores } from '../broker/background-runner.ts';
 import { revokedStore } from '../broker/control/revoked-store.ts';
 import { sweepReplyQueues } from '../broker/control/reply-queue.ts';
 import { NeighbourMemory } from '../broker/control/neighbour-memory.ts';

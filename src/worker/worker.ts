@@ -15,7 +15,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import { openBackend } from '../backend/open.ts';
-import { explainRefusal } from '../broker/base/refusals.ts';
+import { explainRefusal } from '../broker/base/error-hints.ts';
 import type { Celeriac } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
 import { WorkerShutdownError } from '../errors.ts';

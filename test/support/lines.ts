@@ -2,7 +2,7 @@
 import type { Holder } from '../../src/broker/base/holder.ts';
 import { Delivery } from '../../src/broker/holding/delivery.ts';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
-import { Lines, type LinesOptions } from '../../src/limits/lines.ts';
+import { Lines, type LinesOptions } from '../../src/limits/wait-lists.ts';
 import type { Applicant } from '../../src/limits/scripts.ts';
 import type { RedisPort } from '../../src/redis/port.ts';
 import { openSubscriber } from '../../src/redis/subscriber.ts';

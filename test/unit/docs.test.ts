@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { workerCommand } from '../../src/cli/commands/worker.ts';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
-import { aclRule } from '../../src/broker/base/refusals.ts';
+import { aclRule } from '../../src/broker/base/error-hints.ts';
 import { camelCase, SETTING_NAMES, SETTINGS, type Row } from '../../src/config/table.ts';
 import { dumps, loads } from '../../src/protocol/serializers/json.ts';
 

@@ -1,7 +1,7 @@
 /** Who sends the body of a chord that is counted outside of Redis. A lock expires, so a dead owner blocks nobody for long. */
 import * as reply from '../../redis/reply.ts';
 import { defineScript } from '../../redis/script.ts';
-import { patiently, type Patience } from '../redis/patience.ts';
+import { patiently, type Patience } from '../redis/retrying-reads.ts';
 
 const SET_LOCK = defineScript({
   file: 'backend/polled/lua/set-completion-lock.lua',

@@ -18,7 +18,7 @@ import type { ResultKeys } from './keys.ts';
 import type { WaitOptions } from '../awaited-results.ts';
 import { MetaCache } from '../meta-cache.ts';
 import { type MetaCodec, pendingMeta } from '../meta-codec.ts';
-import { type Patience, patiently } from './patience.ts';
+import { type Patience, patiently } from './retrying-reads.ts';
 import { ResultWaiter } from './result-waiter.ts';
 import { ResultWriter } from './result-writer.ts';
 import { retryPolicy, type RetrySettings } from '../retry-policy.ts';

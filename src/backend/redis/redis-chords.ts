@@ -11,7 +11,7 @@ import { sleep } from '../../util/async/sleep.ts';
 import type { ChordEnd, ChordPart, Chords, PartAnswer } from '../chords.ts';
 import type { MetaCodec } from '../meta-codec.ts';
 import type { ResultKeys } from './keys.ts';
-import { type Patience, patiently } from './patience.ts';
+import { type Patience, patiently } from './retrying-reads.ts';
 import { ADD_PARTS, BEGIN_CHORD, END_CHORD, RENEW_CHORD_LOCK, type PartToAdd } from './scripts.ts';
 
 export interface RedisChordsOptions {

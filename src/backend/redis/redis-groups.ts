@@ -6,7 +6,7 @@ import { isPlainObject } from '../../util/values/objects.ts';
 import type { Groups } from '../groups.ts';
 import type { MetaCodec } from '../meta-codec.ts';
 import type { ResultKeys } from './keys.ts';
-import { type Patience, patiently } from './patience.ts';
+import { type Patience, patiently } from './retrying-reads.ts';
 
 export interface RedisGroupsOptions {
   readonly redis: RedisPort;

@@ -2,7 +2,7 @@
 import { inSlotOf } from '../../redis/hash-tag.ts';
 import { clusterPrefixOf, type RedisCommand, type RedisPort } from '../../redis/port.ts';
 import type { KeyValue } from '../key-value.ts';
-import { type Patience, patiently } from './patience.ts';
+import { type Patience, patiently } from './retrying-reads.ts';
 import { TAKE_TURN } from './scripts.ts';
 
 export class RedisKeyValue implements KeyValue {

@@ -37,7 +37,7 @@ export const STORE = defineScript({
 });
 
 export const TAKE_TURN = defineScript({
-  file: 'backend/redis/lua/take-turn.lua',
+  file: 'backend/redis/lua/reserve-rate.lua',
   call: (key: string, limit: number, perSeconds: number) => ({ keys: [key], args: [limit, perSeconds] }),
   reply: reply.integer,
 });

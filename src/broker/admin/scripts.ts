@@ -12,7 +12,7 @@ interface PageSize {
 
 /** `behind` says how many messages the reader has left behind it, and which was the last. */
 export const READ_ON = defineScript({
-  file: 'broker/admin/lua/read-on.lua',
+  file: 'broker/admin/lua/read-list-page.lua',
   call: (list: string, behind: { readonly count: number; readonly last: Buffer } | undefined, page: PageSize) => ({
     keys: [list],
     args: [behind?.count ?? 0, behind?.last ?? '', page.count, page.bytes],
@@ -60,7 +60,7 @@ export const READ_DEAD_LETTERS = defineScript({
 });
 
 export const RELEASE = defineScript({
-  file: 'broker/admin/lua/release.lua',
+  file: 'broker/admin/lua/release-dead-letter.lua',
   call: (
     id: CallId,
     keys: BrokerKeys,

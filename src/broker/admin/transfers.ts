@@ -4,7 +4,7 @@
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/port.ts';
-import { AnsweredCalls } from '../holding/answered-calls.ts';
+import { AnsweredCalls } from '../holding/idempotent-calls.ts';
 import { Membership } from '../leases/membership.ts';
 import { ACK, PUT_BACK } from '../holding/scripts.ts';
 import { HOLD_DEFERRED, type Origin } from '../places/scripts.ts';

@@ -16,7 +16,7 @@ export interface SourceLists {
 
 /** Up to this many lists, each gets a blocking pop. With more, only step 0 and the lists that have had a message do. */
 const WATCH_ALL = 8;
-/** The most sockets for blocking pops. fetching/side-look.ts polls the remaining lists. */
+/** The most sockets for blocking pops. fetching/list-poller.ts polls the remaining lists. */
 const MAX_WATCHED = 32;
 
 export class Sources {

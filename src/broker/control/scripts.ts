@@ -74,20 +74,20 @@ export const REMEMBER = defineScript({
 });
 
 export const ALL_REMEMBERED = defineScript({
-  file: 'broker/control/lua/all-remembered.lua',
+  file: 'broker/control/lua/list-remembered.lua',
   call: (sets: readonly string[]) => ({ keys: sets }),
   reply: reply.list(reply.text),
 });
 
 /** @returns those of `names` that the set remembers */
 export const REMEMBERED = defineScript({
-  file: 'broker/control/lua/remembered.lua',
+  file: 'broker/control/lua/filter-remembered.lua',
   call: (set: string, names: readonly string[]) => ({ keys: [set], args: names }),
   reply: reply.list(reply.text),
 });
 
 export const KEEP_REVOKED = defineScript({
-  file: 'broker/control/lua/keep-revoked.lua',
+  file: 'broker/control/lua/store-revoked.lua',
   call: (
     keys: BrokerKeys,
     set: string,

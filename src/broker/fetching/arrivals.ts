@@ -3,7 +3,7 @@ import type { Envelope } from '../../protocol/envelope.ts';
 import type { Sources } from '../base/sources.ts';
 import { Claim } from '../holding/claim.ts';
 import { Delivery } from '../holding/delivery.ts';
-import type { InHand } from '../holding/in-hand.ts';
+import type { InHand } from '../holding/in-flight.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import type { FilledInboxes } from './blocking-waits.ts';
 import type { Inboxes } from './inboxes.ts';

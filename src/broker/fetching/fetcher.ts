@@ -1,6 +1,6 @@
 /**
  * The loop that takes messages while the worker has demand. Its sources take turns, so that none starves another: lines
- * (from-lines.ts), inboxes (arrivals.ts), parked messages (from-parked.ts) and the queues' lists (from-lists.ts). When all are
+ * (from-wait-lists.ts), inboxes (arrivals.ts), parked messages (from-parked.ts) and the queues' lists (from-lists.ts). When all are
  * empty it blocks (blocking-waits.ts). Only one turn runs at a time.
  */
 import { RedisReplyError } from '../../errors.ts';
@@ -8,20 +8,20 @@ import type { RedisPort } from '../../redis/port.ts';
 import { backoffMs } from '../../util/async/backoff.ts';
 import { LastingTrouble } from '../../util/async/lasting-trouble.ts';
 import { Nudge } from '../../util/async/nudge.ts';
-import { explainWithKey, kindOf, REFUSAL_BACKOFF } from '../base/refusals.ts';
+import { explainWithKey, kindOf, REFUSAL_BACKOFF } from '../base/error-hints.ts';
 import type { Waiting } from '../base/waiting.ts';
 import { Delivery } from '../holding/delivery.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import { Arrivals } from './arrivals.ts';
 import { BlockingWaits } from './blocking-waits.ts';
 import { MAX_BATCH, type Demand } from './demand.ts';
-import { FromLines } from './from-lines.ts';
+import { FromLines } from './from-wait-lists.ts';
 import { FromLists, type FromListsOptions } from './from-lists.ts';
 import { FromParked } from './from-parked.ts';
 import { Inboxes } from './inboxes.ts';
 import { Intake, type IntakeOptions } from './intake.ts';
 import { NO_MEMBER } from './scripts.ts';
-import { SideLook } from './side-look.ts';
+import { SideLook } from './list-poller.ts';
 
 export interface FetcherOptions extends IntakeOptions, FromListsOptions {
   readonly openBlocking: () => RedisPort;

@@ -6,7 +6,7 @@ import { AsideCheck, type AsideCheckOptions } from './aside-check.ts';
 import { MAX_BATCH, MAX_BATCH_BYTES, type Demand } from './demand.ts';
 import type { Inbox, Inboxes } from './inboxes.ts';
 import type { Intake } from './intake.ts';
-import type { PassedBy } from './passed-by.ts';
+import type { PassedBy } from './skipped-tasks.ts';
 import { TAKE } from './scripts.ts';
 import { CommonShape } from './shape.ts';
 import type { Refill, ThrottledTasks } from './throttled-tasks.ts';

@@ -4,7 +4,7 @@ import { parseEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { Delivery } from '../holding/delivery.ts';
-import { InHand } from '../holding/in-hand.ts';
+import { InHand } from '../holding/in-flight.ts';
 import type { Unacked } from '../holding/unacked.ts';
 
 export interface IntakeOptions {

@@ -66,7 +66,7 @@ export const TAKE = defineScript({
 
 /** In the reply, `queue` is an index into `queues`. */
 export const DUE = defineScript({
-  file: 'broker/fetching/lua/due.lua',
+  file: 'broker/fetching/lua/take-due.lua',
   call: (keys: BrokerKeys, instance: string, queues: readonly string[], maxCount: number, maxBytes: number) => ({
     keys: [...holdKeys(keys, instance), keys.member(instance), ...queues.map((queue) => keys.parked(queue))],
     args: [maxCount, maxBytes],

@@ -8,7 +8,7 @@
  */
 import { Batcher } from '../../util/async/batcher.ts';
 import type { Delivery } from '../holding/delivery.ts';
-import { Marks, onlyTask, showsTask, type PassedBy } from './passed-by.ts';
+import { Marks, onlyTask, showsTask, type PassedBy } from './skipped-tasks.ts';
 
 export interface ThrottledTasksOptions {
   readonly passedBy: PassedBy;

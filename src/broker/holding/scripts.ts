@@ -57,7 +57,7 @@ export interface PutBack {
 }
 
 export const PUT_BACK = defineScript({
-  file: 'broker/holding/lua/put-back.lua',
+  file: 'broker/holding/lua/requeue.lua',
   call: (id: CallId, keys: BrokerKeys, { owner, to, deadInstance = '', messages }: PutBack) =>
     once(id, {
       keys: [keys.unacked, keys.unackedIndex, owner, keys.members],
@@ -71,7 +71,7 @@ export const PUT_BACK = defineScript({
 });
 
 export const TAKE_BACK = defineScript({
-  file: 'broker/holding/lua/take-back.lua',
+  file: 'broker/holding/lua/undo-ack.lua',
   call: (id: CallId, keys: BrokerKeys, instance: string, list: string, message: string) =>
     once(id, { keys: [list, keys.held(instance)], args: [message] }),
   reply: reply.ignored,
@@ -108,7 +108,7 @@ export function failedEntry({ queue, reason, message, deadLetterQueue }: FailedM
 }
 
 export const KEEP_FAILED = defineScript({
-  file: 'broker/holding/lua/keep-failed.lua',
+  file: 'broker/holding/lua/dead-letter-failed.lua',
   call: (
     id: CallId,
     keys: BrokerKeys,
@@ -163,7 +163,7 @@ export const CLAIM = defineScript({
 
 /** @returns how many messages went back */
 export const GIVE_BACK = defineScript({
-  file: 'broker/holding/lua/give-back.lua',
+  file: 'broker/holding/lua/requeue-inboxes.lua',
   call: (inboxes: readonly (readonly [inbox: string, list: string])[]) => ({ keys: inboxes.flat() }),
   reply: reply.integer,
 });
@@ -195,7 +195,7 @@ export const READ_SMALL_ENTRIES = defineScript({
 });
 
 export const LOOK_AT_PARKED = defineScript({
-  file: 'broker/holding/lua/look-at-parked.lua',
+  file: 'broker/holding/lua/read-parked.lua',
   call: (keys: BrokerKeys, queue: string, maxFields: number) => ({
     keys: [keys.parked(queue), keys.consumers(queue)],
     args: [maxFields],
@@ -204,7 +204,7 @@ export const LOOK_AT_PARKED = defineScript({
 });
 
 export const READ_LINES = defineScript({
-  file: 'broker/holding/lua/read-lines.lua',
+  file: 'broker/holding/lua/read-wait-lists.lua',
   call: (keys: BrokerKeys, queue: string, names: readonly string[], first: number, last: number) => ({
     keys: [keys.waiting(queue), ...names.map((name) => keys.line(queue, name))],
     args: [first, last],
@@ -213,7 +213,7 @@ export const READ_LINES = defineScript({
 });
 
 export const OTHER_CONSUMERS = defineScript({
-  file: 'broker/holding/lua/other-consumers.lua',
+  file: 'broker/holding/lua/count-other-consumers.lua',
   call: (keys: BrokerKeys, queue: string, instance: string) => ({ keys: [keys.consumers(queue)], args: [instance] }),
   reply: reply.integer,
 });

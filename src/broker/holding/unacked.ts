@@ -9,7 +9,7 @@ import type { RedisPort } from '../../redis/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import type { FailedMessage, Holder } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import { AnsweredCalls } from './answered-calls.ts';
+import { AnsweredCalls } from './idempotent-calls.ts';
 import { toFirstList, unmarked, type EntryReader, type Rewrite } from './entries.ts';
 import {
   ACK,

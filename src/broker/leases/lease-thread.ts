@@ -8,7 +8,7 @@ import { parentPort, Worker, workerData } from 'node:worker_threads';
 import { openRedis } from '../../redis/connection.ts';
 import { untiring } from '../../redis/options.ts';
 import { endProcess } from '../../util/system/end-process.ts';
-import type { LeaseOrder, LeaseThreadData } from './lease-keeper.ts';
+import type { LeaseOrder, LeaseThreadData } from './lease-manager.ts';
 import { LeaseRenewal, type LeaseReport } from './lease-renewal.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 

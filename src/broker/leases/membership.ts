@@ -9,9 +9,9 @@
 import { v7 as uuidv7 } from 'uuid';
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/port.ts';
-import type { LifeNotes, Trial } from './death.ts';
+import type { LifeNotes, Trial } from './crash-suspects.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import { LeaseKeeper, type LeaseConnection, type LeaseDeputy } from './lease-keeper.ts';
+import { LeaseKeeper, type LeaseConnection, type LeaseDeputy } from './lease-manager.ts';
 import { BIND_MEMBER, JOIN, LEAVE, NOTE, REHEARSE, type LeaseKeys, type MemberBinding } from './scripts.ts';
 import { sleep } from '../../util/async/sleep.ts';
 
@@ -29,7 +29,7 @@ export interface MembershipOptions {
   readonly deputy?: LeaseDeputy | undefined;
   /** How the lease thread reaches Redis. Plain data, since it is sent to the thread. */
   readonly connection: LeaseConnection;
-  /** The member runs tasks, so its record has the notes for death.ts. @defaultValue false */
+  /** The member runs tasks, so its record has the notes for crash-suspects.ts. @defaultValue false */
   readonly runsTasks?: boolean;
   /** Called after the process joined anew under another instance. */
   readonly onRejoined: (instance: string) => void;

@@ -53,7 +53,7 @@ export const RENEW = defineScript({
 
 /** `hash` is the key of a member's record or of its answers. */
 export const NOTE = defineScript({
-  file: 'broker/leases/lua/note.lua',
+  file: 'broker/leases/lua/set-member-field.lua',
   call: (keys: BrokerKeys, hash: string, field: string, value: RedisArgument) => ({
     keys: [hash, keys.members],
     args: [field, value],
@@ -94,13 +94,13 @@ export const LEAVE = defineScript({
 });
 
 export const DEAD_MEMBERS = defineScript({
-  file: 'broker/leases/lua/dead-members.lua',
+  file: 'broker/leases/lua/list-dead-members.lua',
   call: (keys: BrokerKeys) => ({ keys: [keys.members] }),
   reply: reply.list(reply.text),
 });
 
 export const SURVEY = defineScript({
-  file: 'broker/leases/lua/survey.lua',
+  file: 'broker/leases/lua/check-maintenance.lua',
   call: (keys: BrokerKeys, queues: readonly string[]) => ({
     keys: [keys.members, keys.paused, ...queues.flatMap((queue) => [keys.waiting(queue), keys.backlog(queue)])],
   }),
@@ -118,7 +118,7 @@ export const BIND_MEMBER = defineScript({
 
 /** `instance` must not be a member yet. */
 export const REHEARSE = defineScript({
-  file: 'broker/leases/lua/rehearse.lua',
+  file: 'broker/leases/lua/check-permissions.lua',
   call: (keys: BrokerKeys, instance: string) => ({ keys: [keys.member(instance)] }),
   reply: reply.ignored,
 });

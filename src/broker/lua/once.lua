@@ -2,7 +2,7 @@
 -- ack would find nothing to acknowledge and report a lost lease, or would end a newer hold of the same tag.
 --
 -- Each call has a number, and its answer is stored in a field of `answers:<instance>`. A resent call gets the stored answer.
--- The client reuses a field once it has received the answer (holding/answered-calls.ts).
+-- The client reuses a field once it has received the answer (holding/idempotent-calls.ts).
 --
 -- KEYS  1 answers:<instance>    ARGV  1 that field, or '' to store no answer, 2 number of the call
 

@@ -8,10 +8,10 @@ import { randomUUID } from 'node:crypto';
 import type { RedisPort } from '../../redis/port.ts';
 import { envelopeIn } from '../../protocol/redelivery.ts';
 import { repeatable } from '../base/once.ts';
-import { linedUp } from '../holding/lined-up.ts';
+import { linedUp } from '../holding/wait-list-reader.ts';
 import { OTHER_CONSUMERS } from '../holding/scripts.ts';
 import { countAll, countQueues, type QueueCounts } from './count.ts';
-import { giveBackDeferred } from './give-back.ts';
+import { giveBackDeferred } from './requeue-deferred.ts';
 import { readMembers, type Member } from './members.ts';
 import {
   readMessage,

@@ -2,7 +2,7 @@
 import { ResultKeys } from '../../backend/redis/keys.ts';
 import { resultTarget } from '../../backend/open.ts';
 import { boundQueues } from '../../broker/admin/bound-queues.ts';
-import { explainRefusal } from '../../broker/base/refusals.ts';
+import { explainRefusal } from '../../broker/base/error-hints.ts';
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { Celeriac } from '../../client/app.ts';

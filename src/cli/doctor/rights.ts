@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import type { ResultKeys } from '../../backend/redis/keys.ts';
 import type { BrokerKeys } from '../../broker/base/keys.ts';
-import { explainRefusal } from '../../broker/base/refusals.ts';
+import { explainRefusal } from '../../broker/base/error-hints.ts';
 import { REHEARSE } from '../../broker/leases/scripts.ts';
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/port.ts';

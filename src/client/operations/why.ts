@@ -7,7 +7,7 @@ import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import type { ArrivingMessage, DeferredMessage, Found, HeldMessage, QueuedMessage } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
-import { standingOf } from '../../limits/standing.ts';
+import { standingOf } from '../../limits/wait-position.ts';
 import { blockerOf } from '../../limits/unique/uniques.ts';
 import { REVOKED, STARTED, SUCCESS } from '../../protocol/states.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';

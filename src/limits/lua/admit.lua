@@ -9,7 +9,7 @@
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
---- @include "limits/lua/slots.lua"
+--- @include "limits/lua/permits.lua"
 --- @include "redis/lua/full-memory.lua"
 
 local index_key, held_key, slots_key, owners_key = KEYS[1], KEYS[2], KEYS[3], KEYS[4]

@@ -11,7 +11,7 @@
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/membership.lua"
 --- @include "broker/lua/scores.lua"
---- @include "limits/lua/slots.lua"
+--- @include "limits/lua/permits.lua"
 --- @include "redis/lua/full-memory.lua"
 
 local unacked_key, index_key, held_key, member_key, slots_key, owners_key = unpack(KEYS, 1, 6)
@@ -115,7 +115,7 @@ local function serve_queue(number, q)
       looks = looks + 1
       local limit_ahead = limit_ahead_of(k)
       if limit_ahead then
-        -- move-on.lua or a worker of an earlier release has opened it.
+        -- maintain-wait-lists.lua or a worker of an earlier release has opened it.
         redis.call('ZADD', lines_key, '+inf', k)
         move_up(q, limit_ahead, k)
       elseif serve(number, q, k, #open == 1 and most - count or 1) then

@@ -4,7 +4,7 @@
  * Celery's, which each worker counts for itself.
  */
 import { ConfigError } from '../../errors.ts';
-import type { Allowance } from '../../limits/allowances.ts';
+import type { Allowance } from '../../limits/limit-config.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { isKeyNames, type KeyNames } from '../arguments/argument-key.ts';

@@ -9,8 +9,8 @@ import type { Config } from '../../config/config.ts';
 import { eventRoutingKey } from '../../events/event.ts';
 import { ownSerializer } from '../../protocol/serializers/own-serializers.ts';
 import { siblingModule } from '../../util/system/sibling-module.ts';
-import type { LeaseDeputy } from '../../broker/leases/lease-keeper.ts';
-import type { LeaseConnection } from '../../broker/leases/lease-keeper.ts';
+import type { LeaseDeputy } from '../../broker/leases/lease-manager.ts';
+import type { LeaseConnection } from '../../broker/leases/lease-manager.ts';
 import type { WorkerState } from '../request/state.ts';
 
 /** Data that the thread is started with: structured-clone data. */

@@ -4,7 +4,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { bindingMember } from '../../broker/routing/bindings.ts';
-import type { Askers } from '../../broker/control/askers.ts';
+import type { Askers } from '../../broker/control/requesters.ts';
 import type { Channel } from '../../broker/channel.ts';
 import { sendReply } from '../../broker/control/replies.ts';
 import { Places } from '../../broker/places/places.ts';

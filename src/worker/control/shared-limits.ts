@@ -2,7 +2,7 @@
 import type { Channel } from '../../broker/channel.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import { ConfigError } from '../../errors.ts';
-import type { Allowance } from '../../limits/allowances.ts';
+import type { Allowance } from '../../limits/limit-config.ts';
 import type { Logger } from '../../log.ts';
 import type { Config } from '../../config/config.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
@@ -23,7 +23,7 @@ export function sharedLimitCommands({ channel, broker, logger, app, types }: Sha
   const { keys } = broker;
   return {
     limits: command('limits', [OTHERS], async () => {
-      const { lookAtLimits } = await import('../../limits/allowances.ts');
+      const { lookAtLimits } = await import('../../limits/limit-config.ts');
       const { takenKeys } = await import('../../limits/unique/uniques.ts');
       const { isEndedLimit } = await import('../gates/stale-limits.ts');
       const queueLimits = new Map(Object.entries(app.config.celeriacQueueLimits));
@@ -35,7 +35,7 @@ export function sharedLimitCommands({ channel, broker, logger, app, types }: Sha
     limit: command('limit', ['name', 'what', 'value?', OTHERS], async ({ name, what, value }) => {
       if (typeof name !== 'string') throw valueError(`name must be the name of a limit, not ${pyRepr(name)}`);
       const change = changeOf(what, value);
-      const { changeAllowance, limitNames } = await import('../../limits/allowances.ts');
+      const { changeAllowance, limitNames } = await import('../../limits/limit-config.ts');
       if (!(await changeAllowance(channel.redis, keys, channel.queues, limitName(name), change))) {
         const nearest = nearestName(name, (await limitNames(channel.redis, keys)).map(decodeURIComponent));
         return nok(nearest === null ? 'unknown limit' : `unknown limit (did you mean ${pyRepr(nearest)}?)`);

@@ -1,6 +1,6 @@
 /**
  * Finds the task that kills workers. Every task that a worker held at its death is a suspect. Each suspect starts while no other
- * task starts, and the worker's member record names it (broker/leases/death.ts). If the worker dies then, that task is to blame.
+ * task starts, and the worker's member record names it (broker/leases/crash-suspects.ts). If the worker dies then, that task is to blame.
  *
  *   a suspect is next -> no other task starts until the running ones have ended, or its time has passed
  *                     -> noted in Redis -> runs -> it ends, or its time passes -> the note is removed -> other tasks start
@@ -8,7 +8,7 @@
  * The suspects of one death share the time for which they may hold up other tasks. That time is short at first, because most
  * killers kill at once and nearly all suspects are innocent. It grows with each further death, which has fewer suspects.
  */
-import type { Trial } from '../../broker/leases/death.ts';
+import type { Trial } from '../../broker/leases/crash-suspects.ts';
 import type { Logger } from '../../log.ts';
 import type { Clock } from '../../util/async/clock.ts';
 import type { Request } from '../request/request.ts';

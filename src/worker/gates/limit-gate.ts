@@ -6,7 +6,7 @@
  * does not come again.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
-import type { Lines } from '../../limits/lines.ts';
+import type { Lines } from '../../limits/wait-lists.ts';
 import type { Logger } from '../../log.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
 import { BadKey, keyReader, type KeyNames, type KeyReader } from '../../tasks/arguments/argument-key.ts';

@@ -5,8 +5,8 @@
 import type { Channel } from '../../broker/channel.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import { ConfigError } from '../../errors.ts';
-import { declareLimits, limitNames, reopenLines, type Allowance } from '../../limits/allowances.ts';
-import { Lines, type LinesOptions } from '../../limits/lines.ts';
+import { declareLimits, limitNames, reopenLines, type Allowance } from '../../limits/limit-config.ts';
+import { Lines, type LinesOptions } from '../../limits/wait-lists.ts';
 import type { Logger } from '../../log.ts';
 import { untiring } from '../../redis/options.ts';
 import { openSubscriber } from '../../redis/subscriber.ts';

@@ -10,7 +10,7 @@
  */
 import type { Backend } from '../../backend/backend.ts';
 import { shouldStore } from '../../backend/should-store.ts';
-import { AnsweredCalls } from '../../broker/holding/answered-calls.ts';
+import { AnsweredCalls } from '../../broker/holding/idempotent-calls.ts';
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { PlaceSettings } from '../../broker/places/place.ts';

@@ -9,7 +9,7 @@ import type { Backend } from '../../backend/backend.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { RedisReplyError, WorkerShutdownError } from '../../errors.ts';
 import { RESUMES_HEADER } from '../../jobs/message.ts';
-import { noteJob } from '../../jobs/notes.ts';
+import { noteJob } from '../../jobs/status-writer.ts';
 import { recordOf, type MessageRecord } from '../../jobs/record.ts';
 import { readStatus } from '../../jobs/status.ts';
 import type { Shelving, JobStore, Start, StoredJob } from '../../jobs/store.ts';

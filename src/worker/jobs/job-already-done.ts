@@ -9,7 +9,7 @@ import { nowText, type JobStore } from '../../jobs/store.ts';
 import type { Logger } from '../../log.ts';
 import type { Request } from '../request/request.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
-import { noteJob } from '../../jobs/notes.ts';
+import { noteJob } from '../../jobs/status-writer.ts';
 import type { Succession } from './job-succession.ts';
 import { takeOutcome } from '../canvas/mirror-outcome.ts';
 

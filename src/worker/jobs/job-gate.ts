@@ -29,7 +29,7 @@ import { REVOKED } from '../../protocol/states.ts';
 import { isOutage } from '../../redis/trouble.ts';
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
 import { endAs } from './job-already-done.ts';
-import { noteJob } from '../../jobs/notes.ts';
+import { noteJob } from '../../jobs/status-writer.ts';
 import { stopSentence } from './job-log-messages.ts';
 import { fateOf } from './job-revoked.ts';
 import { JobSuccession } from './job-succession.ts';

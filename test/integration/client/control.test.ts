@@ -11,7 +11,7 @@ import { parseRedisTarget } from '../../../src/redis/url.ts';
 import { testPort } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
-import { SlowLine } from '../../support/slow-line.ts';
+import { SlowLine } from '../../support/slow-network.ts';
 import { until } from '../../support/until.ts';
 
 interface Asked {

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { aclRule } from '../../../src/broker/base/refusals.ts';
+import { aclRule } from '../../../src/broker/base/error-hints.ts';
 import { examine } from '../../../src/cli/doctor/examine.ts';
 import { Celeriac, chord, JobManager, RedBeat } from '../../../src/index.ts';
 import type { Settings } from '../../../src/types.ts';

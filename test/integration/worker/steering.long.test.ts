@@ -1,7 +1,7 @@
 /** A worker that is steered from afar: revokes that hold, tasks that are terminated, queues that come and go, bad messages. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { Askers } from '../../../src/broker/control/askers.ts';
+import { Askers } from '../../../src/broker/control/requesters.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/client/app.ts';
 import type { RedisPort } from '../../../src/redis/port.ts';

@@ -4,7 +4,7 @@ import type { Delivery } from '../../../src/broker/holding/delivery.ts';
 import type { Demand } from '../../../src/broker/fetching/demand.ts';
 import { Fetcher } from '../../../src/broker/fetching/fetcher.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { PassedBy } from '../../../src/broker/fetching/passed-by.ts';
+import { PassedBy } from '../../../src/broker/fetching/skipped-tasks.ts';
 import { ThrottledTasks } from '../../../src/broker/fetching/throttled-tasks.ts';
 import { Sources } from '../../../src/broker/base/sources.ts';
 import type { Unacked } from '../../../src/broker/holding/unacked.ts';

@@ -13,7 +13,7 @@
 --- @include "broker/lua/hold.lua"
 --- @include "broker/lua/membership.lua"
 --- @include "broker/lua/once.lua"
---- @include "broker/admin/lua/still-behind.lua"
+--- @include "broker/admin/lua/count-remaining.lua"
 
 local unacked_key, index_key, held_key, member_key, list_key = unpack(KEYS, 2)
 

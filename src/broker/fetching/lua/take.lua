@@ -12,7 +12,7 @@
 --- @include "broker/lua/membership.lua"
 --- @include "broker/fetching/lua/is-later.lua"
 --- @include "broker/fetching/lua/judge.lua"
---- @include "broker/fetching/lua/pass-by.lua"
+--- @include "broker/fetching/lua/skip-tasks.lua"
 
 -- A message that will be parked, or will wait for a limit, needs no slot. Up to this many are taken beyond the demand. Else a
 -- worker with one slot would park one message a call, and a task behind a million of them would wait for hours.

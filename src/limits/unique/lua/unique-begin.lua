@@ -5,7 +5,7 @@
 -- ARGV   2... for each call, the values in FIELDS (BeginningCall in scripts.ts)
 -- Reply  for each call: { 'lost' } if it must not start, { 'awaited' } if waiters should be woken, else { 'done' }
 --- @include "redis/lua/full-memory.lua"
---- @include "limits/unique/lua/letting-go.lua"
+--- @include "limits/unique/lua/release-key.lua"
 
 local FIELDS = { 'key', 'id', 'tag', 'instance', 'mode', 'until_started', 'is_acknowledged', 'stored' }
 

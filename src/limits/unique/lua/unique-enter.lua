@@ -6,7 +6,7 @@
 --        { 'run' }, { 'later' }, { 'copy' }, { 'duplicate', id }, { 'search', id, queue, token },
 --        { 'wait', seconds, time, '1' if another message was woken }, { 'ended', seconds, time, id, '1' if stored }
 --- @include "redis/lua/full-memory.lua"
---- @include "limits/unique/lua/life.lua"
+--- @include "limits/unique/lua/holder-liveness.lua"
 --- @include "limits/unique/lua/waiters.lua"
 
 local FIELDS = {

@@ -4,7 +4,7 @@
 -- ARGV   2... for each call, the values in FIELDS (ReleasingCall in scripts.ts)
 -- Reply  for each call: { 'awaited' } if waiters should be woken, else { 'done' }
 --- @include "redis/lua/full-memory.lua"
---- @include "limits/unique/lua/letting-go.lua"
+--- @include "limits/unique/lua/release-key.lua"
 --- @include "limits/unique/lua/waiters.lua"
 
 local FIELDS = { 'key', 'id', 'tag', 'instance', 'mode', 'until_started', 'run', 'stored' }

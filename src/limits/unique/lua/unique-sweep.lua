@@ -4,8 +4,8 @@
 -- ARGV   2 cursor, 3 '1' if leases say nothing now, 4... tokens of holders whose message a search did not find
 -- Reply  { next cursor, number deleted, { id, queue, token, 1 if older than a day, ... } of the unseen holders }
 --- @include "redis/lua/full-memory.lua"
---- @include "limits/unique/lua/letting-go.lua"
---- @include "limits/unique/lua/life.lua"
+--- @include "limits/unique/lua/release-key.lua"
+--- @include "limits/unique/lua/holder-liveness.lua"
 
 local missing = {}
 for i = 4, #ARGV do missing[ARGV[i]] = true end

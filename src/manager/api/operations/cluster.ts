@@ -4,7 +4,7 @@ import { backlogOwner } from '../../../broker/base/keys.ts';
 import type { Celeriac } from '../../../client/app.ts';
 import type { PauseReport } from '../../../client/operations/pausing.ts';
 import { InputError } from '../../../errors.ts';
-import type { LimitFigures } from '../../../limits/allowances.ts';
+import type { LimitFigures } from '../../../limits/limit-config.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import { counted, Done, Nothing, operation, textOrNone } from './operation.ts';

@@ -1,6 +1,6 @@
 /** Tasks that may have killed a worker: each begins while no other does, and for how long that is so. */
 import { beforeEach, expect, test } from '@jest/globals';
-import type { Trial } from '../../../../src/broker/leases/death.ts';
+import type { Trial } from '../../../../src/broker/leases/crash-suspects.ts';
 import { resolveConfig } from '../../../../src/config/config.ts';
 import type { Crashes } from '../../../../src/protocol/crashes.ts';
 import type { Outcome } from '../../../../src/tasks/outcome/outcome.ts';

@@ -15,7 +15,7 @@
 
 --- @include "limits/lua/counts.lua"
 
--- How far ahead of the clock a waiting message is scored, so that no sweep restores it. move-on.lua renews the score.
+-- How far ahead of the clock a waiting message is scored, so that no sweep restores it. maintain-wait-lists.lua renews the score.
 local AHEAD_SECONDS = 3600
 
 local function waiting_score() return string.format('%.6f', clock + AHEAD_SECONDS) end

@@ -3,8 +3,8 @@
 --   slots:instance   slot -> MessagePack of { the k in which it has a place... }, with `starts` by k for rates, and with
 --                    `id`, `ordered` and `q` for `keepOrder`
 
---- @include "limits/lua/kept.lua"
---- @include "limits/lua/lines.lua"
+--- @include "limits/lua/reserved-permits.lua"
+--- @include "limits/lua/wait-lists.lua"
 --- @include "redis/lua/batches.lua"
 
 local new_slots = {}

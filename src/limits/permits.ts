@@ -1,12 +1,12 @@
 /**
- * The slots of one worker: what each of its tasks has taken from limits (lua/slots.lua). In memory a slot is called
+ * The slots of one worker: what each of its tasks has taken from limits (lua/permits.lua). In memory a slot is called
  * `<instance>/<name>`, because a worker that loses its lease goes on as another instance.
  */
-import type { AnsweredCalls } from '../broker/holding/answered-calls.ts';
+import type { AnsweredCalls } from '../broker/holding/idempotent-calls.ts';
 import type { PlaceSettings } from '../broker/places/place.ts';
 import type { RedisPort } from '../redis/port.ts';
 import { Gathering } from '../util/async/gathering.ts';
-import { abandonedPlaces } from './kept-places.ts';
+import { abandonedPlaces } from './reserved-permits.ts';
 import { FREE_KEPT, GIVE_BACK_SLOTS, type SlotReturn } from './scripts.ts';
 
 export interface SlotsOptions {

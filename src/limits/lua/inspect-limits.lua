@@ -3,7 +3,7 @@
 -- KEYS  1 slots:<instance>    ARGV  1 prefix, 2 the most k, 3... q
 -- Returns { k, how many have a place, how many wait, ... }.
 
---- @include "limits/lua/lines.lua"
+--- @include "limits/lua/wait-lists.lua"
 
 local most, ks, waiting = tonumber(ARGV[2]), {}, {}
 

@@ -3,7 +3,7 @@ import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/port.ts';
 import * as reply from '../redis/reply.ts';
 import { defineScript } from '../redis/script.ts';
-import type { Allowance } from './allowances.ts';
+import type { Allowance } from './limit-config.ts';
 
 export interface Standing {
   readonly name: string;
@@ -21,7 +21,7 @@ const POSITIONS = 200;
 const LINES = 100;
 
 const FIND_IN_LINES = defineScript({
-  file: 'limits/lua/find-in-lines.lua',
+  file: 'limits/lua/find-in-wait-lists.lua',
   call: (lines: readonly string[], field: string, first: number) => ({ keys: lines, args: [field, first, POSITIONS] }),
   reply: reply.record({ number: reply.integer, position: reply.integer, hasMore: reply.flag }),
 });

@@ -2,7 +2,7 @@
 --
 -- KEYS  1 lines:q    ARGV  1 prefix, 2 q, 3 JSON: limits to ignore, 4... k
 
---- @include "limits/lua/lines.lua"
+--- @include "limits/lua/wait-lists.lua"
 --- @include "redis/lua/full-memory.lua"
 
 allow_when_full(KEYS[1])

@@ -1,7 +1,7 @@
 /** What every worker does regularly for the whole cluster: recover dead members, sweep, refresh bindings, delete old keys. */
 import type { RedisPort } from '../redis/port.ts';
 import type { ChannelOptions } from './channel-options.ts';
-import type { Chores } from './chores.ts';
+import type { Chores } from './background-runner.ts';
 import type { ConsumedQueues } from './consumed-queues.ts';
 import type { EntryReader } from './holding/entries.ts';
 import type { Places } from './places/places.ts';

@@ -1,4 +1,4 @@
--- Pops messages from a list while those of other workers' tasks stay in their places (fetching/passed-by.ts).
+-- Pops messages from a list while those of other workers' tasks stay in their places (skipped-tasks.ts).
 
 -- One call looks at this many messages, which takes Redis half a millisecond.
 local MOST_LOOKED = 200

@@ -6,17 +6,17 @@
  * so that none has to poll.
  */
 import type { StartedEntry, Waiting } from '../broker/base/waiting.ts';
-import { AnsweredCalls } from '../broker/holding/answered-calls.ts';
+import { AnsweredCalls } from '../broker/holding/idempotent-calls.ts';
 import type { Delivery } from '../broker/holding/delivery.ts';
 import type { PlaceSettings } from '../broker/places/place.ts';
 import type { Logger } from '../log.ts';
 import type { RedisPort, SubscriberPort } from '../redis/port.ts';
 import { Gathering } from '../util/async/gathering.ts';
 import { sleep } from '../util/async/sleep.ts';
-import { restoreLimits, type Allowance } from './allowances.ts';
-import { foreignConsumers } from './neighbours.ts';
+import { restoreLimits, type Allowance } from './limit-config.ts';
+import { foreignConsumers } from './python-consumers.ts';
 import { ADMIT, MOVE_ON, START, type Applicant, type Verdict } from './scripts.ts';
-import { slotOf, Slots, type SlotsOptions } from './slots.ts';
+import { slotOf, Slots, type SlotsOptions } from './permits.ts';
 
 export interface LinesOptions extends Pick<SlotsOptions, 'lost'> {
   readonly redis: RedisPort;

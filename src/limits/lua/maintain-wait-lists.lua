@@ -7,7 +7,7 @@
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
---- @include "limits/lua/lines.lua"
+--- @include "limits/lua/wait-lists.lua"
 --- @include "redis/lua/full-memory.lua"
 
 local index_key, waiting_key, lines_key, backlog_key, q = KEYS[1], KEYS[2], KEYS[3], KEYS[4], ARGV[2]

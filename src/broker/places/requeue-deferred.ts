@@ -6,7 +6,7 @@ import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/port.ts';
 import { repeatable } from '../base/once.ts';
 import { EntryReader, unmarked } from '../holding/entries.ts';
-import { linedUp } from '../holding/lined-up.ts';
+import { linedUp } from '../holding/wait-list-reader.ts';
 import { PUT_BACK } from '../holding/scripts.ts';
 import { Bindings } from '../routing/bindings.ts';
 import { deferredKey, type PlaceSettings } from './place.ts';

@@ -7,7 +7,7 @@ import type { RedisPort } from '../../../src/redis/port.ts';
 import { parseRedisTarget } from '../../../src/redis/url.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
-import { SlowLine } from '../../support/slow-line.ts';
+import { SlowLine } from '../../support/slow-network.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();

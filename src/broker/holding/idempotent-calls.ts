@@ -12,7 +12,7 @@ import { LastingTrouble } from '../../util/async/lasting-trouble.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { CallId } from '../base/once.ts';
-import { explainWithKey, kindOf, REFUSAL_BACKOFF } from '../base/refusals.ts';
+import { explainWithKey, kindOf, REFUSAL_BACKOFF } from '../base/error-hints.ts';
 
 export interface AnsweredCallsOptions {
   readonly redis: RedisPort;

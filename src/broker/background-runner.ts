@@ -9,7 +9,7 @@ import { LastingTrouble } from '../util/async/lasting-trouble.ts';
 import { periodic } from '../util/async/periodic.ts';
 import { sleep } from '../util/async/sleep.ts';
 import type { BrokerKeys } from './base/keys.ts';
-import { explainWithKey } from './base/refusals.ts';
+import { explainWithKey } from './base/error-hints.ts';
 
 export interface ChoresOptions {
   readonly redis: RedisPort;

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { blame, type LifeNotes, type Trial } from '../../../../src/broker/leases/death.ts';
+import { blame, type LifeNotes, type Trial } from '../../../../src/broker/leases/crash-suspects.ts';
 import type { Crashes } from '../../../../src/protocol/crashes.ts';
 
 const note = (trial: Trial): string => JSON.stringify(trial);

@@ -4,7 +4,7 @@ import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
-import { SlowLine } from '../../support/slow-line.ts';
+import { SlowLine } from '../../support/slow-network.ts';
 import { until } from '../../support/until.ts';
 
 let redis: TestServer;

@@ -4,7 +4,7 @@
 -- ARGV  1 how many messages the reader left behind, 2 the last of them, 3 most messages, 4 bytes after which no more are read
 -- Returns { how many are behind the reader now, { message, ... } }.
 
---- @include "broker/admin/lua/still-behind.lua"
+--- @include "broker/admin/lua/count-remaining.lua"
 
 local behind = still_behind(KEYS[1], tonumber(ARGV[1]), ARGV[2])
 local count, max_bytes = tonumber(ARGV[3]), tonumber(ARGV[4])

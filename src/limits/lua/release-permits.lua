@@ -5,8 +5,8 @@
 --       its message comes again, the q in which it does or '' for the same. Without slots: the first 500, as run and coming
 -- Returns { how many slots are left, or -1 if the instance lives; the q in which a line has opened }.
 
---- @include "limits/lua/kept.lua"
---- @include "limits/lua/lines.lua"
+--- @include "limits/lua/reserved-permits.lua"
+--- @include "limits/lua/wait-lists.lua"
 --- @include "redis/lua/full-memory.lua"
 
 local slots_key, members_key, owners_key, dead = KEYS[1], KEYS[2], KEYS[3], ARGV[2]

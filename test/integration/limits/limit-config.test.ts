@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/client/app.ts';
-import { declareLimits, lookAtLimits, readAllowance, restoreLimits } from '../../../src/limits/allowances.ts';
+import { declareLimits, lookAtLimits, readAllowance, restoreLimits } from '../../../src/limits/limit-config.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';
