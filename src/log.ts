@@ -4,15 +4,15 @@
  */
 
 import { lineStyle, wantsColour, type Templates } from './log/format.ts';
-import { readFields, readMessage } from './log/given.ts';
+import { readFields, readMessage } from './log/normalize-args.ts';
 import { SEVERITY, severityOf, type LogLevel, type LogMethod } from './log/levels.ts';
-import { PatientOutput } from './log/patient-output.ts';
+import { PatientOutput } from './log/bounded-stderr.ts';
 import { WatchedFile } from './log/watched-file.ts';
 import { LogWriter, type Output } from './log/writer.ts';
 
 export { type LogLevel, type LogMethod } from './log/levels.ts';
-export { SAID } from './log/given.ts';
-export { HIDDEN, sentences } from './log/sentences.ts';
+export { SAID } from './log/normalize-args.ts';
+export { HIDDEN, sentences } from './log/celery-log-lines.ts';
 
 /** Beside the text, and printed behind it; `error` (an Error) stands with its stack under the line. */
 export type LogFields = Readonly<Record<string, unknown>>;

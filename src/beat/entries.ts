@@ -5,7 +5,7 @@
 import { needsCleanup } from '../backend/choice.ts';
 import type { Celeriac } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
-import { numberIn } from '../config/typed-text.ts';
+import { numberIn } from '../config/env-values.ts';
 import { ConfigError } from '../errors.ts';
 import { checkedOptions } from '../protocol/call-options.ts';
 import { fromWireOptions, toWireOptions } from '../tasks/options/send-options.ts';

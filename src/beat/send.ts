@@ -6,7 +6,7 @@ import { isOutage, textOf } from '../redis/trouble.ts';
 import { toWireOptions } from '../tasks/options/send-options.ts';
 import type { DueEntry, Headers } from '../tasks/tracing/instrument.ts';
 import { instrumentDue } from '../tasks/tracing/instruments.ts';
-import { LastingTrouble } from '../util/async/lasting-trouble.ts';
+import { LastingTrouble } from '../util/async/outage-log.ts';
 import type { EntryDefinition } from './entry.ts';
 
 /** What a scheduler waits before it tries again to send. */

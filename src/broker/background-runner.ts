@@ -5,7 +5,7 @@ import type { RedisPort } from '../redis/port.ts';
 import { DEFAULT_BACKOFF } from '../redis/options.ts';
 import { heals } from '../redis/trouble.ts';
 import { backoffMs } from '../util/async/backoff.ts';
-import { LastingTrouble } from '../util/async/lasting-trouble.ts';
+import { LastingTrouble } from '../util/async/outage-log.ts';
 import { periodic } from '../util/async/periodic.ts';
 import { sleep } from '../util/async/sleep.ts';
 import type { BrokerKeys } from './base/keys.ts';

@@ -11,7 +11,7 @@ import { Chain } from './chain.ts';
 import { Chord } from './chord.ts';
 import { Group } from './group.ts';
 import { Chunks, ItemMap } from './maps.ts';
-import { refuseMistaken } from './mistaken.ts';
+import { refuseMistaken } from './signature-errors.ts';
 import { nested } from './nesting.ts';
 import { Signature } from './signature.ts';
 

@@ -20,7 +20,7 @@ import { REPLY_TO } from '../tasks/outcome/reply-to.ts';
 import { toWireOptions, type SendOptions, type WireOptions } from '../tasks/options/send-options.ts';
 import { isCanvasApp, type CanvasApp, type CanvasPort, type TaskCall } from './canvas-app.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
-import { readLink } from './mistaken.ts';
+import { readLink } from './signature-errors.ts';
 import { nested } from './nesting.ts';
 import { mergeOptions, withoutNulls } from './options.ts';
 import { copyStamps, mergedStamps, withOwnStamps, type StampOptions, type Stamps } from './stamps.ts';

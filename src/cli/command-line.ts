@@ -1,6 +1,6 @@
 /** Runs a command line to its end, and tells what went wrong. */
 import { CeleriacError } from '../errors.ts';
-import { printableLines } from '../log/sentences.ts';
+import { printableLines } from '../log/celery-log-lines.ts';
 import { errorOfModule } from '../tasks/loader.ts';
 import { flushTelemetry } from '../tasks/tracing/flush.ts';
 import { CommandError, EX_FAILURE } from './base/exit-codes.ts';

@@ -3,7 +3,7 @@
 import * as nodeModule from 'node:module';
 import { endWithReader } from './process/closed-pipes.ts';
 import { endOnTerm, isService } from './process/early-stop.ts';
-import { dieBeforeWorkers } from './process/first-to-die.ts';
+import { dieBeforeWorkers } from './process/oom-score.ts';
 
 const isServing = isService(process.argv);
 endWithReader(isServing);

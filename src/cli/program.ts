@@ -6,7 +6,7 @@ import { Command } from 'commander';
 import type { GlobalOptions } from './base/app-option.ts';
 import { CommandError, EX_OK, EX_USAGE } from './base/exit-codes.ts';
 import { hintFor } from './base/hints.ts';
-import { startedTo } from './process/start-again.ts';
+import { startedTo } from './process/respawn.ts';
 import { readVariables } from './base/variables.ts';
 import { loadEnvFile } from '../config/env-file.ts';
 import { packageVersion } from '../util/system/package-version.ts';

@@ -15,7 +15,7 @@ import { createRequest } from '../tasks/outcome/request.ts';
 import { defineTask } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import { unlockChord } from './chord-unlock.ts';
-import { cleanupCompletedJobs, healthCheck, type UpkeepApp } from './job-upkeep.ts';
+import { cleanupCompletedJobs, healthCheck, type UpkeepApp } from './job-maintenance.ts';
 import { localRuntime, type RuntimeApp } from './local-runtime.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 

@@ -11,7 +11,7 @@ import { shouldStore } from '../backend/should-store.ts';
 import { sendFollowers } from '../canvas/follow-ups/continuation.ts';
 import { callErrbacks } from '../canvas/follow-ups/errbacks.ts';
 import type { FollowUpApp } from '../canvas/follow-ups/ports.ts';
-import { readLinks } from '../canvas/mistaken.ts';
+import { readLinks } from '../canvas/signature-errors.ts';
 import type { Config } from '../config/config.ts';
 import { EncodeError } from '../errors.ts';
 import type { Logger } from '../log.ts';

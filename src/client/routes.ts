@@ -6,7 +6,7 @@
  */
 import type { Route, Router } from '../config/entries.ts';
 import { camelCase } from '../config/table.ts';
-import { numberIn } from '../config/typed-text.ts';
+import { numberIn } from '../config/env-values.ts';
 import { ConfigError } from '../errors.ts';
 import { globToRegExp } from '../util/values/glob.ts';
 import { nearestName } from '../util/values/nearest.ts';

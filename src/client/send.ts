@@ -11,7 +11,7 @@ import type { Bindings } from '../broker/routing/bindings.ts';
 import type { Queues } from '../broker/routing/queues.ts';
 import { deliveryModeOf } from '../broker/routing/read-queue.ts';
 import type { Config } from '../config/config.ts';
-import { readLinks } from '../canvas/mistaken.ts';
+import { readLinks } from '../canvas/signature-errors.ts';
 import { ConfigError, EncodeError } from '../errors.ts';
 import type { EventDispatcher } from '../events/dispatcher.ts';
 import { HIDDEN, type Logger } from '../log.ts';
@@ -32,7 +32,7 @@ import { definedOnly } from '../util/values/defined-only.ts';
 import { sendDebounced } from './debounce.ts';
 import { destinationOf, type Destination } from './destination.ts';
 import { withPassedHeaders } from './passed-headers.ts';
-import { reword } from './reword.ts';
+import { reword } from './replace-message.ts';
 import type { Routes } from './routes.ts';
 import type { FindUnique } from './unique-sending.ts';
 

@@ -14,7 +14,7 @@ import { TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import type { Accepts, AnyKwargs, KindArgs, KindKwargs, PartialArgs, TaskKind } from '../tasks/options/typing.ts';
-import { withAdvice } from './call-advice.ts';
+import { withAdvice } from './call-hints.ts';
 import { throughSerializer, type EagerOptions } from './eager.ts';
 import type { EagerResult } from './eager-result.ts';
 import type { AsyncResult } from '../results/async-result.ts';

@@ -8,7 +8,7 @@ import { snakeCase } from '../util/values/snake-case.ts';
 import { amount, readAs, readWritten, type Kind } from './kinds.ts';
 import type { OptionKinds } from './row.ts';
 import { SETTINGS, type Row, type SettingName } from './table.ts';
-import { adviceOn, adviceOnJson } from './typed-text.ts';
+import { adviceOn, adviceOnJson } from './env-values.ts';
 
 export type Values = Map<SettingName, unknown>;
 

@@ -5,7 +5,7 @@ import { checkSetting, isDefault, type Values } from './check.ts';
 import { BY_OLD_NAME } from './old-names.ts';
 import { isServiceLink } from './service-links.ts';
 import { environmentVariable, SETTING_NAMES, SETTINGS, type Row, type SettingName } from './table.ts';
-import { variableText } from './typed-text.ts';
+import { variableText } from './env-values.ts';
 import { FOREIGN, nearestSetting } from './unknown-names.ts';
 
 /** CELERY_* variables that are no settings: of Celery's own programs and their start scripts. */

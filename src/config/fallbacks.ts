@@ -1,7 +1,7 @@
 /** Where Redis is when neither Celery's variables nor the app say: REDIS_URL, REDIS_BACKEND_URL, REDIS_HOST ..., localhost. */
 
 import { ConfigError } from '../errors.ts';
-import { bareText, variableText } from './typed-text.ts';
+import { bareText, variableText } from './env-values.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 

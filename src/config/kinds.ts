@@ -7,8 +7,8 @@ import type { z } from 'zod';
 import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { zod } from '../util/packages.cjs';
-import { bareText, numberIn, quantityIn } from './typed-text.ts';
-import { readWrittenData } from './written-data.ts';
+import { bareText, numberIn, quantityIn } from './env-values.ts';
+import { readWrittenData } from './lenient-json.ts';
 
 export interface Kind<T> {
   /** The check as a schema, made when it is asked for. */

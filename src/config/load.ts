@@ -13,8 +13,8 @@ import { yaml } from '../util/packages.cjs';
 import { prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
 import { readText } from './read-text.ts';
 import { camelCase, SETTING_NAMES } from './table.ts';
-import { adviceOnJson } from './typed-text.ts';
-import { readWrittenData } from './written-data.ts';
+import { adviceOnJson } from './env-values.ts';
+import { readWrittenData } from './lenient-json.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
 export interface LoadOptions {

@@ -9,7 +9,7 @@ import type { Logger } from '../log.ts';
 import { encodeEnvelope } from '../protocol/envelope.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import type { RedisCommand, RedisPort } from '../redis/port.ts';
-import { LastingTrouble } from '../util/async/lasting-trouble.ts';
+import { LastingTrouble } from '../util/async/outage-log.ts';
 import type { Event, JsonEvents } from './event.ts';
 
 export interface EventPublisherOptions {

@@ -11,7 +11,7 @@ import type { Delivery } from '../broker/holding/delivery.ts';
 import type { PlaceSettings } from '../broker/places/place.ts';
 import type { Logger } from '../log.ts';
 import type { RedisPort, SubscriberPort } from '../redis/port.ts';
-import { Gathering } from '../util/async/gathering.ts';
+import { Gathering } from '../util/async/coalescer.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { restoreLimits, type Allowance } from './limit-config.ts';
 import { foreignConsumers } from './python-consumers.ts';

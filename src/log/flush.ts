@@ -1,8 +1,8 @@
 /** Makes a user's logger deliver the lines that it has buffered, before the process ends. */
 import { pause } from '../util/async/sleep.ts';
-import { within } from '../util/async/within.ts';
+import { within } from '../util/async/with-timeout.ts';
 import { isPino } from './pino.ts';
-import type { UsersLogger } from './users-logger.ts';
+import type { UsersLogger } from './custom-logger.ts';
 import { isWinston } from './winston.ts';
 
 /** The longest wait for the transports. */

@@ -7,9 +7,9 @@
 import type { format as winstonFormat, Logform } from 'winston';
 import { ConfigError } from '../errors.ts';
 import { editDistance } from '../util/values/nearest.ts';
-import { errorText, fieldsToJson, fieldsToText } from './given.ts';
+import { errorText, fieldsToJson, fieldsToText } from './normalize-args.ts';
 import { LEVEL_NAMES, SEVERITY, type LogMethod } from './levels.ts';
-import { printable, printableLines } from './sentences.ts';
+import { printable, printableLines } from './celery-log-lines.ts';
 import { strftime } from './strftime.ts';
 
 const PROCESS_FORMAT = '[%(asctime)s: %(levelname)s/%(processName)s] %(message)s';

@@ -1,7 +1,7 @@
 /** A logger of pino's in the place of celeriac's own, as winston.ts has it for winston. */
 import type { Logger } from '../log.ts';
-import { methodsOver } from './foreign.ts';
-import { DESCRIBED } from './given.ts';
+import { methodsOver } from './adapter.ts';
+import { DESCRIBED } from './normalize-args.ts';
 import type { LogMethod } from './levels.ts';
 
 type PinoMethod = (fields: object, message: string) => void;

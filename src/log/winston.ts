@@ -3,7 +3,7 @@
  * through. Known by its methods, so that winston itself is the user's and never loaded from here.
  */
 import type { Logger } from '../log.ts';
-import { methodsOver } from './foreign.ts';
+import { methodsOver } from './adapter.ts';
 import type { LogMethod } from './levels.ts';
 
 export interface WinstonLogger {

@@ -4,7 +4,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import { FINAL_STATUSES } from '../jobs/status.ts';
-import { Nudge } from '../util/async/nudge.ts';
+import { Nudge } from '../util/async/wakeup.ts';
 import type { Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
 

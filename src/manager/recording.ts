@@ -4,7 +4,7 @@ import type { Celeriac } from '../client/app.ts';
 import { HistoryKeys } from '../history/keys.ts';
 import { Recorder } from '../history/recorder.ts';
 import { periodic } from '../util/async/periodic.ts';
-import { within } from '../util/async/within.ts';
+import { within } from '../util/async/with-timeout.ts';
 
 const REFRESH_SECONDS = 5;
 const STOP_MS = 2000;

@@ -1,5 +1,5 @@
 /** What the options of a call must be, wherever they stand: in a call, in a signature, in an entry of the beat. */
-import { numberIn, quantityIn } from '../config/typed-text.ts';
+import { numberIn, quantityIn } from '../config/env-values.ts';
 import { EncodeError } from '../errors.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { parseIso8601 } from './values/iso8601.ts';

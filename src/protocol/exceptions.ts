@@ -7,7 +7,7 @@ import { DecodeError } from '../errors.ts';
 import { identifyError, isErrorLike, moduleOfPythonClass } from './values/error-identity.ts';
 import { dumps } from './serializers/json.ts';
 import { callRepr, pyRepr, Tuple } from './values/python-repr.ts';
-import { oneForAllCopies } from '../util/values/one-for-all-copies.ts';
+import { oneForAllCopies } from '../util/values/global-singleton.ts';
 
 /** An exception on the wire. Without `exc_type` Python's reader fails. */
 export interface WireException {

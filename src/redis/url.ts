@@ -5,7 +5,7 @@
  */
 
 import type { CredentialProvider } from '../config/kinds.ts';
-import { bareText } from '../config/typed-text.ts';
+import { bareText } from '../config/env-values.ts';
 import { ConfigError } from '../errors.ts';
 import { maskUrl } from '../util/values/masked-url.ts';
 import { nearestName } from '../util/values/nearest.ts';

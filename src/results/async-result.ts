@@ -7,7 +7,7 @@ import { FAILURE, PROPAGATE_STATES, READY_STATES, SUCCESS } from '../protocol/st
 import { TimeoutError } from '../errors.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { setTimeout } from '../util/async/timers.ts';
-import { unlessParentFails } from './before.ts';
+import { unlessParentFails } from './parent-failures.ts';
 import { dependencies } from './dependencies.ts';
 import { lineageOf } from './lineage.ts';
 import {

@@ -1,6 +1,6 @@
 /** The result of a group: the results of its tasks under one id. Counterpart: celery/result.py GroupResult, 5.6.3. */
 import type { ResultTuple } from '../protocol/result-meta.ts';
-import { unlessParentFails } from './before.ts';
+import { unlessParentFails } from './parent-failures.ts';
 import { checkGetOptions, type GetOptions, type ResultBase, type ResultPorts } from './result-base.ts';
 import { ResultSet } from './result-set.ts';
 import { tupleOf } from './result-tuple.ts';

@@ -7,7 +7,7 @@
  * `weak`; and a receiver may be asynchronous.
  */
 import { inspect } from 'node:util';
-import { oneForAllCopies } from '../util/values/one-for-all-copies.ts';
+import { oneForAllCopies } from '../util/values/global-singleton.ts';
 
 /** What every payload has. */
 export interface SignalPayload {

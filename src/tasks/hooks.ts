@@ -17,7 +17,7 @@ import { ConfigError } from '../errors.ts';
 import { type ErrorIdentity } from '../protocol/values/error-identity.ts';
 import { exceptionRepr, toWireException } from '../protocol/exceptions.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
-import { inKeptScope, keepThrown, lastThrown } from './context/run-notes.ts';
+import { inKeptScope, keepThrown, lastThrown } from './context/run-details.ts';
 import { describeError, isOneOf, tracebackOf, type ErrorKind } from './outcome/failure.ts';
 import { type TaskHooks } from './options/options.ts';
 import { isRetry } from './outcome/predicates.ts';

@@ -3,11 +3,11 @@
  * store and send: no Redis here. Invariant: it never rejects; whatever the handler does becomes an Outcome.
  */
 import { type Args, type Kwargs } from './arguments/binding.ts';
-import { revokedBy } from './context/ask-to-end.ts';
+import { revokedBy } from './context/abort-run.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
 import { describeError, isAbort, isOneOf, tracebackOf } from './outcome/failure.ts';
 import { callThrough, type Middleware } from './context/middleware.ts';
-import { keepScope, keepThrown } from './context/run-notes.ts';
+import { keepScope, keepThrown } from './context/run-details.ts';
 import { type RetryOutcome, type RunOutcome, type SuccessOutcome } from './outcome/outcome.ts';
 import { inWords, isIgnore, isPause, isReject, isRetry, type Retry } from './outcome/predicates.ts';
 import { autoretry, whyUnsendable } from './retry.ts';

@@ -8,7 +8,7 @@ import type { Task } from '../client/task.ts';
 import { EncodeError } from '../errors.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import { Checkpoint } from '../tasks/progress/checkpoint.ts';
-import { readFields, readMessage } from '../log/given.ts';
+import { readFields, readMessage } from '../log/normalize-args.ts';
 import { TaskContext, type SentTask, type TaskLogger, type TaskRuntime } from '../tasks/context/context.ts';
 import { describeError, tracebackOf } from '../tasks/outcome/failure.ts';
 import { keepThrown, lastThrown, runEndHooks, type Ending, type HookFailure } from '../tasks/hooks.ts';

@@ -21,7 +21,7 @@ import type { Config } from '../config/config.ts';
 import { WorkerShutdownError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import { deferred } from '../util/async/deferred.ts';
-import { Releasers } from '../util/async/releasers.ts';
+import { Releasers } from '../util/async/cleanup-stack.ts';
 import { onUnheardTrouble } from '../redis/unheard-trouble.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { AwayWatch } from './shutdown-guard.ts';

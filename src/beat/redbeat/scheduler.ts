@@ -9,12 +9,12 @@
  * 300, so what a program changes holds soon, and another beat takes over within half a minute after a crash, not 25.
  */
 import type { Celeriac } from '../../client/app.ts';
-import { humanDuration } from '../../log/sentences.ts';
+import { humanDuration } from '../../log/celery-log-lines.ts';
 import { openRedis } from '../../redis/connection.ts';
 import { untiring } from '../../redis/options.ts';
 import { clusterPrefixOf } from '../../redis/port.ts';
 import { textOf } from '../../redis/trouble.ts';
-import { LastingTrouble } from '../../util/async/lasting-trouble.ts';
+import { LastingTrouble } from '../../util/async/outage-log.ts';
 import { ClockSteps, SYSTEM_CLOCKS } from '../clock-steps.ts';
 import { scheduleContext } from '../context.ts';
 import { readEntries } from '../entries.ts';
@@ -24,7 +24,7 @@ import { EntrySender, RETRY_SECONDS } from '../send.ts';
 import { isEntryDue, NEVER_RAN, writeDefinition, type RedBeatDefinition, type RedBeatEntry } from './record.ts';
 import { redbeatSettings } from './settings.ts';
 import { readEntry, RedBeatStore, type EntryTexts, type Made } from './store.ts';
-import { Turn, type Found } from './turn.ts';
+import { Turn, type Found } from './leader-lock.ts';
 
 const MAX_INTERVAL_SECONDS = 5;
 /** Redbeat: the lock outlives so many of the longest sleeps. */

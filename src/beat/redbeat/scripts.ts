@@ -14,7 +14,7 @@ function withLock({ keys, args = [] }: ScriptCall, lock: Lock | null): ScriptCal
 }
 
 export const LOOK = defineScript({
-  file: 'beat/redbeat/lua/redbeat-look.lua',
+  file: 'beat/redbeat/lua/redbeat-read-due.lua',
   call: (keys: RedBeatKeys, lock: Lock | null, nowSeconds: number, aheadSeconds: number) =>
     withLock({ keys: [keys.schedule, keys.statics], args: [nowSeconds, nowSeconds + aheadSeconds] }, lock),
   binary: true,

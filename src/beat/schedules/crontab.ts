@@ -1,6 +1,6 @@
 /** At times of the clock and the calendar. Counterpart: crontab of celery/schedules.py, 5.6.3. */
 import { camelCase } from '../../config/table.ts';
-import { adviceOn, variableText } from '../../config/typed-text.ts';
+import { adviceOn, variableText } from '../../config/env-values.ts';
 import { ConfigError } from '../../errors.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { expandField, FIELD_NAMES, type FieldName } from './crontab-fields.ts';

@@ -1,7 +1,7 @@
 /** Schedules as they are written: in the setting `beat_schedule`, and as redbeat keeps them in Redis. */
 import { flag, readWritten } from '../../config/kinds.ts';
-import { numberIn, secondsIn, variableText } from '../../config/typed-text.ts';
-import { readWrittenData } from '../../config/written-data.ts';
+import { numberIn, secondsIn, variableText } from '../../config/env-values.ts';
+import { readWrittenData } from '../../config/lenient-json.ts';
 import { ConfigError } from '../../errors.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { isPlainObject } from '../../util/values/objects.ts';

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { InputError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { withoutSentAt } from '../../protocol/sent-at.ts';
 import type { RedisPort } from '../../redis/port.ts';

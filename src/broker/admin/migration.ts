@@ -14,7 +14,7 @@
 import { v7 as uuidv7 } from 'uuid';
 import { ConfigError, DecodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { readdress } from '../../protocol/readdress.ts';
 import { assertRestorable, normalizeHeaders } from '../../protocol/redelivery.ts';

@@ -8,7 +8,7 @@ import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/port.ts';
 import * as reply from '../../redis/reply.ts';
 import { defineScript } from '../../redis/script.ts';
-import { LastingTrouble } from '../../util/async/lasting-trouble.ts';
+import { LastingTrouble } from '../../util/async/outage-log.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { DeferredMessage, PlaceSettings } from '../places/place.ts';
 import { literalPartOf, Places } from '../places/places.ts';

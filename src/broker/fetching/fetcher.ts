@@ -6,8 +6,8 @@
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/port.ts';
 import { backoffMs } from '../../util/async/backoff.ts';
-import { LastingTrouble } from '../../util/async/lasting-trouble.ts';
-import { Nudge } from '../../util/async/nudge.ts';
+import { LastingTrouble } from '../../util/async/outage-log.ts';
+import { Nudge } from '../../util/async/wakeup.ts';
 import { explainWithKey, kindOf, REFUSAL_BACKOFF } from '../base/error-hints.ts';
 import type { Waiting } from '../base/waiting.ts';
 import { Delivery } from '../holding/delivery.ts';

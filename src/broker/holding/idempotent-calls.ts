@@ -8,7 +8,7 @@ import type { RedisPort } from '../../redis/port.ts';
 import type { TypedScript } from '../../redis/script.ts';
 import { mayBeMended } from '../../redis/trouble.ts';
 import { backoffMs } from '../../util/async/backoff.ts';
-import { LastingTrouble } from '../../util/async/lasting-trouble.ts';
+import { LastingTrouble } from '../../util/async/outage-log.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { CallId } from '../base/once.ts';

@@ -9,7 +9,7 @@
 import type { ExtendedMeta } from '../../protocol/result-meta.ts';
 import { type SignatureLike } from '../signature.ts';
 import type { FollowUpPorts, Failed, HeaderTask } from './ports.ts';
-import { unrunTasks, type WireRecord } from './unrun.ts';
+import { unrunTasks, type WireRecord } from './unsent-tasks.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
 /** What takes part in a chord among what will not run. */

@@ -1,7 +1,7 @@
 /** Readers of option values; what they throw is a usage error that names the option. */
 import { InvalidArgumentError, Option } from 'commander';
-import { adviceOnJson, numberIn, quantityIn } from '../../config/typed-text.ts';
-import { readWrittenData } from '../../config/written-data.ts';
+import { adviceOnJson, numberIn, quantityIn } from '../../config/env-values.ts';
+import { readWrittenData } from '../../config/lenient-json.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 

@@ -1,5 +1,5 @@
 /** How commands print: on the standard output, values as Python's str() shows them, since Celery's commands do. */
-import { printableLines } from '../../log/sentences.ts';
+import { printableLines } from '../../log/celery-log-lines.ts';
 import { pyStr } from '../../protocol/exceptions.ts';
 import { jsonText as plainJson } from '../../util/values/json-text.ts';
 

@@ -1,7 +1,7 @@
 /** How answers of workers are printed. Celery: _say_remote_command_reply of celery/bin/control.py, CLIContext of base.py. */
 import { styleText } from 'node:util';
 import type { NodeReply } from '../../client/control/mailbox.ts';
-import { printable, printableLines } from '../../log/sentences.ts';
+import { printable, printableLines } from '../../log/celery-log-lines.ts';
 import { printStyled } from './printing.ts';
 import { dumpPrettyJson, pythonRepr, pythonStr, readWireJson } from './wire-json.ts';
 import { isPlainObject } from '../../util/values/objects.ts';

@@ -6,7 +6,7 @@ import { InvalidArgumentError, type Command, type Option } from 'commander';
 import { flag } from '../../config/kinds.ts';
 import { withBareNames } from '../../config/environment.ts';
 import { isServiceLink } from '../../config/service-links.ts';
-import { variableText } from '../../config/typed-text.ts';
+import { variableText } from '../../config/env-values.ts';
 
 /**
  * Global options with other variables, the first that is set counts. CELERY_RESULT_BACKEND is read as a setting. Celery:

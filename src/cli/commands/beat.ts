@@ -9,7 +9,7 @@ import { loadTaskModules } from '../../client/app-source.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { ConfigError } from '../../errors.ts';
 import type { RootLogger } from '../../log.ts';
-import { humanDuration } from '../../log/sentences.ts';
+import { humanDuration } from '../../log/celery-log-lines.ts';
 import { packageVersion } from '../../util/system/package-version.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
@@ -27,7 +27,7 @@ import { becomeUser } from '../process/privileges.ts';
 import { openProcessLog } from '../process/process-log.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { signalled } from '../process/signalled.ts';
-import { guardStrayErrors } from '../process/stray-errors.ts';
+import { guardStrayErrors } from '../process/uncaught-errors.ts';
 import { readSettings } from '../worker/worker-settings.ts';
 
 interface BeatFlags extends DaemonFlags {

@@ -7,7 +7,7 @@ import type { Celeriac } from '../../client/app.ts';
 import { readRate, wrongRate } from '../../tasks/context/rate.ts';
 import type { ClusterState } from '../../events/state.ts';
 import { createLogger } from '../../log.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { loadModule } from '../../tasks/loader.ts';
 import { periodic } from '../../util/async/periodic.ts';
 import { appOf, type GlobalOptions } from '../base/app-option.ts';

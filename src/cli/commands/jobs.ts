@@ -3,7 +3,7 @@ import { Command, InvalidArgumentError } from 'commander';
 import { JOB_STATUSES, type JobStatus } from '../../jobs/status.ts';
 import type { Job } from '../../manager/job.ts';
 import type { JobLogLine, JobManager } from '../../manager/manager.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { pastMoment, oneOf, wholeNumber } from '../base/options.ts';
 import { jsonText, print, printJson } from '../base/printing.ts';
 import { exportCommand, importCommand } from './jobs-archive.ts';

@@ -1,7 +1,7 @@
 /** `celeriac list bindings`: which queues are bound to which exchanges. Celery: celery/bin/list.py, 5.6.3. */
 import { Command } from 'commander';
 import { Bindings, parseBinding } from '../../broker/routing/bindings.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { appOf } from '../base/app-option.ts';
 import { withBroker } from '../base/broker.ts';
 import { jsonArray, jsonObject } from '../base/options.ts';

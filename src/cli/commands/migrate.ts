@@ -5,7 +5,7 @@ import { migrate } from '../../broker/admin/migration.ts';
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { BrokerConnectionError } from '../../errors.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { anonNodename } from '../../protocol/nodename.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';

@@ -3,7 +3,7 @@ import { Command, InvalidArgumentError } from 'commander';
 import type { Celeriac } from '../../client/app.ts';
 import type { PauseReport } from '../../client/operations/pausing.ts';
 import type { QueueStatus } from '../../client/operations/queue-list.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { appOf } from '../base/app-option.ts';
 import { CommandError, EX_UNAVAILABLE } from '../base/exit-codes.ts';

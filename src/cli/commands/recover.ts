@@ -4,7 +4,7 @@ import { giveBackAbandoned } from '../../broker/places/abandoned.ts';
 import { findOrphans, removeOrphans, type Orphan } from '../../broker/admin/orphans.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { pause } from '../../util/async/sleep.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { appOf } from '../base/app-option.ts';
 import { withBroker } from '../base/broker.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';

@@ -7,7 +7,7 @@ import type { Celeriac } from '../../client/app.ts';
 import type { CommandInfo, CommandKind } from '../../client/control/commands.ts';
 import type { BroadcastOptions } from '../../client/control/mailbox.ts';
 import { BrokerConnectionError } from '../../errors.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { appOf, type GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_UNAVAILABLE, EX_USAGE } from '../base/exit-codes.ts';
 import { list, seconds } from '../base/options.ts';

@@ -5,7 +5,7 @@ import type { PastTask, RerunReport } from '../../client/history/history.ts';
 import { taskDocument } from '../../client/history/task-document.ts';
 import { BrokerConnectionError, InputError } from '../../errors.ts';
 import type { TaskFilter } from '../../history/query.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { appOf } from '../base/app-option.ts';

@@ -2,8 +2,8 @@
 import { Command } from 'commander';
 import type { SearchProgress } from '../../broker/places/search.ts';
 import { searched } from '../../client/operations/explain.ts';
-import type { Whereabouts } from '../../client/operations/whereabouts.ts';
-import { printable } from '../../log/sentences.ts';
+import type { Whereabouts } from '../../client/operations/task-location.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { appOf } from '../base/app-option.ts';
 import { list, seconds, wholeNumber } from '../base/options.ts';

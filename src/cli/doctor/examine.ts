@@ -17,7 +17,7 @@ import { loses, type Finding } from './finding.ts';
 import { machineFacts, machineFindings } from './machine.ts';
 import { otherBackendFindings } from './other-backend.ts';
 import { countWaiting, queueFindings } from './queues.ts';
-import { hearingFindings, resultRightsFindings, rightsFindings } from './rights.ts';
+import { hearingFindings, resultRightsFindings, rightsFindings } from './permissions.ts';
 import { serverFacts, serverFindings } from './server.ts';
 import { settingsFindings } from './settings.ts';
 import { unackedFacts, unackedFindings } from './unacked.ts';

@@ -7,7 +7,7 @@ import { closeSync, openSync } from 'node:fs';
 import { CommandError, EX_CANTCREAT, EX_FAILURE } from '../base/exit-codes.ts';
 import { MARKS_OF_NPM } from './parent-watch.ts';
 import { refuseIfHeld } from './pidfile.ts';
-import { startAgain, startedTo } from './start-again.ts';
+import { startAgain, startedTo } from './respawn.ts';
 
 export interface DetachOptions {
   /** Where what it writes besides its log goes too; else nowhere. */

@@ -6,7 +6,7 @@
  */
 import type { LogFields, RootLogger } from '../../log.ts';
 import { flushUsersLogger } from '../../log/flush.ts';
-import { adoptLogger, isUsersLogger, type UsersLogger } from '../../log/users-logger.ts';
+import { adoptLogger, isUsersLogger, type UsersLogger } from '../../log/custom-logger.ts';
 import { signals, type LoggingPayload } from '../../signals/signals.ts';
 
 export type LoggingOptions = Omit<LoggingPayload, 'sender'>;

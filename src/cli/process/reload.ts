@@ -8,7 +8,7 @@ import { basename, dirname, extname, relative } from 'node:path';
 import { endOnTermNoMore } from './early-stop.ts';
 import { EX_FAILURE } from '../base/exit-codes.ts';
 import { setTimeout } from '../../util/async/timers.ts';
-import { startAgain } from './start-again.ts';
+import { startAgain } from './respawn.ts';
 import { watchTree } from './watch-tree.ts';
 
 export interface ReloadOptions {

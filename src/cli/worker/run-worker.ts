@@ -26,14 +26,14 @@ import { adviceOnQueues } from '../base/options.ts';
 import { holdPidfile } from '../process/pidfile.ts';
 import { pluralize } from '../base/printing.ts';
 import { becomeUser } from '../process/privileges.ts';
-import { adviceOnProcessOne } from '../process/process-one.ts';
+import { adviceOnProcessOne } from '../process/pid1.ts';
 import { openProcessLog } from '../process/process-log.ts';
 import { keepOriginals, redirectToLog, type Originals } from '../../log/redirect.ts';
 import { directoryOf, runReloading } from '../process/reload.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { stopOnSignals } from '../process/shutdown.ts';
-import { startedTo } from '../process/start-again.ts';
-import { guardStrayErrors } from '../process/stray-errors.ts';
+import { startedTo } from '../process/respawn.ts';
+import { guardStrayErrors } from '../process/uncaught-errors.ts';
 import { autoscaleOf, poolOf, settingsOf, umaskOf, type SettingFlags } from './worker-settings.ts';
 
 export interface WorkerFlags extends SettingFlags {

@@ -20,7 +20,7 @@ import { saferepr } from '../../protocol/values/saferepr.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import { storedResult, type HistoryPorts } from './ports.ts';
-import { withFailuresSetAside } from './set-aside.ts';
+import { withFailuresSetAside } from './pending-result.ts';
 
 export interface RerunOptions {
   /** Replace the positional arguments. */

@@ -1,7 +1,7 @@
 /** Puts the facts about a task into words: one sentence on where it is, and one on what to do. */
 import type { SearchProgress } from '../../broker/places/search.ts';
 import { FAILURE } from '../../protocol/states.ts';
-import type { Facts, WaitsFor, Whereabouts } from './whereabouts.ts';
+import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
 
 type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 

@@ -6,8 +6,8 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { Fleet } from './fleet.ts';
 import { base64Forms, embedOf, relationTo } from './followers.ts';
 import type { OperationsPorts } from './ports.ts';
-import { askAbout, type Sighting } from './sightings.ts';
-import type { TaskPlace, WaitsFor } from './whereabouts.ts';
+import { askAbout, type Sighting } from './worker-reports.ts';
+import type { TaskPlace, WaitsFor } from './task-location.ts';
 
 export interface PredecessorPorts extends OperationsPorts {
   readonly places: Places;

@@ -16,9 +16,9 @@ import { explain } from './explain.ts';
 import { Fleet } from './fleet.ts';
 import type { OperationsPorts } from './ports.ts';
 import { predecessorsOf } from './predecessors.ts';
-import { askAbout, schedulerOf, type Sightings } from './sightings.ts';
+import { askAbout, schedulerOf, type Sightings } from './worker-reports.ts';
 import { storedState, type StoredState } from './stored-state.ts';
-import type { Facts, WaitsFor, Whereabouts, WhyOptions } from './whereabouts.ts';
+import type { Facts, WaitsFor, Whereabouts, WhyOptions } from './task-location.ts';
 
 type Located = Pick<Facts, 'place'> & Partial<Facts>;
 

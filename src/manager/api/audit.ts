@@ -3,7 +3,7 @@
  * changes something, refused ones too. Neither holds arguments or keys.
  */
 import type { Logger } from '../../log.ts';
-import { printable } from '../../log/sentences.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import type { JobManager } from '../manager.ts';
 import type { Principal } from './principal.ts';
 

@@ -6,7 +6,7 @@ import type { Readable } from 'node:stream';
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib';
 import type { Request, RequestHandler } from 'express';
 import { decodeText } from '../../config/read-text.ts';
-import { adviceOnJson } from '../../config/typed-text.ts';
+import { adviceOnJson } from '../../config/env-values.ts';
 import { DecodeError, InputError } from '../../errors.ts';
 import { loads } from '../../protocol/serializers/json.ts';
 

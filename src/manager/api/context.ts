@@ -4,7 +4,7 @@ import type { JobManager } from '../manager.ts';
 import type { Audit } from './audit.ts';
 import type { Finding } from './operations/operation.ts';
 import type { Principal, TaskRule } from './principal.ts';
-import type { Pulse } from './pulse.ts';
+import type { Pulse } from './redis-health.ts';
 import type { JobStreams } from './stream.ts';
 import type { System } from './system.ts';
 import type { JobSockets } from './websocket.ts';

@@ -1,6 +1,6 @@
 /** What a route answers, as a value: it is sent when all that belongs to it is done, unless nobody waits for it any more. */
 import type { Request, RequestHandler, Response } from 'express';
-import type { Pulse } from './pulse.ts';
+import type { Pulse } from './redis-health.ts';
 
 export interface Reply {
   /** @defaultValue 200 */

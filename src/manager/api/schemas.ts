@@ -1,7 +1,7 @@
 /** What goes over the wire, once: requests and responses are checked with it, and the OpenAPI document is made of it. */
 import { z } from 'zod';
 import { PLACES } from '../../broker/places/place.ts';
-import { TASK_PLACES } from '../../client/operations/whereabouts.ts';
+import { TASK_PLACES } from '../../client/operations/task-location.ts';
 import { JOB_STATUSES } from '../../jobs/status.ts';
 import type { Job } from '../job.ts';
 import { CURSOR } from '../list.ts';

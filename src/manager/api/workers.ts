@@ -10,7 +10,7 @@ import type { EventReceiver } from '../../events/receiver.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { RedisPort } from '../../redis/port.ts';
 import { nearestName } from '../../util/values/nearest.ts';
-import { knownForAMoment, within } from './moment.ts';
+import { knownForAMoment, within } from './coalesced-inspect.ts';
 
 /** A worker that has told nothing for so long is gone. Python's solo pool is silent while it runs a task. */
 const SILENT_SECONDS = 60;

@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer';
 import { types } from 'node:util';
 import { ConfigError, DecodeError, EncodeError } from '../../errors.ts';
-import { oneForAllCopies } from '../../util/values/one-for-all-copies.ts';
+import { oneForAllCopies } from '../../util/values/global-singleton.ts';
 import { decodeBase64, toBuffer } from '../values/bytes.ts';
 import { dateIsoformat, DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../values/typed-values.ts';
 

@@ -1,7 +1,7 @@
 /** Serializers of the user's, for programs that registered theirs with kombu. Counterpart: register of kombu/serialization.py, 5.7.0. */
 import { types } from 'node:util';
 import { ConfigError, DecodeError, EncodeError } from '../../errors.ts';
-import { oneForAllCopies } from '../../util/values/one-for-all-copies.ts';
+import { oneForAllCopies } from '../../util/values/global-singleton.ts';
 import { decodeUtf8, toBuffer } from '../values/bytes.ts';
 import { describe } from '../values/encodable.ts';
 

@@ -9,7 +9,7 @@ import { IllegalStateError } from '../../errors.ts';
 import { STANDARD_KEYS, type JobKeys } from '../../jobs/keys.ts';
 import { checkpointIn, isJobMessage } from '../../jobs/message.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
-import { askForRetry, type RetryOptions } from './ask-for-retry.ts';
+import { askForRetry, type RetryOptions } from './request-retry.ts';
 import { Checkpoint } from '../progress/checkpoint.ts';
 import { JobRun } from '../progress/job-run.ts';
 import { type Ignore, type Retry } from '../outcome/predicates.ts';
@@ -26,10 +26,10 @@ import {
 } from '../progress/process-items.ts';
 import { type TaskRequest } from '../outcome/request.ts';
 import { RunResources, type Resource } from './resources.ts';
-import { revokedBy } from './ask-to-end.ts';
+import { revokedBy } from './abort-run.ts';
 import { taskLogFields, type TaskLogger } from '../outcome/task-logger.ts';
 import { takeTurn, type ThrottleOptions } from './throttle.ts';
-import { oneForAllCopies } from '../../util/values/one-for-all-copies.ts';
+import { oneForAllCopies } from '../../util/values/global-singleton.ts';
 
 export type { RetryOptions, TaskLogger };
 

@@ -2,7 +2,7 @@
  * How often something may happen: `'10/m'`. Counterpart: rate of celery/utils/time.py, 5.7.0, with all that it takes but
  * what is negative or has no end.
  */
-import { rateIn } from '../../config/typed-text.ts';
+import { rateIn } from '../../config/env-values.ts';
 import { ConfigError } from '../../errors.ts';
 import { describe } from '../../protocol/values/encodable.ts';
 

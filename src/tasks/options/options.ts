@@ -11,7 +11,7 @@ import { type TaskContext } from '../context/context.ts';
 import { type Middleware } from '../context/middleware.ts';
 import { type ErrorKind } from '../outcome/failure.ts';
 import { checkLimits, type LimitOptions } from './limit-options.ts';
-import { nameHere } from './names-elsewhere.ts';
+import { nameHere } from './bullmq-names.ts';
 import { isPythonLock, type PythonLock } from './python-lock.ts';
 import { A_RATE, adviceOnRate, readRate } from '../context/rate.ts';
 import { isResourceLimits, type ResourceLimits } from './resource-limits.ts';

@@ -5,7 +5,7 @@
 import { setOwn } from '../../protocol/values/own-property.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
-import { nameHere } from './names-elsewhere.ts';
+import { nameHere } from './bullmq-names.ts';
 
 /** Options of a call. Left out: what the task, then the app's settings say. */
 export interface SendOptions {

@@ -4,7 +4,7 @@
  * told once.
  */
 import type { KeyValue } from '../../backend/key-value.ts';
-import { errorText, readFields, readMessage } from '../../log/given.ts';
+import { errorText, readFields, readMessage } from '../../log/normalize-args.ts';
 import { dumps } from '../../protocol/serializers/json.ts';
 import { saferepr } from '../../protocol/values/saferepr.ts';
 import { cutText } from '../../util/values/cut-text.ts';

@@ -12,7 +12,7 @@ import { dumps, EncodedJson, loads } from '../../protocol/serializers/json.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { DoneItems } from './done-items.ts';
 import { ItemResults, resultsInOrder, type CollectOptions } from './item-results.ts';
-import { ProgressPace } from './progress-pace.ts';
+import { ProgressPace } from './progress-throttle.ts';
 import { Pause } from '../outcome/predicates.ts';
 
 export interface ProcessOptions<Item> {

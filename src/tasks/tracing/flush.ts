@@ -1,5 +1,5 @@
 /** Sends what Sentry and OpenTelemetry have buffered, before a process ends. Both are found without any set-up. */
-import { within } from '../../util/async/within.ts';
+import { within } from '../../util/async/with-timeout.ts';
 import { openTelemetry } from './open-telemetry.ts';
 
 /** The longest wait for a collector. Sentry's own default at a shutdown is the same. */

@@ -2,7 +2,7 @@
  * What a tracer or error reporter implements to follow tasks: OpenTelemetry (open-telemetry.ts) and Sentry (src/sentry).
  * Unlike middleware, an instrument belongs to the whole process, sees the final outcome, and changes nothing but headers.
  */
-import { oneForAllCopies } from '../../util/values/one-for-all-copies.ts';
+import { oneForAllCopies } from '../../util/values/global-singleton.ts';
 import type { TaskContext } from '../context/context.ts';
 import type { RunOutcome } from '../outcome/outcome.ts';
 

@@ -1,7 +1,7 @@
 /** Calls the instruments of this process. Callers on the path of every task ask `isInstrumented` first, which is all they pay. */
 import { customHeaders, joinedHeaders } from '../../protocol/task-message.ts';
 import type { TaskContext } from '../context/context.ts';
-import { keepScope, lastThrown } from '../context/run-notes.ts';
+import { keepScope, lastThrown } from '../context/run-details.ts';
 import type { RunOutcome } from '../outcome/outcome.ts';
 import {
   registeredInstruments,

@@ -3,7 +3,7 @@
  * cpu_budget of celery/utils/sysinfo.py, 5.7.0.
  */
 import { availableParallelism } from 'node:os';
-import { controlGroups, leastOf, type ReadText } from './control-groups.ts';
+import { controlGroups, leastOf, type ReadText } from './cgroups.ts';
 
 /** A part of a CPU counts as one, so that a quota is used up. */
 export function usableCpus(read?: ReadText): number {

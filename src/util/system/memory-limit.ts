@@ -1,5 +1,5 @@
 /** The memory that the control groups of this process allow it, and whether the kernel has killed for it. */
-import { controlGroups, leastOf, type ReadText } from './control-groups.ts';
+import { controlGroups, leastOf, type ReadText } from './cgroups.ts';
 
 /** In bytes, the least of this process's group and those around it; null: there is no limit. */
 export function memoryLimit(read?: ReadText): number | null {

@@ -16,8 +16,8 @@ import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { NeighbourMemory } from '../../broker/control/neighbour-memory.ts';
 import type { Logger } from '../../log.ts';
 import { Batcher } from '../../util/async/batcher.ts';
-import { LastingTrouble } from '../../util/async/lasting-trouble.ts';
-import { Nudge } from '../../util/async/nudge.ts';
+import { LastingTrouble } from '../../util/async/outage-log.ts';
+import { Nudge } from '../../util/async/wakeup.ts';
 import type { Census } from './task-discovery.ts';
 
 export interface OtherTasksOptions {

@@ -1,6 +1,6 @@
 /** Says in the log and to monitors how a run ended; both show the same text. */
 import { HIDDEN, sentences, type LogFields } from '../../log.ts';
-import { DESCRIBED, rebuiltError } from '../../log/given.ts';
+import { DESCRIBED, rebuiltError } from '../../log/normalize-args.ts';
 import { exceptionRepr, PythonError, type WireException } from '../../protocol/exceptions.ts';
 import { saferepr } from '../../protocol/values/saferepr.ts';
 import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';

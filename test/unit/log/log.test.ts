@@ -18,7 +18,7 @@ import { openProcessLog } from '../../../src/cli/process/process-log.ts';
 import { Celeriac } from '../../../src/client/app.ts';
 import { ConfigError } from '../../../src/errors.ts';
 import { createLogger, type LogOptions, type RootLogger } from '../../../src/log.ts';
-import { sentences } from '../../../src/log/sentences.ts';
+import { sentences } from '../../../src/log/celery-log-lines.ts';
 import { asctime, wantsColour } from '../../../src/log/format.ts';
 import { WatchedFile } from '../../../src/log/watched-file.ts';
 import type { TaskLogger } from '../../../src/tasks/outcome/task-logger.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { Pulse } from '../../../src/manager/api/pulse.ts';
+import { Pulse } from '../../../src/manager/api/redis-health.ts';
 import type { RedisPort } from '../../../src/redis/port.ts';
 
 function pulseOf(ping: () => Promise<unknown>): Pulse {

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import type { Celeriac } from '../../../client/app.ts';
 import { taskDocument } from '../../../client/history/task-document.ts';
-import { quantityIn } from '../../../config/typed-text.ts';
+import { quantityIn } from '../../../config/env-values.ts';
 import { ForbiddenError, InputError } from '../../../errors.ts';
 import type { TaskFilter } from '../../../history/query.ts';
 import { HISTORY_STATES } from '../../../history/record.ts';

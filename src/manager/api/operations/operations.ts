@@ -1,5 +1,5 @@
 /** All routes for operators. */
-import { CLUSTER_OPERATIONS } from './cluster.ts';
+import { CLUSTER_OPERATIONS } from './queues-and-workers.ts';
 import { DEAD_LETTER_OPERATIONS } from './dead-letters.ts';
 import { HISTORY_OPERATIONS } from './history.ts';
 import type { Operation } from './operation.ts';

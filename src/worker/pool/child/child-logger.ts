@@ -1,5 +1,5 @@
 /** The logger of a child: its lines are written by the worker, in one file and in order. */
-import { errorHead, errorText, fieldsToJson, readFields, readMessage } from '../../../log/given.ts';
+import { errorHead, errorText, fieldsToJson, readFields, readMessage } from '../../../log/normalize-args.ts';
 import { SEVERITY, type LogMethod } from '../../../log/levels.ts';
 import type { LogFields, Logger } from '../../../log.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';

@@ -12,7 +12,7 @@ import { configureFrom, loadTaskModules, openApp } from '../../../client/app-sou
 import type { Celeriac } from '../../../client/app.ts';
 import { flushUsersLogger } from '../../../log/flush.ts';
 import { redirectToLog } from '../../../log/redirect.ts';
-import { isUsersLogger, type UsersLogger } from '../../../log/users-logger.ts';
+import { isUsersLogger, type UsersLogger } from '../../../log/custom-logger.ts';
 import { onUnheardTrouble } from '../../../redis/unheard-trouble.ts';
 import { signals } from '../../../signals/signals.ts';
 import { findCurrentTask } from '../../../tasks/context/context.ts';

@@ -27,7 +27,7 @@ import {
   type TaskHeaders,
 } from '../../../protocol/task-message.ts';
 import { annotated } from '../../../tasks/annotations.ts';
-import { askToEnd } from '../../../tasks/context/ask-to-end.ts';
+import { askToEnd } from '../../../tasks/context/abort-run.ts';
 import { TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
 import { describeError, tracebackOf } from '../../../tasks/outcome/failure.ts';
 import { keepThrown, runEndHooks, type Ending } from '../../../tasks/hooks.ts';

@@ -10,7 +10,7 @@ import type { AsyncResource } from 'node:async_hooks';
 import { IllegalStateError, SoftTimeLimitExceeded, TaskRevokedError, TimeLimitExceeded } from '../../../errors.ts';
 import { sentences, type Logger } from '../../../log.ts';
 import { signals } from '../../../signals/signals.ts';
-import { askToEnd } from '../../../tasks/context/ask-to-end.ts';
+import { askToEnd } from '../../../tasks/context/abort-run.ts';
 import { TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
 import { hasEnd, runEndHooks, type Ending, type HookFailure } from '../../../tasks/hooks.ts';
 import type { Outcome, RunOutcome } from '../../../tasks/outcome/outcome.ts';

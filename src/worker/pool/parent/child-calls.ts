@@ -2,7 +2,7 @@
 import type { KeyValue } from '../../../backend/key-value.ts';
 import { IllegalStateError } from '../../../errors.ts';
 import { PROCESS, type LogFields, type Logger } from '../../../log.ts';
-import { rebuiltError } from '../../../log/given.ts';
+import { rebuiltError } from '../../../log/normalize-args.ts';
 import { SEVERITY } from '../../../log/levels.ts';
 import { EncodedJson, loads } from '../../../protocol/serializers/json.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';

@@ -2,7 +2,7 @@
  * Lists and dicts as people write them where JSON is wanted: Python's and JavaScript's way, with comments, with a comma too
  * many, with quotes of a word processor. Read only when a text is no JSON.
  */
-import { secondsIn } from './typed-text.ts';
+import { secondsIn } from './env-values.ts';
 
 /** Which quotes end a text that these begin. */
 const QUOTES: Readonly<Record<string, string>> = {

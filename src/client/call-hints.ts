@@ -1,6 +1,6 @@
 /** What Python's message about a call with too few arguments does not say, because it is about TypeScript or the option `bind`. */
 import type { TaskDefinition } from '../tasks/task.ts';
-import { reword } from './reword.ts';
+import { reword } from './replace-message.ts';
 
 interface Call {
   readonly args?: readonly unknown[] | null;

@@ -2,7 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { Writable } from 'node:stream';
 import { createLogger } from '../../../src/log.ts';
-import { PatientOutput } from '../../../src/log/patient-output.ts';
+import { PatientOutput } from '../../../src/log/bounded-stderr.ts';
 
 /** A pipe of which the test is the reader: it takes a line when told to, or all from then on. */
 class Reader extends Writable {

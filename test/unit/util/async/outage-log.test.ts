@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { LastingTrouble } from '../../../../src/util/async/lasting-trouble.ts';
+import { LastingTrouble } from '../../../../src/util/async/outage-log.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 
 test('is told aloud once for each reason, quietly for each further time, and aloud when it is over', () => {

@@ -1,6 +1,6 @@
 /** What the adapters of other packages' loggers have in common. */
 import type { LogFields, Logger } from '../log.ts';
-import { readFields, readMessage } from './given.ts';
+import { readFields, readMessage } from './normalize-args.ts';
 import type { LogMethod } from './levels.ts';
 
 type Write = (method: LogMethod, message: string, fields: object, error: unknown) => void;

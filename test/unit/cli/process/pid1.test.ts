@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { adviceOnProcessOne } from '../../../../src/cli/process/process-one.ts';
+import { adviceOnProcessOne } from '../../../../src/cli/process/pid1.ts';
 
 const status = (name: string, caught: string, blocked = '0000000000000000'): string =>
   `Name:\t${name}\nPid:\t1\nSigBlk:\t${blocked}\nSigIgn:\t0000000000000000\nSigCgt:\t${caught}\n`;
