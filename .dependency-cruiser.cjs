@@ -35,6 +35,7 @@ const upward = layers.slice(0, -1).map((from, depth) => ({
 const rooms = {
   util: ['values', 'async', 'system'],
   protocol: ['values', 'pickle', 'serializers', 'compression'],
+  redis: ['base', 'address', 'dialing', 'connection', 'scripting'],
   broker: ['base', 'routing', 'holding', 'leases', 'places', 'debounce', 'fetching', 'control', 'admin'],
   tasks: ['arguments', 'outcome', 'progress', 'context', 'options', 'tracing'],
   // prettier-ignore

@@ -1,4 +1,4 @@
-/* A bundler plugin that replaces src/redis/lua-files.ts, which reads the `.lua` files, with a module that contains them. */
+/* A bundler plugin that replaces src/redis/scripting/lua-files.ts, which reads the `.lua` files, with a module that contains them. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -18,7 +18,7 @@ export function luaFiles(src) {
  * @returns {import('rolldown').Plugin}
  */
 export function embedLua(src) {
-  const reader = join(src, 'redis', 'lua-files.ts');
+  const reader = join(src, 'redis', 'scripting', 'lua-files.ts');
   return {
     name: 'embed-lua',
     load(id) {

@@ -7,7 +7,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { withIncludes } from '../../src/redis/lua-includes.ts';
+import { withIncludes } from '../../src/redis/scripting/lua-includes.ts';
 import { log, reasonOf } from '../bootstrap/log.mjs';
 import { findLuacheck } from '../bootstrap/luacheck.mjs';
 import { inRoot } from '../bootstrap/paths.mjs';

@@ -5,7 +5,7 @@
 import { BackendError } from '../errors.ts';
 import type { ResultRecord, TaskMeta } from '../protocol/result-meta.ts';
 import { NoChords, type Chords } from './chords.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import { NoGroups, type Groups } from './groups.ts';
 import { NoKeyValue, type KeyValue } from './key-value.ts';
 import type { WaitOptions } from './awaited-results.ts';

@@ -1,6 +1,6 @@
 /** From the settings to a backend. The code of databases and of Django's cache is loaded only for those who use it. */
 import type { Logger } from '../log.ts';
-import type { RedisTarget } from '../redis/url.ts';
+import type { RedisTarget } from '../redis/address/url.ts';
 import { DisabledBackend, type Backend } from './backend.ts';
 import { chooseBackend } from './choice.ts';
 import { openRedisBackend, redisTargetOf } from './redis/open-redis.ts';

@@ -1,7 +1,7 @@
 /** The settings that backends read, as celery/app/defaults.py names them, in camelCase. */
 import type { CredentialProvider } from '../config/kinds.ts';
 import { ConfigError } from '../errors.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import type { RetrySettings } from './retry-policy.ts';
 
 export type Given<T> = T | null | undefined;

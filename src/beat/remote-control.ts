@@ -11,10 +11,10 @@ import type { Celeriac } from '../client/app.ts';
 import { NO_REPLY, Pidbox } from '../client/control/pidbox.ts';
 import { workerNodename } from '../protocol/nodename.ts';
 import { acceptSet } from '../protocol/serializers/serializers.ts';
-import { openRedis } from '../redis/connection.ts';
-import { untiring } from '../redis/options.ts';
-import type { RedisPort, SubscriberPort } from '../redis/port.ts';
-import { openSubscriber } from '../redis/subscriber.ts';
+import { openRedis } from '../redis/connection/connection.ts';
+import { untiring } from '../redis/base/options.ts';
+import type { RedisPort, SubscriberPort } from '../redis/base/port.ts';
+import { openSubscriber } from '../redis/connection/subscriber.ts';
 
 /** A pause of a scheduler that looks every few seconds is no standstill yet. Celery: BeatPidbox.min_tick_age. */
 const LEAST_AGE_SECONDS = 60;

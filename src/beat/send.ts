@@ -2,7 +2,7 @@
 import type { Celeriac } from '../client/app.ts';
 import { zoneOf } from '../client/zone.ts';
 import { sentences } from '../log.ts';
-import { isOutage, textOf } from '../redis/trouble.ts';
+import { isOutage, textOf } from '../redis/base/classify-error.ts';
 import { toWireOptions } from '../tasks/options/send-options.ts';
 import type { DueEntry, Headers } from '../tasks/tracing/instrument.ts';
 import { instrumentDue } from '../tasks/tracing/instruments.ts';

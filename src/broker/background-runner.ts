@@ -1,9 +1,9 @@
 /** Runs a channel's background work. A failure is logged once, with advice, and the work is tried again. */
 import { RedisReplyError } from '../errors.ts';
 import type { Logger } from '../log.ts';
-import type { RedisPort } from '../redis/port.ts';
-import { DEFAULT_BACKOFF } from '../redis/options.ts';
-import { heals } from '../redis/trouble.ts';
+import type { RedisPort } from '../redis/base/port.ts';
+import { DEFAULT_BACKOFF } from '../redis/base/options.ts';
+import { heals } from '../redis/base/classify-error.ts';
 import { backoffMs } from '../util/async/backoff.ts';
 import { LastingTrouble } from '../util/async/outage-log.ts';
 import { periodic } from '../util/async/periodic.ts';

@@ -1,8 +1,8 @@
 /** The settings of a channel, and how it calls the worker. */
 import type { ExchangeType } from '../config/entries.ts';
 import type { Logger } from '../log.ts';
-import type { RedisOptions } from '../redis/options.ts';
-import type { RedisTarget } from '../redis/url.ts';
+import type { RedisOptions } from '../redis/base/options.ts';
+import type { RedisTarget } from '../redis/address/url.ts';
 import type { FanoutChannels } from './base/fanout.ts';
 import type { BrokerKeys } from './base/keys.ts';
 import type { QueueOrderStrategy } from './base/sources.ts';

@@ -5,11 +5,11 @@
  *   new -start()-> consuming -stopTaking()-> drained -leave()-> left
  */
 import { ConfigError } from '../errors.ts';
-import { openRedis } from '../redis/connection.ts';
-import { untiring } from '../redis/options.ts';
-import type { RedisPort } from '../redis/port.ts';
-import { evictionWarning, requireServer } from '../redis/server-info.ts';
-import { openSubscriber } from '../redis/subscriber.ts';
+import { openRedis } from '../redis/connection/connection.ts';
+import { untiring } from '../redis/base/options.ts';
+import type { RedisPort } from '../redis/base/port.ts';
+import { evictionWarning, requireServer } from '../redis/connection/server-info.ts';
+import { openSubscriber } from '../redis/connection/subscriber.ts';
 import type { Waiting } from './base/waiting.ts';
 import type { ChannelOptions } from './channel-options.ts';
 import { Chores } from './background-runner.ts';

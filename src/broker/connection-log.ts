@@ -4,7 +4,7 @@
  * every attempt; here the repetitions are debug lines.
  */
 import { sentences, type Logger } from '../log.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import { setTimeout } from '../util/async/timers.ts';
 
 /** A connection counts as stable after this time. A read-only replica accepts one and refuses it at once, repeatedly. */

@@ -1,6 +1,6 @@
 /** The queues that a channel consumes, and the steps of adding or cancelling one while it runs. */
 import { ConfigError } from '../errors.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import { Sources } from './base/sources.ts';
 import type { ChannelOptions } from './channel-options.ts';
 import { isBroadcastQueue } from './fetching/fanout-consumer.ts';

@@ -1,5 +1,5 @@
 /** A channel's holds as a whole: under which instance they are, how they return without a run, and which of them were lost. */
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import { priorityStep } from './base/priorities.ts';
 import type { ChannelOptions } from './channel-options.ts';
 import type { Fetcher } from './fetching/fetcher.ts';

@@ -1,5 +1,5 @@
 /** What every worker does regularly for the whole cluster: recover dead members, sweep, refresh bindings, delete old keys. */
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import type { ChannelOptions } from './channel-options.ts';
 import type { Chores } from './background-runner.ts';
 import type { ConsumedQueues } from './consumed-queues.ts';

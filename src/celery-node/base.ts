@@ -6,7 +6,7 @@ import { brokerSettings } from '../broker/base/settings.ts';
 import { Celeriac } from '../client/app.ts';
 import type { Settings } from '../config/config.ts';
 import { createLogger, type LogLevel } from '../log.ts';
-import { openRedis } from '../redis/connection.ts';
+import { openRedis } from '../redis/connection/connection.ts';
 import { defaultConf, settingsOf, type CeleryConf } from './conf.ts';
 
 export class Base {

@@ -12,9 +12,9 @@ import { EventPublisher } from '../events/publisher.ts';
 import { uniqueSends, type UniqueSends } from '../limits/unique/sends.ts';
 import type { Logger } from '../log.ts';
 import { anonNodename } from '../protocol/nodename.ts';
-import { openRedis } from '../redis/connection.ts';
-import type { RedisPort } from '../redis/port.ts';
-import { waitingForReplicas } from '../redis/replicas.ts';
+import { openRedis } from '../redis/connection/connection.ts';
+import type { RedisPort } from '../redis/base/port.ts';
+import { waitingForReplicas } from '../redis/connection/replicas.ts';
 import type { LamportClock } from '../util/values/lamport-clock.ts';
 
 export interface ConnectionOptions {

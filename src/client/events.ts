@@ -5,8 +5,8 @@ import { EventReceiver, type EventHandler, type ReceivedEvent } from '../events/
 import { ClusterState, type ClusterStateOptions } from '../events/state.ts';
 import type { Logger } from '../log.ts';
 import { acceptSet } from '../protocol/serializers/serializers.ts';
-import { untiring } from '../redis/options.ts';
-import { openSubscriber } from '../redis/subscriber.ts';
+import { untiring } from '../redis/base/options.ts';
+import { openSubscriber } from '../redis/connection/subscriber.ts';
 import type { LamportClock } from '../util/values/lamport-clock.ts';
 
 export interface ReceiverOptions {

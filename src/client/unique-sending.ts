@@ -9,7 +9,7 @@ import { parseIso8601 } from '../protocol/values/iso8601.ts';
 import { SENT_AT } from '../protocol/sent-at.ts';
 import { readTaskBody } from '../protocol/task-message.ts';
 import type { TaskMessage } from '../protocol/task-publish.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import type { KeyReader } from '../tasks/arguments/argument-key.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
 import type { TaskDefinition } from '../tasks/task.ts';

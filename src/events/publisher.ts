@@ -8,7 +8,7 @@ import type { FanoutChannels } from '../broker/base/fanout.ts';
 import type { Logger } from '../log.ts';
 import { encodeEnvelope } from '../protocol/envelope.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
-import type { RedisCommand, RedisPort } from '../redis/port.ts';
+import type { RedisCommand, RedisPort } from '../redis/base/port.ts';
 import { LastingTrouble } from '../util/async/outage-log.ts';
 import type { Event, JsonEvents } from './event.ts';
 

@@ -7,7 +7,7 @@
 import type { FanoutChannels } from '../broker/base/fanout.ts';
 import type { Logger } from '../log.ts';
 import { decodeEnvelope, readBody } from '../protocol/envelope.ts';
-import type { SubscriberPort } from '../redis/port.ts';
+import type { SubscriberPort } from '../redis/base/port.ts';
 import { LamportClock } from '../util/values/lamport-clock.ts';
 import { hoursAway, type Event } from './event.ts';
 import { UnreadableEvents } from './unreadable.ts';

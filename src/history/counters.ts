@@ -1,5 +1,5 @@
 /** Counts tasks by the minute, for charts. The counters outlast the events, of which only the latest are kept. */
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import { HOUR_MS, type HistoryKeys } from './keys.ts';
 import type { Change } from './record.ts';
 import type { Increment } from './scripts.ts';

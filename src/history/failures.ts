@@ -1,6 +1,6 @@
 /** Failures on celeriac workers, each with its message, so that the task can be listed and run again without a manager. */
 import type { Config } from '../config/config.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import type { HistoryKeys } from './keys.ts';
 import type { TaskFacts } from './record.ts';
 import { KEEP_FAILURE, RESEND_FAILURE, type Bounds } from './scripts.ts';

@@ -1,5 +1,5 @@
 /** The recorded events, added up to tasks in this process's memory. Each refresh reads only the entries that are new. */
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import { decodeBatch, type Gap } from './batch.ts';
 import type { HistoryKeys } from './keys.ts';
 import { applyChange, type TaskRecord } from './record.ts';

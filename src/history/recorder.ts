@@ -6,8 +6,8 @@
 import { randomUUID } from 'node:crypto';
 import type { EventReceiver, ReceivedEvent } from '../events/receiver.ts';
 import type { Logger } from '../log.ts';
-import type { RedisPort } from '../redis/port.ts';
-import { infoFields, infoText } from '../redis/server-info.ts';
+import type { RedisPort } from '../redis/base/port.ts';
+import { infoFields, infoText } from '../redis/connection/server-info.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { encodeBatch, type Gap } from './batch.ts';
 import { changeOf } from './changes.ts';

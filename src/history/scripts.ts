@@ -1,6 +1,6 @@
 /** The typed wrappers of the history's scripts. */
-import * as reply from '../redis/reply.ts';
-import { defineScript } from '../redis/script.ts';
+import * as reply from '../redis/scripting/reply.ts';
+import { defineScript } from '../redis/scripting/script.ts';
 import { HOUR_MS, type HistoryKeys } from './keys.ts';
 
 export interface Bounds {

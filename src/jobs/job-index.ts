@@ -2,7 +2,7 @@
  * The index of jobs: sorted sets of ids by the moment of creation, one of all jobs and one for each status, type, user and
  * task. It follows what is stored of the jobs, which is the truth.
  */
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import type { JobKeys } from './keys.ts';
 import { FORGET, INDEX, PAGE, type IndexEntry, type IndexPlace, type IndexWalk } from './scripts.ts';
 import { JOB_STATUSES } from './status.ts';

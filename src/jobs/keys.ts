@@ -12,8 +12,8 @@
  *   celeriac:jobs:*      sorted sets, by the moment of creation: the index (manager/list.ts)
  */
 import type { Config } from '../config/config.ts';
-import { inSlotOf } from '../redis/hash-tag.ts';
-import { clusterPrefixOf, type RedisPort } from '../redis/port.ts';
+import { inSlotOf } from '../redis/base/hash-tag.ts';
+import { clusterPrefixOf, type RedisPort } from '../redis/base/port.ts';
 
 export interface JobKeySettings {
   readonly metaPrefix: string;

@@ -4,7 +4,7 @@
  * After an outage every lease has run out, so the answer is unknown until living workers have had time to renew theirs.
  */
 import type { BrokerKeys } from '../broker/base/keys.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import { sleep } from '../util/async/sleep.ts';
 
 const KNOWN_FOR_MS = 500;

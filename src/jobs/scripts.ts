@@ -1,7 +1,7 @@
 /** The scripts of the job layer. Each `.lua` file says what its script does. All keys are in the result backend. */
-import type { RedisArgument } from '../redis/port.ts';
-import * as reply from '../redis/reply.ts';
-import { defineScript } from '../redis/script.ts';
+import type { RedisArgument } from '../redis/base/port.ts';
+import * as reply from '../redis/scripting/reply.ts';
+import { defineScript } from '../redis/scripting/script.ts';
 import type { JobKeys } from './keys.ts';
 import { RECORD_FIELDS } from './record.ts';
 import { JOB_STATUSES, type JobStatus } from './status.ts';

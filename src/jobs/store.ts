@@ -2,7 +2,7 @@
  * Reads and writes the stored data of jobs. A write never loses what a Python manager or another worker wrote meanwhile.
  * These keys are the truth; the index follows them.
  */
-import type { RedisArgument, RedisPort } from '../redis/port.ts';
+import type { RedisArgument, RedisPort } from '../redis/base/port.ts';
 import { isoformat, parseIso8601 } from '../protocol/values/iso8601.ts';
 import { DecodeError, IllegalStateError, RedisReplyError } from '../errors.ts';
 import { writeCheckpoint } from './checkpoint.ts';

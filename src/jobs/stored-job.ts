@@ -1,5 +1,5 @@
 /** Reads the stored data of many jobs in one round trip. A damaged value is reported in `problems`, not thrown. */
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import type { JobKeys } from './keys.ts';
 import { mergeMeta, readMeta, type JobMeta } from './meta.ts';
 import { readRecord, type JobRecord } from './record.ts';

@@ -3,7 +3,7 @@
  * starting worker writes what its code says, unless the code said the same before: a change at run time lasts until the code changes.
  */
 import type { BrokerKeys } from '../broker/base/keys.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { DECLARE_LIMITS, LOOK_AT_LIMITS, OPEN_AGAIN } from './scripts.ts';
 

@@ -1,6 +1,6 @@
 /** Finds the Python workers of a queue, which know neither limits nor turns. */
 import type { BrokerKeys } from '../broker/base/keys.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 
 /** Node names, as far as the workers know each other. */
 export async function foreignConsumers(redis: RedisPort, keys: BrokerKeys, queue: string): Promise<string[]> {

@@ -4,7 +4,7 @@
  */
 import type { Found, PlaceSettings } from '../broker/places/place.ts';
 import { Places } from '../broker/places/places.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import { CHECK_KEPT } from './scripts.ts';
 
 export interface KeptPlace {

@@ -1,7 +1,7 @@
 /** The scripts of limits. lua/counts.lua and lua/wait-lists.lua describe what they store. Each does a bounded amount of work. */
 import type { BrokerKeys } from '../broker/base/keys.ts';
-import * as reply from '../redis/reply.ts';
-import { defineScript } from '../redis/script.ts';
+import * as reply from '../redis/scripting/reply.ts';
+import { defineScript } from '../redis/scripting/script.ts';
 
 /** A message that asks whether it may start. */
 export interface Applicant {

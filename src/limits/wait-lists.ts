@@ -10,7 +10,7 @@ import { AnsweredCalls } from '../broker/holding/idempotent-calls.ts';
 import type { Delivery } from '../broker/holding/delivery.ts';
 import type { PlaceSettings } from '../broker/places/place.ts';
 import type { Logger } from '../log.ts';
-import type { RedisPort, SubscriberPort } from '../redis/port.ts';
+import type { RedisPort, SubscriberPort } from '../redis/base/port.ts';
 import { Gathering } from '../util/async/coalescer.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { restoreLimits, type Allowance } from './limit-config.ts';

@@ -1,8 +1,8 @@
 /** For which limit a message waits, and where it stands in the line. Only reads. */
 import type { BrokerKeys } from '../broker/base/keys.ts';
-import type { RedisPort } from '../redis/port.ts';
-import * as reply from '../redis/reply.ts';
-import { defineScript } from '../redis/script.ts';
+import type { RedisPort } from '../redis/base/port.ts';
+import * as reply from '../redis/scripting/reply.ts';
+import { defineScript } from '../redis/scripting/script.ts';
 import type { Allowance } from './limit-config.ts';
 
 export interface Standing {

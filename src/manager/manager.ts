@@ -18,7 +18,7 @@ import { FINAL_STATUSES, PAUSED, readStatus } from '../jobs/status.ts';
 import { JobStore, nowText, type StoredJob } from '../jobs/store.ts';
 import { loads } from '../protocol/serializers/json.ts';
 import { REVOKED } from '../protocol/states.ts';
-import type { RedisPort } from '../redis/port.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import { JobArchive } from './archive.ts';
 import { createJob, type CreateJobOptions } from './creation.ts';
 import { JobEndings } from './endings.ts';

@@ -9,7 +9,7 @@ import type { Celeriac } from '../client/app.ts';
 import { TimeoutError } from '../errors.ts';
 import { createLogger, type LogLevel } from '../log.ts';
 import { workerNodename } from '../protocol/nodename.ts';
-import { openRedis } from '../redis/connection.ts';
+import { openRedis } from '../redis/connection/connection.ts';
 import { sleep } from '../util/async/sleep.ts';
 import type { PoolName } from '../worker/pool/create.ts';
 import { Worker } from '../worker/worker.ts';

@@ -2,7 +2,7 @@
 import type { Config } from '../config/config.ts';
 import { BrokerConnectionError } from '../errors.ts';
 import { sentences, type Logger } from '../log.ts';
-import type { RedisOptions } from '../redis/options.ts';
+import type { RedisOptions } from '../redis/base/options.ts';
 
 /** The start failed. The command prints the error itself, which says what the user has to mend. */
 export function sayCannotStart(error: unknown, connection: RedisOptions, config: Config, logger: Logger): void {

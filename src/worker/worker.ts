@@ -22,7 +22,7 @@ import { WorkerShutdownError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import { deferred } from '../util/async/deferred.ts';
 import { Releasers } from '../util/async/cleanup-stack.ts';
-import { onUnheardTrouble } from '../redis/unheard-trouble.ts';
+import { onUnheardTrouble } from '../redis/base/background-errors.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { AwayWatch } from './shutdown-guard.ts';
 import { type Autoscaler } from './pool/base/autoscale.ts';

@@ -7,7 +7,7 @@ import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileS
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Celeriac, chord, JobManager, type AsyncResult } from '../../src/index.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { killLeftovers, startWorker, type RunningWorker } from '../support/processes.ts';
 import { testRedis, type TestRedis } from '../support/redis.ts';

@@ -11,7 +11,7 @@ import { dirname, join } from 'node:path';
 import { parse } from 'yaml';
 import { Celeriac } from '../../src/client/app.ts';
 import { resolveConfig } from '../../src/config/config.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { findPython, killLeftovers, launch } from '../support/processes.ts';
 import { freePort, startServer, type TestServer } from '../support/redis.ts';

@@ -4,7 +4,7 @@ import type { RedisBackend } from '../../src/backend/redis/redis-backend.ts';
 import { shouldStore } from '../../src/backend/should-store.ts';
 import { resultCompressor } from '../../src/protocol/compression/result-compression.ts';
 import type { ResultRecord } from '../../src/protocol/result-meta.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { Harness, until } from '../integration/backend/harness.ts';
 import { testRedis, type TestRedis } from '../support/redis.ts';
 import { Peer } from './backend/peer.ts';

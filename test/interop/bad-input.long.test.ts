@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { Celeriac } from '../../src/index.ts';
 import { sentences } from '../../src/log.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { BAD_MESSAGES_MAX_BYTES, badMessages, message, oddMessages } from '../support/bad-messages.ts';
 import { testPort } from '../support/channel.ts';
 import { startPythonWorker, startWorker, type RunningWorker } from '../support/processes.ts';

@@ -4,7 +4,7 @@ import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import type { QueueDeclaration } from '../../src/broker/routing/queue.ts';
 import { ReplyQueue } from '../../src/broker/control/reply-queue.ts';
 import { Celeriac } from '../../src/index.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testChannel, testPort, type TestChannel } from '../support/channel.ts';
 import { python } from '../support/processes.ts';
 import { testRedis, type TestRedis } from '../support/redis.ts';

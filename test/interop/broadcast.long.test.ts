@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SEPARATOR } from '../../src/broker/base/keys.ts';
 import { Broadcast, Celeriac, type SendOptions } from '../../src/index.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { untilHearing } from '../support/hearing.ts';
 import { python, startPythonWorker, startWorker, type RunningWorker } from '../support/processes.ts';

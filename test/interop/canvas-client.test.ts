@@ -19,7 +19,7 @@ import {
   type ResultBase,
   type TaskSignature,
 } from '../../src/index.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { launch, findPython, startPythonWorker, startWorker, type RunningWorker } from '../support/processes.ts';
 import { testRedis, type TestRedis } from '../support/redis.ts';

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../src/index.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { normalised, isSentOtherwise, sentByCelery, sentByUs } from '../support/canvas-answers.ts';
 import { canvasCases } from '../support/canvas-specs.ts';
 import { testPort } from '../support/channel.ts';

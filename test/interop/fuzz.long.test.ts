@@ -11,7 +11,7 @@ import { Celeriac } from '../../src/index.ts';
 import { decodeEnvelope } from '../../src/protocol/envelope.ts';
 import { normalizeHeaders } from '../../src/protocol/redelivery.ts';
 import { isTaskMessage } from '../../src/protocol/task-message.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { readRecording, type EnvelopeCase, type Scenario } from '../golden/recordings.ts';
 import { testPort } from '../support/channel.ts';
 import { mutate, type Recording } from '../support/mutations.ts';

@@ -3,7 +3,7 @@
  * by field; both tell monitors the same of the same tasks; both know each other.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { closedGate } from '../support/gate.ts';
 import { startMingled } from '../support/hearing.ts';

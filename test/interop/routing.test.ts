@@ -1,7 +1,7 @@
 /** Topic and direct exchanges between Python and celeriac members, in both directions; which queues a worker consumes. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, ConfigError, type SendOptions } from '../../src/index.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { python, startPythonWorker, startWorker, type RunningWorker } from '../support/processes.ts';
 import { testRedis, type TestRedis } from '../support/redis.ts';

@@ -1,7 +1,7 @@
 /** A Python and a celeriac worker, both idle, on one queue: each gets its share, at any spacing of tasks. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../src/index.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { killLeftovers, python, startPythonWorker, startWorker, type RunningWorker } from '../support/processes.ts';
 import { testRedis, type TestRedis } from '../support/redis.ts';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { python, startPythonWorker, startWorker, type RunningWorker } from '../support/processes.ts';
 import { testRedis, type TestRedis } from '../support/redis.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { Celeriac } from '../../src/index.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { killLeftovers, python, startWorker, type RunningWorker } from '../support/processes.ts';
 import { seededRandom } from '../support/random.ts';

@@ -1,6 +1,6 @@
 /** A server that runs somebody's script, and refuses all else (BUSY) until that is killed. */
-import { openRedis } from '../../src/redis/connection.ts';
-import { parseRedisTarget } from '../../src/redis/url.ts';
+import { openRedis } from '../../src/redis/connection/connection.ts';
+import { parseRedisTarget } from '../../src/redis/address/url.ts';
 import { until } from './until.ts';
 
 /** Settles when the server is busy. @returns what ends that */

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import type { Celeriac } from '../../src/index.ts';
 import { dumps } from '../../src/protocol/serializers/json.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 import { build, send, type CanvasCase } from './canvas-specs.ts';
 
 export interface Answer {

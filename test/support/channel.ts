@@ -7,9 +7,9 @@ import type { Demand } from '../../src/broker/fetching/demand.ts';
 import { FanoutChannels } from '../../src/broker/base/fanout.ts';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { DEFAULT_PRIORITY_STEPS } from '../../src/broker/base/priorities.ts';
-import { openRedis } from '../../src/redis/connection.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
-import { parseRedisTarget } from '../../src/redis/url.ts';
+import { openRedis } from '../../src/redis/connection/connection.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
+import { parseRedisTarget } from '../../src/redis/address/url.ts';
 import { keepingLogger } from './quiet-logger.ts';
 
 export interface TestChannel {

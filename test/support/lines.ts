@@ -4,9 +4,9 @@ import { Delivery } from '../../src/broker/holding/delivery.ts';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { Lines, type LinesOptions } from '../../src/limits/wait-lists.ts';
 import type { Applicant } from '../../src/limits/scripts.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
-import { openSubscriber } from '../../src/redis/subscriber.ts';
-import { parseRedisTarget } from '../../src/redis/url.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
+import { openSubscriber } from '../../src/redis/connection/subscriber.ts';
+import { parseRedisTarget } from '../../src/redis/address/url.ts';
 import { keepingLogger } from './quiet-logger.ts';
 
 const keys = new BrokerKeys();

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import type { Script } from '../../src/redis/port.ts';
+import type { Script } from '../../src/redis/base/port.ts';
 
 export type Instant = 'command' | 'reply';
 /** `reply` is there at that instant only, as RESP has it. */

@@ -1,6 +1,6 @@
 /** Does to a broker's keys what time would, so that no test has to wait for it, or to be faster than it. */
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
-import type { RedisPort } from '../../src/redis/port.ts';
+import type { RedisPort } from '../../src/redis/base/port.ts';
 
 const keys = new BrokerKeys();
 

@@ -1,6 +1,6 @@
 /** Who sends the body of a chord that is counted outside of Redis. A lock expires, so a dead owner blocks nobody for long. */
-import * as reply from '../../redis/reply.ts';
-import { defineScript } from '../../redis/script.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
 import { patiently, type Patience } from '../redis/retrying-reads.ts';
 
 const SET_LOCK = defineScript({

@@ -4,8 +4,8 @@
  * reconnects and sends again by itself, so nothing else would tell.
  */
 import { SAID, type Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
-import { textOf } from '../../redis/trouble.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import { textOf } from '../../redis/base/classify-error.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 

@@ -8,7 +8,7 @@ import { BackendError, ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
 import { FAILURE, READY_STATES, SUCCESS } from '../../protocol/states.ts';
-import type { RedisPort, SubscriberPort } from '../../redis/port.ts';
+import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import type { Backend, StoredMetas, StoreOptions } from '../backend.ts';
 import { RedisChords } from './redis-chords.ts';

@@ -4,8 +4,8 @@
  */
 import { BackendError } from '../../errors.ts';
 import { SUCCESS } from '../../protocol/states.ts';
-import { withoutScript } from '../../redis/errors.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import { withoutScript } from '../../redis/base/errors.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { ChordEnd, ChordPart, Chords, PartAnswer } from '../chords.ts';

@@ -1,7 +1,7 @@
 /** Saved groups in Redis. Counterparts: _save_group, _restore_group and _delete_group of celery/backends/base.py, 5.7.0. */
 import { DecodeError } from '../../errors.ts';
 import type { ResultTuple } from '../../protocol/result-meta.ts';
-import type { RedisCommand, RedisPort } from '../../redis/port.ts';
+import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import type { Groups } from '../groups.ts';
 import type { MetaCodec } from '../meta-codec.ts';

@@ -1,6 +1,6 @@
 /** Checkpoints, progress and throttles in Redis. Their keys have no prefix, except on a cluster. */
-import { inSlotOf } from '../../redis/hash-tag.ts';
-import { clusterPrefixOf, type RedisCommand, type RedisPort } from '../../redis/port.ts';
+import { inSlotOf } from '../../redis/base/hash-tag.ts';
+import { clusterPrefixOf, type RedisCommand, type RedisPort } from '../../redis/base/port.ts';
 import type { KeyValue } from '../key-value.ts';
 import { type Patience, patiently } from './retrying-reads.ts';
 import { TAKE_TURN } from './scripts.ts';

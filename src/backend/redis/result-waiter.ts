@@ -9,8 +9,8 @@
  */
 import { BackendError } from '../../errors.ts';
 import { SAID, type Logger } from '../../log.ts';
-import type { SubscriberPort } from '../../redis/port.ts';
-import { textOf } from '../../redis/trouble.ts';
+import type { SubscriberPort } from '../../redis/base/port.ts';
+import { textOf } from '../../redis/base/classify-error.ts';
 import { AwaitedResults, type Awaited, type HasStatus } from '../awaited-results.ts';
 import type { ResultKeys } from './keys.ts';
 

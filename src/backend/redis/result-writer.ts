@@ -18,12 +18,12 @@
 import { createHash } from 'node:crypto';
 import { BackendError, RedisReplyError } from '../../errors.ts';
 import { SAID, type Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { SUCCESS, WAITING_STATES } from '../../protocol/states.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { Outage } from './outage.ts';
-import { withoutScript } from '../../redis/errors.ts';
-import { heals, mayBeMended, textOf } from '../../redis/trouble.ts';
+import { withoutScript } from '../../redis/base/errors.ts';
+import { heals, mayBeMended, textOf } from '../../redis/base/classify-error.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
 import { STORE, type MetaToStore, type StoreAnswer } from './scripts.ts';
 

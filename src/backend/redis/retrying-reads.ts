@@ -1,8 +1,8 @@
 /** Reads and deletes that outlast an outage, up to what the retry policy allows. */
 import { BackendError, BrokerConnectionError } from '../../errors.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { pause } from '../../util/async/sleep.ts';
-import { mayHeal, textOf } from '../../redis/trouble.ts';
+import { mayHeal, textOf } from '../../redis/base/classify-error.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 

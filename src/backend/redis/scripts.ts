@@ -1,7 +1,7 @@
 /** The scripts of the Redis backend. Each `.lua` file describes its keys, arguments and reply. */
-import type { RedisArgument } from '../../redis/port.ts';
-import * as reply from '../../redis/reply.ts';
-import { defineScript } from '../../redis/script.ts';
+import type { RedisArgument } from '../../redis/base/port.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
 import type { ChordEnd } from '../chords.ts';
 import type { EncodedPart } from '../meta-codec.ts';
 

@@ -1,6 +1,6 @@
 /** redbeat's keys, shared with Python. The broker's `global_keyprefix` stands before them only on a cluster. */
-import { inSlotOf } from '../../redis/hash-tag.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import { inSlotOf } from '../../redis/base/hash-tag.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 
 export class RedBeatKeys {
   readonly #prefix: string;

@@ -5,9 +5,9 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../log.ts';
-import { RELEASE_LOCK } from '../../redis/lock.ts';
-import type { RedisPort } from '../../redis/port.ts';
-import { textOf } from '../../redis/trouble.ts';
+import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import { textOf } from '../../redis/base/classify-error.ts';
 import type { RedBeatKeys } from './keys.ts';
 import { LOOK, type Lock } from './scripts.ts';
 import type { EntryTexts } from './store.ts';

@@ -10,10 +10,10 @@
  */
 import type { Celeriac } from '../../client/app.ts';
 import { humanDuration } from '../../log/celery-log-lines.ts';
-import { openRedis } from '../../redis/connection.ts';
-import { untiring } from '../../redis/options.ts';
-import { clusterPrefixOf } from '../../redis/port.ts';
-import { textOf } from '../../redis/trouble.ts';
+import { openRedis } from '../../redis/connection/connection.ts';
+import { untiring } from '../../redis/base/options.ts';
+import { clusterPrefixOf } from '../../redis/base/port.ts';
+import { textOf } from '../../redis/base/classify-error.ts';
 import { LastingTrouble } from '../../util/async/outage-log.ts';
 import { ClockSteps, SYSTEM_CLOCKS } from '../clock-steps.ts';
 import { scheduleContext } from '../context.ts';

@@ -1,6 +1,6 @@
 /** The scripts of redbeat's schedule. Each `.lua` file says what its script does. */
-import * as reply from '../../redis/reply.ts';
-import { defineScript, type ScriptCall } from '../../redis/script.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript, type ScriptCall } from '../../redis/scripting/script.ts';
 import type { RedBeatKeys } from './keys.ts';
 
 export interface Lock {

@@ -1,9 +1,9 @@
 /** What the settings mean for redbeat: where its Redis is, its keys, its lock. Counterpart: RedBeatConfig of redbeat, 2.4.2. */
 import { brokerSettings } from '../../broker/base/settings.ts';
 import { settingWithOrigin, type Config } from '../../config/config.ts';
-import { hashTagOf } from '../../redis/hash-tag.ts';
-import type { RedisOptions } from '../../redis/options.ts';
-import { parseRedisTarget, type RedisTarget } from '../../redis/url.ts';
+import { hashTagOf } from '../../redis/base/hash-tag.ts';
+import type { RedisOptions } from '../../redis/base/options.ts';
+import { parseRedisTarget, type RedisTarget } from '../../redis/address/url.ts';
 import { RedBeatKeys } from './keys.ts';
 
 export interface RedBeatSettings {

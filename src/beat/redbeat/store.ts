@@ -1,7 +1,7 @@
 /** Entries in Redis, for the scheduler and for programs that change them. Writes what Python's RedBeatSchedulerEntry does. */
 import { createHash } from 'node:crypto';
 import { IllegalStateError } from '../../errors.ts';
-import type { RedisCommand, RedisPort } from '../../redis/port.ts';
+import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
 import type { ScheduleContext } from '../schedules/schedule.ts';
 import { countedFrom } from '../clock-steps.ts';
 import type { RedBeatKeys } from './keys.ts';

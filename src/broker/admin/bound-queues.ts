@@ -1,5 +1,5 @@
 /** The queues that clients and workers of either language have bound, except the queues of remote control and events. */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { globSafe } from '../../util/values/glob.ts';
 import { parseBinding } from '../routing/bindings.ts';
 import type { BrokerKeys } from '../base/keys.ts';

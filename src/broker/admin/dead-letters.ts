@@ -8,7 +8,7 @@ import type { Logger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { withoutSentAt } from '../../protocol/sent-at.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { Bindings } from '../routing/bindings.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { priorityStep } from '../base/priorities.ts';

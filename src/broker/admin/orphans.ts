@@ -2,7 +2,7 @@
  * Mailboxes, reply queues and event queues that dead clients and workers left in Redis. kombu removes a binding only when its
  * process stops normally, and does not record which process owns it. So orphans are found by asking and by watching.
  */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { parseBinding } from '../routing/bindings.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { scanKeys } from '../places/scan-keys.ts';

@@ -1,6 +1,6 @@
 /** The scripts of `migrate` and of dead letters. Each `.lua` file says what its script does. */
-import * as reply from '../../redis/reply.ts';
-import { defineScript } from '../../redis/script.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { once, type CallId } from '../base/once.ts';
 import { holdKeys, indexes } from '../holding/scripts.ts';

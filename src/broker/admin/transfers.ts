@@ -3,7 +3,7 @@
  * celeriac or Python worker puts them back if it dies.
  */
 import type { Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { AnsweredCalls } from '../holding/idempotent-calls.ts';
 import { Membership } from '../leases/membership.ts';
 import { ACK, PUT_BACK } from '../holding/scripts.ts';

@@ -1,6 +1,6 @@
 /** Explains Redis' refusals, and says what the operator can do about them. */
 import { RedisReplyError } from '../../errors.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BackoffPolicy } from '../../util/async/backoff.ts';
 import type { BrokerKeys } from './keys.ts';
 

@@ -1,5 +1,5 @@
 /** The caller's side of lua/once.lua, which makes a script's call take effect once however often it is sent. */
-import type { ScriptCall } from '../../redis/script.ts';
+import type { ScriptCall } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from './keys.ts';
 
 /** Identifies a call, and says where Redis stores its answer. */

@@ -1,8 +1,8 @@
 /** Turns the settings into the broker's address, keys and transport options. The names are those of kombu 5.6. */
 import { settingWithOrigin, type Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
-import type { RedisOptions } from '../../redis/options.ts';
-import { parseRedisTarget, type RedisTarget } from '../../redis/url.ts';
+import type { RedisOptions } from '../../redis/base/options.ts';
+import { parseRedisTarget, type RedisTarget } from '../../redis/address/url.ts';
 import { FanoutChannels } from './fanout.ts';
 import { BrokerKeys } from './keys.ts';
 import { DEFAULT_PRIORITY_STEPS } from './priorities.ts';

@@ -2,7 +2,7 @@
  * Remembers in Redis which workers consume a queue, and which tasks they run. So a task waits for a worker that is restarting
  * or busy, and one worker's question serves all celeriac workers.
  */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { ALL_REMEMBERED, REMEMBER, REMEMBERED } from './scripts.ts';
 

@@ -3,7 +3,7 @@
  * when the asker is gone. Kombu 5.6 takes two steps for it: pidbox.py Mailbox._publish_reply.
  */
 import { encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { REPLY } from './scripts.ts';
 

@@ -5,7 +5,7 @@
  * tell that the asker is dead: see sweepReplyQueues.
  */
 import { randomUUID } from 'node:crypto';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { parseBinding } from '../routing/bindings.ts';
 import { CLOSE_REPLY_QUEUE, OPEN_REPLY_QUEUE, replyListOf, SWEEP_REPLY_QUEUES, type Asker } from './scripts.ts';

@@ -5,7 +5,7 @@
  * An asker gets its timeout and a grace period. It counts as dead if its binding exists then, and still exists at the next
  * sweep without a new question. A living asker that asks often may be caught in the middle of a call once, but hardly twice.
  */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { replyBindingOf, type Asker } from './scripts.ts';
 

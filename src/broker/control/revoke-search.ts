@@ -5,9 +5,9 @@
  */
 import { createHash } from 'node:crypto';
 import type { Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
-import * as reply from '../../redis/reply.ts';
-import { defineScript } from '../../redis/script.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
 import { LastingTrouble } from '../../util/async/outage-log.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { DeferredMessage, PlaceSettings } from '../places/place.ts';

@@ -2,7 +2,7 @@
  * Stores revoked ids and stamps in Redis, for workers that start later or were disconnected during the revoke. Celery keeps
  * them only in each worker's memory (celery/worker/state.py, 5.6.3), and forgets them when the last worker stops.
  */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { jsonText } from '../../util/values/json-text.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { KEEP_REVOKED, LOAD_REVOKED } from './scripts.ts';

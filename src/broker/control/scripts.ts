@@ -1,6 +1,6 @@
 /** The scripts of remote control, revokes and the memory of neighbours. Each `.lua` file says what its script does. */
-import * as reply from '../../redis/reply.ts';
-import { defineScript } from '../../redis/script.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { bindingMember } from '../routing/bindings.ts';
 

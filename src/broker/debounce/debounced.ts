@@ -3,9 +3,9 @@
  * it is due, like every parked message. The last worker to stop returns it to its list, where it can still be replaced.
  */
 import { encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
-import type { RedisPort } from '../../redis/port.ts';
-import * as reply from '../../redis/reply.ts';
-import { defineScript } from '../../redis/script.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { PlaceSettings } from '../places/place.ts';
 import { Places } from '../places/places.ts';

@@ -6,7 +6,7 @@
 import type { Logger } from '../../log.ts';
 import { decodeEnvelope } from '../../protocol/envelope.ts';
 import { assertRestorable, normalizeHeaders } from '../../protocol/redelivery.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { ADMIT, CONDEMN } from './scripts.ts';
 

@@ -7,7 +7,7 @@
  */
 import { RedisReplyError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { Nudge } from '../../util/async/wakeup.ts';
 import { sleep } from '../../util/async/sleep.ts';
 

@@ -14,7 +14,7 @@
 import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
 import { decodeEnvelope } from '../../protocol/envelope.ts';
-import type { RedisPort, SubscriberPort } from '../../redis/port.ts';
+import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import type { FailedMessage, Holder } from '../base/holder.ts';
 import { Delivery } from '../holding/delivery.ts';
 import type { FanoutChannels } from '../base/fanout.ts';

@@ -4,7 +4,7 @@
  * empty it blocks (blocking-waits.ts). Only one turn runs at a time.
  */
 import { RedisReplyError } from '../../errors.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { backoffMs } from '../../util/async/backoff.ts';
 import { LastingTrouble } from '../../util/async/outage-log.ts';
 import { Nudge } from '../../util/async/wakeup.ts';

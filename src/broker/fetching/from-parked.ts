@@ -1,6 +1,6 @@
 /** Takes parked messages when they are due. */
 import { envelopeIn } from '../../protocol/redelivery.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { Sources } from '../base/sources.ts';
 import { Delivery } from '../holding/delivery.ts';

@@ -1,7 +1,7 @@
 /** The inboxes of this process, one for each watched list. A message in one is taken, or given back unmarked. */
 import type { FilledInboxes } from './blocking-waits.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { GIVE_BACK } from '../holding/scripts.ts';
 import type { Sources } from '../base/sources.ts';
 

@@ -1,7 +1,7 @@
 /** Turns the entries that scripts have held into deliveries, and keeps this process's view of its holds in step with Redis. */
 import type { Logger } from '../../log.ts';
 import { parseEntry } from '../../protocol/redelivery.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { Delivery } from '../holding/delivery.ts';
 import { InHand } from '../holding/in-flight.ts';

@@ -3,7 +3,7 @@
  * times a second, costs Redis less than takes from empty lists would.
  */
 import type { Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { setInterval } from '../../util/async/timers.ts';
 
 const LOOK_MS = 150;

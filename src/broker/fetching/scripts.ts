@@ -1,6 +1,6 @@
 /** The scripts that take messages. Each `.lua` file says what its script does. */
-import * as reply from '../../redis/reply.ts';
-import { defineScript } from '../../redis/script.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { SourceLists } from '../base/sources.ts';
 import { holdKeys } from '../holding/scripts.ts';

@@ -1,5 +1,5 @@
 /** The list `backlog:<queue>`, whose length tells outside tools how many messages wait for a limit: see lua/backlog.lua. */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { CORRECT_BACKLOG } from './scripts.ts';
 

@@ -5,7 +5,7 @@
 import { BrokerConnectionError, DecodeError, RedisReplyError } from '../../errors.ts';
 import { decodeEnvelope } from '../../protocol/envelope.ts';
 import { markRedelivered, parseEntry } from '../../protocol/redelivery.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { Bindings } from '../routing/bindings.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { priorityStep } from '../base/priorities.ts';

@@ -4,9 +4,9 @@
  */
 import { BrokerConnectionError, RedisReplyError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
-import type { TypedScript } from '../../redis/script.ts';
-import { mayBeMended } from '../../redis/trouble.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import type { TypedScript } from '../../redis/scripting/script.ts';
+import { mayBeMended } from '../../redis/base/classify-error.ts';
 import { backoffMs } from '../../util/async/backoff.ts';
 import { LastingTrouble } from '../../util/async/outage-log.ts';
 import { sleep } from '../../util/async/sleep.ts';

@@ -3,7 +3,7 @@
  * worker reports a message each time, until a worker joins or leaves.
  */
 import { envelopeIn } from '../../protocol/redelivery.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { LOOK_AT_PARKED, READ_SMALL_ENTRIES } from './scripts.ts';
 

@@ -2,7 +2,7 @@
  * Reads the messages that wait for a limit, in the order of their lines, so that a caller can keep that order. The scores in
  * `waiting:<queue>` have no order; they only keep sweeps away.
  */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { READ_LINES } from './scripts.ts';
 

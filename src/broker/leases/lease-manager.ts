@@ -7,9 +7,9 @@
  */
 import { Worker } from 'node:worker_threads';
 import type { Logger } from '../../log.ts';
-import type { RedisOptions } from '../../redis/options.ts';
-import type { RedisPort } from '../../redis/port.ts';
-import type { RedisTarget } from '../../redis/url.ts';
+import type { RedisOptions } from '../../redis/base/options.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import type { RedisTarget } from '../../redis/address/url.ts';
 import { siblingModule } from '../../util/system/sibling-module.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 import { LeaseRenewal, type LeaseKeys, type LeaseReport, type LeaseTerms } from './lease-renewal.ts';

@@ -1,5 +1,5 @@
 /** Renews one lease, gives its holds new scores, and reports the outcome. Runs in the lease thread or in the main thread. */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { RENEW, type LeaseKeys } from './scripts.ts';
 
 export type { LeaseKeys };

@@ -5,8 +5,8 @@
  */
 import { writeSync } from 'node:fs';
 import { parentPort, Worker, workerData } from 'node:worker_threads';
-import { openRedis } from '../../redis/connection.ts';
-import { untiring } from '../../redis/options.ts';
+import { openRedis } from '../../redis/connection/connection.ts';
+import { untiring } from '../../redis/base/options.ts';
 import { endProcess } from '../../util/system/end-process.ts';
 import type { LeaseOrder, LeaseThreadData } from './lease-manager.ts';
 import { LeaseRenewal, type LeaseReport } from './lease-renewal.ts';

@@ -8,7 +8,7 @@
  */
 import { v7 as uuidv7 } from 'uuid';
 import type { Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { LifeNotes, Trial } from './crash-suspects.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { LeaseKeeper, type LeaseConnection, type LeaseDeputy } from './lease-manager.ts';

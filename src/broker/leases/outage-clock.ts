@@ -2,7 +2,7 @@
  * Measures the time since Redis was last unreachable. After an outage the leases of all members have run out, so an expired
  * lease means a death only once the living members have had time to renew theirs.
  */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 
 export class OutageClock {
   readonly #leaseMs: number;

@@ -8,7 +8,7 @@
 import type { Logger } from '../../log.ts';
 import { changeCrashes } from '../../protocol/crashes.ts';
 import { markRedelivered } from '../../protocol/redelivery.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { blame, type Blame, type LifeNotes } from './crash-suspects.ts';
 import { toFirstList, type EntryReader, type Rewrite } from '../holding/entries.ts';
 import type { BrokerKeys } from '../base/keys.ts';

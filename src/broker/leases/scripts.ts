@@ -1,7 +1,7 @@
 /** The scripts of memberships, leases and recovery. Each `.lua` file says what its script does. */
-import type { RedisArgument } from '../../redis/port.ts';
-import * as reply from '../../redis/reply.ts';
-import { defineScript } from '../../redis/script.ts';
+import type { RedisArgument } from '../../redis/base/port.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 
 /** A binding that ends with a member: the full key of the exchange's set, and the member of that set. */

@@ -7,8 +7,8 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../log.ts';
-import { RELEASE_LOCK } from '../../redis/lock.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { EntryReader, EntryReport } from '../holding/entries.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { DEAD_LETTER_LISTED, RESTORE_LISTED } from './scripts.ts';

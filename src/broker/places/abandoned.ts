@@ -4,7 +4,7 @@
  * was recovered.
  */
 import type { Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { globSafe } from '../../util/values/glob.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { BrokerSettings } from '../base/settings.ts';

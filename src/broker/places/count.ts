@@ -1,5 +1,5 @@
 /** Counts the messages in the places. All numbers of one call are from one moment, so no message is missed between two places. */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { readMembers } from './members.ts';
 import type { Place, PlaceSettings } from './place.ts';
 import { SIZES, type Size } from './scripts.ts';

@@ -1,5 +1,5 @@
 /** The celeriac instances that may own messages, as their records in Redis describe them. */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 
 export interface Member {

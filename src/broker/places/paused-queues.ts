@@ -1,5 +1,5 @@
 /** Which queues are paused, in the hash `paused`. A pause lasts until it is resumed, whatever workers come and go. */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 

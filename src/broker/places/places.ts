@@ -5,7 +5,7 @@
  * instance is dead (leases/recovery.ts, abandoned.ts).
  */
 import { randomUUID } from 'node:crypto';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { envelopeIn } from '../../protocol/redelivery.ts';
 import { repeatable } from '../base/once.ts';
 import { linedUp } from '../holding/wait-list-reader.ts';

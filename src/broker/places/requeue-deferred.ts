@@ -3,7 +3,7 @@
  * this is for a queue that has none left: Python workers can then run them.
  */
 import { markRedelivered } from '../../protocol/redelivery.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { repeatable } from '../base/once.ts';
 import { EntryReader, unmarked } from '../holding/entries.ts';
 import { linedUp } from '../holding/wait-list-reader.ts';

@@ -1,5 +1,5 @@
 /** Walks through the keys of a database with SCAN. */
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 
 const SCAN_COUNT = 1000;
 

@@ -1,6 +1,6 @@
 /** The scripts that count, search and empty places. Each `.lua` file says what its script does. */
-import * as reply from '../../redis/reply.ts';
-import { defineScript, type ScriptCall, type TypedScript } from '../../redis/script.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript, type ScriptCall, type TypedScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { once, type CallId } from '../base/once.ts';
 import { indexes } from '../holding/scripts.ts';

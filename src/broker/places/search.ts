@@ -6,7 +6,7 @@
  * A message that goes back to its list meanwhile can be missed.
  */
 import { parseEntry, type UnackedEntry } from '../../protocol/redelivery.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { matchBindings, parseBinding } from '../routing/bindings.ts';
 import { countQueues, sizes } from './count.ts';
 import { readDeadLetterEntry } from './dead-letter-entry.ts';

@@ -6,7 +6,7 @@
  * Differs from Celery: a binding that is gone from Redis is written anew by whoever sends through it or consumes its queue.
  */
 import type { ExchangeType } from '../../config/entries.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { queueBindings, type QueueDeclaration } from './queue.ts';
 import { BIND, UNBIND } from './scripts.ts';

@@ -6,7 +6,7 @@
  * task_publish_retry, a message may then arrive twice, never not at all.
  */
 import { encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
-import type { RedisCommand, RedisPort } from '../../redis/port.ts';
+import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import type { Bindings } from './bindings.ts';
 import type { FanoutChannels } from '../base/fanout.ts';

@@ -6,7 +6,7 @@
  */
 import type { Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
-import type { RedisOptions } from '../../redis/options.ts';
+import type { RedisOptions } from '../../redis/base/options.ts';
 
 /** A client waits as long for a busy server as for one that does not answer. */
 const BUSY_LIMIT_MS = 60_000;

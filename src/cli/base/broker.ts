@@ -1,8 +1,8 @@
 /** The broker for the length of one command. */
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
-import { openRedis } from '../../redis/connection.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import { openRedis } from '../../redis/connection/connection.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 
 export async function withBroker<T>(
   app: Celeriac,

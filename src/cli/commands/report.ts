@@ -2,8 +2,8 @@
 import { Command } from 'commander';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
-import { openRedis } from '../../redis/connection.ts';
-import { evictionWarning, serverInfo } from '../../redis/server-info.ts';
+import { openRedis } from '../../redis/connection/connection.ts';
+import { evictionWarning, serverInfo } from '../../redis/connection/server-info.ts';
 import { bugReport, bugReportFacts } from '../../client/bug-report.ts';
 import { appOf } from '../base/app-option.ts';
 import { print, printJson } from '../base/printing.ts';

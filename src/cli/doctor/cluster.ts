@@ -1,7 +1,7 @@
 /** What to know about an app in a Redis Cluster: docs/run/redis.md. */
-import { nameOf, slotFor } from '../../redis/cluster.ts';
-import type { RedisPort } from '../../redis/port.ts';
-import type { RedisTarget } from '../../redis/url.ts';
+import { nameOf, slotFor } from '../../redis/dialing/cluster.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import type { RedisTarget } from '../../redis/address/url.ts';
 import { delays, surprises, type Finding } from './finding.ts';
 
 /** @param redis - connected to `target` */

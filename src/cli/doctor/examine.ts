@@ -7,10 +7,10 @@ import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.
 import { Places } from '../../broker/places/places.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { BrokerConnectionError, ConfigError, RedisReplyError } from '../../errors.ts';
-import { openRedis } from '../../redis/connection.ts';
-import type { RedisPort } from '../../redis/port.ts';
-import { openSubscriber } from '../../redis/subscriber.ts';
-import type { RedisTarget } from '../../redis/url.ts';
+import { openRedis } from '../../redis/connection/connection.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import { openSubscriber } from '../../redis/connection/subscriber.ts';
+import type { RedisTarget } from '../../redis/address/url.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { clusterFindings } from './cluster.ts';
 import { loses, type Finding } from './finding.ts';

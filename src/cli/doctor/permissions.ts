@@ -5,7 +5,7 @@ import type { BrokerKeys } from '../../broker/base/keys.ts';
 import { explainRefusal } from '../../broker/base/error-hints.ts';
 import { REHEARSE } from '../../broker/leases/scripts.ts';
 import { RedisReplyError } from '../../errors.ts';
-import type { RedisPort, SubscriberPort } from '../../redis/port.ts';
+import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import { loses, type Finding } from './finding.ts';
 
 /** @param lists - of queues, one for each priority */

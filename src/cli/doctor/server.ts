@@ -1,6 +1,6 @@
 /** How the Redis server keeps what it is given: its memory, its disk, its replicas. */
 import { ConfigError } from '../../errors.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import {
   checkServer,
   evictionWarning,
@@ -8,7 +8,7 @@ import {
   infoText,
   readInfo,
   type ServerInfo,
-} from '../../redis/server-info.ts';
+} from '../../redis/connection/server-info.ts';
 import { delays, loses, surprises, type Finding } from './finding.ts';
 
 export interface ServerFacts {

@@ -1,6 +1,6 @@
 /** Messages that were taken and that nobody has in hand any more. */
 import type { BrokerSettings } from '../../broker/base/settings.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { delays, type Finding } from './finding.ts';
 
 export interface UnackedFacts {

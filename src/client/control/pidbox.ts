@@ -8,7 +8,7 @@ import { decodeEnvelope, readBody, type Envelope } from '../../protocol/envelope
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { encodePayload, type EncodedPayload } from '../../protocol/serializers/serializers.ts';
-import type { SubscriberPort } from '../../redis/port.ts';
+import type { SubscriberPort } from '../../redis/base/port.ts';
 import type { Kwargs } from '../../tasks/arguments/binding.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import type { LamportClock } from '../../util/values/lamport-clock.ts';

@@ -11,7 +11,7 @@ import { HistoryKeys } from '../../history/keys.ts';
 import { groupByError, matcherOf, pageOf, type ErrorGroup, type TaskFilter } from '../../history/query.ts';
 import type { TaskRecord } from '../../history/record.ts';
 import { RecordedTasks } from '../../history/recorded-tasks.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { storedResult, type HistoryPorts } from './ports.ts';
 import { rerun, type Rerun, type RerunOptions } from './rerun.ts';
 

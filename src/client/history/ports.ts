@@ -4,7 +4,7 @@ import type { DeadLetters } from '../../broker/admin/dead-letters.ts';
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Config } from '../../config/config.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { SendOptions } from '../../tasks/options/send-options.ts';
 
 export interface HistoryPorts {

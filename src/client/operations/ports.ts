@@ -4,7 +4,7 @@ import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { FollowUpPorts } from '../../canvas/follow-ups/ports.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { BroadcastOptions, NodeReply } from '../control/mailbox.ts';
 
 export interface OperationsPorts {

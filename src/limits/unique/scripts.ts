@@ -1,9 +1,9 @@
 /** The scripts of the option `unique`. lua/records.lua describes what they store. Each may be repeated after a lost reply. */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
-import { replyError } from '../../redis/errors.ts';
-import type { RedisArgument } from '../../redis/port.ts';
-import * as reply from '../../redis/reply.ts';
-import { defineScript, type ScriptCall, type TypedScript } from '../../redis/script.ts';
+import { replyError } from '../../redis/base/errors.ts';
+import type { RedisArgument } from '../../redis/base/port.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript, type ScriptCall, type TypedScript } from '../../redis/scripting/script.ts';
 
 /** What becomes of a call whose key another call has. */
 export type OnDuplicate = 'skip' | 'join' | 'after';

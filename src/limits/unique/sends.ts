@@ -3,7 +3,7 @@
  * A message is sent either way: a worker decides what becomes of it.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { SEND_UNIQUE, type OutgoingMessage } from './scripts.ts';
 

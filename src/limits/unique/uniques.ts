@@ -8,7 +8,7 @@
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Place, PlaceSettings } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { BEGIN_UNIQUE, ENTER_UNIQUE, PARKED_UNIQUE, RELEASE_UNIQUE } from './scripts.ts';
 import { SWEEP_UNIQUE, UNIQUE_BLOCKER, UNIQUE_HOLDERS, WAKE_UNIQUE } from './scripts.ts';

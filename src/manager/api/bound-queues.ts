@@ -2,7 +2,7 @@
 import { boundQueues } from '../../broker/admin/bound-queues.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Config } from '../../config/config.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 
 /** The walk rests at least so long, and so many times as long as it took. */
 const REST_MS = 5000;

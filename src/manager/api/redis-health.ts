@@ -3,7 +3,7 @@
  * what was begun when it went goes on when it is back, to its end, although its caller was told not to wait.
  */
 import { BackendError } from '../../errors.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 

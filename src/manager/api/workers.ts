@@ -8,7 +8,7 @@ import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
 import type { EventReceiver } from '../../events/receiver.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { knownForAMoment, within } from './coalesced-inspect.ts';
 

@@ -12,7 +12,7 @@ import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
 import type { EventDispatcher } from '../../events/dispatcher.ts';
 import { readBody, type Envelope } from '../../protocol/envelope.ts';
-import type { SubscriberPort } from '../../redis/port.ts';
+import type { SubscriberPort } from '../../redis/base/port.ts';
 import type { Autoscaler } from '../pool/base/autoscale.ts';
 import { commandTable } from './panel.ts';
 import type { Dispatcher } from '../consumer/dispatcher.ts';

@@ -14,7 +14,7 @@ import { recordOf, type MessageRecord } from '../../jobs/record.ts';
 import { readStatus } from '../../jobs/status.ts';
 import type { Shelving, JobStore, Start, StoredJob } from '../../jobs/store.ts';
 import type { Logger } from '../../log.ts';
-import { isOutage } from '../../redis/trouble.ts';
+import { isOutage } from '../../redis/base/classify-error.ts';
 import { deferred } from '../../util/async/deferred.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
 import { sleep } from '../../util/async/sleep.ts';

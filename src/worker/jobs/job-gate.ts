@@ -26,7 +26,7 @@ import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { jobKeys } from '../../jobs/keys.ts';
 import { REVOKED } from '../../protocol/states.ts';
-import { isOutage } from '../../redis/trouble.ts';
+import { isOutage } from '../../redis/base/classify-error.ts';
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
 import { endAs } from './job-already-done.ts';
 import { noteJob } from '../../jobs/status-writer.ts';

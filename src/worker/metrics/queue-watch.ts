@@ -10,7 +10,7 @@
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import { NOTE } from '../../broker/leases/scripts.ts';
 import { Places } from '../../broker/places/places.ts';
-import type { RedisCommand, RedisPort } from '../../redis/port.ts';
+import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
 
 export interface QueueWatchOptions {
   readonly redis: RedisPort;

@@ -9,8 +9,8 @@ import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
 import { encodeControlRequest } from '../../protocol/control-request.ts';
 import { decodeEnvelope, encodeEnvelope, readBody } from '../../protocol/envelope.ts';
-import { openRedis } from '../../redis/connection.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import { openRedis } from '../../redis/connection/connection.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { LamportClock } from '../../util/values/lamport-clock.ts';
 
 export interface AskOptions {

@@ -14,7 +14,7 @@ import type { FanoutChannels } from '../../broker/base/fanout.ts';
 import type { Logger } from '../../log.ts';
 import { decodeEnvelope, readBody, type Envelope } from '../../protocol/envelope.ts';
 import { contentTypeOf } from '../../protocol/serializers/serializers.ts';
-import type { SubscriberPort } from '../../redis/port.ts';
+import type { SubscriberPort } from '../../redis/base/port.ts';
 import type { LamportClock } from '../../util/values/lamport-clock.ts';
 import { Peers, type Peer } from './peers.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';

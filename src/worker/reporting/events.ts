@@ -3,7 +3,7 @@ import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { EventDispatcher } from '../../events/dispatcher.ts';
 import { EventPublisher } from '../../events/publisher.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 
 export interface EventOptions {
   readonly nodename: string;

@@ -7,7 +7,7 @@ import { HistoryKeys } from '../../history/keys.ts';
 import { maskedText } from '../../history/masking.ts';
 import { isJobMessage } from '../../jobs/message.ts';
 import type { Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { Request } from '../request/request.ts';
 
 /** @param message - as its first attempt; null if it is kept as a dead letter. */

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { ChordPart } from '../../../src/backend/chords.ts';
 import { BackendError, EncodeError } from '../../../src/errors.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { Harness, lifetime } from './harness.ts';
 

@@ -5,7 +5,7 @@ import type { Backend } from '../../../src/backend/backend.ts';
 import { openBackend } from '../../../src/backend/open.ts';
 import type { BackendConfig } from '../../../src/backend/settings.ts';
 import { ConfigError, DecodeError } from '../../../src/errors.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { recordingLogger, type LogLine } from '../../unit/backend/recording-logger.ts';
 import { Harness, until, noBroker } from './harness.ts';

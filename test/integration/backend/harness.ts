@@ -2,10 +2,10 @@
 import { ResultKeys } from '../../../src/backend/redis/keys.ts';
 import { MetaCodec, type MetaCodecOptions } from '../../../src/backend/meta-codec.ts';
 import { RedisBackend, type RedisBackendOptions } from '../../../src/backend/redis/redis-backend.ts';
-import { openRedis } from '../../../src/redis/connection.ts';
-import type { RedisPort, SubscriberPort } from '../../../src/redis/port.ts';
-import { openSubscriber } from '../../../src/redis/subscriber.ts';
-import { parseRedisTarget } from '../../../src/redis/url.ts';
+import { openRedis } from '../../../src/redis/connection/connection.ts';
+import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts';
+import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { recordingLogger, type LogLine } from '../../unit/backend/recording-logger.ts';
 
 export interface TestBackend {

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { BackendError } from '../../../src/errors.ts';
 import type { ResultRecord } from '../../../src/protocol/result-meta.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { Harness, until } from './harness.ts';
 

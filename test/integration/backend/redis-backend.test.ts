@@ -3,7 +3,7 @@ import { ResultKeys } from '../../../src/backend/redis/keys.ts';
 import { BackendError, ConfigError, DecodeError, EncodeError } from '../../../src/errors.ts';
 import type { ResultRecord } from '../../../src/protocol/result-meta.ts';
 import { resultCompressor } from '../../../src/protocol/compression/result-compression.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { Harness, lifetime, until } from './harness.ts';
 

@@ -10,7 +10,7 @@ import { Beat } from '../../../src/beat/service.ts';
 import { Celeriac } from '../../../src/client/app.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { signals } from '../../../src/signals/signals.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { readGolden } from '../../support/recorded.ts';

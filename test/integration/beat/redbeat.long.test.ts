@@ -11,7 +11,7 @@ import { solar } from '../../../src/beat/schedules/solar.ts';
 import { Celeriac } from '../../../src/client/app.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { ConfigError } from '../../../src/errors.ts';
-import type { RedisCommand, RedisPort } from '../../../src/redis/port.ts';
+import type { RedisCommand, RedisPort } from '../../../src/redis/base/port.ts';
 import { signals } from '../../../src/signals/signals.ts';
 import { testPort } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

@@ -1,7 +1,7 @@
 /** The road from list to hand and back, on a real Redis: nothing lost, nothing twice, nobody else's touched. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys, SEPARATOR } from '../../../src/broker/base/keys.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';

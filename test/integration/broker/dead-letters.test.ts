@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { RELEASE } from '../../../src/broker/admin/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort } from '../../support/channel.ts';
 import { calls, Proxy, type Instant } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

@@ -7,7 +7,7 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { NeighbourMemory } from '../../../src/broker/control/neighbour-memory.ts';
 import { ACK } from '../../../src/broker/holding/scripts.ts';
 import { EXPIRE, LEAVE } from '../../../src/broker/leases/scripts.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';

@@ -2,8 +2,8 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { FanoutChannels } from '../../../src/broker/base/fanout.ts';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
-import { parseRedisTarget } from '../../../src/redis/url.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { shapeOf } from '../../../src/broker/fetching/shape.ts';
 import { assertRestorable } from '../../../src/protocol/redelivery.ts';
-import { readLua } from '../../../src/redis/lua-files.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import { readLua } from '../../../src/redis/scripting/lua-files.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
 import { seededRandom } from '../../support/random.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

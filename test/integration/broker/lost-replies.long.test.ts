@@ -9,7 +9,7 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { ADMIT, CONDEMN, DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { ACK, CLAIM, GIVE_BACK, PARK, PUT_BACK, DEAD_LETTER } from '../../../src/broker/holding/scripts.ts';
 import { JOIN, LEAVE, RENEW } from '../../../src/broker/leases/scripts.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { calls, popsFrom, Proxy, type Instant } from '../../support/proxy.ts';
 import { startServer, testRedis, type TestRedis } from '../../support/redis.ts';

@@ -1,7 +1,7 @@
 /** The names of keys exist in two languages: src/broker/base/keys.ts and src/broker/lua/keys.lua. */
 import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { readLua } from '../../../src/redis/lua-files.ts';
+import { readLua } from '../../../src/redis/scripting/lua-files.ts';
 import { testPort } from '../../support/channel.ts';
 import { testRedis } from '../../support/redis.ts';
 

@@ -11,7 +11,7 @@ import { HOLD_DEFERRED } from '../../../src/broker/places/scripts.ts';
 import { brokerSettings, type BrokerSettings } from '../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { Lines } from '../../../src/limits/wait-lists.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';
 import { killLeftovers, launch } from '../../support/processes.ts';

@@ -6,7 +6,7 @@ import { DEFAULT_PRIORITY_STEPS } from '../../../src/broker/base/priorities.ts';
 import type { DeferredMessage, Found } from '../../../src/broker/places/place.ts';
 import { Places } from '../../../src/broker/places/places.ts';
 import { entryText } from '../../../src/protocol/redelivery.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 

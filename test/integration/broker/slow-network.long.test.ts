@@ -1,10 +1,10 @@
 /** Between a worker and Redis: what forgets connections, and a line that carries little. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { openRedis } from '../../../src/redis/connection.ts';
-import { openSubscriber } from '../../../src/redis/subscriber.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
-import { parseRedisTarget } from '../../../src/redis/url.ts';
+import { openRedis } from '../../../src/redis/connection/connection.ts';
+import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { SlowLine } from '../../support/slow-network.ts';

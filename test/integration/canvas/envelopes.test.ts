@@ -12,9 +12,9 @@ import {
   type ResultBase,
   type StampingVisitor,
 } from '../../../src/index.ts';
-import { openRedis } from '../../../src/redis/connection.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
-import { parseRedisTarget } from '../../../src/redis/url.ts';
+import { openRedis } from '../../../src/redis/connection/connection.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { readRecording, type EnvelopeCase } from '../../golden/recordings.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 

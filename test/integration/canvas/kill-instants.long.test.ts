@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { ADD_PARTS, END_CHORD, STORE } from '../../../src/backend/redis/scripts.ts';
 import { ACK } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac, chain, chord } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';

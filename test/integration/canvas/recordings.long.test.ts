@@ -4,7 +4,7 @@
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { signals } from '../../../src/signals/signals.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { readRecording, type Recorded, type Scenario, type Step } from '../../golden/recordings.ts';

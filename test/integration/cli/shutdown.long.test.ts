@@ -2,8 +2,8 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { Celeriac } from '../../../src/index.ts';
-import { openRedis } from '../../../src/redis/connection.ts';
-import { parseRedisTarget } from '../../../src/redis/url.ts';
+import { openRedis } from '../../../src/redis/connection/connection.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

@@ -5,9 +5,9 @@ import { ReplyQueue, sweepReplyQueues } from '../../../src/broker/control/reply-
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/client/app.ts';
 import { decodeEnvelope, type Envelope } from '../../../src/protocol/envelope.ts';
-import type { RedisPort, SubscriberPort } from '../../../src/redis/port.ts';
-import { openSubscriber } from '../../../src/redis/subscriber.ts';
-import { parseRedisTarget } from '../../../src/redis/url.ts';
+import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts';
+import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { testPort } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

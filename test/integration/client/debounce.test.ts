@@ -1,7 +1,7 @@
 /** Of the calls under one key only the last runs, whoever made them, and all of them get its result. */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, type AsyncResult } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

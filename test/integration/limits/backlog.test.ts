@@ -5,7 +5,7 @@ import { giveBackAbandoned } from '../../../src/broker/places/abandoned.ts';
 import { Places } from '../../../src/broker/places/places.ts';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testChannel, testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';

@@ -1,7 +1,7 @@
 /** Limits where Redis is out of memory: workers must come and go on then, since they are what empties it. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { declareLimits, changeAllowance, reopenLines } from '../../../src/limits/limit-config.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { allowanceOf } from '../../../src/tasks/options/limit-options.ts';
 import { testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';

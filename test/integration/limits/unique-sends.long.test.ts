@@ -4,7 +4,7 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac, group, type AsyncResult } from '../../../src/index.ts';
 import { SEND_UNIQUE } from '../../../src/limits/unique/scripts.ts';
 import { Uniques } from '../../../src/limits/unique/uniques.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { calls, Proxy } from '../../support/proxy.ts';

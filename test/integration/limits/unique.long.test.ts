@@ -7,7 +7,7 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { EnteringCall, OnDuplicate, UniqueCall } from '../../../src/limits/unique/scripts.ts';
 import { uniqueSends, type UniqueSends } from '../../../src/limits/unique/sends.ts';
 import { blockerOf, takenKeys, Uniques } from '../../../src/limits/unique/uniques.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { seededRandom } from '../../support/random.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

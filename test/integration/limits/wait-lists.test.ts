@@ -4,7 +4,7 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Places } from '../../../src/broker/places/places.ts';
 import { declareLimits, lookAtLimits, type Allowance } from '../../../src/limits/limit-config.ts';
 import type { Lines, LinesOptions } from '../../../src/limits/wait-lists.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { allowanceOf } from '../../../src/tasks/options/limit-options.ts';
 import { testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';

@@ -6,7 +6,7 @@ import { Celeriac, JobManager } from '../../../src/index.ts';
 import { OPERATIONS } from '../../../src/manager/api/operations/operations.ts';
 import { serve, type RunningServer } from '../../../src/manager/api/server.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { WhereaboutsDocument } from '../../../src/manager/api/schemas.ts';

@@ -6,7 +6,7 @@ import type { Backend } from '../../../src/backend/backend.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { closeJob } from '../../../src/jobs/ending.ts';
 import type { JobStore } from '../../../src/jobs/store.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';

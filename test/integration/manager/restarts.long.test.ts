@@ -1,7 +1,7 @@
 /** A restart finds what it needs wherever it is kept, and that is kept for as long as the job is there. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

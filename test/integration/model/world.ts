@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac, chord, JobManager, type TaskOptions, type Whereabouts } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

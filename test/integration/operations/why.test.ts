@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, chain, chord, JobManager, type TaskPlace, type Whereabouts } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
 import { closedGate } from '../../support/gate.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';

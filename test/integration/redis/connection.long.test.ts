@@ -2,12 +2,12 @@ import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@j
 import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BrokerConnectionError, RedisReplyError } from '../../../src/errors.ts';
-import { openRedis } from '../../../src/redis/connection.ts';
-import { type RedisOptions } from '../../../src/redis/options.ts';
-import { type RedisPort, type Script } from '../../../src/redis/port.ts';
-import { openSubscriber } from '../../../src/redis/subscriber.ts';
-import { requireServer } from '../../../src/redis/server-info.ts';
-import { parseRedisTarget } from '../../../src/redis/url.ts';
+import { openRedis } from '../../../src/redis/connection/connection.ts';
+import { type RedisOptions } from '../../../src/redis/base/options.ts';
+import { type RedisPort, type Script } from '../../../src/redis/base/port.ts';
+import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
+import { requireServer } from '../../../src/redis/connection/server-info.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { keepBusy } from '../../support/busy.ts';
 import { ask, freePort, startServer, testRedis, type TestRedis, type TestServer } from '../../support/redis.ts';
 import { named, Proxy } from '../../support/proxy.ts';

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
-import { waitingForReplicas } from '../../../src/redis/replicas.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { waitingForReplicas } from '../../../src/redis/connection/replicas.ts';
 import { testPort } from '../../support/channel.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';

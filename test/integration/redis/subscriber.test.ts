@@ -1,10 +1,10 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { BrokerConnectionError } from '../../../src/errors.ts';
-import { openRedis } from '../../../src/redis/connection.ts';
-import { type RedisOptions } from '../../../src/redis/options.ts';
-import { type RedisPort, type SubscriberPort } from '../../../src/redis/port.ts';
-import { openSubscriber } from '../../../src/redis/subscriber.ts';
-import { parseRedisTarget } from '../../../src/redis/url.ts';
+import { openRedis } from '../../../src/redis/connection/connection.ts';
+import { type RedisOptions } from '../../../src/redis/base/options.ts';
+import { type RedisPort, type SubscriberPort } from '../../../src/redis/base/port.ts';
+import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { freePort, startServer, testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 

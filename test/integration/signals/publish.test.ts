@@ -1,7 +1,7 @@
 /** The signals of publishing, on a real Redis: what receivers change is what is in the queue. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/client/app.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { signals } from '../../../src/signals/signals.ts';
 import { testPort } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

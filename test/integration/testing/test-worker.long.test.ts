@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { Celeriac, defineResource, TaskError, type TaskContext } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker, type TestWorkerOptions } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';

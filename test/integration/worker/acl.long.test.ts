@@ -6,7 +6,7 @@ import { aclRule } from '../../../src/broker/base/error-hints.ts';
 import { Celeriac } from '../../../src/client/app.ts';
 import { JobManager } from '../../../src/index.ts';
 import { serve } from '../../../src/manager/api/server.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startWorker } from '../../support/processes.ts';

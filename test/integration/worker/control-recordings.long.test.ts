@@ -6,9 +6,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/gl
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/client/app.ts';
 import { loads } from '../../../src/protocol/serializers/json.ts';
-import type { RedisPort, SubscriberPort } from '../../../src/redis/port.ts';
-import { openSubscriber } from '../../../src/redis/subscriber.ts';
-import { parseRedisTarget } from '../../../src/redis/url.ts';
+import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts';
+import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { readRecording, type Recorded } from '../../golden/recordings.ts';
 import { testPort } from '../../support/channel.ts';
 import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';

@@ -4,9 +4,9 @@
  */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, type TaskContext } from '../../../src/index.ts';
-import type { RedisPort, SubscriberPort } from '../../../src/redis/port.ts';
-import { openSubscriber } from '../../../src/redis/subscriber.ts';
-import { parseRedisTarget } from '../../../src/redis/url.ts';
+import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts';
+import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { readRecording, type Recorded, type Scenario, type Step } from '../../golden/recordings.ts';
 import { testPort } from '../../support/channel.ts';

@@ -1,7 +1,7 @@
 /** Messages as other clients than Celery's write them: what they leave out or put elsewhere costs no task. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, type TaskContext } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

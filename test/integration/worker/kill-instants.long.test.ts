@@ -20,7 +20,7 @@ import {
 } from '../../../src/broker/holding/scripts.ts';
 import { JOIN, LEAVE, RENEW } from '../../../src/broker/leases/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { calls, popsFrom, Proxy, type Held, type Instant, type Matcher } from '../../support/proxy.ts';

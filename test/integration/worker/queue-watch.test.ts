@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { QueueWatch } from '../../../src/worker/metrics/queue-watch.ts';
 import { testPort } from '../../support/channel.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';

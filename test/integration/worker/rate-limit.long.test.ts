@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { PUT_BACK } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import type { Worker } from '../../../src/worker/worker.ts';
 import { testPort } from '../../support/channel.ts';
 import { calls, Proxy } from '../../support/proxy.ts';

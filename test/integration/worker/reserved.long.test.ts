@@ -4,7 +4,7 @@
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { prefetchBytes } from '../../../src/worker/consumer/prefetch-bytes.ts';
 import { testPort } from '../../support/channel.ts';
 import { closedGate } from '../../support/gate.ts';

@@ -1,7 +1,7 @@
 /** A revoke ends the message wherever it waits, so it holds after the workers have forgotten it. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, chord } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../src/worker/worker.ts';
 import { testPort } from '../../support/channel.ts';

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { ACK, GIVE_BACK } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { Dispatcher } from '../../../src/worker/consumer/dispatcher.ts';
 import type { Worker, WorkerOptions } from '../../../src/worker/worker.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';

@@ -1,7 +1,7 @@
 /** A worker that is stopped while Redis is there and takes no writes, as a master without its replicas. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Celeriac, signals } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import type { Worker, WorkerOptions } from '../../../src/worker/worker.ts';
 import { testPort } from '../../support/channel.ts';
 import { Proxy } from '../../support/proxy.ts';

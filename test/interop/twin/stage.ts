@@ -3,7 +3,7 @@
  * what is sent, stored and published.
  */
 import { connect, type Socket } from 'node:net';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { until } from '../../support/until.ts';
 import { sleep } from '../../../src/util/async/sleep.ts';

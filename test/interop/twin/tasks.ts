@@ -2,7 +2,7 @@
 import { Celeriac, Ignore, PythonError, Reject, type TaskOptions } from '../../../src/index.ts';
 import { raisedRepr } from '../../../src/canvas/follow-ups/chord-error.ts';
 import { toWireException } from '../../../src/protocol/exceptions.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { sleep } from '../../../src/util/async/sleep.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 

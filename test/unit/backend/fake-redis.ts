@@ -1,5 +1,5 @@
 /** A Redis that fails on demand: the store script's contract in memory, and errors thrown in the order they are queued. */
-import type { RedisArgument, RedisCommand, RedisEvents, RedisPort, Script } from '../../../src/redis/port.ts';
+import type { RedisArgument, RedisCommand, RedisEvents, RedisPort, Script } from '../../../src/redis/base/port.ts';
 
 export class FakeRedis implements RedisPort {
   readonly clusterPrefix = '';

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { ResultKeys } from '../../../src/backend/redis/keys.ts';
 import { ResultWaiter } from '../../../src/backend/redis/result-waiter.ts';
 import { BackendError, BrokerConnectionError, DecodeError, TimeoutError } from '../../../src/errors.ts';
-import type { MessageListener, RedisEvents, SubscriberPort } from '../../../src/redis/port.ts';
+import type { MessageListener, RedisEvents, SubscriberPort } from '../../../src/redis/base/port.ts';
 import { recordingLogger, type LogLine } from './recording-logger.ts';
 
 interface Meta {

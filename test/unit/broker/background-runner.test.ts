@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { Chores } from '../../../src/broker/background-runner.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { renewalSeconds } from '../../../src/broker/leases/membership.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
 beforeEach(() => void jest.useFakeTimers());

@@ -9,7 +9,7 @@ import { ThrottledTasks } from '../../../src/broker/fetching/throttled-tasks.ts'
 import { Sources } from '../../../src/broker/base/sources.ts';
 import type { Unacked } from '../../../src/broker/holding/unacked.ts';
 import type { Waiting } from '../../../src/broker/base/waiting.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { FanoutChannels } from '../../../src/broker/base/fanout.ts';
 import { hoursAway } from '../../../src/events/event.ts';
 import { EventReceiver, type ReceivedEvent } from '../../../src/events/receiver.ts';
-import type { MessageListener, SubscriberPort } from '../../../src/redis/port.ts';
+import type { MessageListener, SubscriberPort } from '../../../src/redis/base/port.ts';
 import { acceptSet } from '../../../src/protocol/serializers/serializers.ts';
 import { LamportClock } from '../../../src/util/values/lamport-clock.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Members } from '../../../src/jobs/members.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 
 function open(): { readonly members: Members; readonly leases: Map<string, number>; readonly reads: () => number } {
   const leases = new Map<string, number>();

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { BrokerConnectionError, RedisReplyError } from '../../../src/errors.ts';
 import { STANDARD_KEYS } from '../../../src/jobs/keys.ts';
 import { JobStore } from '../../../src/jobs/store.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 
 const storeThat = (commandBuffers: () => Promise<unknown>): JobStore =>
   new JobStore({ commandBuffers } as unknown as RedisPort, STANDARD_KEYS);

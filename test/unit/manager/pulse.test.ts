@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { Pulse } from '../../../src/manager/api/redis-health.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 
 function pulseOf(ping: () => Promise<unknown>): Pulse {
   return new Pulse([{ isReady: false, command: ping } as unknown as RedisPort]);

@@ -3,7 +3,7 @@ import { RedisReplyError } from '../../../src/errors.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { System } from '../../../src/manager/api/system.ts';
 import { Workers } from '../../../src/manager/api/workers.ts';
-import type { RedisPort } from '../../../src/redis/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 
 test('the queues of a Python worker are known', async () => {
   const { config } = new Celeriac('client');

@@ -13,7 +13,7 @@ import type { Celeriac } from '../../../client/app.ts';
 import { flushUsersLogger } from '../../../log/flush.ts';
 import { redirectToLog } from '../../../log/redirect.ts';
 import { isUsersLogger, type UsersLogger } from '../../../log/custom-logger.ts';
-import { onUnheardTrouble } from '../../../redis/unheard-trouble.ts';
+import { onUnheardTrouble } from '../../../redis/base/background-errors.ts';
 import { signals } from '../../../signals/signals.ts';
 import { findCurrentTask } from '../../../tasks/context/context.ts';
 import { flushTelemetry } from '../../../tasks/tracing/flush.ts';

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { explainWithKey } from '../../../../src/broker/base/error-hints.ts';
 import { RedisReplyError } from '../../../../src/errors.ts';
-import type { RedisCommand, RedisPort } from '../../../../src/redis/port.ts';
+import type { RedisCommand, RedisPort } from '../../../../src/redis/base/port.ts';
 
 const keys = new BrokerKeys({ globalKeyprefix: 'p:' });
 

@@ -4,7 +4,7 @@ import { FanoutConsumer } from '../../../../src/broker/fetching/fanout-consumer.
 import { FanoutChannels } from '../../../../src/broker/base/fanout.ts';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import type { QueueDeclaration } from '../../../../src/broker/routing/queue.ts';
-import type { MessageListener, RedisPort, SubscriberPort } from '../../../../src/redis/port.ts';
+import type { MessageListener, RedisPort, SubscriberPort } from '../../../../src/redis/base/port.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 
 let deliveries: Delivery[];

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { SideLook } from '../../../../src/broker/fetching/list-poller.ts';
-import type { RedisPort } from '../../../../src/redis/port.ts';
+import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 

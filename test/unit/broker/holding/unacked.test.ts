@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import type { EntryReader } from '../../../../src/broker/holding/entries.ts';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { Unacked } from '../../../../src/broker/holding/unacked.ts';
-import type { RedisPort } from '../../../../src/redis/port.ts';
+import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 
 /** @returns how many are being parked, at each word of one that is. */

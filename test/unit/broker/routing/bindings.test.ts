@@ -10,7 +10,7 @@ import {
 } from '../../../../src/broker/routing/bindings.ts';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import type { QueueDeclaration } from '../../../../src/broker/routing/queue.ts';
-import type { RedisArgument, RedisCommand, RedisPort, Script } from '../../../../src/redis/port.ts';
+import type { RedisArgument, RedisCommand, RedisPort, Script } from '../../../../src/redis/base/port.ts';
 
 const keys = new BrokerKeys();
 const topic = (key: string, queue: string) => ({ routingKey: key, pattern: topicPattern(key), queue });

@@ -5,7 +5,7 @@ import { settingsFindings } from '../../../../src/cli/doctor/settings.ts';
 import { unackedFindings } from '../../../../src/cli/doctor/unacked.ts';
 import { visibilityFindings, visibilityTimeouts } from '../../../../src/cli/doctor/visibility.ts';
 import type { WorkerStats } from '../../../../src/client/control/replies.ts';
-import { readInfo } from '../../../../src/redis/server-info.ts';
+import { readInfo } from '../../../../src/redis/connection/server-info.ts';
 import { Celeriac } from '../../../../src/index.ts';
 
 const MIB = 1024 * 1024;

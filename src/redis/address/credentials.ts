@@ -1,0 +1,160 @@
+/**
+ * Credentials that change, from a file or a function. Counterpart: redis-py's CredentialProvider, as kombu 5.7 uses it.
+ *
+ * A source is plain data, so that it crosses to other threads. A function stays in the thread that gave it and answers the
+ * others over a BroadcastChannel. If that thread is blocked, they use the function's last answer.
+ */
+import { randomUUID } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { BroadcastChannel, getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
+import type { CredentialProvider } from '../../config/kinds.ts';
+import { BrokerConnectionError, ConfigError } from '../../errors.ts';
+import { setTimeout } from '../../util/async/timers.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
+import { asError } from '../base/errors.ts';
+
+export interface CredentialSource {
+  /** For errors. */
+  readonly setting: string;
+  readonly from: { readonly file: string } | { readonly channel: string };
+  /** For credentials that name no user. */
+  readonly username: string | null;
+  /** How often an open connection looks for new credentials, at least. */
+  readonly checkMs: number;
+}
+
+export interface Credentials {
+  readonly username: string | null;
+  readonly password: string;
+  /** Unix milliseconds. */
+  readonly expiresAtMs: number | null;
+}
+
+/** kombu's `reauth_check_interval`. */
+const FILE_CHECK_MS = 10_000;
+/** A function may make a new token at each call, and every subscriber reconnects for a new token. */
+const FUNCTION_CHECK_MS = 300_000;
+/** How long a function may take. */
+const FUNCTION_PATIENCE_MS = 30_000;
+/** How long a thread that has a last answer waits for a new one. A lease may be waiting. */
+const THREAD_PATIENCE_MS = 1_000;
+
+const ASK = 'ask';
+
+const channelOf = new WeakMap<CredentialProvider, string>();
+/** The functions of this thread, by channel. */
+const functions = new Map<string, () => Promise<Credentials>>();
+
+export function credentialSource(
+  given: CredentialProvider | string,
+  setting: string,
+  username: string | null,
+  checkSeconds: unknown,
+): CredentialSource {
+  const isFile = typeof given === 'string';
+  const usualMs = isFile ? FILE_CHECK_MS : FUNCTION_CHECK_MS;
+  return {
+    setting,
+    from: isFile ? { file: resolve(given) } : { channel: channelOf.get(given) ?? serve(given) },
+    username,
+    checkMs: typeof checkSeconds === 'number' && checkSeconds > 0 ? checkSeconds * 1000 : usualMs,
+  };
+}
+
+/** @throws ConfigError for a file that cannot be read; BrokerConnectionError for what may work at the next try. */
+export async function currentCredentials({ setting, from, username }: CredentialSource): Promise<Credentials> {
+  try {
+    const found = await ('file' in from
+      ? fromFile(from.file)
+      : (functions.get(from.channel)?.() ?? fromThread(from.channel)));
+    return { ...found, username: found.username ?? username };
+  } catch (cause) {
+    const Failure = cause instanceof ConfigError ? ConfigError : BrokerConnectionError;
+    throw new Failure(`${setting} gave no credentials: ${asError(cause).message}`, { cause });
+  }
+}
+
+export function authArguments({ username, password }: Pick<Credentials, 'username' | 'password'>): string[] {
+  return username === null ? [password] : [username, password];
+}
+
+/** The password alone, or JSON as a function would return it. */
+async function fromFile(path: string): Promise<Credentials> {
+  const text = await readFile(path, 'utf8').catch((cause: unknown) => {
+    throw new ConfigError(`cannot read "${path}" (${String((cause as NodeJS.ErrnoException).code)})`, { cause });
+  });
+  if (!/^\s*\{\s*"/u.test(text)) return checked(text.replace(/\r?\n$/u, ''));
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    // The error of JSON.parse quotes the text.
+    throw new Error(`"${path}" begins as JSON and is none`);
+  }
+  return checked(value);
+}
+
+function checked(given: unknown): Credentials {
+  const { username = null, password, expiresAt = null } = isObjectNotArray(given) ? given : { password: given };
+  if (typeof password !== 'string' || password === '' || (username !== null && typeof username !== 'string'))
+    throw new Error('it must give a password, or { username, password }, as text that is not empty');
+  const expiresAtMs = expiresAt === null ? null : new Date(expiresAt as number).getTime();
+  if (Number.isNaN(expiresAtMs)) throw new Error('expiresAt must be a date, or Unix milliseconds');
+  return { username: username || null, password, expiresAtMs };
+}
+
+/** Makes a function available to all threads; returns the name of its channel. Calls at the same time share one answer. */
+function serve(provider: CredentialProvider): string {
+  const name = `celeriac:credentials:${randomUUID()}`;
+  let underway: Promise<Credentials> | undefined;
+  const call = async (): Promise<Credentials> => {
+    const credentials = checked(await within(FUNCTION_PATIENCE_MS, Promise.resolve(provider())));
+    setEnvironmentData(name, credentials);
+    return credentials;
+  };
+  const current = (): Promise<Credentials> => (underway ??= call().finally(() => (underway = undefined)));
+  const channel = new BroadcastChannel(name);
+  channel.unref();
+  channel.onmessage = () =>
+    void current().then(
+      (credentials) => channel.postMessage(credentials),
+      (error: unknown) => channel.postMessage({ failure: asError(error).message }),
+    );
+  channelOf.set(provider, name);
+  functions.set(name, current);
+  return name;
+}
+
+async function fromThread(name: string): Promise<Credentials> {
+  const last = getEnvironmentData(name) as Credentials | undefined;
+  const channel = new BroadcastChannel(name);
+  channel.unref();
+  // It stays open for a late answer, which is the last one at the next call.
+  const closing = setTimeout(() => channel.close(), FUNCTION_PATIENCE_MS).unref();
+  const answer = new Promise<Credentials>((resolve, reject) => {
+    channel.onmessage = (event) => {
+      const { data } = event as { readonly data: typeof ASK | Credentials | { readonly failure: string } };
+      if (data === ASK) return;
+      clearTimeout(closing);
+      channel.close();
+      if ('failure' in data) {
+        reject(new Error(data.failure));
+        return;
+      }
+      setEnvironmentData(name, data);
+      resolve(data);
+    };
+  });
+  channel.postMessage(ASK);
+  return last === undefined
+    ? within(FUNCTION_PATIENCE_MS, answer)
+    : within(THREAD_PATIENCE_MS, answer).catch(() => last);
+}
+
+function within<T>(ms: number, promise: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error(`no answer within ${ms / 1000} s`)), ms);
+    promise.finally(() => clearTimeout(timer)).then(resolve, reject);
+  });
+}

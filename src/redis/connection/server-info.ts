@@ -1,0 +1,110 @@
+/** What kind of server answers, and whether celeriac can work with it. */
+
+import { ConfigError, RedisReplyError } from '../../errors.ts';
+import { isWithheld } from '../base/errors.ts';
+import { type RedisPort } from '../base/port.ts';
+
+export interface ServerInfo {
+  /** redis_version as told, '7.0.15'; null where the user may not ask (ACL) or the server does not tell. */
+  readonly version: string | null;
+  readonly mode: 'standalone' | 'sentinel' | 'cluster' | 'unknown';
+  readonly clusterEnabled: boolean;
+  readonly role: 'master' | 'replica' | 'unknown';
+  /** Of this run of this server alone, by whatever address it is reached; null as for `version`. */
+  readonly runId: string | null;
+  /** `maxmemory_policy` of a server that has a limit of memory and throws keys away when it is reached; else null. */
+  readonly evictionPolicy: string | null;
+}
+
+/** Redis' first version with LMOVE, BLMOVE, GETDEL, ZADD GT, which the broker's scripts need. */
+const OLDEST_VERSION = '6.2';
+
+export async function serverInfo(port: RedisPort): Promise<ServerInfo> {
+  return readInfo(await infoText(port));
+}
+
+/** What INFO answers; empty where the user may not ask. */
+export async function infoText(port: RedisPort): Promise<string> {
+  try {
+    const text = await port.command('INFO');
+    return typeof text === 'string' ? text : '';
+  } catch (error) {
+    if (error instanceof RedisReplyError && isWithheld(error.message)) return '';
+    throw error;
+  }
+}
+
+/** The fields of INFO's text, by name. */
+export function infoFields(text: string): ReadonlyMap<string, string> {
+  return new Map(
+    text.split(/\r?\n/).flatMap((line) => {
+      const colon = line.indexOf(':');
+      return colon > 0 && !line.startsWith('#') ? [[line.slice(0, colon), line.slice(colon + 1)] as const] : [];
+    }),
+  );
+}
+
+/** Reads the text of INFO. */
+export function readInfo(text: string): ServerInfo {
+  const fields = infoFields(text);
+  // Valkey 9 has no other name for it.
+  const mode = fields.get('redis_mode') ?? fields.get('server_mode');
+  const role = fields.get('role');
+  return {
+    version: fields.get('redis_version') ?? null,
+    mode: mode === 'standalone' || mode === 'sentinel' || mode === 'cluster' ? mode : 'unknown',
+    clusterEnabled: mode === 'cluster' || fields.get('cluster_enabled') === '1',
+    role: role === 'master' ? 'master' : role === 'slave' || role === 'replica' ? 'replica' : 'unknown',
+    runId: fields.get('run_id') ?? null,
+    evictionPolicy: evictionPolicy(fields),
+  };
+}
+
+function evictionPolicy(fields: ReadonlyMap<string, string>): string | null {
+  const policy = fields.get('maxmemory_policy') ?? 'noeviction';
+  return policy === 'noeviction' || Number(fields.get('maxmemory') ?? 0) === 0 ? null : policy;
+}
+
+/** What a server that evicts keys would lose, and the cure; undefined where it evicts none. */
+export function evictionWarning(
+  { evictionPolicy: policy }: ServerInfo,
+  holds: 'tasks' | 'results' = 'tasks',
+): string | undefined {
+  if (policy === null) return undefined;
+  const lost = holds === 'tasks' && policy.startsWith('allkeys') ? 'waiting tasks' : 'results and unfinished chords';
+  return `Redis may throw away ${lost} when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`;
+}
+
+/**
+ * Refuses a server celeriac cannot work with, before anything is written to it.
+ * @throws ConfigError that says what to use instead.
+ */
+export async function requireServer(port: RedisPort): Promise<ServerInfo> {
+  const info = await serverInfo(port);
+  checkServer(info, port.displayUrl);
+  return info;
+}
+
+export function checkServer(info: ServerInfo, displayUrl: string): void {
+  if (info.version !== null && isOlder(info.version, OLDEST_VERSION)) {
+    throw new ConfigError(
+      `${displayUrl} is Redis ${info.version}; celeriac needs Redis ${OLDEST_VERSION} or newer (or Valkey)`,
+    );
+  }
+  if (info.mode === 'sentinel') {
+    throw new ConfigError(
+      `${displayUrl} is a Sentinel, not a Redis server: write the URL as sentinel://host:26379 and name the master in the transport option master_name`,
+    );
+  }
+}
+
+function isOlder(version: string, oldest: string): boolean {
+  const have = version.split('.').map((part) => Number.parseInt(part, 10));
+  const need = oldest.split('.').map(Number);
+  for (const [index, part] of need.entries()) {
+    const own = have[index] ?? 0;
+    if (Number.isNaN(own) || own > part) return false;
+    if (own < part) return true;
+  }
+  return false;
+}

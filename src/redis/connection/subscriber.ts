@@ -1,0 +1,157 @@
+/**
+ * A connection in subscriber mode: SubscriberPort over ioredis. It keeps the list of what is subscribed and subscribes
+ * anew on each new socket before `ready` is told, so nothing published after `ready` is missed.
+ *
+ * Redis 8.8 subscribes nobody while it is out of memory, and only whoever goes on frees some; none does while it runs
+ * somebody's script. What was refused so is asked for again until it is had, and then `ready` is told once more.
+ */
+
+import { BrokerConnectionError } from '../../errors.ts';
+import { setTimeout } from '../../util/async/timers.ts';
+import { isBusy, isReplyError, replyError, replyWord } from '../base/errors.ts';
+import { RedisLink } from './link.ts';
+import { type RedisOptions } from '../base/options.ts';
+import { type MessageListener, type RedisEvents, type SubscriberPort } from '../base/port.ts';
+import { type RedisTarget } from '../address/url.ts';
+
+const ASK_AGAIN_MS = 1000;
+
+/** Opens nothing yet: connect() or the first subscription does. */
+export function openSubscriber(target: RedisTarget, options: RedisOptions = {}): SubscriberPort {
+  return new Subscriber(target, options);
+}
+
+class Subscriber implements SubscriberPort {
+  readonly #link: RedisLink;
+  readonly #channels = new Set<string>();
+  readonly #patterns = new Set<string>();
+  #isHolding = false;
+  #willAskAgain = false;
+
+  constructor(target: RedisTarget, options: RedisOptions) {
+    // Not sent again by ioredis: the new socket is subscribed from our own lists.
+    this.#link = new RedisLink(target, { ...options, resend: false }, () => this.#subscribeAgain());
+  }
+
+  get isReady(): boolean {
+    return this.#link.isReady;
+  }
+
+  connect(): Promise<void> {
+    return this.#link.connect();
+  }
+
+  async subscribe(...channels: string[]): Promise<void> {
+    await this.#add(this.#channels, channels, () => this.#link.client.subscribe(...channels));
+  }
+
+  async psubscribe(...patterns: string[]): Promise<void> {
+    await this.#add(this.#patterns, patterns, () => this.#link.client.psubscribe(...patterns));
+  }
+
+  async unsubscribe(...channels: string[]): Promise<void> {
+    await this.#remove(this.#channels, channels, () => this.#link.client.unsubscribe(...channels));
+  }
+
+  async punsubscribe(...patterns: string[]): Promise<void> {
+    await this.#remove(this.#patterns, patterns, () => this.#link.client.punsubscribe(...patterns));
+  }
+
+  onMessage(listener: MessageListener): void {
+    this.#link.client.on('messageBuffer', (channel: Buffer, payload: Buffer) => {
+      listener(channel.toString(), payload, null);
+    });
+    this.#link.client.on('pmessageBuffer', (pattern: string, channel: Buffer, payload: Buffer) => {
+      listener(channel.toString(), payload, pattern);
+    });
+  }
+
+  on<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void {
+    this.#link.on(event, listener);
+  }
+
+  close(): Promise<void> {
+    return this.#link.close();
+  }
+
+  destroy(): void {
+    this.#link.destroy();
+  }
+
+  /** Whoever subscribes waits for messages. */
+  #holdWhileSubscribed(): void {
+    if (this.#link.holdsProcess) return;
+    const isSubscribed = this.#channels.size + this.#patterns.size > 0;
+    if (isSubscribed === this.#isHolding) return;
+    this.#isHolding = isSubscribed;
+    if (isSubscribed) this.#link.hold();
+    else this.#link.release();
+  }
+
+  /** False: some of it later. */
+  async #subscribeAgain(): Promise<boolean> {
+    const { client } = this.#link;
+    const isDone = await Promise.all([
+      this.#channels.size === 0 || this.#orLater(() => client.subscribe(...this.#channels)),
+      this.#patterns.size === 0 || this.#orLater(() => client.psubscribe(...this.#patterns)),
+    ]);
+    return isDone.every(Boolean);
+  }
+
+  async #orLater(send: () => Promise<unknown>): Promise<boolean> {
+    try {
+      await send();
+      return true;
+    } catch (error) {
+      if (!isBusy(error) && !(isReplyError(error) && replyWord(error) === 'OOM')) throw error;
+      if (!this.#willAskAgain) setTimeout(() => void this.#askAgain(), ASK_AGAIN_MS).unref();
+      this.#willAskAgain = true;
+      return false;
+    }
+  }
+
+  /** Never rejects. */
+  async #askAgain(): Promise<void> {
+    this.#willAskAgain = false;
+    // The next socket is subscribed anyway.
+    if (this.#link.client.status !== 'ready') return;
+    try {
+      if (await this.#subscribeAgain()) this.#link.tellReady();
+    } catch {
+      // Lost meanwhile, or refused for good: the next socket tells.
+    }
+  }
+
+  /** Done when the server answered; a loss on the way is made good by the next socket. */
+  async #add(list: Set<string>, names: readonly string[], send: () => Promise<unknown>): Promise<void> {
+    if (names.length === 0) return;
+    for (const name of names) list.add(name);
+    this.#holdWhileSubscribed();
+    const isSocketUp = this.#link.client.status === 'ready';
+    if (!isSocketUp) return this.#link.connect();
+    try {
+      await this.#orLater(send);
+    } catch (error) {
+      if (isReplyError(error)) {
+        for (const name of names) list.delete(name);
+        this.#holdWhileSubscribed();
+        throw replyError(error);
+      }
+      await this.#link.connect();
+    }
+  }
+
+  async #remove(list: Set<string>, names: readonly string[], send: () => Promise<unknown>): Promise<void> {
+    if (names.length === 0) return;
+    for (const name of names) list.delete(name);
+    this.#holdWhileSubscribed();
+    if (this.#link.client.status !== 'ready') return;
+    try {
+      await send();
+    } catch (error) {
+      if (isReplyError(error)) throw replyError(error);
+      // Lost with the connection: the next one is not subscribed.
+      if (!(error instanceof Error)) throw new BrokerConnectionError(String(error));
+    }
+  }
+}

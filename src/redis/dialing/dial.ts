@@ -1,0 +1,53 @@
+/**
+ * Opens a socket to the server that serves now: the one in the URL, the master that Sentinel names, or the owner of the slot
+ * in a cluster. With credentials that change, the socket is logged in already.
+ */
+
+import { type Socket } from 'node:net';
+import { type Slot, type Visit } from './cluster.ts';
+import { authArguments, currentCredentials } from '../address/credentials.ts';
+import { greet } from './handshake.ts';
+import { type Login } from './login-renewal.ts';
+import { discoverMaster } from './sentinel.ts';
+import { openSocket } from './socket.ts';
+import { type RedisServer } from '../address/url.ts';
+
+export interface Dialled {
+  readonly socket: Socket;
+  /** Null: the credentials are those of the URL, and ioredis logs in. */
+  readonly login: Login | null;
+}
+
+export async function dial(
+  server: RedisServer,
+  slot: Slot | null,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<Dialled> {
+  const { credentialSource: source, username, password, tls } = server;
+  const login = source ? { source, credentials: await unlessAborted(currentCredentials(source), signal) } : null;
+  const visit: Visit = async (address, commands) => {
+    const credentials =
+      login?.credentials ?? (password === null || commands.length === 0 ? null : { username, password });
+    const auth = credentials === null ? [] : [['AUTH', ...authArguments(credentials)]];
+    const socketPath = address === server.address ? server.socketPath : null;
+    const seedHost = slot === null ? undefined : server.address.host;
+    const socket = await openSocket({ address, socketPath, tls, seedHost }, timeoutMs, signal);
+    const replies = await greet(socket, [...auth, ...commands], timeoutMs, signal);
+    if (login === null || !replies[0]) return { socket, replies: replies.slice(auth.length) };
+    socket.destroy();
+    throw replies[0];
+  };
+  if (slot !== null && server.sentinel === null)
+    return { socket: await slot.reachOwner(server.address, visit, signal), login };
+  const address = server.sentinel ? await discoverMaster(server.sentinel, timeoutMs, signal) : server.address;
+  return { socket: (await visit(address, [])).socket, login };
+}
+
+/** Whoever closes a connection does not wait for the user's function. */
+function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
+    promise.then(resolve, reject);
+  });
+}

@@ -1,0 +1,50 @@
+/** Logs an open connection in again when its credentials have changed, before the old ones expire. */
+import { setTimeout } from '../../util/async/timers.ts';
+import { authArguments, currentCredentials, type Credentials, type CredentialSource } from '../address/credentials.ts';
+import { asError, explain } from '../base/errors.ts';
+import { reportTrouble } from '../base/background-errors.ts';
+
+const SHORTEST_PAUSE_MS = 1_000;
+const RETRY_MS = 10_000;
+
+export interface Login {
+  readonly source: CredentialSource;
+  readonly credentials: Credentials;
+}
+
+/**
+ * @param logIn - sends AUTH with these arguments. If Redis refuses them, the connection keeps its old login.
+ * @returns what ends the renewals, for when the socket is gone
+ */
+export function renewLogin(
+  { source, credentials }: Login,
+  displayUrl: string,
+  logIn: (args: readonly string[]) => Promise<unknown>,
+): () => void {
+  let used = credentials;
+  let timer: NodeJS.Timeout;
+  const ended = new AbortController();
+  const later = (mostMs: number): void => {
+    if (ended.signal.aborted) return;
+    const halfLeftMs = ((used.expiresAtMs ?? Infinity) - Date.now()) / 2;
+    timer = setTimeout(() => void renew(), Math.min(mostMs, Math.max(halfLeftMs, SHORTEST_PAUSE_MS))).unref();
+  };
+  const renew = async (): Promise<void> => {
+    try {
+      const next = await currentCredentials(source);
+      if (ended.signal.aborted) return;
+      if (next.password !== used.password || next.username !== used.username) await logIn(authArguments(next));
+      used = next;
+      later(source.checkMs);
+    } catch (error) {
+      if (!ended.signal.aborted)
+        reportTrouble(`A connection to ${displayUrl} keeps its old login: ${explain(asError(error)).message}`);
+      later(Math.min(source.checkMs, RETRY_MS));
+    }
+  };
+  later(source.checkMs);
+  return () => {
+    ended.abort();
+    clearTimeout(timer);
+  };
+}

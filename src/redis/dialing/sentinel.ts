@@ -1,0 +1,109 @@
+/**
+ * Asks Sentinels for the master's address. Counterpart: redis-py sentinel.py discover_master, 6.4: the first Sentinel
+ * counts that knows the master, holds it for alive and sees enough others.
+ */
+
+import { type Socket } from 'node:net';
+import { BrokerConnectionError } from '../../errors.ts';
+import { createClient } from './client.ts';
+import { asError, explain, withoutArguments } from '../base/errors.ts';
+import { openSocket } from './socket.ts';
+import { type RedisAddress, type SentinelSettings } from '../address/url.ts';
+import { setTimeout } from '../../util/async/timers.ts';
+
+/** The index of the Sentinel that last named the master, for each list of Sentinels. */
+const answered = new Map<string, number>();
+
+/**
+ * The master's address, asked anew for every connection, first of the Sentinel that last named it.
+ * @throws BrokerConnectionError that tells what each Sentinel said.
+ */
+export async function discoverMaster(
+  settings: SentinelSettings,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<RedisAddress> {
+  const complaints: string[] = [];
+  const name = JSON.stringify([settings.masterName, settings.sentinels]);
+  const first = answered.get(name) ?? 0;
+  for (let turn = 0; turn < settings.sentinels.length; turn += 1) {
+    const index = (first + turn) % settings.sentinels.length;
+    const sentinel = settings.sentinels[index] as RedisAddress;
+    signal.throwIfAborted();
+    try {
+      const state = await askSentinel(sentinel, settings, timeoutMs, signal);
+      const address = masterAddress(state, settings);
+      if (typeof address !== 'string') {
+        answered.set(name, index);
+        return address;
+      }
+      complaints.push(`${sentinel.host}:${sentinel.port}: ${address}`);
+    } catch (error) {
+      const reason = explain(withoutArguments(asError(error)));
+      complaints.push(`${sentinel.host}:${sentinel.port}: ${reason.message}`);
+    }
+  }
+  throw new BrokerConnectionError(
+    `no Sentinel knows a usable master "${settings.masterName}" (${complaints.join('; ')})`,
+  );
+}
+
+/** The address, or why this answer does not count. */
+function masterAddress(state: ReadonlyMap<string, string>, settings: SentinelSettings): RedisAddress | string {
+  const flags = (state.get('flags') ?? '').split(',');
+  const down = flags.find((flag) => flag === 's_down' || flag === 'o_down');
+  if (down) return `holds the master for down (${down})`;
+  if (!flags.includes('master')) return `"${settings.masterName}" is no master (${flags.join(',')})`;
+  const others = Number(state.get('num-other-sentinels') ?? 0);
+  if (others < settings.minOtherSentinels) {
+    return `sees ${others} other Sentinels, min_other_sentinels is ${settings.minOtherSentinels}`;
+  }
+  const host = state.get('ip');
+  const port = Number(state.get('port'));
+  if (!host || !Number.isInteger(port) || port < 1 || port > 65_535) return 'gave no address';
+  return { host, port };
+}
+
+async function askSentinel(
+  sentinel: RedisAddress,
+  settings: SentinelSettings,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, string>> {
+  const failure: { error: Error | null } = { error: null };
+  const { replyTimeoutMs = timeoutMs, connectTimeoutMs = replyTimeoutMs } = settings;
+  let timer: NodeJS.Timeout | undefined;
+  const expire = (): void => {
+    failure.error = new BrokerConnectionError(`no answer within ${replyTimeoutMs / 1000} s`);
+    client.stream.destroy();
+  };
+  const client = createClient({
+    username: settings.username,
+    password: settings.password,
+    db: 0,
+    clientName: null,
+    dial: async (own): Promise<Socket> => {
+      const endpoint = { address: sentinel, socketPath: null, tls: settings.tls };
+      const socket = await openSocket(endpoint, connectTimeoutMs, AbortSignal.any([own, signal]));
+      timer = setTimeout(expire, replyTimeoutMs);
+      return socket;
+    },
+    nextTry: () => null,
+    onReplyError: () => 'none',
+    onLoading: () => undefined,
+    probationMs: () => 0,
+    accepts: () => true,
+  });
+  client.on('error', (error: Error) => (failure.error = error));
+  try {
+    const reply: unknown = await client.call('SENTINEL', 'MASTER', settings.masterName);
+    if (!Array.isArray(reply)) return new Map();
+    const words = reply as readonly string[];
+    return new Map(words.flatMap((word, index) => (index % 2 === 0 ? [[word, words[index + 1] ?? '']] : [])));
+  } catch (error) {
+    throw failure.error ?? error;
+  } finally {
+    clearTimeout(timer);
+    client.disconnect();
+  }
+}

@@ -1,0 +1,81 @@
+/** Opens one socket: TCP, TLS or Unix socket, with a time limit and an abort that leave nothing behind. */
+
+import { connect as connectTcp, isIP, type Socket } from 'node:net';
+import { checkServerIdentity, connect as connectTls, type ConnectionOptions } from 'node:tls';
+import { BrokerConnectionError } from '../../errors.ts';
+import { tlsOptions, type TlsSettings } from '../address/tls.ts';
+import { type RedisAddress } from '../address/url.ts';
+import { setTimeout } from '../../util/async/timers.ts';
+
+export interface Endpoint {
+  readonly address: RedisAddress;
+  readonly socketPath: string | null;
+  readonly tls: TlsSettings | null;
+  /** The host in the URL of a cluster. Nodes announce addresses, and their certificates may have only this name. */
+  readonly seedHost?: string | undefined;
+}
+
+/**
+ * A socket ready for the first byte (TLS done). Rejects with what the operating system or OpenSSL said, with
+ * BrokerConnectionError when `timeoutMs` passed, or with the signal's reason.
+ */
+export async function openSocket(endpoint: Endpoint, timeoutMs: number, signal: AbortSignal): Promise<Socket> {
+  const { host, port } = endpoint.address;
+  const tls = endpoint.tls ? await tlsOptions(endpoint.tls) : null;
+  signal.throwIfAborted();
+  const socket = tls
+    ? connectTls({ ...namesOf(host, endpoint.seedHost ?? host), ...tls, host, port })
+    : endpoint.socketPath === null
+      ? connectTcp({ host, port })
+      : connectTcp({ path: endpoint.socketPath });
+
+  return new Promise<Socket>((resolve, reject) => {
+    let isSettled = false;
+    const settle = (): void => {
+      isSettled = true;
+      clearTimeout(timer);
+      signal.removeEventListener('abort', abort);
+      socket.off(tls ? 'secureConnect' : 'connect', succeed);
+      socket.off('close', closed);
+    };
+    const fail = (error: Error): void => {
+      settle();
+      socket.destroy();
+      reject(error);
+    };
+    const succeed = (): void => {
+      settle();
+      resolve(socket);
+    };
+    const closed = (): void =>
+      fail(new BrokerConnectionError('the server closed the connection while it was being opened'));
+    const abort = (): void =>
+      fail(signal.reason instanceof Error ? signal.reason : new BrokerConnectionError('connecting was given up'));
+    const expire = (): void => {
+      if (isSettled) return;
+      const seconds = timeoutMs / 1000;
+      fail(
+        new BrokerConnectionError(
+          tls && !socket.connecting
+            ? `no TLS handshake within ${seconds} s: the server probably does not speak TLS at this port (then use redis://)`
+            : `no connection within ${seconds} s (is the host reachable, is a firewall between?)`,
+        ),
+      );
+    };
+    // Where this process itself stood still, the server's answer may be here and not be read yet: that comes first.
+    const timer = setTimeout(() => setImmediate(expire), timeoutMs);
+    signal.addEventListener('abort', abort, { once: true });
+    // Stays for the socket's life: an error between here and the client's own listener must not end the process.
+    socket.on('error', fail);
+    socket.once('close', closed);
+    socket.once(tls ? 'secureConnect' : 'connect', succeed);
+  });
+}
+
+function namesOf(host: string, seedHost: string): ConnectionOptions {
+  const servername = [host, seedHost].find((name) => !isIP(name));
+  return {
+    ...(servername === undefined ? {} : { servername }),
+    checkServerIdentity: (_name, cert) => checkServerIdentity(host, cert) && checkServerIdentity(seedHost, cert),
+  };
+}

@@ -1,0 +1,59 @@
+/** The typed wrapper of a Lua script: the only code that knows the positions of its KEYS, its ARGV and its reply. */
+import { basename } from 'node:path';
+import { RedisReplyError } from '../../errors.ts';
+import { withIncludes } from './lua-includes.ts';
+import type { RedisArgument, RedisPort, Script } from '../base/port.ts';
+import type { Reader } from './reply.ts';
+
+export interface ScriptCall {
+  readonly keys: readonly string[];
+  readonly args?: readonly RedisArgument[];
+}
+
+export interface ScriptDefinition<Input extends readonly unknown[], Output> {
+  /** Path of the `.lua` file below `src`. The file name without its ending names the script in errors. */
+  readonly file: string;
+  readonly call: (...input: Input) => ScriptCall;
+  readonly reply: Reader<Output>;
+  /** Strings of the reply arrive as Buffers, for bytes that need not be UTF-8. */
+  readonly binary?: boolean;
+}
+
+export class TypedScript<Input extends readonly unknown[], Output> implements Script {
+  readonly name: string;
+  readonly #definition: ScriptDefinition<Input, Output>;
+  #lua: string | undefined;
+
+  constructor(definition: ScriptDefinition<Input, Output>) {
+    this.name = basename(definition.file, '.lua');
+    this.#definition = definition;
+  }
+
+  get lua(): string {
+    return (this.#lua ??= withIncludes(this.#definition.file)
+      .map(({ text }) => text)
+      .join(''));
+  }
+
+  /** Sends the call before it returns, so calls reach Redis in the order they were made. */
+  run(redis: Pick<RedisPort, 'run' | 'runBuffers'>, ...input: Input): Promise<Output> {
+    const { keys, args = [] } = this.#definition.call(...input);
+    const sent = this.#definition.binary === true ? redis.runBuffers(this, keys, args) : redis.run(this, keys, args);
+    return sent.then(this.#read);
+  }
+
+  readonly #read = (reply: unknown): Output => {
+    try {
+      return this.#definition.reply(reply);
+    } catch (cause) {
+      const problem = cause instanceof Error ? cause.message : String(cause);
+      throw new RedisReplyError('UNEXPECTED', `script ${this.name}: unexpected reply: ${problem}`, { cause });
+    }
+  };
+}
+
+export function defineScript<Input extends readonly unknown[], Output>(
+  definition: ScriptDefinition<Input, Output>,
+): TypedScript<Input, Output> {
+  return new TypedScript(definition);
+}

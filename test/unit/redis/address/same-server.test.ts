@@ -1,0 +1,15 @@
+import { expect, test } from '@jest/globals';
+import { isOneServer } from '../../../../src/redis/address/same-server.ts';
+import { parseRedisTarget } from '../../../../src/redis/address/url.ts';
+
+test.each([
+  ['redis://host/0', 'redis://host:6379/5', true],
+  ['redis://:secret@host/0', 'redis://:secret@host/1', true],
+  ['redis://host', 'redis://other', false],
+  ['redis://host:1', 'redis://host:2', false],
+  ['redis://:secret@host', 'redis://:another@host', false],
+  ['redis://host', 'rediss://host', false],
+])('%s and %s', (one, other, expected) => {
+  const server = (url: string) => parseRedisTarget([url]).servers[0];
+  expect(isOneServer(server(one), server(other))).toBe(expected);
+});
