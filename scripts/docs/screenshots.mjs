@@ -13,7 +13,12 @@ const SHOWN = ['overview', 'failures'];
 const folder = inCache('screenshots');
 mkdirSync(folder, { recursive: true });
 const env = { ...process.env, CELERIAC_TEST_SCREENSHOTS: folder, CELERIAC_TEST_MINUTES: process.argv[2] ?? '8' };
-const test = [inRoot('scripts', 'test', 'main.mjs'), 'test/interop/console.test.ts', '--testTimeout', '1100000'];
+const test = [
+  inRoot('scripts', 'test', 'main.mjs'),
+  'test/interop/monitoring/console.test.ts',
+  '--testTimeout',
+  '1100000',
+];
 const { status } = spawnSync(process.execPath, test, { env, stdio: 'inherit' });
 if (status !== 0) process.exit(1);
 for (const view of SHOWN)

@@ -40,7 +40,7 @@ const PARTS = [
     'manager/refusals',
     'manager/runs',
   ],
-  'interop/cluster-faults',
+  'interop/broker/cluster-faults',
 ];
 
 /**

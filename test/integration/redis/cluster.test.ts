@@ -1,4 +1,4 @@
-/** A cluster of two shards. Failovers under load are in test/interop/cluster-faults.long.test.ts. */
+/** A cluster of two shards. Failovers under load are in test/interop/broker/cluster-faults.long.test.ts. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';

@@ -1,4 +1,4 @@
-"""The entries that Celery's own beat has for a schedule, as JSON: what test/interop/beat.test.ts compares ours with."""
+"""The entries that Celery's own beat has for a schedule, as JSON: what test/interop/beat/beat.test.ts compares ours with."""
 import json
 
 from celery import Celery

@@ -1,4 +1,4 @@
-"""Values for test/interop/pickle.test.ts: each with the value that Python must get when celeriac writes it back."""
+"""Values for test/interop/protocol/pickle.test.ts: each with the value that Python must get when celeriac writes it back."""
 import collections, datetime as d, decimal, uuid, zoneinfo
 
 import dateutil.tz

@@ -1,4 +1,4 @@
-"""When Celery's own schedules run, for test/interop/schedules.test.ts: a case in JSON a line, and the Unix times of its runs."""
+"""When Celery's own schedules run, for test/interop/beat/schedules.test.ts: a case in JSON a line, and the Unix times of its runs."""
 import json
 import sys
 from datetime import datetime, timedelta, timezone

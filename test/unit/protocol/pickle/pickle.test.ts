@@ -1,4 +1,4 @@
-/** Pickle without Python: limits, damaged input and the writer's classes. test/interop/pickle.test.ts compares with Python. */
+/** Pickle without Python: limits, damaged input and the writer's classes. test/interop/protocol/pickle.test.ts compares with Python. */
 import { expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import {

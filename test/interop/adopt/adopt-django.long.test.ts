@@ -1,0 +1,113 @@
+/** Follows docs/start/django.md in a new Django project that keeps its results in SQLite. */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { readFileSync } from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
+import { COMMAND, Project, type Ended } from '../../support/adopting.ts';
+import { findPython, killLeftovers, launch, type CeleryVersion } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+const page = readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', 'start', 'django.md'), 'utf8');
+const blocks = [...page.matchAll(/^```\w+\n([^]*?)^```/gmu)].map(([, code = '']) => code);
+
+function block(start: RegExp): string {
+  const code = blocks.find((each) => start.test(each));
+  if (code === undefined) throw new Error(`docs/start/django.md has no block like ${String(start)}`);
+  return code;
+}
+
+/** As Celery's manual sets a Django project up. */
+const CELERY_PY = `import os
+from celery import Celery
+os.environ.setdefault("DJANGO_SETTINGS_MODULE", "mysite.settings")
+app = Celery("mysite")
+app.config_from_object("django.conf:settings", namespace="CELERY")
+app.autodiscover_tasks()
+`;
+
+let server: TestRedis;
+const projects: Project[] = [];
+beforeAll(async () => {
+  server = await testRedis();
+});
+afterAll(async () => {
+  await killLeftovers();
+  await server.stop();
+  for (const project of projects) project.remove();
+});
+
+function activeProject(python: string): Project {
+  const project = new Project({ PATH: `${dirname(python)}${delimiter}${process.env['PATH'] ?? ''}` });
+  projects.push(project);
+  return project;
+}
+
+const inShell = (line: string): string => line.replace('npx celeriac', `"${process.execPath}" "${COMMAND}"`);
+
+async function type(project: Project, line: string): Promise<string> {
+  const { code, stdout, stderr }: Ended = await project.run('sh', ['-c', inShell(line)]);
+  if (code !== 0) throw new Error(`${line}\n${stdout}${stderr}`);
+  return stdout;
+}
+
+const versions = (['today', '5.6'] as const).filter((version) => findPython(version) !== undefined);
+
+test.each<CeleryVersion>(versions)('from adopt to the first moved task, with Celery %s', async (version) => {
+  const project = activeProject(findPython(version) as string);
+  const addSettings = (text: string): void =>
+    project.write('mysite/settings.py', project.read('mysite/settings.py') + text);
+  await type(project, 'python -m django startproject mysite .');
+  project.write('mysite/celery.py', CELERY_PY);
+  project.write('mysite/__init__.py', 'from .celery import app as celery_app\n');
+  project.write('shop/__init__.py', '');
+  project.write('shop/tasks.py', block(/^# shop\/tasks\.py/u));
+  addSettings(`INSTALLED_APPS += ["shop", "django_celery_results"]
+CELERY_BROKER_URL = "${server.freshDb()}"
+CELERY_RESULT_BACKEND = "django-db"
+`);
+  await type(project, 'python manage.py migrate django_celery_results');
+
+  addSettings(block(/^# mysite\/settings\.py/u));
+  expect(await type(project, block(/adopt .* --task/u))).toContain('`npm install libsql`');
+
+  const [, path = '', moved = ''] = /^\/\/ (\S+)\n([^]*)$/u.exec(block(/^\/\/ worker/u)) ?? [];
+  expect(project.read(path).replace(/throw .*/u, '')).toBe(moved.replace(/return .*/u, ''));
+  project.write(path, moved);
+
+  const start = `cd "${project.folder}" && exec ${inShell(block(/ worker -Q/u))}`;
+  const worker = await launch('sh', ['-c', start], project.env, / ready\./u);
+  const [, printed = ''] = /It prints `(.+?)`/u.exec(page) ?? [];
+  expect(await type(project, block(/manage\.py shell/u))).toContain(`${printed}\n`);
+  const rows = 'from django_celery_results.models import TaskResult as T; print(*T.objects.values_list(\\"status\\"))';
+  expect(await type(project, `python manage.py shell -c "${rows}"`)).toContain("('SUCCESS',)\n");
+  expect(await worker.stop()).toBe(0);
+  expect(worker.output()).not.toMatch(/WARNING|ERROR/u);
+
+  await type(project, block(/--check/u));
+});
+
+test.each([
+  [
+    'PostgreSQL',
+    `CELERY_RESULT_BACKEND = "django-db"
+DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "my shop", "USER": "ann", "PASSWORD": None, "HOST": "127.0.0.1", "PORT": 1, "OPTIONS": {"sslmode": "require"}}}`,
+    { celeriac_django_database_url: 'postgres://ann@127.0.0.1:1/my%20shop?sslmode=require' },
+  ],
+  [
+    'a database with a password',
+    `CELERY_RESULT_BACKEND = "django_celery_results.backends:DatabaseBackend"
+DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "shop", "USER": "ann", "PASSWORD": "a@b/c:", "HOST": "127.0.0.1", "PORT": 1}}`,
+    { result_backend: 'django-db', celeriac_required_variables: ['CELERIAC_DJANGO_DATABASE_URL'] },
+  ],
+  [
+    "Django's cache",
+    `CELERY_RESULT_BACKEND = "django-cache"
+CACHES = {"default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": "redis://127.0.0.1:1/3", "KEY_PREFIX": "shop"}}`,
+    { result_backend: 'django-cache', celeriac_django_cache_url: 'redis://127.0.0.1:1/3?key_prefix=shop' },
+  ],
+])('adopt finds the results in %s', async (_name, settings, expected) => {
+  const project = activeProject(findPython() as string);
+  project.write('mysite/celery.py', CELERY_PY);
+  project.write('mysite/settings.py', `INSTALLED_APPS = ["django_celery_results"]\n${settings}\n`);
+  await type(project, 'npx celeriac adopt mysite.celery');
+  expect(JSON.parse(project.read('settings.json'))).toMatchObject(expected);
+});

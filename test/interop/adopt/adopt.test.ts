@@ -1,0 +1,219 @@
+/** What `celeriac adopt` writes of a real Celery app, and what it leaves alone. No Redis runs: it connects to nothing. */
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
+import ts from 'typescript';
+import { adoptedApp, Project, type Ended } from '../../support/adopting.ts';
+import { findPython, type CeleryVersion } from '../../support/processes.ts';
+
+const project = new Project({
+  STORE_BROKER: 'redis://:hunter2@127.0.0.1:1/0',
+  STORE_BACKEND: 'rediss://127.0.0.1:1/1',
+  STORE_LOCKS: 'redis://127.0.0.1:1/2',
+  STORE_TLS: '1',
+});
+afterAll(() => project.remove());
+
+const adopt = (words: readonly string[], version: CeleryVersion = 'today', env = {}): Promise<Ended> =>
+  project.celeriac(['adopt', ...words, '--python', findPython(version) as string], env);
+
+const SKELETONS = ['store.resize', 'store.bill', 'store.mail.delete', 'store.user.delete', 'store.once'].flatMap(
+  (name) => ['--task', name],
+);
+
+describe.each<CeleryVersion>(['today', '5.6'])('with Celery %s', (version) => {
+  const withCelery = findPython(version) === undefined ? test.skip : test;
+  const out = `from-${version}`;
+  let first: Ended;
+  beforeAll(async () => {
+    project.write('store.py', adoptedApp('store'));
+    if (findPython(version) !== undefined) first = await adopt(['store', '--out', out, ...SKELETONS], version);
+  });
+
+  withCelery('the settings are those that this Celery reads, with the options of the decorators', () => {
+    expect(first).toMatchObject({ code: 0, stderr: '' });
+    const node = { queue: 'node' };
+    expect(JSON.parse(project.read(`${out}/settings.json`))).toEqual({
+      timezone: 'Europe/Rome',
+      result_backend: 'rediss://127.0.0.1:1/1',
+      result_expires: 7200,
+      redis_backend_use_ssl: { ssl_cert_reqs: 2 },
+      ...(version === 'today' ? { task_send_sent_event: true } : {}),
+      task_queues: [{ name: 'celery' }, { name: 'web', exchange: 'web', exchange_type: 'direct', routing_key: 'web' }],
+      task_routes: { 'store.mail.*': { queue: 'web' }, 'store.reset_password': 'web' },
+      task_annotations: { '*': { trail: false } },
+      worker_send_task_events: true,
+      celeriac_once_url: 'redis://127.0.0.1:1/2',
+      celeriac_required_variables: ['CELERY_BROKER_URL'],
+      celeriac_python_tasks: {
+        'store.add': node,
+        'store.lost': { queue: 'nowhere' },
+        'store.report': { queue: 'web', priority: 3 },
+        'store.resize': { time_limit: 60 },
+        'store.once': {
+          ...node,
+          python_lock: { library: 'celery-once', params: ['first', 'second_one', '*rest', '**more'] },
+        },
+        'store.once_by_key': {
+          ...node,
+          python_lock: { library: 'celery-once', params: ['user_id', 'what'], keys: ['user_id'] },
+        },
+        'store.once_early': {
+          ...node,
+          python_lock: { library: 'celery-once', params: ['gate'], unlock_before_run: true },
+        },
+        'store.single': { ...node, python_lock: { library: 'celery-singleton' } },
+        'store.single_by_key': {
+          ...node,
+          python_lock: { library: 'celery-singleton', params: ['user_id', 'what'], keys: ['user_id'] },
+        },
+      },
+    });
+  });
+
+  withCelery('no file and no output has the password; the report names its variable, and all that stays behind', () => {
+    const files = readdirSync(project.path(out), { recursive: true, encoding: 'utf8' }).filter(
+      (name) => name !== 'moved',
+    );
+    expect([first.stdout, ...files.map((name) => project.read(`${out}/${name}`))].join('')).not.toContain('hunter2');
+    const report = project.read(`${out}/adopt-report.md`);
+    expect(first.stdout).toContain(report);
+    expect(report.split('\n').filter((line) => line.startsWith('- '))).toEqual([
+      '- Set `CELERY_BROKER_URL`. It has a password, so it is not in settings.json: `redis://:**@127.0.0.1:1/0`',
+      '- `store.route_by_size`',
+      "- `re.compile('video')`",
+      '- `store.Audited (on_success)`: store.resize',
+      '- `task_prerun`: store.alert',
+      '- `on_failure`: *',
+      '- `worker_concurrency`',
+      '- `beat_schedule`',
+    ]);
+  });
+});
+
+test('the modules compile, and their types are those of the hints', () => {
+  project.write(
+    'from-today/uses.ts',
+    `import { Decimal, Uuid } from 'celeriac';
+     import { bill, mailDelete, report, resize, userDelete } from './python-tasks.js';
+     const sizes: number[] = await (await resize.delay('a.png')).get();
+     await resize.applyAsync({ args: ['a.png', sizes[0]], kwargs: { size: 'small' } });
+     // @ts-expect-error
+     await resize.applyAsync({ kwargs: { size: 'medium' } });
+     // @ts-expect-error
+     await resize.delay('a.png', 'wide');
+     declare const [order, price]: [Uuid, Decimal];
+     await bill.delay(order, [{ sku: 'a', price }], { city: 'Rome', since: '2026-01-01' }, 7, new Date(), 1);
+     // @ts-expect-error
+     await bill.delay(order, [{ sku: 'a', price: 1 }], { city: 'Rome' }, 7, new Date(), 1);
+     await mailDelete.delay(1, true, 'a', 'b');
+     await Promise.all([userDelete.delay(), report.delay({})]);`,
+  );
+  const files = ['uses.ts', ...readdirSync(project.path('from-today/moved')).map((name) => `moved/${name}`)];
+  const program = ts.createProgram(
+    files.map((name) => project.path(`from-today/${name}`)),
+    {
+      target: ts.ScriptTarget.ES2023,
+      module: ts.ModuleKind.NodeNext,
+      strict: true,
+      skipLibCheck: true,
+      types: ['node'],
+      typeRoots: [project.path('node_modules/@types')],
+    },
+  );
+  const faults = ts
+    .getPreEmitDiagnostics(program)
+    .map(({ file, messageText }) => [file?.fileName, ts.flattenDiagnosticMessageText(messageText, '\n')]);
+  expect(faults).toEqual([]);
+});
+
+test("a skeleton has the task's options, and takes the arguments that Python takes", async () => {
+  expect(project.read('from-today/moved/resize.ts')).toBe(`import { app } from '../tasks.js';
+
+/** Scales an image. *\\/ is no end. */
+export const resize = app.task(
+  'store.resize',
+  {
+    bind: true,
+    timeLimit: 60,
+    maxRetries: 5,
+    acksLate: true,
+    trail: false,
+    autoretryFor: ['OSError'],
+  },
+  async (task, imagePath: string, maxWidth: number = 800, size: "small" | "large" | null = null): Promise<Array<number>> => {
+    throw new Error('store.resize is not written yet');
+  },
+);
+`);
+  const skeleton = 'from-today/moved/mail-delete.ts';
+  project.write(skeleton, project.read(skeleton).replace(/throw .*/u, 'return [defaultValue, task, rest, keywords];'));
+  project.write(
+    'from-today/call.ts',
+    `import { runTask } from 'celeriac/testing';
+     import { mailDelete } from './moved/mail-delete.js';
+     const calls = [{ args: [1, true, 'a'], kwargs: { new: 2, x_y: 3 } }, { kwargs: { default: 4 } }];
+     for (const call of calls) console.log(JSON.stringify((await runTask(mailDelete, call)).result));`,
+  );
+  const { stdout, stderr } = await project.run(process.execPath, ['--import', 'tsx', 'from-today/call.ts']);
+  expect(stdout + stderr).toBe('[1,true,["a"],{"new":2,"x_y":3}]\n[4,false,[],{}]\n');
+});
+
+describe('a second time', () => {
+  const small = (decorator: string, more = ''): void =>
+    project.write(
+      'small.py',
+      `import os\nfrom celery import Celery\napp = Celery('small', broker=os.environ['STORE_BROKER'])\n${decorator}\ndef ping(): pass\n${more}`,
+    );
+  const again = (...words: string[]): Promise<Ended> => adopt(['small', '--out', 'again', ...words]);
+
+  test('--check tells what has changed in Python, but neither edits nor other addresses; edited files stay', async () => {
+    small('@app.task');
+    expect(await again('--check')).toMatchObject({ code: 1, stderr: expect.stringContaining('nothing was adopted') });
+    expect(existsSync(project.path('again'))).toBe(false);
+    await again('--task', 'small.ping');
+    const edited = { 'settings.json': '{ "task_acks_late": true }', 'tasks.ts': '// mine', 'moved/ping.ts': '// done' };
+    for (const [name, text] of Object.entries(edited)) project.write(`again/${name}`, text);
+    const elsewhere = { STORE_BROKER: 'redis://127.0.0.1:2/5' };
+    expect(await adopt(['small', '--out', 'again', '--check'], 'today', elsewhere)).toMatchObject({ code: 0 });
+
+    small("@app.task(queue='web')", '@app.task\ndef pong(): pass\napp.conf.task_track_started = True');
+    const changed = await again('--check');
+    expect([changed.code, changed.stderr.split('\n').slice(0, 3).toSorted()]).toEqual([
+      1,
+      ['the setting task_track_started is new', 'the task small.ping has changed', 'the task small.pong is new'],
+    ]);
+    expect(project.read('again/python-tasks.ts')).not.toContain('pong');
+
+    expect((await again('--task', 'small.ping')).stdout).toContain('Merge again/settings.json.new');
+    for (const [name, text] of Object.entries(edited)) expect(project.read(`again/${name}`)).toBe(text);
+    expect(project.read('again/python-tasks.ts')).toContain('pong');
+    expect(project.read('again/settings.json.new')).toContain('"queue": "web"');
+    expect(await again('--check')).toMatchObject({ code: 1, stderr: expect.stringContaining('not merged yet') });
+    rmSync(project.path('again/settings.json.new'));
+    expect(await again('--check')).toMatchObject({ code: 0 });
+  });
+});
+
+test.each([
+  [
+    'an app that does not import',
+    ['broken'],
+    /File ".*broken\.py", line 2[^]*KeyError: 'NOT_SET'[^]*Nothing was written/u,
+  ],
+  ['a module of tasks that does not import', ['lazy'], /No module named 'missing_tasks'/u],
+  ['an unknown task', ['store', '--task', 'resize'], /no task resize; did you mean store\.resize\?/u],
+])('%s is an error, and nothing is written', async (_name, words, error) => {
+  project.write('broken.py', "import os\nos.environ['NOT_SET']\n");
+  project.write('lazy.py', "from celery import Celery\napp = Celery(include=['missing_tasks'])\n");
+  expect(await adopt([...words, '--out', 'never'])).toEqual({
+    code: 2,
+    stdout: '',
+    stderr: expect.stringMatching(error),
+  });
+  expect(existsSync(project.path('never'))).toBe(false);
+});
+
+test('a Python that is not there is named', async () => {
+  const { code, stderr } = await project.celeriac(['adopt', 'store', '--python', './no-python']);
+  expect([code, stderr]).toEqual([2, expect.stringMatching(/cannot run \.\/no-python .* --python/u)]);
+});

@@ -1,0 +1,102 @@
+/**
+ * Chords that Python 5.7 workers and ours share, every part delivered twice, to any of them, with another result each time:
+ * each part counts once, each body is sent once.
+ */
+import { randomUUID } from 'node:crypto';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { Celeriac, chord } from '../../../src/index.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { testPort } from '../../support/channel.ts';
+import { findPython, killLeftovers, startPythonWorker, startWorker } from '../../support/processes.ts';
+import { seededRandom } from '../../support/random.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const ifPython = findPython() === undefined ? describe.skip : describe;
+const CHORDS = 1000;
+/** Of so many chords one has a part that fails. */
+const FAILING = 10;
+const seed = Date.now() % 1_000_000;
+
+interface Message {
+  body: string;
+  readonly headers: Readonly<Record<string, unknown>>;
+  readonly properties: { delivery_tag: string };
+}
+
+ifPython(`shared by Python and us (seed ${seed})`, () => {
+  let redis: TestRedis;
+  let port: RedisPort;
+  let app: Celeriac;
+  let broker: string;
+
+  beforeAll(async () => {
+    redis = await testRedis();
+    broker = redis.freshDb();
+    port = testPort(broker);
+    app = new Celeriac('chords', { brokerUrl: broker, resultBackend: broker });
+  });
+  afterAll(async () => {
+    await killLeftovers();
+    await app.close();
+    await port.close();
+    await redis.stop();
+  });
+
+  const bodyOf = (message: Message): unknown[] =>
+    JSON.parse(Buffer.from(message.body, 'base64').toString()) as unknown[];
+
+  /** The same task again, as after a lost worker: what it returns has changed. */
+  function again(raw: string): string {
+    const message = JSON.parse(raw) as Message;
+    const [[value], ...rest] = bodyOf(message) as [[string], ...unknown[]];
+    message.body = Buffer.from(JSON.stringify([[`${value} again`], ...rest])).toString('base64');
+    message.properties.delivery_tag = randomUUID();
+    return JSON.stringify(message);
+  }
+
+  async function messagesIn(queue: string): Promise<Message[]> {
+    return ((await port.command('LRANGE', queue, 0, -1)) as string[]).map((raw) => JSON.parse(raw) as Message);
+  }
+
+  test(`${CHORDS} chords: each body once, with each part once`, async () => {
+    const random = seededRandom(seed);
+    const task = (name: string, args: unknown[], queue: string): ReturnType<Celeriac['signature']> =>
+      app.signature(name, { args, queue });
+    await Promise.all(
+      Array.from({ length: CHORDS }, (_, n) => {
+        const failing = n % FAILING === 0;
+        const header = Array.from({ length: 1 + random.below(3) }, (__, i) =>
+          task(failing && i === 0 ? 'tasks.fail' : 'tasks.echo', [`${n}:${i}`], 'held'),
+        );
+        const body = task('tasks.echo', [], 'bodies');
+        body.linkError(task('tasks.echo', [n], 'errbacks').set({ immutable: true }));
+        return chord(header, body).applyAsync();
+      }),
+    );
+    const parts = (await port.command('LRANGE', 'held', 0, -1)) as string[];
+    const deliveries = parts.flatMap((raw) => [raw, again(raw)]);
+    for (let last = deliveries.length - 1; last > 0; last -= 1) {
+      const other = random.below(last + 1);
+      [deliveries[last], deliveries[other]] = [deliveries[other] as string, deliveries[last] as string];
+    }
+    await port.pipeline(deliveries.map((raw) => ['LPUSH', random.pick(['py', 'js']), raw]));
+
+    await startWorker({ broker }, { args: ['-Q', 'js', '-c', '20', '-l', 'error'], awaitReady: false });
+    await startPythonWorker({ broker }, { args: ['-Q', 'py', '-P', 'threads', '-c', '8'] });
+    await until('all parts have run', async () => (await port.command('EXISTS', 'py', 'js', 'unacked')) === 0, 240_000);
+
+    const bodies = (await messagesIn('bodies')).map((message) => bodyOf(message)[0] as [string[]]);
+    const whole = bodies.map(([results]) => {
+      const [n = ''] = (results[0] ?? '').split(':');
+      expect(results.map((result) => result.replace(' again', ''))).toEqual(results.map((_, i) => `${n}:${i}`));
+      return Number(n);
+    });
+    const failed = (await messagesIn('errbacks')).map((message) => (bodyOf(message)[0] as [number])[0]);
+    const all = Array.from({ length: CHORDS }, (_, n) => n);
+    expect(whole.toSorted((a, b) => a - b)).toEqual(all.filter((n) => n % FAILING !== 0));
+    expect(failed.toSorted((a, b) => a - b)).toEqual(all.filter((n) => n % FAILING === 0));
+    // Nothing is left to count but the marks of what is over, and what a Python worker leaves of a chord that failed.
+    expect(await port.command('KEYS', 'celery-taskset-meta-*.s')).toEqual([]);
+  });
+});

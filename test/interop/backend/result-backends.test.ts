@@ -1,0 +1,88 @@
+/** Every result backend against the contract, and with a real Django project, on SQLite and Redis. Servers: the long file. */
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { openBackend } from '../../../src/backend/open.ts';
+import { otherBackendFindings } from '../../../src/cli/doctor/other-backend.ts';
+import { JobManager } from '../../../src/index.ts';
+import { serve } from '../../../src/manager/api/server.ts';
+import { killLeftovers, type CeleryVersion } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+import { recordingLogger } from '../../unit/backend/recording-logger.ts';
+import { backendContract, record } from './contract.ts';
+import { djangoChords, inDatabase, killedAtTheBody } from './database.ts';
+import { Site, type Kind } from './site.ts';
+import { worksWithPython } from './with-python.ts';
+
+let redis: TestRedis;
+beforeAll(async () => {
+  redis = await testRedis();
+});
+afterEach(killLeftovers);
+afterAll(() => redis.stop());
+
+describe.each<[Kind, CeleryVersion]>([
+  ['redis', 'today'],
+  ['django-db', '5.6'],
+  ['db+', '5.6'],
+  ['django-cache', 'today'],
+])('%s with Celery %s', (kind, celery) => {
+  let site: Site;
+  beforeAll(async () => {
+    site = await new Site({ redis, kind, celery }).migrate();
+  });
+  afterAll(() => site.close());
+
+  backendContract(kind, () => site);
+  if (kind === 'django-db' || kind === 'db+') inDatabase(() => site);
+  if (kind !== 'redis') worksWithPython(() => site);
+  if (kind === 'django-db') {
+    djangoChords(() => site);
+    killedAtTheBody(() => site, ['command']);
+  }
+});
+
+/** As a worker opens it. */
+function openOwn(site: Site): ReturnType<typeof openBackend> {
+  const app = site.app();
+  return openBackend(app.config, recordingLogger(site.log), { keepForEver: true, broker: () => app.broker });
+}
+
+test("without Django's tables a worker does not start, and names the command that makes them", async () => {
+  const site = new Site({ redis, kind: 'django-db' });
+  await expect(openOwn(site)).rejects.toThrow(/no such file: .*db\.sqlite3; run "python manage\.py migrate/u);
+  await site.python('from django.db import connection\nconnection.cursor()');
+  expect(await otherBackendFindings(site.app())).toMatchObject([
+    { text: expect.stringContaining('manage.py migrate') },
+  ]);
+  const worker = await site.startWorker({ awaitReady: false });
+  expect(await worker.ended).not.toBe(0);
+  expect(worker.output()).toMatch(/no such table: django_celery_results_taskresult; run "python manage\.py migrate/u);
+  expect(worker.output()).not.toMatch(/^\s+at /mu);
+  await site.close();
+});
+
+test("without SQLAlchemy's tables tasks are pending, and a worker's results wait until Python has made them", async () => {
+  const site = new Site({ redis, kind: 'db+' });
+  const backend = await openOwn(site);
+  expect(await backend.fetch('a')).toMatchObject({ status: 'PENDING' });
+  const storing = backend.store(record('a', 'SUCCESS', 1));
+  await until('the log says why', () =>
+    site.log.some(({ message }) => /they wait: .*Python makes its tables/u.test(message)),
+  );
+  expect(await site.python("print(app.AsyncResult('a').get(timeout=60, interval=0.05))")).toBe(1);
+  await storing;
+  await backend.close();
+  await site.close();
+});
+
+test('the manager starts, and its routes for jobs say that they need results in Redis', async () => {
+  const site = new Site({ redis, kind: 'django-db' });
+  const server = await serve(new JobManager(site.app({ celeriac_manager_open_access: true })), { port: 0 });
+  const ask = (path: string): Promise<Response> => fetch(`${server.url}/api/v1/${path}`);
+  for (const path of ['health-check/redis', 'queues', 'metrics']) expect((await ask(path)).status).toBe(200);
+  for (const path of ['jobs', 'jobs/1/status']) {
+    expect(await (await ask(path)).json()).toMatchObject({ status: 501, detail: expect.stringContaining('Redis') });
+  }
+  await server.stop();
+  await site.close();
+});

@@ -1,0 +1,114 @@
+/** Bindings beside members of kombu 5.7, which delete tables that nobody keeps; and written anew when they are gone. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';
+import { ReplyQueue } from '../../../src/broker/control/reply-queue.ts';
+import { Celeriac } from '../../../src/index.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { python } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const keys = new BrokerKeys();
+const JOBS: QueueDeclaration = { name: 'node', exchange: 'jobs', exchangeType: 'topic', routingKey: 'node.*' };
+const TABLE = keys.binding('jobs');
+const MAILBOX = [keys.binding('celery.pidbox'), '\x06\x16\x06\x16js@h.celery.pidbox'] as const;
+const QUEUES = { node: { exchange: 'jobs', exchange_type: 'topic', routing_key: 'node.*' }, celery: {} };
+
+let server: TestRedis;
+let url: string;
+let redis: RedisPort;
+let client: Celeriac;
+let opened: TestChannel | undefined;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(() => {
+  url = server.freshDb();
+  redis = testPort(url);
+  client = new Celeriac('client', { broker_url: url, task_queues: QUEUES });
+});
+afterEach(async () => {
+  await opened?.channel.stopTaking();
+  await opened?.channel.leave();
+  opened = undefined;
+  await client.close();
+  await redis.close();
+});
+afterAll(() => server.stop());
+
+async function consume(): Promise<TestChannel> {
+  opened = testChannel(url, { queues: [JOBS], bindings: [MAILBOX] });
+  await opened.channel.start();
+  return opened;
+}
+
+/** A member of 5.7 whose queue expires hangs on the same exchange; then every deadline passes, and it sweeps. */
+const SWEEP = `
+from kombu import Connection, Exchange, Queue
+with Connection(app.conf.broker_url) as connection:
+    channel = connection.default_channel
+    Queue('tmp', Exchange('jobs', 'topic'), routing_key='tmp', expires=5)(channel).declare()
+    passed = {name: 1 for name in channel.client.zrange('_kombu.binding_deadlines', 0, -1) if name != SPARED}
+    if passed: channel.client.zadd('_kombu.binding_deadlines', passed)
+    print(channel.sweep_bindings())
+`;
+const sweep = (spared = ''): Promise<unknown> =>
+  python({ broker: url }, SWEEP.replace('SPARED', `b${JSON.stringify(spared)}`));
+
+test('a binding of ours outlives the sweep of a 5.7 member on the same exchange', async () => {
+  const { deliveries } = await consume();
+  expect(await sweep('celery.pidbox')).toBe(1);
+  expect(await redis.command('SMEMBERS', TABLE)).toContain('node.*\x06\x16^node\\.[^\\.]+$\x06\x16node');
+  await client.sendTask('x', { exchange: 'jobs', routingKey: 'node.a' });
+  await until('it to come', () => deliveries.length === 1);
+});
+
+test('mailbox and reply queue raise the deadline of their exchange by an hour, as those of 5.7 do', async () => {
+  await consume();
+  const replies = new ReplyQueue({ exchange: 'reply.celery.pidbox', keys, redis, blocking: redis });
+  await replies.open();
+  const deadlines = (await redis.command('ZRANGE', keys.bindingDeadlines, 0, -1, 'WITHSCORES')) as string[];
+  expect(deadlines.filter((_item, i) => i % 2 === 0).toSorted()).toEqual(['celery.pidbox', 'reply.celery.pidbox']);
+  for (const deadline of deadlines.filter((_item, i) => i % 2 === 1)) {
+    expect(Math.abs(Number(deadline) - Date.now() - 3_600_000)).toBeLessThan(60_000);
+  }
+  expect(await redis.command('EXISTS', keys.permanentBinding('celery.pidbox'))).toBe(0);
+  expect(await python({ broker: url }, SWEEP.replace('!= SPARED', "== b'jobs'"))).toBe(1);
+  expect(await redis.command('SMEMBERS', MAILBOX[0])).toEqual([MAILBOX[1]]);
+  await replies.close();
+});
+
+test.each([
+  ['to its queue', { queue: 'node', routingKey: 'node.b' }],
+  ['by exchange and routing key', { exchange: 'jobs', routingKey: 'node.b' }],
+])('who sends %s writes a binding that is gone anew, and the message goes out', async (_how, options) => {
+  const { deliveries } = await consume();
+  await client.sendTask('x', options);
+  await until('the first', () => deliveries.length === 1);
+  await redis.command('DEL', TABLE, keys.permanentBinding('jobs'));
+  await client.sendTask('x', options);
+  await until('the second', () => deliveries.length === 2);
+  expect(await redis.command('SCARD', keys.permanentBinding('jobs'))).toBe(1);
+});
+
+test('who consumes does too, for the sake of Python senders', async () => {
+  const { deliveries, log } = await consume();
+  await redis.command('DEL', TABLE, MAILBOX[0]);
+  await until('both to be there again', async () => (await redis.command('EXISTS', TABLE, MAILBOX[0])) === 2);
+  expect(log.filter((line) => line.includes('written anew'))).toHaveLength(1);
+  await python(
+    { broker: url },
+    `
+from kombu import Connection, Exchange
+jobs = Exchange('jobs', 'topic')
+with Connection(app.conf.broker_url) as connection:
+    for key in ('node.c', 'node.c.d', 'node.e'):
+        connection.Producer().publish({}, exchange=jobs, routing_key=key, declare=[jobs])
+`,
+  );
+  await until('those of one word', () => deliveries.length === 2);
+  expect(deliveries.map(({ raw }) => /"routing_key": "([^"]*)"/u.exec(raw)?.[1])).toEqual(['node.c', 'node.e']);
+});

@@ -1,0 +1,73 @@
+/** `celeriac migrate` between Python members: what it sends is what `celery migrate` would, and a Python worker runs it. */
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { testPort } from '../../support/channel.ts';
+import { findPython, killLeftovers, python, startPythonWorker } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
+const keys = new BrokerKeys();
+let server: TestRedis;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+afterEach(killLeftovers);
+afterAll(async () => {
+  await server.stop();
+});
+
+const run = promisify(execFile);
+const SEND = `
+ids = [add.apply_async((i, 2), priority=i, headers={'x-own': 1.5}, expires=3600).id for i in range(4)]
+ids.append(echo.apply_async(('h\\u00e9',), countdown=1, compression='gzip').id)
+ids.append(echo.apply_async((b'x',), serializer='pickle').id)
+print(json.dumps(ids))`;
+
+/** The messages of all priorities, without what each publish makes anew. */
+async function messagesAt(url: string): Promise<unknown[]> {
+  const redis = testPort(url);
+  const lists = await redis.pipeline([0, 3, 6, 9].map((step) => ['LRANGE', keys.list('celery', step), 0, -1] as const));
+  await redis.close();
+  return (lists as string[][]).map((list) =>
+    list.map((raw) => {
+      const message = JSON.parse(raw) as { properties: Record<string, unknown> };
+      expect(message.properties['delivery_tag']).toMatch(/^[\da-f-]{36}$/u);
+      // Celery takes the milliseconds for seconds, each time anew; on Redis nobody reads them.
+      return { ...message, properties: { ...message.properties, delivery_tag: '', expiration: '' } };
+    }),
+  );
+}
+
+test('messages arrive as celery migrate sends them, and a Python worker runs them', async () => {
+  const [source, ours, theirs] = [server.freshDb(), server.freshDb(), server.freshDb()];
+  const ids = (await python({ broker: source }, SEND)) as string[];
+  const { stdout } = await run(process.execPath, [main, 'migrate', source, ours]);
+  expect(stdout.split('\n')).toEqual(
+    expect.arrayContaining([
+      "Migrating task 1/6: [[0, 2], {}, {'callbacks': None, 'errbacks': None, 'chain': None, 'chord': None}]",
+      '6 messages copied.',
+    ]),
+  );
+  // Celery's own refuses the pickled one, whose fate is then chance.
+  const accept = { accept_content: ['json', 'pickle'] };
+  const env = {
+    ...process.env,
+    INTEROP_BROKER: source,
+    INTEROP_BACKEND: source,
+    INTEROP_PY_SETTINGS: JSON.stringify(accept),
+  };
+  const celery = ['-m', 'celery', '-A', 'interop_app', 'migrate', '-t', '1', source, theirs];
+  const cwd = join(import.meta.dirname, '..', '..', 'support', 'python');
+  await run(findPython() as string, celery, { env, cwd });
+  expect(await messagesAt(ours)).toEqual(await messagesAt(theirs));
+
+  // It would refuse pickle where the tests run as root.
+  const worker = await startPythonWorker({ broker: ours }, { settings: accept, env: { C_FORCE_ROOT: 'true' } });
+  const results = `print(json.dumps([str(app.AsyncResult(id).get(timeout=60)) for id in ${JSON.stringify(ids)}]))`;
+  expect(await python({ broker: ours }, results, accept)).toEqual(['2', '3', '4', '5', 'hé', "b'x'"]);
+  await worker.stop();
+});

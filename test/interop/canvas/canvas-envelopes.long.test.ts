@@ -1,0 +1,51 @@
+/**
+ * Canvases put together at random, in Python and in TypeScript: their JSON, before and after they are frozen, the messages
+ * they become, what is kept in Redis, and the tree of their results are the same.
+ */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { Celeriac } from '../../../src/index.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { normalised, isSentOtherwise, sentByCelery, sentByUs } from '../../support/canvas-answers.ts';
+import { canvasCases } from '../../support/canvas-specs.ts';
+import { testPort } from '../../support/channel.ts';
+import { findPython } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+const SEED = Number(process.env['CANVAS_SEED'] ?? 20261122);
+const COUNT = Number(process.env['CANVAS_CASES'] ?? 200);
+
+let server: TestRedis;
+let redis: RedisPort;
+let app: Celeriac;
+
+beforeAll(async () => {
+  server = await testRedis();
+  const url = server.freshDb();
+  redis = testPort(url);
+  app = new Celeriac('canvas_app', { brokerUrl: url, resultBackend: url });
+  app.task('t.a', { params: ['*args', '**kwargs'] }, (args: unknown[]) => args);
+  app.task('t.b', { params: ['*args', '**kwargs'], priority: 5, queue: 'b' }, (args: unknown[]) => args);
+});
+
+afterAll(async () => {
+  await app.close();
+  await redis.close();
+  await server.stop();
+});
+
+test('canvases at random are composed and sent as Celery does', async () => {
+  // More than are compared: some of them Python trips over, and ours may do better.
+  const cases = canvasCases(Math.ceil(COUNT * 1.3), SEED);
+  const theirs = await sentByCelery(findPython() as string, server.freshDb(), cases);
+  const comparable = cases
+    .map((each, index) => ({ each, index, expected: theirs[index] ?? { error: 'no answer' } }))
+    .filter(({ expected }) => expected.error === undefined && !isSentOtherwise(expected));
+  expect(comparable.length).toBeGreaterThanOrEqual(COUNT);
+  for (const { each, index, expected } of comparable.slice(0, COUNT)) {
+    const what = `case ${index} of seed ${SEED}: ${JSON.stringify(each)}`;
+    const ours = await sentByUs(app, redis, each).catch((error: unknown) => {
+      throw new Error(what, { cause: error });
+    });
+    expect([what, normalised(ours)]).toEqual([what, normalised(expected)]);
+  }
+}, 120_000);

@@ -1,0 +1,102 @@
+/**
+ * Canvases put together at random come to the same results whoever composes them and whoever runs them: Celery of today,
+ * Celery 5.6, or celeriac.
+ */
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { Celeriac } from '../../../src/index.ts';
+import { resultFromTuple } from '../../../src/results/read-tuple.ts';
+import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { isSentOtherwise, sentByCelery } from '../../support/canvas-answers.ts';
+import { build, canvasCases, send, type CanvasCase } from '../../support/canvas-specs.ts';
+import { findPython, killLeftovers, startPythonWorker, type CeleryVersion } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+const SEED = Number(process.env['CANVAS_SEED'] ?? 20261217);
+const COUNT = 25;
+const QUEUES = ['celery', 'b', 'q2', 'q3'];
+const TIMEOUT = { timeout: 30 };
+
+let server: TestRedis;
+let cases: readonly CanvasCase[];
+let expected: readonly unknown[];
+let worker: TestWorker | undefined;
+const apps: Celeriac[] = [];
+
+/** Composed and run by celeriac: what the others are compared with. */
+beforeAll(async () => {
+  server = await testRedis();
+  // A task that is a group of chunks has a result that Celery itself cannot store.
+  const some = canvasCases(COUNT * 3, SEED)
+    .map(runnable)
+    .filter((each) => !JSON.stringify(each).includes('"chunks"'));
+  const theirs = await sentByCelery(findPython() as string, server.freshDb(), some);
+  cases = some.filter((_, at) => theirs[at]?.error === undefined && !isSentOtherwise(theirs[at] ?? {})).slice(0, COUNT);
+  expect(cases).toHaveLength(COUNT);
+  const app = appOn(server.freshDb());
+  worker = await startTestWorker(app, { concurrency: 4, queues: QUEUES });
+  expected = await resultsOf(app);
+}, 120_000);
+
+afterEach(async () => {
+  await worker?.stop();
+  worker = undefined;
+  await killLeftovers();
+});
+
+afterAll(async () => {
+  await Promise.all(apps.map((app) => app.close()));
+  await server.stop();
+});
+
+test.each<CeleryVersion>(['today', '5.6'])(
+  'composed here, run by Celery: %s',
+  async (celery) => {
+    if (findPython(celery) === undefined) return;
+    const url = server.freshDb();
+    await startPythonWorker(
+      { broker: url },
+      { celery, app: 'canvas_app', args: ['-P', 'threads', '-c', '4', '-Q', QUEUES.join(',')] },
+    );
+    expect(await resultsOf(appOn(url))).toEqual(expected);
+  },
+  120_000,
+);
+
+test.each<CeleryVersion>(['today', '5.6'])(
+  'composed by Celery, run here: %s',
+  async (celery) => {
+    const python = findPython(celery);
+    if (python === undefined) return;
+    const url = server.freshDb();
+    const app = appOn(url);
+    worker = await startTestWorker(app, { concurrency: 4, queues: QUEUES });
+    const sent = await sentByCelery(python, url, cases, { CANVAS_SEND_ONLY: '1' });
+    // Some of them Celery 5.6 cannot compose.
+    const composed = sent.flatMap(({ error, result }, at) => (error === undefined ? [{ at, result }] : []));
+    expect(composed.length).toBeGreaterThan(COUNT * 0.7);
+    const results = composed.map(({ result }) => resultFromTuple(result, app.canvas.results).get(TIMEOUT));
+    expect(await Promise.all(results)).toEqual(composed.map(({ at }) => expected[at]));
+  },
+  120_000,
+);
+
+function appOn(url: string): Celeriac {
+  const app = new Celeriac('canvas_app', { brokerUrl: url, resultBackend: url });
+  apps.push(app);
+  app.task('t.a', { params: ['*args', '**kwargs'] }, (args: unknown[]) => args);
+  app.task('t.b', { params: ['*args', '**kwargs'], priority: 5, queue: 'b' }, (args: unknown[]) => args);
+  return app;
+}
+
+async function resultsOf(app: Celeriac): Promise<unknown[]> {
+  const sent = await Promise.all(cases.map((each) => send(app, build(app, each.spec), each)));
+  return Promise.all(sent.map((result) => result.get(TIMEOUT)));
+}
+
+/** Without tasks that nobody has, results that nobody keeps, delays, and an id that all would share. */
+function runnable(each: CanvasCase): CanvasCase {
+  const text = JSON.stringify(each, (name, value: unknown) =>
+    ['countdown', 'ignore_result', 'task_id'].includes(name) ? undefined : value,
+  );
+  return JSON.parse(text.replaceAll('u.unknown', 't.a')) as CanvasCase;
+}

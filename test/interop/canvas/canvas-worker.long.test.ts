@@ -1,0 +1,101 @@
+/** Canvases of a Python producer, run by Python and celeriac workers side by side: whoever comes last goes on. */
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+let server: TestRedis;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+afterAll(() => server.stop());
+
+const imports = 'from celery import chain, chord, group\n';
+
+/** What any worker, and any mix of workers, makes of them. */
+const canvases: [what: string, program: string, result: unknown][] = [
+  ['a chain with groups within', 'chain(add.s(1, 1), group(add.s(1), add.s(2)), echo.s())()', [3, 4]],
+  [
+    'a chord in the order of its header',
+    'chord([add.s(i, i) for i in range(30)])(echo.s())',
+    [...Array(30).keys()].map((i) => 2 * i),
+  ],
+  [
+    'a chord within the header of a chord',
+    'chord([chord([add.s(1, 1), add.s(2, 2)], echo.s()), add.s(3, 3)])(echo.s())',
+    [[2, 4], 6],
+  ],
+  [
+    'chains in a header, and a chain as the body',
+    'chord([chain(add.s(1, 1), add.s(2)), add.s(3, 3)], chain(echo.s(), echo.s()))()',
+    [4, 6],
+  ],
+  ['a chord in a chain', 'chain(add.s(1, 1), chord([add.s(1), add.s(2)], echo.s()), echo.s())()', [3, 4]],
+];
+
+async function run(url: string, program: string): Promise<unknown> {
+  return python({ broker: url }, `${imports}print(json.dumps((${program}).get(timeout=60)))`);
+}
+
+describe('a Python worker and a celeriac worker on one queue', () => {
+  let url: string;
+  let workers: RunningWorker[];
+
+  beforeAll(async () => {
+    url = server.freshDb();
+    workers = await Promise.all([
+      startWorker({ broker: url }, { args: ['-c', '1'] }),
+      startPythonWorker({ broker: url }),
+    ]);
+  });
+  afterAll(async () => {
+    for (const worker of workers) await worker.stop();
+  });
+
+  test.each(canvases)('%s', async (_, program, result) => {
+    expect(await run(url, program)).toEqual(result);
+  });
+
+  test('header tasks run on both, and the body has the results of all', async () => {
+    const program = `
+names = []
+# One that is held up by the machine may leave all of a header to the other.
+while len(set(names)) < 2: names = chord([who.s() for i in range(60)])(echo.s()).get(timeout=60)
+print(json.dumps(names))`;
+    const names = (await python({ broker: url }, imports + program)) as string[];
+    expect(names).toHaveLength(60);
+    expect(new Set(names.map((name) => name.split('@')[0]))).toEqual(new Set(['node', 'python']));
+  });
+
+  test('a header task that fails fails the body on whichever worker it comes last', async () => {
+    const program = `
+import time
+told = []
+for i in range(6):
+    result = chord([add.s(1, 1), fail.s('no'), add.s(2, 2)])(echo.s())
+    until = time.monotonic() + 60
+    while app.backend.get_task_meta(result.id)['status'] == 'PENDING' and time.monotonic() < until:
+        time.sleep(0.05)
+    meta = app.backend.get_task_meta(result.id)
+    told.append([meta['status'], type(meta['result']).__name__])
+print(json.dumps(told))`;
+    expect(await python({ broker: url }, imports + program)).toEqual(Array(6).fill(['FAILURE', 'ChordError']));
+  });
+});
+
+describe('a celeriac worker with processes', () => {
+  let url: string;
+  let worker: RunningWorker;
+
+  beforeAll(async () => {
+    url = server.freshDb();
+    worker = await startWorker({ broker: url }, { args: ['-P', 'prefork', '-c', '2'] });
+  });
+  afterAll(async () => {
+    await worker.stop();
+  });
+
+  test.each(canvases)('%s', async (_, program, result) => {
+    expect(await run(url, program)).toEqual(result);
+  });
+});

@@ -1,0 +1,104 @@
+/**
+ * Jobs under Python's job managers, which know nothing of celeriac: paused at any moment, resumed before or after they have
+ * stopped, by workers that are killed. No item is lost, and none is done twice but by those who died.
+ */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
+import { rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { testPort } from '../../support/channel.ts';
+import { killLeftovers, python, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const JOBS = 200;
+const ITEMS = 8;
+const dist = join(import.meta.dirname, '..', '..', '..', 'dist', 'index.js');
+const module = join(tmpdir(), `celeriac-fleet-${randomUUID()}.mjs`);
+
+/** Each item is noted with the process that did it; one of each job takes its time. */
+const SOURCE = `
+import { Celeriac } from ${JSON.stringify(dist)};
+const url = process.env.INTEROP_BROKER;
+export const app = new Celeriac('fleet', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 3, celeriacRecoveryInterval: 0.5 });
+app.task('fleet.rows', { bind: true }, async (task, name, count) => {
+  const { redis } = await app.backend();
+  const items = Array.from({ length: count }, (_, i) => i);
+  return task.processWithCheckpoints(items, async (item) => {
+    await redis.command('RPUSH', 'done:' + name, item + ':' + process.pid);
+    await new Promise((resolve) => setTimeout(resolve, item === 3 ? 800 : 100));
+    return item;
+  }, { every: 1, collect: true });
+});
+`;
+
+let redis: TestRedis;
+let url: string;
+let port: RedisPort;
+const workers: RunningWorker[] = [];
+
+const startOne = (...pool: readonly string[]): Promise<RunningWorker> =>
+  startWorker({ broker: url }, { app: module, args: ['-c', '60', ...pool, '-n', `fleet-${randomUUID()}@%h`] });
+
+beforeAll(async () => {
+  await writeFile(module, SOURCE);
+  redis = await testRedis();
+  url = redis.freshDb();
+  port = testPort(url);
+  workers.push(...(await Promise.all([startOne(), startOne('-P', 'threads', '-c', '8')])));
+});
+
+afterAll(async () => {
+  await killLeftovers();
+  await port.close();
+  await redis.stop();
+  await rm(module, { force: true });
+});
+
+test(`${JOBS} jobs are paused and resumed while workers die: every item is done, and once where nobody died`, async () => {
+  const killed = new Set<string>();
+  const steering = python(
+    { broker: url },
+    `from paused_fleet import steer\nprint(json.dumps(steer(${JOBS}, ${ITEMS}, 7, 3.0)))`,
+  ) as Promise<string[][]>;
+  const doneBy = async (job: number): Promise<string[]> =>
+    (await port.command('LRANGE', `done:fleet-${job}`, 0, -1)) as string[];
+  // One of the two, then the other: in the midst of all.
+  for (const [index, job] of [JOBS / 4, JOBS / 2].entries()) {
+    await until(`job ${job} to be under way`, async () => (await doneBy(job)).length > 2, 60_000);
+    const [worker] = workers.splice(0, 1) as [RunningWorker];
+    killed.add(String(worker.pid));
+    await worker.kill();
+    workers.push(await startOne());
+    expect(killed.size).toBe(index + 1);
+  }
+  const jobs = await steering;
+  const resultOf = async (id: string): Promise<unknown> => {
+    const text = (await port.command('GET', `celery-task-meta-${id}`)) as string | null;
+    const { status, result } = JSON.parse(text ?? '{}') as { status?: string; result?: unknown };
+    return status === 'SUCCESS' ? result : null;
+  };
+  const ids = jobs.flat();
+  // All have succeeded in the end, under each id. A busy machine may take its time, as long as they become fewer.
+  for (let open = ids; open.length > 0;) {
+    const before = open;
+    await until(`one more of ${before.join(', ')} to succeed`, async () => {
+      const results = await Promise.all(before.map(resultOf));
+      open = before.filter((_id, i) => results[i] === null);
+      return open.length < before.length;
+    });
+  }
+  const all = Array.from({ length: ITEMS }, (_, i) => String(i));
+  const whole = { processed: ITEMS, total: ITEMS, results: all.map(Number) };
+  for (const id of ids) expect(await resultOf(id)).toEqual(whole);
+  const repeated: string[] = [];
+  for (let job = 0; job < JOBS; job += 1) {
+    const done = (await doneBy(job)).map((entry) => entry.split(':') as [string, string]);
+    expect([...new Set(done.map(([item]) => item))].sort()).toEqual(all);
+    const isTouched = done.some(([, pid]) => killed.has(pid));
+    if (!isTouched && done.length !== ITEMS) repeated.push(`fleet-${job}: ${done.join(' ')}`);
+  }
+  expect(repeated).toEqual([]);
+});

@@ -1,0 +1,166 @@
+/**
+ * `celeriac status`, `inspect` and `control` beside Celery's own, both asking the same Python worker: what they print, and
+ * what they end with. And our client beside Celery's.
+ */
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { Celeriac } from '../../../src/client/app.ts';
+import { findPython, python, startPythonWorker, type RunningWorker } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+const root = join(import.meta.dirname, '..', '..', '..');
+const ours = [process.execPath, join(root, 'dist', 'cli', 'main.js'), '-A', 'test/fixtures/apps/interop.mjs'];
+
+interface Ran {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+let server: TestRedis;
+let broker: string;
+let worker: RunningWorker;
+let node: string;
+
+beforeAll(async () => {
+  server = await testRedis();
+  broker = server.freshDb();
+  worker = await startPythonWorker({ broker }, { args: ['-c', '1'], settings: { task_default_rate_limit: '7/m' } });
+  node = /(python@\S+) ready/u.exec(worker.output())?.[1] ?? '';
+});
+afterAll(async () => {
+  await worker.stop();
+  await server.stop();
+});
+
+function run(command: readonly string[], args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Ran> {
+  const [program = '', ...first] = [...command, ...args];
+  return new Promise((resolve) => {
+    const options = {
+      cwd: root,
+      env: {
+        ...process.env,
+        INTEROP_BROKER: broker,
+        INTEROP_BACKEND: broker,
+        PYTHONPATH: join(root, 'test', 'support', 'python'),
+        ...env,
+      },
+    };
+    execFile(program, first, options, (error, stdout, stderr) => {
+      resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr });
+    });
+  });
+}
+
+/** Counters and clocks move between two questions. */
+const steady = (text: string): string => text.replace(/\d+(\.\d+)?/gu, '0');
+
+const commands: readonly (readonly [args: readonly string[], code: number])[] = [
+  [['status'], 0],
+  [['inspect', 'ping'], 0],
+  [['-q', 'inspect', 'ping'], 0],
+  [['inspect', 'registered', 'rate_limit', 'acks_late'], 0],
+  [['inspect', 'registered', 'max_retries', '--json'], 0],
+  [['inspect', 'active'], 0],
+  [['inspect', 'conf'], 0],
+  [['inspect', 'conf', 'maybe'], 1],
+  [['inspect', 'stats'], 0],
+  [['inspect', 'active_queues', '-j'], 0],
+  [['inspect', 'memsample'], 0],
+  [['inspect', 'report'], 0],
+  [['inspect', 'ping', '-d', 'nobody@nowhere', '-t', '0.2'], 69],
+  [['inspect', 'nothing'], 2],
+  [['control', 'rate_limit', 'tasks.add', '5/m'], 0],
+  [['control', 'rate_limit', 'tasks.add'], 0],
+  [['control', 'rate_limit', 'tasks.none', '5/m', '--json'], 0],
+  [['control', 'rate_limit', 'a', 'b', 'c'], 2],
+  [['control', 'revoke', 'one'], 0],
+  [['control', 'revoke_by_stamped_headers', 'a=b'], 0],
+  [['control', 'terminate', 'SIGKILL', 'one', 'two'], 0],
+  [['control', 'add_consumer', 'celery', 'celery', 'direct', 'celery'], 0],
+  [['control', 'heartbeat', '-j'], 0],
+  [['inspect', '--list'], 0],
+];
+/** Addressed by its name the worker's answer is the last, and nobody waits for more. */
+const addressed = ([args, code]: (typeof commands)[number]): readonly string[] =>
+  code === 0 ? [...args, '-d', node, '-t', '60'] : args;
+
+/** Commands that the app brings, and celeriac's own: Python's app has neither. */
+const OWN = ['limits', 'no_data', 'queue_age'];
+
+describe('the same words and exit codes as celery', () => {
+  let theirs: Ran[];
+
+  beforeAll(async () => {
+    const script = join(root, 'test', 'support', 'python', 'run_commands.py');
+    const { stdout } = await run([findPython() ?? '', script], [JSON.stringify(commands.map(addressed))]);
+    theirs = JSON.parse(stdout) as Ran[];
+  });
+
+  // What Celery says of its commands is not what we say.
+  test.each(commands.slice(0, -1))('%j', async (...command) => {
+    const [args, code] = command;
+    const at = commands.findIndex((each) => each[0] === args);
+    const [mine, python] = [await run(ours, addressed(command)), theirs[at] as Ran];
+    // A value of a wrong type is a traceback in Celery, and a wrong command line to us.
+    expect([mine.code, python.code]).toEqual([code === 1 ? 2 : code, code]);
+    expect(steady(mine.stdout)).toBe(steady(python.stdout));
+    const last = (text: string): string | undefined => text.trimEnd().split('\n').at(-1);
+    if (code === 69) expect(mine.stderr).toBe(python.stderr);
+    if (code === 2)
+      expect(last(mine.stderr)?.replace(/\b(limits?|no_data|queue_age), /gu, '')).toBe(last(python.stderr));
+  });
+
+  test('status --json is JSON and nothing else, which Celery’s is not', async () => {
+    const { code, stdout } = await run(ours, ['status', '--json', '-d', node, '-t', '60']);
+    expect([code, JSON.parse(stdout)]).toEqual([0, { [node]: { ok: 'pong' } }]);
+  });
+
+  test('no broker: code 69, with the reason, at once', async () => {
+    const env = { INTEROP_BROKER: 'redis://127.0.0.1:1/0' };
+    const { code, stderr } = await run(ours, ['status'], env);
+    expect([code, stderr]).toEqual([
+      69,
+      expect.stringMatching(/^Error: Could not connect to the message broker\..* Reason: /u),
+    ]);
+  });
+
+  test('--list has the commands, those of the app among them', async () => {
+    const { stdout } = await run(ours, ['inspect', '--list', '--json']);
+    const names = (JSON.parse(stdout) as { readonly name: string }[]).map(({ name }) => name);
+    const listed = (theirs.at(-1) as Ran).stdout;
+    const theirNames = [...listed.matchAll(/^ {2}([a-z_]+)/gmu)].map(([, name]) => name);
+    expect(names).toEqual([...theirNames, ...OWN].sort());
+  });
+});
+
+describe('our client beside Celery’s', () => {
+  test('the same answers, field by field', async () => {
+    const app = new Celeriac('beside', { brokerUrl: broker });
+    try {
+      const inspect = app.control.inspect({ destination: [node], timeout: 60 });
+      const mine = await Promise.all([
+        inspect.ping(),
+        inspect.registered(),
+        inspect.activeQueues(),
+        inspect.conf(),
+        inspect.queryTask('no-such-id'),
+        inspect.scheduled(),
+        inspect.reserved(),
+        app.control.rateLimit('tasks.echo', '7/m', { destination: [node], reply: true, timeout: 60 }),
+        app.control.broadcast('no_such_command', {}, { destination: [node], reply: true, timeout: 60 }),
+      ]);
+      const python_ = await python(
+        { broker },
+        `i = app.control.inspect(destination=[${JSON.stringify(node)}], timeout=60)
+d = dict(destination=[${JSON.stringify(node)}], reply=True, timeout=60)
+print(json.dumps([i.ping(), i.registered(), i.active_queues(), i.conf(), i.query_task('no-such-id'), i.scheduled(),
+  i.reserved(), app.control.rate_limit('tasks.echo', '7/m', **d), app.control.broadcast('no_such_command', **d)]))`,
+      );
+      expect(mine).toEqual(python_);
+    } finally {
+      await app.close();
+    }
+  });
+});

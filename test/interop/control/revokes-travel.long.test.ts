@@ -1,0 +1,57 @@
+/** What is revoked travels between Python and celeriac workers when one of them starts, both ways, without our store in Redis. */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
+import { Celeriac } from '../../../src/client/app.ts';
+import { startMingled, untilHearing } from '../../support/hearing.ts';
+import { killLeftovers, findPython, launch, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+let redis: TestRedis;
+beforeAll(async () => {
+  redis = await testRedis();
+});
+afterAll(async () => {
+  await killLeftovers();
+  await redis.stop();
+});
+
+test('by mingle, there and back', async () => {
+  const broker = redis.freshDb();
+  const app = new Celeriac('revoking', { brokerUrl: broker, resultBackend: broker });
+  const env = {
+    ...process.env,
+    INTEROP_BROKER: broker,
+    INTEROP_BACKEND: broker,
+    PYTHONPATH: `${import.meta.dirname}/../../support/python`,
+  };
+  /** With mingle, which startPythonWorker leaves out. */
+  const startPython = (name: string): Promise<RunningWorker> => {
+    const args = ['-m', 'celery', '-A', 'interop_app', 'worker', '-l', 'info', '-P', 'solo', '-n', name, '-Q', name];
+    return launch(findPython() as string, args, env, / ready\./u);
+  };
+  const revoke = async (): Promise<string> => {
+    const id = randomUUID();
+    expect(await app.control.revoke(id, { reply: true, limit: 1, timeout: 60 })).toHaveLength(1);
+    return id;
+  };
+  const isDiscarded = async (id: string, queue: string, worker: RunningWorker): Promise<void> => {
+    await app.sendTask('tasks.add', { args: [1, 2], taskId: id, queue });
+    await until('it is discarded', () => worker.output().includes(`Discarding revoked task: tasks.add[${id}]`));
+  };
+
+  const first = await startPython('first');
+  await untilHearing(app, first);
+  const toPython = await revoke();
+  const ours = await startMingled(() =>
+    startWorker({ broker }, { args: ['-n', 'ours@h', '-Q', 'ours'], settings: { celeriac_revoked_store: false } }),
+  );
+  await isDiscarded(toPython, 'ours', ours);
+  expect(await first.stop()).toBe(0);
+
+  const toOurs = await revoke();
+  const second = await startMingled(() => startPython('second'));
+  await isDiscarded(toOurs, 'second', second);
+  await isDiscarded(toPython, 'second', second);
+  await app.close();
+});

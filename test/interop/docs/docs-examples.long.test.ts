@@ -1,0 +1,158 @@
+/**
+ * The examples of the documents, as printed: modules compile with their own imports, do what their comments say beside one
+ * worker that has all of their tasks, Python's compile, settings are known, and commands have the options they are given.
+ */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { execFile } from 'node:child_process';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { promisify } from 'node:util';
+import ts from 'typescript';
+import { parseAllDocuments } from 'yaml';
+import { createProgram } from '../../../src/cli/program.ts';
+import { isTest, writeExamples, type Example } from '../../support/examples.ts';
+import { findPython, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+const run = promisify(execFile);
+const databases = new Map<string, string>();
+let server: TestRedis;
+let folder: string;
+let modules: Example[];
+let others: Example[];
+let worker: RunningWorker | undefined;
+
+/** The same database for the same URL, so that pages and worker meet. */
+function urlOf(url: string): string {
+  const known = databases.get(url) ?? server.freshDb();
+  databases.set(url, known);
+  return known;
+}
+
+beforeAll(async () => {
+  server = await testRedis();
+  const written = writeExamples(urlOf);
+  folder = written.folder;
+  modules = written.examples.filter(({ language }) => language === 'ts' || language === 'js');
+  others = written.examples.filter((example) => !modules.includes(example));
+});
+afterAll(async () => {
+  await worker?.stop();
+  await server.stop();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+test('modules compile', () => {
+  const files = modules.map(({ file }) => file);
+  const program = ts.createProgram(files, {
+    // As `celeriac init` writes them.
+    target: ts.ScriptTarget.ES2023,
+    module: ts.ModuleKind.NodeNext,
+    strict: true,
+    noEmit: true,
+    skipLibCheck: true,
+    types: ['node'],
+    typeRoots: [join(folder, 'node_modules', '@types')],
+    allowJs: true,
+    checkJs: true,
+    noImplicitAny: false,
+  });
+  const faults = ts.getPreEmitDiagnostics(program).map(({ file, start = 0, messageText }) => {
+    const { title = file?.fileName } = modules.find((example) => example.file === file?.fileName) ?? {};
+    return `${title ?? ''}, at ${file?.text.slice(start, start + 40) ?? ''}: ${ts.flattenDiagnosticMessageText(messageText, '\n')}`;
+  });
+  expect(faults).toEqual([]);
+  expect(modules.length).toBeGreaterThan(30);
+}, 120_000);
+
+test('modules do what they say', async () => {
+  const scripts = modules.filter((example) => !isTest(example));
+  const definitions = scripts.filter(({ code }) => /\bapp\.task\(/.test(code));
+  const imports = definitions.map(({ file }) => `import './${relative(folder, file)}';`);
+  writeFileSync(join(folder, 'all.ts'), [...imports, "export { app } from './readme/tasks.ts';"].join('\n'));
+  writeFileSync(join(folder, 'scripts.json'), JSON.stringify(scripts));
+  writeFileSync(join(folder, 'run.mjs'), RUN);
+  const [broker, backend] = [urlOf('redis://localhost:6379/0'), urlOf('redis://localhost:6379/1')];
+  // Weaker than what an example says itself.
+  const env = { ...process.env, REDIS_URL: broker, REDIS_BACKEND_URL: backend, NODE_OPTIONS: '' };
+  const options = { cwd: folder, env, timeout: 120_000 };
+  worker = await startWorker({ broker, backend }, { app: join(folder, 'all.ts'), env });
+
+  const { stdout } = await run(process.execPath, ['--import', 'tsx', 'run.mjs'], options);
+  const printed = JSON.parse(stdout) as Record<string, string[]>;
+  const wrong = scripts.filter(({ title, prints }) => !prints.every((text) => printed[title]?.includes(text)));
+  expect(wrong.map(({ title, prints }) => ({ title, prints, printed: printed[title] }))).toEqual([]);
+
+  await run(
+    process.execPath,
+    ['--import', 'tsx', '--test', ...modules.filter(isTest).map(({ file }) => file)],
+    options,
+  );
+}, 300_000);
+
+/** Runs each script in its page's folder, one after the other, and tells what each printed. */
+const RUN = `
+import { readFileSync, writeSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { format } from 'node:util';
+
+const printed = {};
+for (const { file, title } of JSON.parse(readFileSync('scripts.json', 'utf8'))) {
+  const lines = (printed[title] = []);
+  console.log = (...values) => void lines.push(format(...values));
+  process.chdir(dirname(file));
+  try {
+    await import(file);
+  } catch (cause) {
+    throw new Error(title, { cause });
+  }
+}
+writeSync(1, JSON.stringify(printed));
+process.exit(0);
+`;
+
+test("Python's compile", async () => {
+  const files = others.filter(({ language }) => language === 'python').map(({ file }) => file);
+  expect(files.length).toBeGreaterThan(3);
+  await run(findPython() as string, ['-m', 'py_compile', ...files]);
+});
+
+test('JSON and YAML can be read', () => {
+  const data = others.filter(({ language }) => language === 'json' || language === 'yaml');
+  expect(data.length).toBeGreaterThan(2);
+  for (const { title, code } of data) {
+    expect([title, parseAllDocuments(code).flatMap(({ errors }) => errors)]).toEqual([title, []]);
+  }
+});
+
+test('commands have the options they are given', () => {
+  const lines = others
+    .filter(({ language }) => language === 'sh')
+    .flatMap(({ title, code }) =>
+      code
+        .replaceAll('\\\n', ' ')
+        .split('\n')
+        .map((line) => ({ title, line: line.replace(/\s#.*$/, '') })),
+    )
+    .filter(({ line }) => /^(npx )?celeriac /.test(line));
+  expect(lines.length).toBeGreaterThan(20);
+  expect(lines.flatMap(({ title, line }) => unknownIn(line).map((word) => `${title}: ${line}: ${word}`))).toEqual([]);
+});
+
+const celeriac = await createProgram();
+
+/** Commands and options that there are not. */
+function unknownIn(line: string): string[] {
+  const words = [...line.matchAll(/'[^']*'|"[^"]*"|\S+/g)].map(([word]) => word);
+  let [command, rest] = [celeriac, words.slice(words.indexOf('celeriac') + 1)];
+  for (;;) {
+    const { operands, unknown } = command.parseOptions(rest);
+    const name = operands[0];
+    const next = command.commands.find((child) => child.name() === name);
+    if (next === undefined) {
+      const isMissing = command.commands.length > 0 && name !== undefined;
+      return [...(isMissing ? [name] : []), ...unknown.filter((word) => word.startsWith('-'))];
+    }
+    [command, rest] = [next, rest.slice(rest.indexOf(next.name()) + 1)];
+  }
+}

@@ -1,0 +1,64 @@
+/** Python producers share tasks and jobs out between Python's workers and ours as the documents say, and take them back. */
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { killLeftovers, python, startPythonWorker, startWorker } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+function example(page: string): string {
+  const text = readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', page), 'utf8');
+  const blocks = [...text.matchAll(/^```python\n([^]*?)^```/gmu)].map(([, code = '']) => code);
+  const code = blocks.find((block) => block.includes('SHARE = '));
+  if (code === undefined) throw new Error(`docs/${page} has no example with SHARE`);
+  return code;
+}
+
+let redis: TestRedis;
+beforeAll(async () => {
+  redis = await testRedis();
+});
+afterEach(killLeftovers);
+afterAll(() => redis.stop());
+
+test('jobs run where their type and its share say, go on there, and come back when our worker has left', async () => {
+  const broker = redis.freshDb();
+  const run = (program: string): Promise<unknown> =>
+    python(
+      { broker },
+      `from celery.result import AsyncResult\n${example('run/job-manager.md')}\ncelery_app = app\nrandom.seed(1)\n${program}`,
+    );
+  const hosts = `
+def hosts(ids): return sorted({AsyncResult(id, app=app).get(timeout=60).split('@')[0] for id in ids})
+def create(job_type, metadata={}): return create_job('tasks.who', [], job_type, metadata)
+`;
+  const ours = await startWorker({ broker }, { args: ['-Q', 'jobs-node'] });
+  const theirs = await startPythonWorker({ broker }, { args: ['-P', 'solo', '-Q', 'jobs-python'] });
+  expect(
+    await run(`${hosts}
+ids = {name: [create(name) for _ in range(100)] for name in ('report', 'import', 'other')}
+going_on = [create('other', {'queue': 'jobs-node', 'resumed_from': 'x'})]
+print(json.dumps([hosts(ids['report']), hosts(ids['import']), hosts(ids['other']), hosts(going_on)]))`),
+  ).toEqual([['node'], ['node', 'python'], ['python'], ['node']]);
+
+  expect(await ours.stop()).toBe(0);
+  await theirs.stop();
+  const left = await run(`${hosts}print(json.dumps([create('report') for _ in range(5)]))`);
+  await startPythonWorker({ broker }, { args: ['-P', 'solo', '-Q', 'jobs-python,jobs-node'] });
+  expect(await run(`${hosts}print(json.dumps(hosts(${JSON.stringify(left)})))`)).toEqual(['python']);
+});
+
+test('a route of the producers sends a share of the calls to our workers, all of them, or none', async () => {
+  const broker = redis.freshDb();
+  await Promise.all([
+    startWorker({ broker }, { args: ['-Q', 'node'] }),
+    startPythonWorker({ broker }, { args: ['-P', 'solo', '-Q', 'celery'] }),
+  ]);
+  const program = `${example('run/deploying.md')}
+random.seed(1)
+def hosts(share):
+    SHARE['tasks.who'] = share
+    results = [app.send_task('tasks.who') for _ in range(100)]
+    return sorted({result.get(timeout=60).split('@')[0] for result in results})
+print(json.dumps([hosts(0), hosts(10), hosts(100)]))`;
+  expect(await python({ broker }, program)).toEqual([['python'], ['node', 'python'], ['node']]);
+});

@@ -1,0 +1,109 @@
+/** The samples that need more than Redis, as the documents print them: with a real NestJS, and with PostgreSQL. */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { execFile } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import ts from 'typescript';
+import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { keptLog, script } from '../../support/scripts.ts';
+
+const root = join(import.meta.dirname, '..', '..', '..');
+const packages = join(root, 'test', 'fixtures', 'samples');
+
+let redis: TestRedis;
+let folder: string;
+
+beforeAll(async () => {
+  await (await script('bootstrap/node-modules')).ensureNodeModules({ log: keptLog(), folder: packages });
+  redis = await testRedis();
+  folder = mkdtempSync(join(tmpdir(), 'celeriac-samples-'));
+  mkdirSync(join(folder, 'node_modules'));
+  const link = (name: string, to: string): void => symlinkSync(to, join(folder, 'node_modules', name), 'dir');
+  link('celeriac', root);
+  for (const name of ['postgres', '@types']) link(name, join(root, 'node_modules', name));
+  link('@nestjs', join(packages, 'node_modules', '@nestjs'));
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+  writeFileSync(
+    join(folder, 'tasks.ts'),
+    `import { Celeriac } from 'celeriac';
+    export const app = new Celeriac('shop', { brokerUrl: process.env['URL']!, resultBackend: process.env['URL']! });`,
+  );
+  const files = [copySample('write/nestjs.md', 'tasks.module.ts'), copySample('write/middleware.md', 'orders.ts')];
+  // As Nest's own template compiles.
+  const program = ts.createProgram(files, {
+    target: ts.ScriptTarget.ES2023,
+    module: ts.ModuleKind.NodeNext,
+    strict: true,
+    skipLibCheck: true,
+    experimentalDecorators: true,
+    emitDecoratorMetadata: true,
+    types: ['node'],
+    typeRoots: [join(folder, 'node_modules', '@types')],
+  });
+  const faults = [...ts.getPreEmitDiagnostics(program), ...program.emit().diagnostics];
+  expect(faults.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([]);
+}, 600_000);
+afterAll(async () => {
+  await redis.stop();
+  rmSync(folder, { recursive: true });
+});
+
+/** Writes the code block that begins with the name of a file into that file. */
+function copySample(page: string, name: string): string {
+  const [, rest = ''] = readFileSync(join(root, 'docs', page), 'utf8').split(`\`\`\`ts\n// ${name}\n`);
+  writeFileSync(join(folder, name), rest.slice(0, rest.indexOf('\n```')));
+  return join(folder, name);
+}
+
+/** What the program prints, as JSON. */
+async function output(program: string, variables: NodeJS.ProcessEnv = {}): Promise<unknown> {
+  writeFileSync(join(folder, 'main.js'), program);
+  const env = { ...process.env, ...variables, URL: redis.freshDb(), NODE_OPTIONS: '' };
+  const { stdout } = await promisify(execFile)(process.execPath, ['main.js'], { cwd: folder, env, timeout: 120_000 });
+  return JSON.parse(stdout);
+}
+
+test('NestJS: runs at the same time each get their own request-scoped provider', async () => {
+  const printed = await output(`
+    import { NestFactory } from '@nestjs/core';
+    import { app } from './tasks.js';
+    import { TasksModule } from './tasks.module.js';
+    const send = (tenant) => app.sendTask('invoices.send', { kwargs: { order: 'A1' }, headers: { tenant } });
+    const results = await Promise.all(['acme', 'bolt', 'core'].map(send));
+    const nest = await NestFactory.createApplicationContext(TasksModule, { logger: false });
+    console.log(JSON.stringify(await Promise.all(results.map((result) => result.get({ timeout: 60 })))));
+    await nest.close();`);
+  expect(printed).toEqual(['A1 of acme', 'A1 of bolt', 'A1 of core']);
+});
+
+test('a transaction: an error of the handler or of the commit fails the task, and leaves no row', async () => {
+  const { startDatabase } = await script('bootstrap/databases');
+  const server = await startDatabase('postgresql', { port: await freePort(), log: keptLog() });
+  try {
+    const { hostname, port, username, password } = new URL(await server.create('shop'));
+    const login = { PGUSER: username, PGPASSWORD: decodeURIComponent(password) };
+    const printed = await output(ORDERS, { PGHOST: hostname, PGPORT: port, PGDATABASE: 'shop', ...login });
+    expect(printed).toEqual([['A1', 'check', 'unique'], [{ id: 'A1', items: 3 }]]);
+  } finally {
+    await server.stop();
+  }
+}, 600_000);
+
+/** The second order fails in a statement, and the third at its commit. */
+const ORDERS = `
+  import { startWorker } from 'celeriac';
+  import { sql } from './orders.js';
+  import { app } from './tasks.js';
+  await sql.unsafe(\`CREATE TABLE orders (id text UNIQUE DEFERRABLE INITIALLY DEFERRED);
+    CREATE TABLE stock (items int CHECK (items >= 0)); INSERT INTO stock VALUES (5)\`);
+  const worker = await startWorker(app);
+  const ends = [];
+  for (const kwargs of [{ order: 'A1', amount: 2 }, { order: 'B2', amount: 9 }, { order: 'A1' }]) {
+    const result = await app.sendTask('orders.place', { kwargs });
+    ends.push(await result.get({ timeout: 60 }).catch(({ message }) => /check|unique/.exec(message)?.[0] ?? message));
+  }
+  console.log(JSON.stringify([ends, await sql\`SELECT id, items FROM orders, stock\`]));
+  await worker.stop();
+  await sql.end();`;

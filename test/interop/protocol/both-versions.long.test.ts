@@ -1,0 +1,96 @@
+/**
+ * One queue and one result store, shared with a worker and a client of today's Celery, and of Celery 5.6. The other interop
+ * tests have today's members alone; here stands what the two versions store in different forms: results, revokes, chords.
+ */
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Celeriac, chord } from '../../../src/index.ts';
+import {
+  findPython,
+  killLeftovers,
+  python,
+  startPythonWorker,
+  startWorker,
+  type CeleryVersion,
+} from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const ROUNDS = 20;
+
+let server: TestRedis;
+beforeAll(async () => {
+  server = await testRedis();
+});
+afterAll(() => server.stop());
+
+describe.each<[string, CeleryVersion]>([
+  ["today's Celery", 'today'],
+  ['Celery 5.6', '5.6'],
+])('beside members of %s', (_, version) => {
+  // Without the interpreter there is nothing to stand beside: npm test says why.
+  const withMember = findPython(version) === undefined ? test.skip : test;
+  const folder = mkdtempSync(join(tmpdir(), 'celeriac-versions-'));
+  const marks = join(folder, 'marks');
+  let urls: { broker: string };
+  let app: Celeriac;
+  const ask = (program: string): Promise<unknown> => python(urls, program, {}, version);
+  /** The lines that tasks have left, each as often as it was left. */
+  const marked = (): string[] => readFileSync(marks, 'utf8').split('\n').filter(Boolean).toSorted();
+
+  beforeAll(async () => {
+    writeFileSync(marks, '');
+    if (findPython(version) === undefined) return;
+    urls = { broker: server.freshDb() };
+    app = new Celeriac('client', { brokerUrl: urls.broker, resultBackend: urls.broker });
+    await Promise.all([
+      startWorker(urls, { args: ['-c', '2'] }),
+      startPythonWorker(urls, { celery: version, args: ['-P', 'threads', '-c', '2'] }),
+    ]);
+  });
+  afterAll(async () => {
+    await killLeftovers();
+    await (app as Celeriac | undefined)?.close();
+    rmSync(folder, { recursive: true });
+  });
+
+  withMember('each client reads the results of both workers', async () => {
+    const ours = Array.from({ length: ROUNDS }, (_each, x) => app.sendTask('tasks.add', { args: [x, 1] }));
+    const values = await Promise.all((await Promise.all(ours)).map((sent) => sent.get({ timeout: 60 })));
+    expect(values).toEqual(Array.from({ length: ROUNDS }, (_each, x) => x + 1));
+    const theirs = await ask(`
+sent = [add.delay(x, 1) for x in range(${ROUNDS})]
+failed = fail.delay('no')
+print(json.dumps([[one.get(timeout=60) for one in sent], repr(failed.get(timeout=60, propagate=False))]))`);
+    expect(theirs).toEqual([values, "ValueError('no')"]);
+  });
+
+  withMember('chords whose parts both workers ran call their body once, whoever sent them', async () => {
+    const header = (from: number) => [0, 1, 2, 3].map((x) => app.signature('tasks.add', { args: [from, x] }));
+    const sent = Array.from({ length: ROUNDS }, (_each, n) =>
+      chord(header(n), app.signature('tasks.mark', { args: [marks, `ours ${n}`], immutable: true })).applyAsync(),
+    );
+    await Promise.all((await Promise.all(sent)).map((one) => one.get({ timeout: 60 })));
+    await ask(`
+from celery import chord
+sent = [chord([add.s(n, x) for x in range(4)], mark.si(${JSON.stringify(marks)}, f'theirs {n}'))() for n in range(${ROUNDS})]
+[one.get(timeout=60) for one in sent]`);
+    const names = ['ours', 'theirs'].flatMap((who) => Array.from({ length: ROUNDS }, (_each, n) => `${who} ${n}`));
+    expect(marked()).toEqual(names.toSorted());
+  });
+
+  withMember('a task for later that one client revokes is revoked to both', async () => {
+    const late = await app.sendTask('tasks.add', { args: [1, 1], countdown: 600 });
+    const theirs = String(await ask('print(json.dumps(add.apply_async((1, 1), countdown=600).id))'));
+    await app.control.revoke(theirs);
+    await ask(`app.control.revoke(${JSON.stringify(late.id)})`);
+    const states = () => Promise.all([late, app.asyncResult(theirs)].map((one) => one.state()));
+    await until('both to be revoked', async () => (await states()).every((state) => state === 'REVOKED'));
+    const told = await ask(
+      `print(json.dumps([app.AsyncResult(i).state for i in ${JSON.stringify([late.id, theirs])}]))`,
+    );
+    expect(told).toEqual(['REVOKED', 'REVOKED']);
+  });
+});

@@ -1,0 +1,323 @@
+/**
+ * 20,000 damaged recordings of real Celery, fed to a live worker. Whatever is in them: the worker goes on, nothing stays
+ * held, a Python member that restores what a killed worker left finds it clean, and every message is accounted for: it
+ * ran, was answered, waits for its ETA, or lies in the quarantine with its bytes.
+ */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { mkdtempSync, readFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Celeriac } from '../../../src/index.ts';
+import { decodeEnvelope } from '../../../src/protocol/envelope.ts';
+import { normalizeHeaders } from '../../../src/protocol/redelivery.ts';
+import { isTaskMessage } from '../../../src/protocol/task-message.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { readRecording, type EnvelopeCase, type Scenario } from '../../golden/recordings.ts';
+import { testPort } from '../../support/channel.ts';
+import { mutate, type Recording } from '../../support/mutations.ts';
+import { python, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { seededRandom } from '../../support/random.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+/** The same damage each time, so that a change is to blame for what it brings to light; another seed is another hunt. */
+const SEED = Number(process.env['CELERIAC_TEST_SEED'] ?? 452_858);
+const MESSAGES = Number(process.env['CELERIAC_TEST_FUZZ'] ?? 20_000);
+const BATCH = 2000;
+const STEPS = ['', '\x06\x163', '\x06\x166', '\x06\x169'];
+/** Where the worker that is killed in the middle takes from, so that the live one leaves it alone. */
+const VICTIMS_QUEUE = 'victim';
+
+/** What the log of a sound worker never says, whatever it is fed. */
+const TROUBLE =
+  /Unexpected failure|Receiving a message|Cannot take|Lease lost|[Uu]nhandled|INTERNAL ERROR|is not a function|of undefined|of null/;
+
+function troubles(output: string): string[] {
+  const lines = output.split('\n');
+  return lines.flatMap((line, i) =>
+    TROUBLE.test(line)
+      ? [
+          lines
+            .slice(i, i + 12)
+            .join('\n')
+            .slice(0, 3000),
+        ]
+      : [],
+  );
+}
+
+const settings = {
+  // What follows a task, in a chain or a chord, is another message: it goes where nobody looks.
+  task_routes: { '*': { queue: 'follow-ups' } },
+  accept_content: ['json', 'msgpack', 'yaml'],
+  celeriac_max_message_bytes: 2_000_000,
+  celeriac_quarantine_max_length: 1_000_000,
+  // Nobody's runs out by itself, however long he is stalled: that of the dead is ended by hand.
+  celeriac_lease_seconds: 3600,
+  celeriac_recovery_interval: 0.5,
+};
+
+const recordings = readRecordings();
+const taskNames = [...new Set(recordings.map(({ envelope }) => nameOf(envelope)))].filter(
+  (name) => name !== 'other.task',
+);
+const random = seededRandom(SEED);
+
+let server: TestRedis;
+let url: string;
+let redis: RedisPort;
+let client: Celeriac;
+let ledger: string;
+let live: RunningWorker;
+
+beforeAll(async () => {
+  server = await testRedis();
+  url = server.freshDb();
+  redis = testPort(url);
+  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  ledger = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'ledger');
+  live = await start(['-c', '50'], ledger);
+});
+afterAll(async () => {
+  await client.close();
+  await live.kill();
+  await redis.close();
+  await server.stop();
+});
+
+function start(args: string[], file: string, more: NodeJS.ProcessEnv = {}): Promise<RunningWorker> {
+  const app = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'fuzz.mjs');
+  const env = { FUZZ_TASKS: JSON.stringify(taskNames), FUZZ_LEDGER: file, ...more };
+  return startWorker({ broker: url }, { app, args, settings, env });
+}
+
+test(`${MESSAGES} damaged messages (CELERIAC_TEST_SEED=${SEED}) harm neither the worker nor Python members, and none vanishes`, async () => {
+  process.stdout.write(`fuzz: CELERIAC_TEST_SEED=${SEED}\n`);
+  for (let sent = 0, batch = 0; sent < MESSAGES; sent += BATCH, batch += 1) {
+    const messages = Array.from({ length: BATCH }, () => mutate(recordings, random));
+    // Now and then the same message twice, as a publish to two queues or a producer that tries again makes it.
+    for (let i = 0; i < BATCH / 50; i += 1) messages[random.below(BATCH)] = messages[random.below(BATCH)] as Buffer;
+    const before = look();
+    const restored = batch % 2 === 0 ? undefined : await throughAVictim(messages, batch % 4 === 1);
+    if (restored === undefined) await push('celery', messages);
+    await until(
+      `batch ${batch} has left Redis`,
+      async () => {
+        if (live.child.exitCode !== null) throw new Error(`the worker ended:\n${live.output().slice(-5000)}`);
+        return isDrained();
+      },
+      120_000,
+    ).catch(async (error: unknown) => {
+      throw new Error(`${String(error)}\n${await leftover()}\n${live.output().slice(-3000)}`);
+    });
+    await account(batch, messages, before, restored);
+    const good = await client.sendTask('fuzz.good', { args: [batch] });
+    expect(await good.get({ timeout: 60 })).toEqual([batch, null, 0]);
+  }
+  expect(troubles(live.output())).toEqual([]);
+  expect(await live.stop()).toBe(0);
+  // Nothing of the worker is left. (What a victim had parked is restored by now; nobody consumes its queue, and looks.)
+  const own = (await redis.command('KEYS', 'celeriac:*')) as string[];
+  const lifetimes = (await redis.pipeline(own.map((key) => ['TTL', key]))) as number[];
+  const lasting = own.filter((key, i) => lifetimes[i] === -1 && key !== `celeriac:parked:${VICTIMS_QUEUE}`);
+  expect(lasting).toEqual(['celeriac:quarantine']);
+}, 900_000);
+
+interface Counts {
+  /** Messages that ran, by their delivery tag as JSON text. */
+  readonly ran: readonly string[];
+  readonly revoked: number;
+  readonly refused: number;
+  /** Ended, and acknowledged, at the hard time limit in their headers: only where tasks do not end by themselves. */
+  readonly overdue: number;
+}
+
+/** What the live worker has said so far. */
+function look(file = ledger, output = live.output()): Counts {
+  const count = (pattern: RegExp): number => output.match(pattern)?.length ?? 0;
+  return {
+    ran: readFileSync(file, 'utf8').split('\n').slice(0, -1),
+    revoked: count(/^\[[^\]]*INFO\/[^\]]*\] Discarding revoked task/gm),
+    overdue: count(/^\[[^\]]*ERROR\/[^\]]*\] Hard time limit/gm),
+    refused: count(
+      /^\[[^\]]*(WARNING|ERROR|CRITICAL)\/[^\]]*\] (Received (unregistered|invalid|and deleted unknown)|Can't decode)/gm,
+    ),
+  };
+}
+
+/**
+ * Sends the batch to a worker whose tasks never end, so that all that is fit to be held is held at once, and kills it:
+ * at any instant, or when it has taken everything. Python then restores all of it, and the live worker gets it. Returns
+ * how much Python restored, and how much the victim refused and revoked before.
+ */
+async function throughAVictim(messages: readonly Buffer[], isTakenWhole: boolean): Promise<Counts> {
+  const file = `${ledger}.victim`;
+  const living = (await redis.command('ZRANGE', 'celeriac:members', 0, -1)) as string[];
+  const victim = await start(['-c', '5000', '-Q', VICTIMS_QUEUE], file, { FUZZ_HOLD: '1' });
+  const quarantined = (await redis.command('XLEN', 'celeriac:quarantine')) as number;
+  await push(VICTIMS_QUEUE, messages);
+  let last = '';
+  const hasTakenAll = async (): Promise<boolean> => {
+    const held = (await redis.command('HLEN', 'unacked')) as number;
+    const kept = ((await redis.command('XLEN', 'celeriac:quarantine')) as number) - quarantined;
+    const { revoked, refused, overdue } = look(file, victim.output());
+    last = JSON.stringify({ held, kept, revoked, refused, overdue });
+    return refused === kept && held + kept + revoked + overdue === messages.length;
+  };
+  if (isTakenWhole) {
+    await until('the victim has taken everything', hasTakenAll, 120_000).catch((error: unknown) => {
+      throw new Error(`${String(error)}\n${last}\n${victim.output().slice(-3000)}`);
+    });
+  }
+  if (!isTakenWhole) await new Promise((resolve) => setTimeout(resolve, random.below(700)));
+  await victim.kill();
+  expect(troubles(victim.output())).toEqual([]);
+  const report = (await python({ broker: url }, 'import runpy\nrunpy.run_module("restore")')) as Record<
+    string,
+    unknown
+  >;
+  expect(report).toMatchObject({ error: null, log: '', left: 0 });
+  if (isTakenWhole) expect(report['entries']).toBeGreaterThan(messages.length / 5);
+  // The live worker gives back what lay in the dead one's inboxes and aside list, as soon as its lease has run out.
+  const [dead] = ((await redis.command('ZRANGE', 'celeriac:members', 0, -1)) as string[]).filter(
+    (member) => !living.includes(member),
+  );
+  for (const leases of ['celeriac:members', `celeriac:consumers:${VICTIMS_QUEUE}`])
+    if (dead !== undefined) await redis.command('ZADD', leases, 'XX', 1, dead);
+  await until('the victim is recovered', async () => {
+    return ((await redis.command('ZCARD', 'celeriac:members')) as number) === 1;
+  });
+  for (const step of STEPS) await redis.command('COPY', `${VICTIMS_QUEUE}${step}`, `celery${step}`, 'REPLACE');
+  await redis.command('DEL', ...STEPS.map((step) => `${VICTIMS_QUEUE}${step}`));
+  return look(file, victim.output());
+}
+
+async function push(queue: string, messages: readonly Buffer[]): Promise<void> {
+  for (let i = 0; i < messages.length; i += 100) await redis.command('LPUSH', queue, ...messages.slice(i, i + 100));
+}
+
+/** Nothing waits, nothing is held; what is parked for its ETA stays in `unacked`. */
+async function isDrained(): Promise<boolean> {
+  const [lists, aside, held, inboxes, unacked, index, parked] = (await redis.pipeline([
+    ['EXISTS', ...STEPS.map((step) => `celery${step}`)],
+    ...['aside', 'held', 'inbox'].map((kind) => ['KEYS', `celeriac:${kind}:*`] as const),
+    ['HLEN', 'unacked'],
+    ['ZCARD', 'unacked_index'],
+    ['ZCARD', 'celeriac:parked:celery'],
+  ])) as [number, string[], string[], string[], number, number, number];
+  const own = [...aside, ...held, ...inboxes];
+  return lists === 0 && own.length === 0 && unacked === parked && index === parked;
+}
+
+/** What a failure needs to be understood: the keys, and what is held although it is not parked. */
+async function leftover(): Promise<string> {
+  const keys = ((await redis.command('KEYS', '*')) as string[]).filter((key) => !key.startsWith('celery-task-meta'));
+  const index = (await redis.command('ZRANGE', 'unacked_index', 0, -1)) as string[];
+  const parked = new Set((await redis.command('ZRANGE', 'celeriac:parked:celery', 0, -1)) as string[]);
+  const held = index.filter((field) => !parked.has(field)).slice(0, 3);
+  const entries = held.length === 0 ? [] : ((await redis.command('HMGET', 'unacked', ...held)) as (string | null)[]);
+  return `keys: ${keys.join(' ')}\nheld: ${held.map((field, i) => `${JSON.stringify(field)} ${String(entries[i]).slice(0, 3000)}`).join('\n')}`;
+}
+
+/** Every message is in exactly one place. */
+async function account(
+  batch: number,
+  messages: readonly Buffer[],
+  before: Counts,
+  victim: Counts | undefined,
+): Promise<void> {
+  const stream = (await redis.commandBuffers('XRANGE', 'celeriac:quarantine', '-', '+')) as [Buffer, Buffer[]][];
+  const quarantined = stream.map(([, fields]) => fieldsOf(fields));
+  await redis.command('XTRIM', 'celeriac:quarantine', 'MAXLEN', 0);
+  const parked = (await redis.command('ZRANGE', 'celeriac:parked:celery', 0, -1)) as string[];
+  if (parked.length > 0) {
+    await redis.command('DEL', 'celeriac:parked:celery', 'unacked', 'unacked_index');
+  }
+  const after = look();
+  const ran = after.ran.slice(before.ran.length);
+  const revoked = after.revoked - before.revoked + (victim?.revoked ?? 0);
+  const summary = { batch, quarantined: quarantined.length, ran: ran.length, revoked, parked: parked.length };
+  process.stdout.write(`fuzz: ${JSON.stringify(summary)}\n`);
+  // Python writes anew what it restores, so there only the numbers can be held to account.
+  if (victim === undefined) {
+    expect({ ...summary, sum: quarantined.length + ran.length + revoked + parked.length }).toEqual({
+      ...summary,
+      sum: messages.length,
+    });
+    const sent = new Map<string, number>();
+    for (const message of messages) {
+      for (const form of formsOf(message)) sent.set(form, (sent.get(form) ?? 0) + 1);
+    }
+    const unknown = quarantined.filter(({ message }) => {
+      const form = message.toString('latin1');
+      const count = sent.get(form) ?? 0;
+      sent.set(form, count - 1);
+      return count === 0;
+    });
+    expect(unknown.map(({ message, reason }) => `${reason}: ${message.toString().slice(0, 500)}`)).toEqual([]);
+  } else {
+    // A worker that was killed may have begun what runs again; it never leaves less.
+    const sum = quarantined.length + ran.length + revoked + victim.overdue + parked.length;
+    expect(sum).toBeGreaterThanOrEqual(messages.length);
+  }
+  await expectAnswers(quarantined);
+  const refused = after.refused - before.refused + (victim?.refused ?? 0);
+  // Each was logged once; by a victim, perhaps, that had no time to do more.
+  if (victim === undefined) expect({ ...summary, refused }).toEqual({ ...summary, refused: quarantined.length });
+  else expect(refused).toBeGreaterThanOrEqual(quarantined.length);
+  expect(quarantined.filter(({ reason }) => reason === '')).toEqual([]);
+}
+
+/** Who sent a task nobody knows is told so. */
+async function expectAnswers(quarantined: readonly { message: Buffer; reason: string }[]): Promise<void> {
+  for (const { message, reason } of quarantined) {
+    if (!reason.includes('not registered') || reason.includes('no id to answer under')) continue;
+    const envelope = decodeEnvelope(message.toString());
+    // Of protocol 1 the id is elsewhere, whatever the headers say.
+    const id = isTaskMessage(envelope) ? String(envelope.headers['id']) : '';
+    if (/^[0-9a-f-]{36}$/.test(id)) expect([reason, await client.asyncResult(id).state()]).toEqual([reason, 'FAILURE']);
+  }
+}
+
+/** The bytes as sent, and as they are held: with `headers` where there were none. */
+function formsOf(message: Buffer): string[] {
+  const bytes = message.toString('latin1');
+  try {
+    const held = normalizeHeaders(bytes);
+    return held === bytes ? [bytes] : [bytes, held];
+  } catch {
+    return [bytes];
+  }
+}
+
+function fieldsOf(pairs: readonly Buffer[]): { message: Buffer; reason: string } {
+  const fields = new Map(pairs.flatMap((name, i) => (i % 2 === 0 ? [[name.toString(), pairs[i + 1] as Buffer]] : [])));
+  return { message: fields.get('message') ?? Buffer.alloc(0), reason: fields.get('reason')?.toString() ?? '' };
+}
+
+function nameOf(envelope: Recording['envelope']): string {
+  const name = (envelope['headers'] as Record<string, unknown>)['task'];
+  return typeof name === 'string' ? name : 't.add';
+}
+
+function readRecordings(): Recording[] {
+  const envelopes = readRecording<EnvelopeCase>('envelopes').flatMap(({ keys }) =>
+    keys.flatMap((key) => (key.entries ?? []).map(({ raw }) => fromRaw(raw))),
+  );
+  const scenarios = [...readRecording<Scenario>('scenarios'), ...readRecording<Scenario>('scenario-variants')].flatMap(
+    ({ steps }) =>
+      steps.flatMap(({ cmd, envelope_without_body: envelope, body_decoded: body }) =>
+        cmd === 'LPUSH' && envelope !== undefined && body !== undefined ? [{ envelope, body } as Recording] : [],
+      ),
+  );
+  return [...envelopes, ...scenarios];
+}
+
+function fromRaw(raw: string): Recording {
+  const { body, ...envelope } = JSON.parse(raw) as Recording['envelope'] & { body: string };
+  try {
+    return { envelope, encoded: body, body: JSON.parse(Buffer.from(body, 'base64').toString()) as Recording['body'] };
+  } catch {
+    return { envelope, encoded: body, body: [[1, 2], {}, {}] };
+  }
+}

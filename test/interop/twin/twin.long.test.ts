@@ -1,0 +1,57 @@
+/**
+ * Programs of a Python producer, run by a Python worker and by a celeriac worker whose tasks do the same. Whatever can be
+ * seen of them is the same: results, exceptions, what stays in Redis, the messages sent on, the events.
+ *
+ * TWIN_PROGRAMS=2000 TWIN_SEED=7 TWIN_LEVELS=3 hunts longer, and elsewhere. What differs is made smaller before it is shown.
+ */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { killLeftovers } from '../../support/processes.ts';
+import { seededRandom } from '../../support/random.ts';
+import { makeProgram, type Program, type Spec } from './programs.ts';
+import { Troupe } from './troupe.ts';
+
+const SEED = Number(process.env['TWIN_SEED'] ?? 20_261_224);
+const PROGRAMS = Number(process.env['TWIN_PROGRAMS'] ?? 15);
+const LEVELS = Number(process.env['TWIN_LEVELS'] ?? 2);
+
+let troupe: Troupe;
+
+beforeAll(async () => {
+  troupe = await Troupe.gather();
+});
+afterAll(async () => {
+  await troupe.leave();
+  await killLeftovers();
+});
+
+async function expectTheSame(program: Program, what = JSON.stringify(program)): Promise<void> {
+  const played = await troupe.play(program);
+  if (played.differences.length === 0) return;
+  const [smallest, { differences }] = await troupe.smallest(program, played);
+  expect({ what, smallest, differences }).toEqual({ what, smallest, differences: [] });
+}
+
+const task = (name: string, ...args: unknown[]): Spec => ({ kind: 'task', task: `t.${name}`, args });
+const chord = (parts: readonly Spec[], body: Spec): Spec => ({ kind: 'chord', parts, body });
+
+/** Each of them once differed. */
+test.each<[string, Spec]>([
+  ['a chord of a task that was rejected', chord([task('reject')], task('echo'))],
+  ['a failed header before a group', chord([task('fail')], { kind: 'group', parts: [task('echo', 1)] })],
+  [
+    'what follows a chord that failed',
+    { kind: 'pipe', parts: [task('echo', 1), chord([task('fail')], task('echo')), task('echo', 2)] },
+  ],
+  ['a chord that follows a failure', { kind: 'chain', parts: [task('fail'), chord([task('echo', 1)], task('echo'))] }],
+  [
+    'errbacks of a chord that failed',
+    chord([task('fail')], { ...task('echo'), link_error: [{ kind: 'task', task: 't.err' }] }),
+  ],
+  ['a replacement that came as JSON', { ...task('replace'), sig: task('echo', 1) }],
+])('%s', (_what, spec) => expectTheSame({ spec }));
+
+test(`${PROGRAMS} programs made up from ${SEED}`, async () => {
+  for (let each = 0; each < PROGRAMS; each += 1) {
+    await expectTheSame(makeProgram(seededRandom(SEED + each), LEVELS), `seed ${SEED + each}`);
+  }
+}, 3_600_000);

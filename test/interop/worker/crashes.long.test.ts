@@ -1,0 +1,178 @@
+/** Whatever dies, no task is lost: killed at random instants, stopped and continued, with and without celeriac survivors. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Celeriac } from '../../../src/index.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { testPort } from '../../support/channel.ts';
+import {
+  findPython,
+  killLeftovers,
+  startPythonWorker,
+  startWorker,
+  type RunningWorker,
+} from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const KILLS = Number(process.env['CELERIAC_TEST_KILLS'] ?? 100);
+const settings = { celeriac_lease_seconds: 3, celeriac_recovery_interval: 0.5 };
+
+let server: TestRedis;
+let url: string;
+let redis: RedisPort;
+let client: Celeriac;
+let folder: string;
+let marks: string;
+
+beforeAll(async () => {
+  server = await testRedis();
+  url = server.freshDb();
+  redis = testPort(url);
+});
+afterAll(async () => {
+  await redis.close();
+  await server.stop();
+});
+beforeEach(async () => {
+  await redis.command('FLUSHDB');
+  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  folder = mkdtempSync(join(tmpdir(), 'celeriac-'));
+  marks = join(folder, 'marks');
+  writeFileSync(marks, '');
+});
+afterEach(async () => {
+  await killLeftovers();
+  await client.close();
+  rmSync(folder, { recursive: true });
+});
+
+function marked(): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const line of readFileSync(marks, 'utf8').split('\n'))
+    if (line !== '') counts.set(line, (counts.get(line) ?? 0) + 1);
+  return counts;
+}
+
+/**
+ * Sends tasks that leave their line when they end. `kinds`: every fifth is for later, every seventh so large that Lua sets
+ * it aside.
+ */
+async function sendMarks(from: number, count: number, seconds: number, kinds = false): Promise<string[]> {
+  const isLarge = (i: number): boolean => kinds && (from + i) % 7 === 0;
+  const lines = Array.from({ length: count }, (_, i) => `m${from + i}.${isLarge(i) ? 'x'.repeat(60_000) : ''}`);
+  await Promise.all(
+    lines.map((line, i) =>
+      client.sendTask('tasks.mark_late', {
+        // On a line of its own, also behind one that was cut short by a kill.
+        args: [marks, `\n${line}`, seconds],
+        taskId: idOf(line),
+        ...(kinds && (from + i) % 5 === 0 ? { countdown: 1 } : {}),
+      }),
+    ),
+  );
+  return lines;
+}
+
+function idOf(line: string): string {
+  return line.slice(0, line.indexOf('.'));
+}
+
+async function heldNow(): Promise<number> {
+  return (await redis.command('HLEN', 'unacked')) as number;
+}
+
+/** Workers that hold something: the survivor may be one of them. */
+async function holders(): Promise<number> {
+  return ((await redis.command('KEYS', 'celeriac:held:*')) as string[]).length;
+}
+
+test(`${KILLS} SIGKILLs at random instants under load lose nothing; the survivors recover it within the lease`, async () => {
+  const start = (): Promise<RunningWorker> =>
+    startWorker({ broker: url }, { args: ['-c', '20', '-l', 'error'], settings, awaitReady: false });
+  const lines: string[] = [];
+  const survivor = await startWorker({ broker: url }, { args: ['-c', '1'], settings });
+  let victims = await Promise.all([start(), start(), start(), start()]);
+  let roundsThatHeld = 0;
+  let rounds = 0;
+  // And on until enough of them held something: else the kills came too late or too early to prove anything.
+  for (let kills = 0; kills < KILLS || roundsThatHeld * 3 <= rounds; kills += victims.length) {
+    lines.push(...(await sendMarks(lines.length, 60, 0.2, true)));
+    // By turns at any instant from before the first connection, and in the middle of the load, whenever that is here.
+    const isAnyInstant = rounds % 2 === 0;
+    if (!isAnyInstant) await until('some of them hold something', async () => (await holders()) > 1);
+    await new Promise((resolve) => setTimeout(resolve, Math.random() * (isAnyInstant ? 1800 : 150)));
+    await Promise.all(victims.map((victim) => victim.kill()));
+    rounds += 1;
+    if ((await holders()) > 1) roundsThatHeld += 1;
+    victims = await Promise.all([start(), start(), start(), start()]);
+  }
+  await Promise.all(victims.map((victim) => victim.kill()));
+  const helper = await startWorker({ broker: url }, { args: ['-c', '50'], settings });
+  await until('every task ran', () => lines.every((line) => marked().has(line)), 300_000);
+  await until('nothing is held any more', async () => (await heldNow()) === 0);
+  const states = await Promise.all(lines.map((line) => client.asyncResult(idOf(line)).state()));
+  expect(states).toEqual(lines.map(() => 'SUCCESS'));
+  const repeated = [...marked().values()].filter((count) => count > 1).length;
+  expect(repeated).toBeLessThan(lines.length / 2);
+  expect(survivor.output()).toContain('Recovered');
+  const members = async (): Promise<number> => (await redis.command('ZCARD', 'celeriac:members')) as number;
+  await until('the dead are buried', async () => (await members()) === 2);
+  expect(await Promise.all([survivor.stop(), helper.stop()])).toEqual([0, 0]);
+  await client.close();
+  const own = (await redis.command('KEYS', 'celeriac:*')) as string[];
+  // Answers wait for a day, since the dead might have been cut off only; who died while he asked waits for half a minute.
+  // Who runs what is remembered for minutes.
+  expect(own.filter((key) => !/^celeriac:(answers:|asker:|expiry$|failed|tasks|workers:)/.test(key))).toEqual([]);
+}, 900_000);
+
+test('with no celeriac worker left, a Python member takes everything over after its visibility timeout', async () => {
+  expect(findPython()).toBeDefined();
+  const worker = await startWorker({ broker: url }, { args: ['-c', '5'], settings });
+  const lines = await sendMarks(0, 40, 0.3);
+  await client.sendTask('tasks.mark_late', { args: [marks, 'parked'], taskId: 'parked', countdown: 3 });
+  await until('some are under way', async () => (await heldNow()) >= 5);
+  await worker.kill();
+  expect(await heldNow()).toBeGreaterThan(0);
+  await new Promise((resolve) => setTimeout(resolve, 4000));
+  const pythonWorker = await startPythonWorker(
+    { broker: url },
+    { settings: { broker_transport_options: { visibility_timeout: 1 } }, args: ['-P', 'threads', '-c', '10'] },
+  );
+  await until('every task ran', () => lines.every((line) => marked().has(line)));
+  await until('the parked one ran', () => marked().has('parked'));
+  expect(await pythonWorker.stop()).toBe(0);
+  expect(pythonWorker.output()).not.toContain('Traceback');
+});
+
+test('a holder that was stopped for longer than its lease never touches the entry of the one that took over', async () => {
+  const start = (name: string): Promise<RunningWorker> =>
+    startWorker({ broker: url }, { args: ['-c', '1', '-n', name], settings });
+  const workers = { 'one@test': await start('one@test'), 'two@test': await start('two@test') };
+  type Name = keyof typeof workers;
+  const names = Object.keys(workers) as Name[];
+  const gate = join(folder, 'gate');
+  const hasBegun = (name: Name): boolean => existsSync(`${gate}.${name}.begun`);
+  const letEnd = (name: Name): void => writeFileSync(`${gate}.${name}`, '');
+  await client.sendTask('tasks.gated_late', { args: [marks, 'once', gate], taskId: 'once' });
+  await until('one of them runs it', () => names.some(hasBegun));
+  const [first, second] = hasBegun('one@test')
+    ? (['one@test', 'two@test'] as const)
+    : (['two@test', 'one@test'] as const);
+  await workers[first].kill('SIGSTOP');
+  await until('the second runs it too', () => hasBegun(second));
+  await workers[first].kill('SIGCONT');
+  letEnd(first);
+  await until('the first was refused', () => workers[first].output().includes('Lease lost'));
+  await until('the first ended its run', () => workers[first].output().includes('[once] succeeded'));
+  expect(await heldNow()).toBe(1);
+  letEnd(second);
+  await until('the second ends it', async () => (await heldNow()) === 0);
+  expect(marked().get('once')).toBe(2);
+  expect(await client.asyncResult('once').get({ timeout: 60 })).toBe('once');
+  // The first joined anew and works on.
+  await client.sendTask('tasks.add', { args: [1, 2], taskId: 'after' });
+  expect(await client.asyncResult('after').get({ timeout: 60 })).toBe(3);
+  expect(await Promise.all(names.map((name) => workers[name].stop()))).toEqual([0, 0]);
+});

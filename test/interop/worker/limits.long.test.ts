@@ -1,0 +1,177 @@
+/** Limits that hold over all workers, for what Python producers send, whoever dies. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { appendFileSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { Celeriac } from '../../../src/index.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { testPort } from '../../support/channel.ts';
+import { seededRandom } from '../../support/random.ts';
+import { killLeftovers, python, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { linesOf, mostAtOnce, type Line } from '../../support/run-lines.ts';
+import { until } from '../../support/until.ts';
+
+const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'limits.mjs');
+const keys = new BrokerKeys();
+let server: TestRedis;
+let url: string;
+let redis: RedisPort;
+let log: string;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(() => {
+  url = server.freshDb();
+  redis = testPort(url);
+  log = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'log');
+  writeFileSync(log, '');
+});
+afterEach(async () => {
+  await killLeftovers();
+  await redis.close();
+});
+afterAll(() => server.stop());
+
+const start = (
+  args: readonly string[] = ['-c', '10'],
+  settings: Record<string, unknown> = {},
+): Promise<RunningWorker> => startWorker({ broker: url }, { app: APP, args, settings });
+
+/** Sends from Python, `count` of each key in turn. */
+const send = (task: string, keysOf: readonly string[], count: number, ms = 0): Promise<unknown> =>
+  python(
+    { broker: url },
+    `for i in range(${count}):
+    for key in ${JSON.stringify(keysOf)}:
+        app.send_task(${JSON.stringify(task)}, args=[${JSON.stringify(log)}], kwargs={'key': key, 'ms': ${ms}})`,
+  );
+
+const lines = (): Line[] => linesOf(log);
+const ended = (): number => lines().filter(({ sign }) => sign === '-').length;
+
+test('no more run at once than a key has, over two workers, and nothing of it stays', async () => {
+  const workers = [await start(), await start(['-c', '10', '-n', 'second@%h'])];
+  await send('limits.by_key', ['a', 'b', 'c'], 40, 20);
+  await until('all have run', () => ended() === 120);
+  expect(mostAtOnce(lines())).toBe(2);
+  await Promise.all(workers.map((worker) => worker.stop()));
+  const left = (await redis.command('KEYS', `${keys.own}*`)) as string[];
+  expect(left.filter((key) => /slot|running|line|queues:|waiting/u.test(key))).toEqual([]);
+}, 300_000);
+
+test.each([
+  ['over all workers', 'limits.slow'],
+  ['that this worker keeps for itself', 'limits.own_rate'],
+])(
+  '450 tasks with a rate %s hold up no other',
+  async (_whose, task) => {
+    await send(task, ['slow'], 450);
+    await send('limits.none', ['quick'], 1);
+    await start(['-c', '1']);
+    await until('the other has run', () => lines().some(({ key }) => key === 'quick'));
+    // One starts each six seconds: all of them take 45 minutes.
+    expect(lines().filter(({ key, sign }) => key === 'slow' && sign === '+').length).toBeLessThan(15);
+  },
+  300_000,
+);
+
+test('workers killed at random: never more at once, no key stays locked, nothing is lost', async () => {
+  const settings = { celeriac_lease_seconds: 4, celeriac_recovery_interval: 0.5 };
+  const random = seededRandom(7);
+  await send('limits.by_key_late', ['a', 'b', 'c'], 40, 100);
+  const workers = await Promise.all(
+    ['a', 'b', 'c', 'd'].map((name) => start(['-c', '4', '-n', `${name}@%h`], settings)),
+  );
+  let enough = 0;
+  for (const worker of workers.slice(1)) {
+    enough += 3 + random.below(20);
+    await until('some have run', () => ended() >= enough);
+    await worker.kill();
+    appendFileSync(log, `! ${worker.pid}\n`);
+  }
+  const results = async (): Promise<number> => ((await redis.command('KEYS', 'celery-task-meta-*')) as string[]).length;
+  await until('all have run', async () => (await results()) === 120);
+  expect(mostAtOnce(lines())).toBe(2);
+  const left = async (): Promise<unknown[]> =>
+    Promise.all(['unacked*', `${keys.running('')}*`].map((pattern) => redis.command('KEYS', pattern)));
+  // One that was killed between the result and its acknowledgement holds the message until its lease has run out.
+  await until('the dead to hold nothing', async () => (await left()).flat().length === 0);
+  await workers[0]?.stop();
+  expect(await left()).toEqual([[], []]);
+}, 300_000);
+
+test('what waits outlives the only worker, not in front of the queue; without one Python runs it in the end', async () => {
+  const first = await start(['-c', '1']);
+  await send('limits.slow', ['slow'], 20);
+  await until('they wait', async () => (await redis.command('ZCARD', keys.waiting('celery'))) === 19);
+  await first.stop();
+  expect(await redis.command('LLEN', 'celery')).toBe(0);
+  expect(await redis.command('ZCARD', keys.waiting('celery'))).toBe(19);
+  const second = await start(['-c', '1']);
+  await send('limits.none', ['quick'], 1);
+  await until('the next runs', () => lines().some(({ key }) => key === 'quick'));
+  await second.kill();
+  // Two hours later a Python member sweeps.
+  const waiting = await redis.command('ZCARD', keys.waiting('celery'));
+  expect(waiting).toBeGreaterThan(10);
+  expect(await python({ broker: url }, 'import restore')).toMatchObject({ error: null, left: 0 });
+  expect(await redis.command('LLEN', 'celery')).toBeGreaterThanOrEqual(Number(waiting));
+}, 300_000);
+
+test('the keys of a queue take turns: one task of another starts soon, behind a burst', async () => {
+  const settings = { celeriac_queue_limits: { celery: { fairBy: 'key' } } };
+  await start(['-c', '2'], settings);
+  await send('limits.none', ['burst'], 3000, 20);
+  await send('limits.none', ['other'], 1);
+  const before = lines().length;
+  await until('the other has run', () => lines().some(({ key }) => key === 'other'));
+  const at = lines().findIndex(({ key }) => key === 'other');
+  // A second has place for 100 of them, each with two lines.
+  expect(at - before).toBeLessThan(400);
+  expect(at).toBeLessThan(5000);
+}, 300_000);
+
+test('a limit is shown, and changed while the workers run', async () => {
+  await start(['-c', '10']);
+  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  const limits = async (): Promise<Record<string, { concurrency: number; running: object; waiting: object }>> =>
+    Object.values((await client.control.inspect({ timeout: 30, limit: 1 }).request('limits')) ?? {})[0] as never;
+  try {
+    await send('limits.by_key', ['a'], 8, 60_000);
+    await until('two run', () => lines().length === 2);
+    expect((await limits())['limits.by_key']).toEqual({
+      concurrency: 2,
+      rate: null,
+      running: { a: 2 },
+      waiting: { a: 6 },
+    });
+    const change = { name: 'limits.by_key', what: 'concurrency', value: '5' };
+    await client.control.broadcast('limit', change, { reply: true, timeout: 30, limit: 1 });
+    await until('five run', () => lines().length === 5);
+    expect((await limits())['limits.by_key']).toMatchObject({ concurrency: 5, running: { a: 5 }, waiting: { a: 3 } });
+  } finally {
+    await client.close();
+  }
+}, 300_000);
+
+test('a message without a key runs without the limit, or fails, as the option says', async () => {
+  const worker = await start();
+  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  try {
+    const open = [null, { id: 1 }].map((key) => client.sendTask('limits.by_key', { args: [log, key] }));
+    for (const sent of open) await (await sent).get({ timeout: 30 });
+    await until('it says so', () => worker.output().includes('runs without its limit'));
+    expect(worker.output().split('runs without its limit').length).toBe(2);
+    const refused = await client.sendTask('limits.strict', { args: [log, ['no key']] });
+    await expect(refused.get({ timeout: 30 })).rejects.toThrow(
+      'the message has a list as its argument key, which is no key, by which it is limited',
+    );
+    for (let i = 0; i < 3; i += 1)
+      await expect((await client.sendTask('limits.fails')).get({ timeout: 30 })).rejects.toThrow('always');
+  } finally {
+    await client.close();
+  }
+}, 300_000);

@@ -1,0 +1,103 @@
+/** Teams migrate task by task: on one queue each message waits for a worker that runs its task. */
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { join } from 'node:path';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { Celeriac, type AsyncResult } from '../../../src/index.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { testPort } from '../../support/channel.ts';
+import {
+  findPython,
+  killLeftovers,
+  launch,
+  startWorker,
+  type CeleryVersion,
+  type RunningWorker,
+} from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const PYTHONPATH = join(import.meta.dirname, '..', '..', 'support', 'python');
+const keys = new BrokerKeys();
+let server: TestRedis;
+let url: string;
+let redis: RedisPort;
+let client: Celeriac;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(() => {
+  url = server.freshDb();
+  redis = testPort(url);
+  client = new Celeriac('client', { broker_url: url, result_backend: url });
+});
+afterEach(async () => {
+  await killLeftovers();
+  await client.close();
+  await redis.close();
+});
+afterAll(() => server.stop());
+
+const startNode = (settings: Record<string, unknown> = {}): Promise<RunningWorker> =>
+  startWorker({ broker: url }, { args: ['-c', '2'], settings });
+const startPython = (version: CeleryVersion = 'today'): Promise<RunningWorker> =>
+  launch(
+    findPython(version) as string,
+    ['-m', 'celery', '-A', 'one_queue_app', 'worker', '-l', 'info', '-n', 'python@%h', '-P', 'threads', '-c', '2'],
+    { ...process.env, PYTHONPATH, INTEROP_BROKER: url, INTEROP_BACKEND: url },
+    / ready\./,
+  );
+const send = (task: string, count: number, args: unknown[] = []): Promise<AsyncResult[]> =>
+  Promise.all(Array.from({ length: count }, () => client.sendTask(task, { args })));
+const hosts = async (results: readonly AsyncResult[]): Promise<string[]> =>
+  Promise.all(results.map(async (result) => String(await result.get({ timeout: 120 })).split('@')[0] as string));
+
+describe.each(['today', '5.6'] as const)('beside Celery of %s', (version) => {
+  const run = findPython(version) === undefined ? test.skip : test;
+
+  run('each task is run by who has it, and nothing is said of those of others', async () => {
+    const [node, python] = await Promise.all([startNode(), startPython(version)]);
+    const theirs = await send('py.only', 40, [0.02]);
+    const ours = await send('tasks.who', 40);
+    expect(await hosts(theirs)).toEqual(theirs.map(() => 'python'));
+    expect(await hosts(ours)).toContain('node');
+    expect(await node.stop()).toBe(0);
+    expect(await python.stop()).toBe(0);
+    expect(node.output()).not.toContain('py.only');
+    // Nobody put one back, or took one twice.
+    expect(python.output().match(/Task py\.only\[[^\]]*\] received/gu)).toHaveLength(40);
+    expect(await redis.command('EXISTS', 'celery', 'unacked', keys.quarantine)).toBe(0);
+  });
+});
+
+test('a neighbour that is away for a while finds its tasks; ours run meanwhile, though they lie behind', async () => {
+  const [node, python] = await Promise.all([startNode(), startPython()]);
+  await until('it is known what Python runs', async () => (await redis.command('EXISTS', keys.tasks('celery'))) === 1);
+  expect(await python.stop()).toBe(0);
+  const theirs = await send('py.only', 10);
+  const queued = async (): Promise<string[]> => (await redis.command('LRANGE', 'celery', 0, -1)) as string[];
+  // The first ones are taken for a moment.
+  await until('they lie there', async () => (await queued()).length === 10);
+  const waiting = await queued();
+  const ours = await send('tasks.who', 5);
+  expect(await hosts(ours)).toEqual(ours.map(() => 'node'));
+  expect(await queued()).toEqual(waiting);
+  await startPython();
+  expect(await hosts(theirs)).toEqual(theirs.map(() => 'python'));
+  expect(await node.stop()).toBe(0);
+});
+
+test('what nobody runs fails: at once without neighbours and beside one that answers, else when its time is over', async () => {
+  const node = await startNode({ celeriac_neighbour_memory: 4 });
+  const notRegistered = async ([result]: readonly AsyncResult[]): Promise<void> => {
+    await expect((result as AsyncResult).get({ timeout: 60 })).rejects.toThrow(/NotRegistered/);
+  };
+  await notRegistered(await send('nobody.1', 1));
+  const python = await startPython();
+  await notRegistered(await send('nobody.2', 1));
+  const theirs = await send('py.only', 1);
+  expect(await hosts(theirs)).toEqual(['python']);
+  await python.kill();
+  await notRegistered(await send('py.only', 1));
+  expect(await node.stop()).toBe(0);
+});

@@ -1,0 +1,206 @@
+/** The option `unique`, for what Python producers and clients of ours send, whoever dies. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { appendFileSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { Celeriac } from '../../../src/index.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { testPort } from '../../support/channel.ts';
+import { killLeftovers, python, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { seededRandom } from '../../support/random.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { linesOf, mostAtOnce } from '../../support/run-lines.ts';
+import { endLeases } from '../../support/time-passes.ts';
+import { until } from '../../support/until.ts';
+
+const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'limits.mjs');
+const keys = new BrokerKeys();
+/** What the callers of two tasks get that are sent one after the other; null: it is a duplicate. */
+const KINDS = new Map([
+  ['unique.skip', [1, null]],
+  ['unique.join', [1, 1]],
+  ['unique.after', [1, 2]],
+  ['unique.started', [1, null]],
+  ['unique.started_join', [1, 1]],
+  ['unique.started_after', [1, 2]],
+  ['unique.started_retry', [1, 1]],
+]);
+let server: TestRedis;
+let url: string;
+let redis: RedisPort;
+let log: string;
+let client: Celeriac;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(() => {
+  url = server.freshDb();
+  redis = testPort(url);
+  log = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'log');
+  writeFileSync(log, '');
+  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  // Clients know that these are unique.
+  for (const task of KINDS.keys()) client.task(task, { unique: { by: 'key' } }, (_log: string, key: string) => key);
+});
+afterEach(async () => {
+  await killLeftovers();
+  await client.close();
+  await redis.close();
+});
+afterAll(() => server.stop());
+
+const start = (args: readonly string[] = ['-c', '10'], settings = {}): Promise<RunningWorker> =>
+  startWorker({ broker: url }, { app: APP, args, settings });
+/** A run that is given this file ends when it is there. */
+const gate = (): string => `${log}.gate`;
+/** Keys of the runs that have begun, or ended. */
+const lines = (wanted: '+' | '-'): string[] =>
+  linesOf(log)
+    .filter(({ sign }) => sign === wanted)
+    .map(({ key }) => key);
+
+test('skip: duplicates from Python are revoked, their chord hears of it, and the next runs', async () => {
+  await start();
+  const told = await python(
+    { broker: url },
+    `
+from celery import chord
+from celery.result import allow_join_result
+log, gate = ${JSON.stringify([log, gate()])}
+send = lambda key, ms: app.send_task('unique.skip', args=[log, key, ms])
+first = send('a', gate)
+while not open(log).read(): time.sleep(0.01)
+second = send('a', 0)
+second.get(propagate=False)
+other = send('b', 0).get()
+part = lambda task, key: app.signature(task, args=[log, key])
+body = chord([part('unique.skip', 'a'), part('limits.none', 'part')], app.signature('limits.none', args=[log]))()
+body.get(propagate=False)
+open(gate, 'w').close()
+print(json.dumps([first.get(), second.state, str(second.result), other, body.state, send('a', 0).get()]))`,
+  );
+  expect(told).toEqual(['a', 'REVOKED', 'duplicate', 'b', 'FAILURE', 'a']);
+  expect(lines('+').filter((key) => key === 'a')).toHaveLength(2);
+}, 300_000);
+
+test('a task has its key from when it is sent, though a worker comes to it later', async () => {
+  const send = (task: string, write: number) => client.sendTask(task, { args: [log, task, 0, write] });
+  const sent = new Map<string, Awaited<ReturnType<typeof send>>[]>();
+  for (const task of KINDS.keys()) sent.set(task, [await send(task, 1), await send(task, 2)]);
+  await start(['-c', '1', '--prefetch-multiplier', '1']);
+  for (const [task, both] of sent) {
+    const outcomes = await Promise.allSettled(both.map((each) => each.get({ timeout: 60 })));
+    const values = outcomes.map((outcome) => (outcome.status === 'fulfilled' ? outcome.value : null));
+    expect([task, values]).toEqual([task, KINDS.get(task)]);
+  }
+  expect(await (await send('unique.skip', 3)).get({ timeout: 60 })).toBe(3);
+}, 300_000);
+
+test("until 'started': the next starts beside the first, and who was sent before that gets its outcome", async () => {
+  const send = (task: string, write: number) => client.sendTask(task, { args: [log, task, gate(), write] });
+  const sent = [];
+  for (const task of ['unique.started_after', 'unique.started_join'])
+    sent.push(await send(task, 1), await send(task, 2));
+  await start();
+  await until('three run', () => lines('+').length === 3);
+  sent.push(await send('unique.started_join', 3));
+  await until('one more runs', () => lines('+').length === 4);
+  writeFileSync(gate(), '');
+  expect(await Promise.all(sent.map((each) => each.get({ timeout: 60 })))).toEqual([1, 2, 1, 1, 3]);
+  expect(lines('+')).toHaveLength(4);
+}, 300_000);
+
+test('join: duplicates end as the first, and what follows them goes on with its result', async () => {
+  await start();
+  const told = await python(
+    { broker: url },
+    `
+from celery import chain, chord
+from redis import Redis
+log, gate = ${JSON.stringify([log, gate()])}
+join = lambda ms=0: app.signature('unique.join', args=[log, 'a', ms])
+first = join(gate).delay()
+while not open(log).read(): time.sleep(0.01)
+next = chain(join(), app.signature('tasks.echo')).delay()
+body = chord([join(), join()], app.signature('tasks.echo'))()
+redis = Redis.from_url(os.environ['INTEROP_BROKER'])
+while redis.hlen('${keys.waitingUnique('unique.join:a')}') < 3: time.sleep(0.01)
+open(gate, 'w').close()
+print(json.dumps([first.get(), next.parent.get(), next.get(), body.get()]))`,
+  );
+  expect(told).toEqual(['a', 'a', 'a', ['a', 'a']]);
+  expect(lines('+')).toEqual(['a']);
+}, 300_000);
+
+test('after: of those that wait the newest runs, once the first has ended', async () => {
+  await start();
+  const send = (write: number, ms: number | string) =>
+    client.sendTask('unique.after', { args: [log, 'doc', ms, write] });
+  const first = await send(1, gate());
+  await until('it runs', () => lines('+').length === 1);
+  const [second, third, last] = [await send(2, 0), await send(3, 0), await send(4, 0)];
+  // They hear of it at once.
+  for (const older of [second, third]) await expect(older.get({ timeout: 60 })).rejects.toThrow('duplicate');
+  writeFileSync(gate(), '');
+  expect([await first.get({ timeout: 60 }), await last.get({ timeout: 60 })]).toEqual([1, 4]);
+  expect(lines('+')).toHaveLength(2);
+}, 300_000);
+
+test('a retry keeps the key while it waits', async () => {
+  await start();
+  const first = await client.sendTask('unique.retries', { args: [log, 'a', 0] });
+  await until('it is to be retried', async () => (await first.state()) === 'RETRY');
+  const second = await client.sendTask('unique.retries', { args: [log, 'a', 0] });
+  await expect(second.get({ timeout: 60 })).rejects.toThrow('duplicate');
+}, 300_000);
+
+test('inspect shows who has a key; a message without one runs all the same, or fails, as the option says', async () => {
+  const worker = await start();
+  const first = await client.sendTask('unique.skip', { args: [log, 'shop:5', 60_000] });
+  await until('it runs', () => lines('+').length === 1);
+  const answers = await client.control.inspect({ timeout: 30, limit: 1 }).request('limits');
+  expect(Object.values(answers ?? {})[0]).toMatchObject({ 'unique/unique.skip': { taken: { 'shop:5': first.id } } });
+  const open = [null, { id: 1 }].map((key) => client.sendTask('unique.skip', { args: [log, key, 0] }));
+  for (const sent of open) await (await sent).get({ timeout: 30 });
+  expect(worker.output().split('runs without the key that makes it unique').length).toBe(2);
+  await expect((await client.sendTask('unique.strict', { args: [log, ['a']] })).get({ timeout: 30 })).rejects.toThrow(
+    'the message has a list as its argument key, which is no key, by which it is unique',
+  );
+}, 300_000);
+
+test('a dead worker keeps no key, though its task was acknowledged', async () => {
+  const worker = await start();
+  await client.sendTask('unique.skip', { args: [log, 'a', 60_000] });
+  await until('it runs', () => lines('+').length === 1);
+  await worker.kill();
+  await endLeases(redis);
+  await start();
+  const next = await client.sendTask('unique.skip', { args: [log, 'a', 0] });
+  expect(await next.get({ timeout: 60 })).toBe('a');
+}, 300_000);
+
+test('workers killed at random: never two at once, every caller hears, and no key stays', async () => {
+  const settings = { celeriac_lease_seconds: 4, celeriac_recovery_interval: 0.5 };
+  const random = seededRandom(5);
+  const workers = await Promise.all(['a', 'b', 'c'].map((name) => start(['-c', '4', '-n', `${name}@%h`], settings)));
+  const told = python(
+    { broker: url },
+    `
+sent = []
+for i in range(60):
+    sent.append(app.send_task('unique.join_late', args=[${JSON.stringify(log)}, 'abc'[i % 3], 150]))
+    time.sleep(0.04)
+print(json.dumps([each.get(timeout=60) for each in sent]))`,
+  );
+  for (const worker of workers.slice(1)) {
+    const enough = lines('+').length + 2 + random.below(5);
+    await until('some have run', () => lines('+').length >= enough);
+    await worker.kill();
+    appendFileSync(log, `! ${worker.pid}\n`);
+  }
+  expect(await told).toEqual(Array.from({ length: 60 }, (_, i) => 'abc'[i % 3]));
+  expect(mostAtOnce(linesOf(log))).toBe(1);
+  await until('all keys are free', async () => (await redis.command('HLEN', keys.uniques)) === 0);
+}, 300_000);
