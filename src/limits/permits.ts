@@ -6,7 +6,7 @@ import type { AnsweredCalls } from '../broker/holding/idempotent-calls.ts';
 import type { PlaceSettings } from '../broker/places/place.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { Gathering } from '../util/async/coalescer.ts';
-import { abandonedPlaces } from './reserved-permits.ts';
+import { abandonedPlaces } from './retained-permits.ts';
 import { FREE_KEPT, GIVE_BACK_SLOTS, type SlotReturn } from './scripts.ts';
 
 export interface SlotsOptions {

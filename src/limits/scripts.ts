@@ -109,7 +109,7 @@ export const GIVE_BACK_SLOTS = defineScript({
 });
 
 export const FREE_KEPT = defineScript({
-  file: 'limits/lua/release-reserved.lua',
+  file: 'limits/lua/release-retained.lua',
   call: (keys: BrokerKeys, id: string, since: string | null) => ({
     keys: [keys.kept],
     args: [keys.own, id, since ?? ''],
@@ -118,7 +118,7 @@ export const FREE_KEPT = defineScript({
 });
 
 export const CHECK_KEPT = defineScript({
-  file: 'limits/lua/check-reserved.lua',
+  file: 'limits/lua/check-retained.lua',
   call: (keys: BrokerKeys, found: readonly { id: string; since: string; field: string }[]) => ({
     keys: [keys.kept, keys.keptChecks, keys.unacked],
     args: [keys.own, ...found.flatMap(({ id, since, field }) => [id, since, field])],

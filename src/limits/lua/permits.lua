@@ -3,7 +3,7 @@
 --   slots:instance   slot -> MessagePack of { the k in which it has a place... }, with `starts` by k for rates, and with
 --                    `id`, `ordered` and `q` for `keepOrder`
 
---- @include "limits/lua/reserved-permits.lua"
+--- @include "limits/lua/retained-permits.lua"
 --- @include "limits/lua/wait-lists.lua"
 --- @include "redis/lua/batches.lua"
 

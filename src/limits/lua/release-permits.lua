@@ -5,7 +5,7 @@
 --       its message comes again, the q in which it does or '' for the same. Without slots: the first 500, as run and coming
 -- Returns { how many slots are left, or -1 if the instance lives; the q in which a line has opened }.
 
---- @include "limits/lua/reserved-permits.lua"
+--- @include "limits/lua/retained-permits.lua"
 --- @include "limits/lua/wait-lists.lua"
 --- @include "redis/lua/full-memory.lua"
 

@@ -1,5 +1,5 @@
 /**
- * Finds the places of `keepOrder` (lua/reserved-permits.lua) whose task will never come: its message was purged, a Python worker has run it,
+ * Finds the places of `keepOrder` (lua/retained-permits.lua) whose task will never come: its message was purged, a Python worker has run it,
  * or it was lost with a worker that had acknowledged it early.
  */
 import type { Found, PlaceSettings } from '../broker/places/place.ts';

@@ -2,7 +2,7 @@
 -- after the death of its worker, or in the line of another limit. The place counts in `running:k`.
 --
 --   kept          task id -> JSON of `k`, `q`, `since`, and if known the message's `field` and whether it is `in_line`
---   kept-checks   task ids, by when a worker next checks that their message still exists (reserved-permits.ts)
+--   kept-checks   task ids, by when a worker next checks that their message still exists (retained-permits.ts)
 
 --- @include "limits/lua/counts.lua"
 

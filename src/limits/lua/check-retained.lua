@@ -4,7 +4,7 @@
 -- ARGV  1 prefix, 2... triples of task id, `since` and field, for messages that the caller has found
 -- Returns { task id, `since`, q, ... } of the places whose message the caller must search for.
 
---- @include "limits/lua/reserved-permits.lua"
+--- @include "limits/lua/retained-permits.lua"
 --- @include "redis/lua/full-memory.lua"
 
 local kept_key, checks_key, unacked_key = KEYS[1], KEYS[2], KEYS[3]
