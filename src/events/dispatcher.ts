@@ -1,10 +1,12 @@
 /**
- * Sends events, or does nothing where nobody wants them. Counterpart: celery/events/dispatcher.py EventDispatcher, 5.6.3.
+ * Sends monitoring events, or does nothing if events are disabled. Counterpart: celery/events/dispatcher.py
+ * EventDispatcher, 5.6.3.
  *
- * A worker's task events are gathered and go out together, 200 at a time or after a hundredth of a second, as those of
- * Python workers with an event loop do; each has its own time and clock, taken when it happened. Others go alone.
+ * A worker's task events are batched and sent after 200 events or 10 ms, like those of Python workers with an event
+ * loop. Each event keeps the timestamp and clock value from when it happened. Other events are sent one by one.
  *
- * Whoever makes an event on the way of a task asks `sendsTasks` first: it is a plain field, so that what is off costs nothing.
+ * Code on the hot path checks `sendsTasks` before it builds an event. That only reads a field, so disabled events cost
+ * nothing.
  */
 import type { LamportClock } from '../util/values/lamport-clock.ts';
 import { dumps, keyText } from '../protocol/serializers/json.ts';
@@ -19,9 +21,12 @@ import {
 } from './event.ts';
 import { setTimeout } from '../util/async/timers.ts';
 
-/** Takes over what is to be sent; see EventPublisher. */
+/** Destination for outgoing events. Implemented by EventPublisher. */
 export interface EventSink {
-  /** Takes JSON as it is. Gathered events are then written at once, in half the time that a later look at each would take. */
+  /**
+   * True if the sink accepts pre-serialized JSON. Batched events are then serialized immediately, which takes half the
+   * time of serializing them at the flush.
+   */
   readonly takesJson?: boolean;
   publish(payload: Event | readonly Event[] | JsonEvents, routingKey: string): void;
   idle(): Promise<void>;
@@ -32,26 +37,31 @@ export interface EventDispatcherOptions {
   /** Node name of the sender. */
   readonly hostname: string;
   readonly clock: LamportClock;
-  /** Off: nothing is ever sent. @defaultValue true */
+  /** If false, no events are sent. @defaultValue true */
   readonly isEnabled?: boolean;
-  /** The groups that are sent; null: all, now and for ever. @defaultValue null */
+  /** The event groups to send, such as `task` or `worker`. Null enables all groups permanently. @defaultValue null */
   readonly groups?: readonly string[] | null;
-  /** Groups whose events are gathered. @defaultValue none */
+  /** The event groups that are sent in batches. @defaultValue none */
   readonly gathered?: readonly string[];
 }
 
 /**
- * Celery: EventDispatcher.buffer_limit, 24. Measured, CPU for sending the events of a task: 6 us with 50 events in a message,
- * 3 us with 200, and 8 us with 300, since texts beyond 128 KiB are large objects to V8. In base64 they grow by a third.
+ * Maximum number of events per batch. Celery: EventDispatcher.buffer_limit, 24.
+ *
+ * Measured CPU time to send one task's events: 6 us with batches of 50, 3 us with 200, and 8 us with 300. Bigger
+ * batches are slower because V8 treats strings over 128 KiB as large objects, and base64 adds a third to the size.
  */
 const MOST_AT_ONCE = 200;
 const MOST_CHARACTERS = 70_000;
-/** Celery flushes with each turn of its loop, which are much longer. Measured: a turn's own events are one or two. */
+/**
+ * Maximum time an event waits in a batch. Celery flushes on every loop iteration, but a Node.js iteration is much
+ * shorter and was measured to produce only one or two events.
+ */
 const GATHERED_MS = 10;
-/** The zone's offset changes twice a year; it is looked up so often. */
+/** How long the UTC offset is cached. The offset changes only twice a year. */
 const OFFSET_LASTS_MS = 60_000;
 
-/** Events of a group that go out together: as JSON where the sink takes it. */
+/** A pending batch of one group's events. Stored in `json` if the sink accepts JSON, otherwise in `events`. */
 interface Gathered {
   readonly events: Event[];
   json: string;
@@ -69,7 +79,7 @@ export class EventDispatcher {
   #isFlushing = false;
   #utcoffset = 0;
   #utcoffsetUntilMs = 0;
-  /** How each event begins in JSON, up to its clock. */
+  /** Cached JSON prefix shared by all events, up to the value of `clock`. */
   #head = '';
   #lastMs = 0;
   #lastSeconds = '';
@@ -84,12 +94,17 @@ export class EventDispatcher {
     this.#sendsTasks = this.#sends('task');
   }
 
-  /** Whether events of tasks are sent. */
+  /** True if task events are enabled. */
   get sendsTasks(): boolean {
     return this.#sendsTasks;
   }
 
-  /** @param type - `<group>-<subject>`. @param fields - data; what is none costs the event, and a line in the log. */
+  /**
+   * Sends an event, or adds it to its group's batch.
+   *
+   * @param type - `<group>-<subject>`, such as `task-started`.
+   * @param fields - must be serializable. Otherwise the event is dropped and an error is logged.
+   */
   send(type: string, fields: EventFields = {}): void {
     const group = eventGroup(type);
     if (!this.#sends(group)) return;
@@ -106,12 +121,15 @@ export class EventDispatcher {
     else this.#flushSoon();
   }
 
-  /** Sends an event of task code: at once, alone, and whatever the groups say. Celery: Task.send_event, 5.6.3. */
+  /**
+   * Sends a custom event from task code immediately, without batching, even if its group is disabled. Celery:
+   * Task.send_event, 5.6.3.
+   */
   sendCustom(type: string, fields: EventFields): void {
     this.#sink.publish(this.#event(type, fields), eventRoutingKey(type));
   }
 
-  /** False: it is on already. */
+  /** Enables an event group. Returns false if it was already enabled. */
   enable(group: string): boolean {
     if (this.#groups === null || this.#groups.has(group)) return false;
     this.#groups.add(group);
@@ -119,19 +137,19 @@ export class EventDispatcher {
     return true;
   }
 
-  /** False: it is off already, or all groups are on for ever. */
+  /** Disables an event group. Returns false if it was already disabled, or if all groups are permanently enabled. */
   disable(group: string): boolean {
     if (this.#groups?.delete(group) !== true) return false;
     this.#sendsTasks = this.#sends('task');
     return true;
   }
 
-  /** Sends what was gathered. */
+  /** Sends all pending batches. */
   flush(): void {
     for (const [group, gathered] of this.#gathered) if (gathered.count > 0) this.#flushGroup(group, gathered);
   }
 
-  /** Settles when all that was made so far is on its way, as far as Redis takes it. */
+  /** Flushes pending batches and resolves when every event that Redis can currently accept has been sent. */
   async idle(): Promise<void> {
     this.flush();
     await this.#sink.idle();
@@ -151,7 +169,7 @@ export class EventDispatcher {
     return this.#utcoffset;
   }
 
-  /** The event as `dumps` would write it, behind the comma after the one before. */
+  /** Serializes an event as `dumps` would, with a leading comma so that it can be appended to a batch. */
   #text(type: string, fields: EventFields): string {
     const now = Date.now();
     this.#offset(now);
@@ -160,7 +178,10 @@ export class EventDispatcher {
     return `${text}, "timestamp": ${this.#secondsOf(now)}, "type": "${type}"}`;
   }
 
-  /** Many events fall into one millisecond, and the number is what takes longest to print. */
+  /**
+   * Formats a timestamp as seconds. The result is cached because many events share a millisecond and number formatting
+   * is the slowest step.
+   */
   #secondsOf(nowMs: number): string {
     if (nowMs !== this.#lastMs) {
       this.#lastMs = nowMs;
@@ -171,7 +192,7 @@ export class EventDispatcher {
 
   #event(type: string, fields: EventFields): Event {
     const now = Date.now();
-    // In the order Python writes them.
+    // The fields are in the same order as in Python's events.
     return {
       hostname: this.hostname,
       utcoffset: this.#offset(now),
@@ -203,7 +224,7 @@ export class EventDispatcher {
 
 function jsonOf(value: unknown): string {
   if (value === null) return 'null';
-  // Without what must be escaped.
+  // Fast path for strings that need no escaping.
   if (typeof value === 'string' && !/[^ !#-[\]-~]/u.test(value)) return `"${value}"`;
   return dumps(value);
 }

@@ -1,28 +1,29 @@
 /**
- * What an event is, and where it goes. Counterpart: celery/events/event.py, 5.6.3.
+ * Event types and routing keys. Counterpart: celery/events/event.py, 5.6.3.
  *
- * An event is one flat object: what all have, then its own fields. Its group is what stands before the first dash of its
- * type. All go to one fanout exchange, under the type with dots for dashes; `<group>.multi` carries several at once.
+ * An event is a flat object with common fields and type-specific fields. Its group is the part of its type before the
+ * first dash. All events go to one fanout exchange. The routing key is the type with dots instead of dashes, or
+ * `<group>.multi` for a batch.
  */
 
-/** An event's own fields, by their names on the wire. */
+/** The type-specific fields of an event, keyed by their wire names. */
 export type EventFields = Readonly<Record<string, unknown>>;
 
 export interface Event extends EventFields {
-  /** `task-received`. */
+  /** The event type, such as `task-received`. */
   readonly type: string;
   /** Node name of the sender. */
   readonly hostname: string;
   /** Unix time in seconds. */
   readonly timestamp: number;
-  /** Hours west of UTC of the sender's zone. */
+  /** The sender's time zone, in hours west of UTC. */
   readonly utcoffset: number;
   readonly pid: number;
-  /** Logical time; null where the sender keeps none. */
+  /** The sender's Lamport clock value, or null if the sender has no clock. */
   readonly clock: number | null;
 }
 
-/** Events as the JSON they are sent as: one, or an array of them. */
+/** Pre-serialized JSON of one event or an array of events. */
 export interface JsonEvents {
   readonly json: string;
   readonly count: number;
@@ -37,22 +38,23 @@ export function eventRoutingKey(type: string): string {
   return type.replaceAll('-', '.');
 }
 
-/** Under which several events of a group are sent together, as an array. */
+/** Returns the routing key for a batch of one group's events, which is sent as an array. */
 export function multiRoutingKey(group: string): string {
   return `${group}.multi`;
 }
 
 /**
- * Of the system's zone, whatever the settings say, in hours west: -5.5 in India. Celery: utils/time.py utcoffset, 5.7.
+ * Returns the system time zone's offset in hours west of UTC (-5.5 in India), regardless of the app's settings. Celery:
+ * utils/time.py utcoffset, 5.7.
  */
 export function utcoffset(now: Date = new Date()): number {
-  // Without a negative zero, which JSON would show.
+  // `|| 0` avoids a negative zero, which would appear in the JSON.
   return now.getTimezoneOffset() / 60 || 0;
 }
 
 /**
- * Hours from our zone to the sender's, by which Celery shifts its times. Members before 5.7 round their offset down: what
- * ours would be then is taken for ours.
+ * Returns the difference in hours between the sender's time zone and ours, by which Celery shifts event timestamps.
+ * Celery before 5.7 rounds its offset down, so an offset equal to ours rounded down counts as the same zone.
  */
 export function hoursAway(offset: number, own: number = utcoffset()): number {
   return offset === Math.floor(own) ? 0 : offset - own;

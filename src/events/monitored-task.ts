@@ -1,10 +1,10 @@
-/** A task as its events show it. Counterpart: celery/events/state.py Task, 5.6.3. */
+/** The state of a task, reconstructed from its events. Counterpart: celery/events/state.py Task, 5.6.3. */
 import { idText } from '../protocol/typed-ids.ts';
 import { precedence, READY_STATES } from '../protocol/states.ts';
 import type { ReceivedEvent } from './receiver.ts';
 import type { MonitoredWorker } from './monitored-worker.ts';
 
-/** What an event makes of its task; another subject is a state of the task's own, in capitals. */
+/** Maps an event subject to the task state it sets. Any other subject becomes a custom state, in upper case. */
 const STATES: Readonly<Record<string, string>> = {
   sent: 'PENDING',
   received: 'RECEIVED',
@@ -16,7 +16,9 @@ const STATES: Readonly<Record<string, string>> = {
   rejected: 'REJECTED',
 };
 
-/** What is known of a call, whatever came first. */
+/**
+ * Fields that describe the task call. They are recorded even from a `task-received` event that arrives out of order.
+ */
 const CALL_FIELDS = ['name', 'args', 'kwargs', 'parent_id', 'root_id', 'retries', 'eta', 'expires'] as const;
 const ALL_FIELDS = [
   ...CALL_FIELDS,
@@ -29,21 +31,21 @@ const ALL_FIELDS = [
   'queue',
 ] as const;
 
-/** Fields of events that a task keeps, by their names on the wire. */
+/** The wire names of the event fields that are stored for a task. */
 export type TaskField = (typeof ALL_FIELDS)[number];
 
 export class MonitoredTask {
   readonly uuid: string;
   state = 'PENDING';
   clock = 0;
-  /** Of the last change of its state, unix seconds. */
+  /** Time of the last state change, in Unix seconds. */
   timestamp: number | null = null;
   worker: MonitoredWorker | null = null;
-  /** Who sent it, where senders tell. */
+  /** Node name of the client that sent the task. Null unless the client emits `task-sent` events. */
   client: string | null = null;
-  /** When which event happened, unix seconds: `received`, `started`, `succeeded` ... */
+  /** Time of each event in Unix seconds, keyed by subject (`received`, `started`, `succeeded`, ...). */
   readonly times = new Map<string, number>();
-  /** Ids of the tasks it sent. */
+  /** IDs of the tasks that this task sent. */
   readonly children = new Set<string>();
   readonly #fields = new Map<TaskField, unknown>();
 
@@ -63,12 +65,12 @@ export class MonitoredTask {
     return READY_STATES.has(this.state);
   }
 
-  /** Undefined where no event said it. */
+  /** Returns a field's value, or undefined if no event contained the field. */
   get(field: TaskField): unknown {
     return this.#fields.get(field);
   }
 
-  /** What is known of it and not null, by name, in a fixed order. */
+  /** Returns the known, non-null fields as name-value pairs in a fixed order. */
   info(): readonly (readonly [TaskField, unknown])[] {
     return ALL_FIELDS.flatMap((field) => {
       const value = this.#fields.get(field);
@@ -76,7 +78,10 @@ export class MonitoredTask {
     });
   }
 
-  /** Events may come out of order: one of a state that lies before the present one adds to what is known, no more. */
+  /**
+   * Applies an event to this task. Events can arrive out of order, so an event for an earlier state only adds fields
+   * and does not change the state.
+   */
   update(subject: string, event: ReceivedEvent): void {
     const known = Object.hasOwn(STATES, subject) ? STATES[subject] : undefined;
     if (known !== undefined) this.times.set(subject, event.timestamp);

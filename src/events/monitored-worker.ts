@@ -1,11 +1,11 @@
-/** A worker as its events show it. Counterpart: celery/events/state.py Worker, 5.6.3. */
+/** The state of a worker, reconstructed from its events. Counterpart: celery/events/state.py Worker, 5.6.3. */
 import type { ReceivedEvent } from './receiver.ts';
 
-/** Heartbeats that are remembered. */
+/** Number of recent heartbeats to keep. */
 const HEARTBEATS = 4;
-/** It counts as gone after so many times its frequency without a sign of life. */
+/** A worker is considered offline after this many heartbeat intervals without an event. */
 const EXPIRE_WINDOW = 2;
-/** Of a worker that was seen first by an event of one of its tasks. Seconds. */
+/** Heartbeat interval in seconds that is assumed for a worker known only from task events. */
 const UNKNOWN_FREQUENCY = 60;
 
 export class MonitoredWorker {
@@ -20,14 +20,14 @@ export class MonitoredWorker {
   swIdent: string | null = null;
   swVer: string | null = null;
   swSys: string | null = null;
-  /** When it was last heard of, unix seconds, oldest first; empty once it said that it goes. */
+  /** Times of the latest events from this worker, in Unix seconds, oldest first. Empty after `worker-offline`. */
   readonly heartbeats: number[] = [];
 
   constructor(hostname: string) {
     this.hostname = hostname;
   }
 
-  /** One of its own events. What an event leaves out keeps its value. */
+  /** Applies a `worker-*` event. Fields that the event omits keep their values. */
   update(subject: string, event: ReceivedEvent): void {
     const { pid, freq, clock, active, processed, loadavg, sw_ident, sw_ver, sw_sys } = event;
     this.pid = numberOr(pid, this.pid);
@@ -43,13 +43,13 @@ export class MonitoredWorker {
     else this.heard(event.local_received);
   }
 
-  /** A sign of life, also by a task's event. */
+  /** Records that the worker was alive at the given time. Task events count as heartbeats too. */
   heard(at: number): void {
     if (this.heartbeats.length >= HEARTBEATS) this.heartbeats.shift();
     this.heartbeats.push(at);
   }
 
-  /** @param now - unix seconds. */
+  /** @param now - the current time in Unix seconds. */
   isAlive(now: number = Date.now() / 1000): boolean {
     const last = this.heartbeats.at(-1);
     return last !== undefined && now < last + this.freq * EXPIRE_WINDOW;

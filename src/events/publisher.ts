@@ -1,7 +1,8 @@
 /**
- * Carries events to whoever listens. Nobody waits for an event, and nothing fails for the lack of one: while Redis is away
- * they are kept, up to a number, and sent when it is back. Counterpart: EventDispatcher._publish with its outbound buffer,
- * celery/events/dispatcher.py, 5.6.3, whose buffer has no end.
+ * Publishes events on a best-effort basis: callers never wait for an event, and a lost event fails nothing. While Redis
+ * is unavailable, a limited number of events is buffered and sent after the reconnect.
+ *
+ * Counterpart: EventDispatcher._publish in celery/events/dispatcher.py, 5.6.3, whose outbound buffer is unbounded.
  */
 import { randomUUID } from 'node:crypto';
 import type { FanoutChannels } from '../broker/base/fanout.ts';
@@ -15,18 +16,18 @@ import type { Event, JsonEvents } from './event.ts';
 export interface EventPublisherOptions {
   readonly redis: RedisPort;
   readonly channels: Pick<FanoutChannels, 'channel'>;
-  /** Setting `event_exchange`. */
+  /** The `event_exchange` setting. */
   readonly exchange: string;
-  /** Setting `event_serializer`. */
+  /** The `event_serializer` setting. */
   readonly serializer: string;
-  /** Node name of the sender, by which a receiver knows its own. */
+  /** Node name of the sender. Receivers use it to recognize their own events. */
   readonly hostname: string;
   readonly logger: Logger;
 }
 
 type Payload = Event | readonly Event[] | JsonEvents;
 
-/** An envelope's text around its body and its delivery tag. */
+/** A serialized message envelope, split where the body and the delivery tag are inserted. */
 type Frame = readonly [head: string, middle: string, tail: string];
 
 interface Kept {
@@ -34,20 +35,26 @@ interface Kept {
   readonly routingKey: string;
 }
 
-/** Events kept while they cannot be sent; the oldest go first. */
+/** Maximum number of events buffered while they cannot be sent. The oldest are dropped first. */
 const MAX_KEPT = 10_000;
-/** Messages that may be without an answer before the next are kept. */
+/** Maximum number of PUBLISH commands awaiting a reply. Further events are buffered. */
 const MAX_UNANSWERED = 200;
-/** Types of events are few; those that tasks make up need not be. */
+/**
+ * Maximum number of cached envelope templates. There are few built-in event types, but tasks can send any number of
+ * custom types.
+ */
 const MAX_FRAMES = 100;
 
 export class EventPublisher {
   readonly #options: EventPublisherOptions;
   readonly #trouble: LastingTrouble;
-  /** By routing key; there are as many as types of events. */
+  /** Cached envelope templates by routing key, one per event type. */
   readonly #frames = new Map<string, Frame>();
   readonly takesJson: boolean;
-  /** What this turn of the event loop made: it travels in one write, since under load the writes are what costs. */
+  /**
+   * Commands queued during the current event loop iteration. They are sent in one write, because socket writes are the
+   * main cost under load.
+   */
   #turn: RedisCommand[] = [];
   #kept: Kept[] = [];
   #keptEvents = 0;
@@ -62,13 +69,13 @@ export class EventPublisher {
     options.redis.on('ready', () => this.#sendKept());
   }
 
-  /** One event, or several as an array. */
+  /** Publishes one event or a batch, or buffers it if it cannot be sent now. */
   publish(payload: Payload, routingKey: string): void {
     if (this.#kept.length > 0 || !this.#canSend()) this.#keep(payload, routingKey);
     else this.#send(payload, routingKey);
   }
 
-  /** Settles when all that can be sent now was. */
+  /** Resolves when Redis has replied to every event that can currently be sent. */
   async idle(): Promise<void> {
     if (this.#unanswered > 0) await new Promise<void>((resolve) => this.#idle.push(resolve));
   }
@@ -112,7 +119,7 @@ export class EventPublisher {
       if (this.#frames.size < MAX_FRAMES) this.#frames.set(routingKey, frame);
     }
     const [head, middle, tail] = frame;
-    // JSON as `dumps` writes it has no character beyond ASCII, and is copied in half the time when that is said.
+    // `dumps` produces only ASCII, so the string can be copied as latin1, which is twice as fast as UTF-8.
     const body = Buffer.from(data as string, isJson ? 'latin1' : 'utf8').toString('base64');
     return `${head}${body}${middle}${randomUUID()}${tail}`;
   }
@@ -138,7 +145,7 @@ export class EventPublisher {
 
   #answered(error: unknown, count: number): void {
     this.#unanswered -= count;
-    // The user may not publish there, or the connection was given up: these events are lost, and that is all.
+    // On an error (no permission to publish, or a closed connection) the events are lost. They are not retried.
     if (error === null) this.#trouble.over((seconds) => `Events can be sent again, after ${seconds} s`);
     else this.#trouble.met(messageOf(error), `Events cannot be sent: ${messageOf(error)}`);
     this.#sendKept();

@@ -1,10 +1,10 @@
-/** How often events of each type came lately, a second. */
+/** Tracks the recent rate of each event type, in events per second. */
 
-/** Seconds that are looked back. */
+/** Length of the sliding window, in seconds. */
 const WINDOW = 10;
 
 export class EventRates {
-  /** By second, counts by type. */
+  /** Event counts by Unix second, then by event type. */
   readonly #seconds = new Map<number, Map<string, number>>();
   #startedAt: number | undefined;
 
@@ -20,7 +20,7 @@ export class EventRates {
     counts.set(type, (counts.get(type) ?? 0) + 1);
   }
 
-  /** @param type - or all of them. */
+  /** @param type - the event type to count. Omit it to count all events. */
   perSecond(type?: string, now: number = Date.now() / 1000): number {
     const oldest = Math.floor(now) - WINDOW;
     let count = 0;

@@ -1,8 +1,8 @@
 /**
- * Hears what the cluster tells of itself. Counterpart: celery/events/receiver.py EventReceiver, 5.6.3.
+ * Receives monitoring events from workers and clients. Counterpart: celery/events/receiver.py EventReceiver, 5.6.3.
  *
- * On Redis events are published and not kept, so there is no queue to declare: kombu binds one that carries nothing, and
- * that stays behind when the monitor dies. Whatever others send, an event that is none is dropped and told, never thrown.
+ * On Redis, events use pub/sub and are not stored, so no queue is declared. (kombu binds a queue that stays empty and
+ * is left behind when the monitor dies.) Malformed events are logged and dropped; they never cause an exception.
  */
 import type { FanoutChannels } from '../broker/base/fanout.ts';
 import type { Logger } from '../log.ts';
@@ -13,11 +13,11 @@ import { hoursAway, type Event } from './event.ts';
 import { UnreadableEvents } from './unreadable.ts';
 
 export interface ReceivedEvent extends Event {
-  /** In the time of this process' zone: Celery shifts it by the difference of the two zones, and so do we. */
+  /** Unix seconds, shifted by the difference between the sender's time zone and ours, as Celery does. */
   readonly timestamp: number;
-  /** Always a number: ours, where the event had none. */
+  /** The event's Lamport clock value, or the receiver's if the event had none. */
   readonly clock: number;
-  /** Unix seconds here. */
+  /** Local time at which the event was received, in Unix seconds. */
   readonly local_received: number;
 }
 
@@ -26,18 +26,20 @@ export type EventHandler = (event: ReceivedEvent) => void;
 export interface EventReceiverOptions {
   readonly subscriber: SubscriberPort;
   readonly channels: FanoutChannels;
-  /** Setting `event_exchange`. */
+  /** The `event_exchange` setting. */
   readonly exchange: string;
-  /** Content types of events. */
+  /** The content types that are accepted for events. */
   readonly accept: ReadonlySet<string>;
   readonly maxBytes: number;
   readonly logger: Logger;
   readonly clock?: LamportClock;
-  /** By type; `*` for those without one of their own. */
+  /** Handlers by event type. The `*` handler receives events that have no specific handler. */
   readonly handlers: Readonly<Record<string, EventHandler>>;
-  /** Which types, with dots for dashes: `worker.#`. @defaultValue `#` */
+  /**
+   * Routing key pattern that selects event types, with dots instead of dashes, such as `worker.#`. @defaultValue `#`
+   */
   readonly routingKey?: string;
-  /** Called when it listens, first time or again: so that workers may be asked to announce themselves. */
+  /** Called after subscribing and after each reconnect, so that the caller can ask workers to announce themselves. */
   readonly onListening?: () => void;
 }
 
@@ -52,7 +54,7 @@ export class EventReceiver {
     this.#unreadable = new UnreadableEvents(options.logger);
   }
 
-  /** Settles when nothing that is published from now on is missed. */
+  /** Subscribes to events. Resolves once the subscription is active. */
   async start(): Promise<void> {
     const { subscriber, channels, exchange, routingKey = '#', onListening } = this.#options;
     subscriber.onMessage((_channel, payload) => this.#receive(payload));
@@ -82,7 +84,7 @@ export class EventReceiver {
     }
   }
 
-  /** One event, or several sent together. */
+  /** Handles a decoded message body, which is one event or an array of events. */
   #hear(body: unknown): void {
     for (const event of Array.isArray(body) ? (body as unknown[]) : [body]) {
       const received = this.#read(event);
@@ -108,7 +110,10 @@ export class EventReceiver {
     } as ReceivedEvent;
   }
 
-  /** Clients keep no time, so what they say is dated just before now. */
+  /**
+   * Returns an event's logical time and advances the local clock. `task-sent` events come from clients, which have no
+   * clock, so they get the current value minus one.
+   */
   #timeOf(type: string, clock: unknown): number {
     if (type === 'task-sent') {
       const now = Math.max(this.#clock.value, 1) - 1;

@@ -1,7 +1,7 @@
 /**
- * The cluster as its events show it: workers, tasks, counts. Counterpart: celery/events/state.py State, 5.6.3.
+ * In-memory view of workers, tasks and counters, built from events. Counterpart: celery/events/state.py State, 5.6.3.
  *
- * Memory is bounded: of tasks and workers beyond the limits those first seen go.
+ * Memory use is bounded: above `maxTasks` or `maxWorkers`, the oldest entries are evicted.
  */
 import { idText } from '../protocol/typed-ids.ts';
 import { eventGroup } from './event.ts';
@@ -10,36 +10,36 @@ import { MonitoredWorker } from './monitored-worker.ts';
 import type { ReceivedEvent } from './receiver.ts';
 
 export interface ClusterStateOptions {
-  /** @defaultValue 10000 */
+  /** Maximum number of tasks to keep. @defaultValue 10000 */
   readonly maxTasks?: number;
-  /** @defaultValue 5000 */
+  /** Maximum number of workers to keep. @defaultValue 5000 */
   readonly maxWorkers?: number;
-  /** Called before each event is taken in. */
+  /** Called before each event is applied. */
   readonly onEvent?: (state: ClusterState, event: ReceivedEvent) => void;
-  /** A worker was seen for the first time, or started. */
+  /** Called when a worker comes online or is seen for the first time. */
   readonly onNodeJoin?: (worker: MonitoredWorker) => void;
-  /** A worker said that it goes. */
+  /** Called when a worker reports that it is going offline. */
   readonly onNodeLeave?: (worker: MonitoredWorker) => void;
 }
 
 export class ClusterState {
   eventCount = 0;
-  /** Tasks received. */
+  /** Number of `task-received` events seen. */
   taskCount = 0;
-  /** By node name; those that said that they go are out of it. */
+  /** Workers by node name. A worker is removed when it sends `worker-offline`. */
   readonly workers = new Map<string, MonitoredWorker>();
-  /** By id, in the order they were first seen. */
+  /** Tasks by ID, in the order in which they were first seen. */
   readonly tasks = new Map<string, MonitoredTask>();
   readonly #options: ClusterStateOptions;
   readonly #types = new Set<string>();
-  /** Tasks whose parent was not seen yet. */
+  /** IDs of tasks whose parent has not been seen yet, keyed by parent ID. */
   readonly #orphans = new Map<string, string[]>();
 
   constructor(options: ClusterStateOptions = {}) {
     this.#options = options;
   }
 
-  /** Takes an event in. An arrow, so that it can be handed to a receiver as it is. */
+  /** Applies an event. This is an arrow function so that it can be passed directly as an event handler. */
   readonly event = (event: ReceivedEvent): void => {
     this.eventCount += 1;
     this.#options.onEvent?.(this, event);
@@ -56,7 +56,7 @@ export class ClusterState {
     return [...this.workers.values()].filter((worker) => worker.isAlive(now));
   }
 
-  /** The latest first. */
+  /** Returns the tasks, most recent first. */
   tasksByTime(limit = Infinity): MonitoredTask[] {
     const sorted = [...this.tasks.values()].sort(
       (a, b) => b.clock - a.clock || (b.timestamp ?? 0) - (a.timestamp ?? 0),
@@ -76,12 +76,12 @@ export class ClusterState {
       .slice(0, limit);
   }
 
-  /** Every task name seen, sorted. */
+  /** Returns all task names seen so far, sorted. */
   taskTypes(): string[] {
     return [...this.#types].sort();
   }
 
-  /** Forgets tasks: those that are done, or all. */
+  /** Removes finished tasks, or all tasks if `readyOnly` is false. */
   clearTasks(readyOnly = true): void {
     for (const [uuid, task] of this.tasks) if (!readyOnly || task.isReady) this.tasks.delete(uuid);
     this.#orphans.clear();

@@ -1,6 +1,6 @@
 /**
- * Events that nobody can read. Who sends one sends many, thousands a second perhaps: the first is told, and then one in a
- * thousand.
+ * Logs events that cannot be decoded. A faulty sender can produce thousands per second, so only the first and then
+ * every 1,000th is logged.
  */
 import type { Logger } from '../log.ts';
 
