@@ -1,6 +1,7 @@
 /**
- * What celeriac logs through. Counterparts: celery/app/log.py and celery/utils/log.py, 5.6.3. A call below the level
- * costs one comparison; text that is dear to make is made only after asking isEnabled.
+ * celeriac's logger. Counterparts: celery/app/log.py and celery/utils/log.py, 5.6.3.
+ *
+ * A call below the log level costs one comparison. Callers check `isEnabled` before they build an expensive message.
  */
 
 import { lineStyle, wantsColour, type Templates } from './log/format.ts';
@@ -14,11 +15,15 @@ export { type LogLevel, type LogMethod } from './log/levels.ts';
 export { SAID } from './log/normalize-args.ts';
 export { HIDDEN, sentences } from './log/celery-log-lines.ts';
 
-/** Beside the text, and printed behind it; `error` (an Error) stands with its stack under the line. */
+/**
+ * Structured fields, printed after the log message. An Error in the `error` field is printed with its stack on the
+ * following lines.
+ */
 export type LogFields = Readonly<Record<string, unknown>>;
 
 /**
- * Loggers of celeriac's own take what was thrown in either place, too: `logger.error(error)`, `logger.error('x', error)`.
+ * A logger. celeriac's built-in loggers also accept an error as either argument: `logger.error(error)` or
+ * `logger.error('x', error)`.
  */
 export interface Logger {
   debug(message: string, fields?: LogFields): void;
@@ -26,62 +31,77 @@ export interface Logger {
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
   critical(message: string, fields?: LogFields): void;
-  /** A logger that adds these fields to each line; with `task_name` and `task_id` it writes in the format for tasks. */
+  /**
+   * Returns a logger that adds these fields to every line. If they include `task_name` and `task_id`, it uses the task
+   * log format.
+   */
   child(fields: LogFields): Logger;
-  /** Whether lines of this level are written; ask before making a dear text. */
+  /** Returns true if this level is logged. Check it before building an expensive message. */
   isEnabled(level: LogMethod): boolean;
 }
 
-/** The logger createLogger makes, which its owner ends. */
+/** The logger returned by `createLogger`. The caller is responsible for closing it. */
 export interface RootLogger extends Logger {
   setLevel(level: LogLevel | number): void;
-  /** Writes what is pending and closes the log file. Idempotent. */
+  /** Flushes pending lines and closes the log file. Idempotent. */
   close(): Promise<void>;
 }
 
 export interface LogOptions extends Templates {
-  /** Lines below are dropped. Celery's names in any case, or Python's numbers. @defaultValue 'warning' */
+  /** Minimum level to log: a Celery level name (case-insensitive) or a Python level number. @defaultValue 'warning' */
   readonly level?: LogLevel | Uppercase<LogLevel> | number;
-  /** The level of loggers of tasks, those with `task_name` and `task_id`. @defaultValue the level */
+  /**
+   * Minimum level for task loggers, which have the fields `task_name` and `task_id`. @defaultValue the value of `level`
+   */
   readonly taskLevel?: string | number;
-  /** A file to append to. @defaultValue the standard error, as Celery */
+  /** Path of a log file to append to. @defaultValue stderr, as in Celery */
   readonly file?: string;
-  /** Rotates the file before it grows beyond this size. @defaultValue 0: never */
+  /** Rotates the log file before it exceeds this size in bytes. @defaultValue 0 (no rotation) */
   readonly maxBytes?: number;
-  /** How many rotated files are kept: `file.1` is the newest. @defaultValue 5 */
+  /** Number of rotated files to keep. `file.1` is the newest. @defaultValue 5 */
   readonly backupCount?: number;
-  /** false: never colours. Else on a terminal only, and never against NO_COLOR. @defaultValue true */
+  /**
+   * Set to false to disable colors. Otherwise colors are used if the output is a terminal and NO_COLOR is not
+   * set. @defaultValue true
+   */
   readonly color?: boolean;
-  /** %(processName)s. @defaultValue 'MainProcess' */
+  /** The value of `%(processName)s` in log formats. @defaultValue 'MainProcess' */
   readonly processName?: string;
-  /** Instead of the standard error. */
+  /** A stream to write to instead of stderr. */
   readonly stream?: NodeJS.WritableStream & { readonly isTTY?: boolean };
 }
 
-/** @throws ConfigError for an unknown level, an unknown name in a format, or a file that cannot be written. */
+/**
+ * Creates a logger.
+ *
+ * @throws ConfigError if the level is unknown, a format contains a misspelled name, or the file is not writable.
+ */
 export function createLogger(options: LogOptions = {}): RootLogger {
   return new CeleriacRootLogger(options);
 }
 
-/** Among the fields of a logger: whose lines they are, where another process writes them for it. Never printed itself. */
+/**
+ * Key of a log field that identifies the originating process when another process writes the line on its behalf. It is
+ * not printed as a field.
+ */
 export const PROCESS = Symbol('celeriac.process');
 
 export interface LogProcess {
-  /** %(processName)s. */
+  /** The value of `%(processName)s` in log formats. */
   readonly name: string;
-  /** %(process)s. */
+  /** The value of `%(process)s` in log formats. */
   readonly pid: number;
 }
 
-/** The writing end that a logger and all its children share. */
+/** The output shared by a logger and all its child loggers. */
 class Sink {
   threshold: number;
-  /** Log level of task loggers; null: the same as `threshold`. */
+  /** Log level of task loggers, or null to use `threshold`. */
   readonly taskThreshold: number | null;
   readonly #processName: string;
   readonly #output: Output;
   readonly #writer: LogWriter;
-  /** Lines that found no room. */
+  /** Number of lines dropped because the output buffer was full. */
   #lost = 0;
   #closed: Promise<void> | undefined;
 
@@ -95,7 +115,10 @@ class Sink {
     this.#writer = new LogWriter(style, this.#output);
   }
 
-  /** Once closed, lines are dropped: what is told at the very end must not end the process in its own way. */
+  /**
+   * Writes a line. After `close()`, lines are silently dropped, so that logging during shutdown cannot crash the
+   * process.
+   */
   write(level: LogMethod, message: string, fields: LogFields, isTask: boolean): void {
     if (this.#closed !== undefined) return;
     if (!this.#output.hasRoom) {
@@ -173,7 +196,7 @@ class CeleriacLogger implements Logger {
     return (this.#isTask ? this.sink.taskThreshold : null) ?? this.sink.threshold;
   }
 
-  /** `message` and `given` may be anything: programs in JavaScript call this. */
+  /** The arguments are typed `unknown` because JavaScript callers can pass any value. */
   #write(level: LogMethod, message: unknown, given: unknown): void {
     const fields = readFields(message, given);
     const all = this.#hasFields ? { ...this.#fields, ...fields } : fields;

@@ -1,11 +1,14 @@
-/** What the adapters of other packages' loggers have in common. */
+/** Code shared by the adapters for third-party loggers (winston and pino). */
 import type { LogFields, Logger } from '../log.ts';
 import { readFields, readMessage } from './normalize-args.ts';
 import type { LogMethod } from './levels.ts';
 
 type Write = (method: LogMethod, message: string, fields: object, error: unknown) => void;
 
-/** The methods by level: whatever a program gives them, `write` gets a text, and the error apart from the other fields. */
+/**
+ * Creates one log method per level. Each method normalizes its arguments and calls `write` with a string message, the
+ * fields, and the error as a separate argument.
+ */
 export function methodsOver(write: Write): Pick<Logger, LogMethod> {
   const methodOf =
     (method: LogMethod) =>

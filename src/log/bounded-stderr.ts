@@ -1,17 +1,19 @@
 /**
- * Standard error for the log, which may be a pipe whose reader is slow. What the reader has not taken yet waits in the
- * memory of this process, so it is bounded: further lines are counted instead of kept. And it has to leave before the
- * process ends, since process.exit() waits for nothing.
+ * A bounded buffer in front of stderr, which may be a pipe with a slow reader. Unread output accumulates in this
+ * process's memory, so once the buffer is full, further lines are counted and dropped. The buffer must be flushed
+ * before exit, because `process.exit()` does not wait for pending writes.
  */
 import { Writable } from 'node:stream';
 import { setTimeout } from '../util/async/timers.ts';
 
-/** Lines of some minutes under load. */
+/** Default buffer size, enough for a few minutes of logging under load. */
 const MOST_WAITING_BYTES = 8 * 1024 * 1024;
-/** The reader of a process that ends has as long for each line. */
+/** On exit, flushing stops if the reader consumes no line for this long. */
 const STANDSTILL_MS = 3_000;
 
-/** Marks a stream whose errors are handled, for all copies of this module in the process. */
+/**
+ * Marks a stream that already has an error handler. The symbol is shared by all copies of this module in the process.
+ */
 const SILENCED = Symbol.for('celeriac.silenced');
 
 export class PatientOutput extends Writable {
@@ -26,18 +28,24 @@ export class PatientOutput extends Writable {
     this.#mostBytes = mostBytes;
     if (!Reflect.has(target, SILENCED)) {
       Reflect.set(target, SILENCED, true);
-      // A reader that has gone is no reason to end the process.
+      // Ignore errors such as EPIPE: a closed reader must not crash the process.
       target.on('error', () => undefined);
     }
   }
 
-  /** Once it was full, only when half of it has left: what is missing is told of in one place, not between all lines. */
+  /**
+   * True if the buffer accepts more lines. A full buffer must drain to half first, so that dropped lines form one gap
+   * with one warning.
+   */
   get hasRoom(): boolean {
     this.#isFull = this.writableLength >= (this.#isFull ? this.#mostBytes / 2 : this.#mostBytes);
     return !this.#isFull;
   }
 
-  /** One at a time, so that what waits is counted here. A reader that has gone is no reason to fail. */
+  /**
+   * Forwards one chunk at a time, so that the backlog stays in this stream, where it is measured. Write errors are
+   * ignored.
+   */
   override _write(chunk: string | Buffer, _encoding: BufferEncoding, done: () => void): void {
     let isDone = false;
     const next = (): void => {
@@ -47,11 +55,12 @@ export class PatientOutput extends Writable {
       done();
     };
     this.#target.write(chunk, next);
-    // Most often it has left already. Lines of one turn of the event loop must not wait for the next: a crash may come first.
+    // The write usually completes synchronously. Continue right away in that case, because lines delayed to the next
+    // tick would be lost in a crash.
     if ((this.#target as Partial<Writable>).writableLength === 0) next();
   }
 
-  /** Settles when all has left, or the reader stands still. */
+  /** Ends the stream. Resolves when all output is flushed, or when the reader makes no progress within the timeout. */
   async finish(standstillMs = STANDSTILL_MS): Promise<void> {
     const finished = new Promise<void>((resolve) => {
       this.end(() => resolve());

@@ -1,90 +1,98 @@
 /**
- * Celery's log sentences, the words people grep for and parsers look at: the formats of celery/app/trace.py,
- * celery/worker/consumer/*.py, celery/worker/request.py, celery/worker/control.py and celery/apps/worker.py, 5.6.3.
- * Callers on the hot path ask `logger.isEnabled` first, so that no string is made for nothing.
+ * Celery's log messages, kept verbatim because people grep for them and parsers depend on them. The formats are from
+ * celery/app/trace.py, celery/worker/consumer/*.py, celery/worker/request.py, celery/worker/control.py and
+ * celery/apps/worker.py, 5.6.3.
+ *
+ * Callers on the hot path check `logger.isEnabled` first to avoid building unused strings.
  */
 
 import { cutText } from '../util/values/cut-text.ts';
 
-/** Longest part of a message's body that is shown. Celery: consumer.py dump_body, 1024. */
+/** Maximum number of characters of a message body to log. Celery: consumer.py dump_body, 1024. */
 const BODY_SHOWN = 1_024;
 
-/** Instead of a body or a result, where `celeriac_hide_arguments` is set. */
+/** Placeholder logged instead of a message body or result when `celeriac_hide_arguments` is set. */
 export const HIDDEN = '...';
 
-/** Celery drops a message that it cannot run, and says so here. */
+/** Replaces the sentence in which Celery reports that it discarded the message. celeriac keeps such messages. */
 const KEPT = 'The message is kept as a dead letter: celeriac dead-letter list.';
 
 export const sentences = {
   taskReceived: (name: string, id: string) => `Task ${task(name, id)} received`,
-  /** debug */
+  /** Logged at debug level. */
   taskAccepted: (name: string, id: string, pid: number) => `Task accepted: ${task(name, id)} pid:${pid}`,
-  /** `result` as Python's repr prints it. */
+  /** `result` is the Python repr of the return value. */
   taskSucceeded: (name: string, id: string, runtimeSeconds: number, result: string) =>
     `Task ${task(name, id)} succeeded in ${runtimeSeconds}s: ${result}`,
-  /** error; `exception` as Python's repr: ValueError('x'). */
+  /** Logged at error level. `exception` is a Python repr, such as `ValueError('x')`. */
   taskFailed: (name: string, id: string, exception: string, traceback: string | null = null) =>
     withTraceback(`Task ${task(name, id)} raised unexpected: ${exception}`, traceback),
-  /** info; the task lists the error in `throws`. */
+  /** Logged at info level, for an error that the task lists in `throws`. */
   taskFailedExpectedly: (name: string, id: string, exception: string) =>
     `Task ${task(name, id)} raised expected: ${exception}`,
-  /** critical; the failure is the worker's own. */
+  /** Logged at critical level, when the error comes from the worker and not from the task. */
   taskInternalError: (name: string, id: string, exception: string, traceback: string | null = null) =>
     withTraceback(`Task ${task(name, id)} INTERNAL ERROR: ${exception}`, traceback),
-  /** `reason` as Retry prints itself: Retry in 3s: ValueError('x'). */
+  /** `reason` is the string form of a Retry, such as `Retry in 3s: ValueError('x')`. */
   taskRetried: (name: string, id: string, reason: string) => `Task ${task(name, id)} retry: ${reason}`,
   taskIgnored: (name: string, id: string) => `Task ${task(name, id)} ignored`,
   taskPaused: (name: string, id: string) => `Task ${task(name, id)} paused`,
-  /** warning; `exception` as Celery prints it: reject requeue=False: no. */
+  /** Logged at warning level. `exception` is in Celery's format, such as `reject requeue=False: no`. */
   taskRejected: (name: string, id: string, exception: string) => `Task ${task(name, id)} ${exception}`,
-  /** Celery says the same of a revoked and of an expired task. `byHeader`: the stamp that revoked it. */
+  /**
+   * Celery logs the same message for revoked and expired tasks. `byHeader` is the stamped header that matched the
+   * revoke.
+   */
   taskRevoked: (name: string, id: string, byHeader: string | null = null) =>
     `Discarding revoked task: ${task(name, id)}${byHeader === null ? '' : ` (revoked by header: ${byHeader})`}`,
   taskExpired: (name: string, id: string) => `Discarding revoked task: ${task(name, id)}`,
-  /** warning */
+  /** Logged at warning level. */
   softTimeLimit: (name: string, id: string, seconds: number) =>
     `Soft time limit (${seconds}s) exceeded for ${task(name, id)}`,
   hardTimeLimit: (name: string, id: string, seconds: number) =>
     `Hard time limit (${seconds}s) exceeded for ${task(name, id)}`,
-  /** error */
+  /** Logged at error level. */
   etaUnreadable: (eta: string, reason: string, task: string) =>
     `Couldn't convert ETA ${eta} to timestamp: ${reason}. Task: ${task}`,
 
-  /** error; an unregistered task. */
+  /** Logged at error level, for a task that is not registered. */
   unknownTask: (name: string, body: Shown, headers: string | null = null) =>
     `Received unregistered task of type '${printable(name)}'.\n${KEPT}\n\nIs the module that defines it loaded (-A, include)?\n\nbody: ${shown(body)}${
       headers === null ? '' : `\nheaders: ${headers}`
     }`,
-  /** error */
+  /** Logged at error level. */
   invalidTask: (reason: string, body: Shown) =>
     `Received invalid task message: ${printable(reason)}\n${KEPT}\n\nbody: ${shown(body)}`,
   contentDisallowed: (reason: string, body: Shown) =>
     `Received invalid task message: ${printable(reason)}\n${KEPT}\n\nbody: ${shown(body)}`,
-  /** warning; no task message at all. The first line is Celery's, which alerts match. */
+  /**
+   * Logged at warning level, for a message that is not a task message. The first line is Celery's wording, because
+   * alerts match on it.
+   */
   unknownMessage: (body: Shown) =>
     `Received and deleted unknown message.  Wrong destination?!?\n${KEPT}\n\nbody: ${shown(body)}`,
-  /** critical */
+  /** Logged at critical level. */
   decodeError: (reason: string, body: Shown) =>
     `Can't decode message body: ${printable(reason)}\n\nbody: ${shown(body)}`,
-  /** critical */
+  /** Logged at critical level. */
   ackFailed: (tag: string, reason: string) => `Couldn't ack '${tag}', reason:${reason}`,
   rejectFailed: (tag: string, reason: string) => `Couldn't reject '${tag}', reason: ${reason}`,
 
   connected: (url: string) => `Connected to ${url}`,
   pidboxConnected: (url: string) => `pidbox: Connected to ${url}.`,
-  /** error; `next` is tryingAgain, nextFailover or empty. */
+  /** Logged at error level. `next` is the result of `tryingAgain` or `nextFailover`, or an empty string. */
   cannotConnect: (url: string, reason: string, next: string) =>
     `consumer: Cannot connect to ${url}: ${reason}.\n${next}\n`,
-  /** `max`: null for ever. */
+  /** `max` is the maximum number of attempts, or null to retry forever. */
   tryingAgain: (seconds: number, attempt: number, max: number | null) =>
     `Trying again ${humanSeconds(seconds)}... (${attempt}/${max ?? 'None'})`,
-  /** critical */
+  /** Logged at critical level. */
   retryDisabled: (what: 'establish' | 're-establish', setting: string) =>
     `Retrying to ${what} a connection to the message broker after a connection loss has been disabled (${setting}=False). Shutting down...`,
-  /** critical */
+  /** Logged at critical level. */
   unrecoverable: (reason: string) => `Unrecoverable error: ${reason}`,
   nextFailover: () => 'Will retry using next failover.',
-  /** warning */
+  /** Logged at warning level. */
   connectionLost: () => 'consumer: Connection to broker lost. Trying to re-establish the connection...',
   ready: (nodename: string) => `${nodename} ready.`,
   consuming: (queue: string) => `Started consuming from ${printable(queue)}`,
@@ -97,11 +105,11 @@ export const sentences = {
   mingleComplete: () => 'mingle: sync complete',
   mingleAlone: () => 'mingle: all alone',
   gossipMissed: (nodename: string) => `missed heartbeat from ${printable(nodename)}`,
-  /** debug */
+  /** Logged at debug level. */
   gossipJoined: (nodename: string) => `${printable(nodename)} joined the party`,
   gossipLeft: (nodename: string) => `${printable(nodename)} left`,
 
-  /** warning */
+  /** Logged at warning level. */
   taskCancelled: (name: string, id: string) =>
     `Task ${task(name, id)} cannot be acknowledged after a connection loss since late acknowledgement is enabled for it.\nTerminating it instead.\n`,
   tasksRevoked: (ids: string) => `Tasks flagged as revoked: ${printable(ids)}`,
@@ -117,23 +125,23 @@ export const sentences = {
 
   beatStarting: () => 'beat: Starting...',
   beatStopping: () => 'beat: Shutting down...',
-  /** debug */
+  /** Logged at debug level. */
   beatTicking: (maxSeconds: number) => `beat: Ticking with max interval->${humanDuration(maxSeconds)}`,
-  /** debug */
+  /** Logged at debug level. */
   beatWaking: (seconds: number) => `beat: Waking up ${humanSeconds(seconds)}.`,
-  /** error */
+  /** Logged at error level. */
   beatDisconnected: (reason: string, seconds: number) =>
     `beat: Connection error: ${reason}. Trying again in ${seconds} seconds...`,
   dueTask: (entry: string, name: string) => `Scheduler: Sending due task ${entry} (${name})`,
-  /** debug */
+  /** Logged at debug level. */
   dueTaskSent: (name: string, id: string) => `${name} sent. id->${id}`,
-  /** error; the entry cannot be sent as it is. */
+  /** Logged at error level, when a schedule entry is invalid and cannot be sent. */
   dueTaskFailed: (entry: string, reason: string) => `Message Error: Couldn't apply scheduled task ${entry}: ${reason}`,
 } as const;
 
 type Shown = string | Uint8Array;
 
-/** A body cut to what a log can take, and its whole length in bytes. */
+/** Formats a message body for the log: truncated, and followed by its full size in bytes. */
 function shown(body: Shown): string {
   const bytes = typeof body === 'string' ? Buffer.byteLength(body) : body.byteLength;
   const text =
@@ -143,17 +151,17 @@ function shown(body: Shown): string {
   return `${printable(cutText(text, BODY_SHOWN))}${text.length > BODY_SHOWN ? '...' : ''} (${bytes}b)`;
 }
 
-/** What comes from somebody else: its control characters must not reach a terminal, nor make lines of their own. */
+/** Escapes control characters in untrusted input, so that it cannot control a terminal or forge log lines. */
 export function printable(text: string): string {
   return text.replace(STEERING, escaped);
 }
 
-/** The same for a text that may have several lines. */
+/** Like `printable`, but keeps newlines and tabs. */
 export function printableLines(text: string): string {
   return text.replace(STEERING, (char) => (char === '\n' || char === '\t' ? char : escaped(char)));
 }
 
-/** Control characters, line breaks of every kind, and what turns the direction of writing. */
+/** Matches control characters, all kinds of line breaks, and bidirectional text overrides. */
 const STEERING = /[^ -~\xa0-\u2027\u202f-\u2065\u206a-\uffff]/g;
 
 function escaped(char: string): string {
@@ -161,7 +169,7 @@ function escaped(char: string): string {
   return code.length > 2 ? `\\u${code}` : `\\x${code.padStart(2, '0')}`;
 }
 
-/** A task as every sentence names it. Both come from whoever sent it. */
+/** Formats a task as `name[id]`. Both values come from the sender, so they are escaped. */
 function task(name: string, id: string): string {
   return `${printable(name)}[${printable(id)}]`;
 }
@@ -177,7 +185,10 @@ const UNITS = [
   ['second', 1],
 ] as const;
 
-/** `5.00 minutes`; less than a second is "now". Celery: celery/utils/time.py humanize_seconds. */
+/**
+ * Formats a duration, such as `5.00 minutes`. Returns `now` for less than a second. Celery: celery/utils/time.py
+ * humanize_seconds.
+ */
 export function humanDuration(seconds: number): string {
   const rounded = Number(seconds.toFixed(2));
   const unit = UNITS.find(([, length]) => rounded >= length);

@@ -1,4 +1,4 @@
-/** Which loggers a program may bring: one with celeriac's methods, winston's or pino's. */
+/** A logger that an application can supply: a winston logger, a pino logger, or any object that implements `Logger`. */
 import type { Logger } from '../log.ts';
 import { fromPino, isPino, type PinoLogger } from './pino.ts';
 import { fromWinston, isWinston, type WinstonLogger } from './winston.ts';

@@ -1,22 +1,22 @@
-/** Makes a user's logger deliver the lines that it has buffered, before the process ends. */
+/** Flushes the buffered lines of a user-supplied logger before the process exits. */
 import { pause } from '../util/async/sleep.ts';
 import { within } from '../util/async/with-timeout.ts';
 import { isPino } from './pino.ts';
 import type { UsersLogger } from './custom-logger.ts';
 import { isWinston } from './winston.ts';
 
-/** The longest wait for the transports. */
+/** Maximum time to wait for the logger's transports. */
 const FLUSH_MS = 2000;
 const POLL_MS = 20;
 
-/** A logger of winston's is a stream that feeds its transports. */
+/** The stream interface of a winston logger, which pipes lines to its transports. */
 interface WinstonStream extends NodeJS.WritableStream {
   readonly writableLength: number;
   readonly readableLength: number;
   readonly transports: readonly { flush?(): unknown }[];
 }
 
-/** Never rejects, and settles within FLUSH_MS. A logger of winston's is closed afterwards. */
+/** Flushes the logger. Resolves within FLUSH_MS and never rejects. A winston logger is also closed. */
 export function flushUsersLogger(logger: UsersLogger): Promise<void> {
   return within(FLUSH_MS, flush(logger));
 }
@@ -31,13 +31,14 @@ async function endWinston(winston: WinstonStream): Promise<void> {
   const deadline = performance.now() + FLUSH_MS;
   const ioBefore = pendingIo();
   const { transports } = winston;
-  // A line that the program logs after the end must not crash the process.
+  // Logging after `end()` emits an error, which must not crash the process.
   winston.on('error', () => undefined);
-  // `end` would close the transports while lines still wait for a slow one.
+  // Drain first, because `end()` would close the transports while lines are still queued for a slow transport.
   while (winston.writableLength + winston.readableLength > 0 && performance.now() < deadline) await pause(POLL_MS);
   await new Promise<void>((resolve) => winston.end(resolve));
   await Promise.allSettled(transports.map(async (transport) => transport.flush?.()));
-  // winston calls `close` of each transport and does not wait for it. Many send their last batch there.
+  // winston does not await each transport's `close()`, where many transports send their last batch. Wait for that I/O
+  // to finish.
   do await pause(POLL_MS);
   while (pendingIo() > ioBefore && performance.now() < deadline);
 }

@@ -1,7 +1,8 @@
 /**
- * Log lines as Celery writes them, so that existing parsers read them. Counterpart: DEFAULT_PROCESS_LOG_FMT and
- * DEFAULT_TASK_LOG_FMT of celery/app/defaults.py, ColorFormatter of celery/utils/log.py, 5.6.3. A template is taken apart
- * once; each line is then joined from its pieces.
+ * Formats log lines like Celery, so that existing log parsers keep working. Counterparts: DEFAULT_PROCESS_LOG_FMT and
+ * DEFAULT_TASK_LOG_FMT in celery/app/defaults.py, ColorFormatter in celery/utils/log.py, 5.6.3.
+ *
+ * Each template is parsed once, and lines are built by concatenating its pieces.
  */
 
 import type { format as winstonFormat, Logform } from 'winston';
@@ -15,32 +16,35 @@ import { strftime } from './strftime.ts';
 const PROCESS_FORMAT = '[%(asctime)s: %(levelname)s/%(processName)s] %(message)s';
 const TASK_FORMAT = '[%(asctime)s: %(levelname)s/%(processName)s] %(task_name)s[%(task_id)s]: %(message)s';
 
-/** What winston calls an `info`. */
+/** One log entry. winston calls this an `info` object. */
 export interface LogRecord {
   readonly timeMs: number;
   readonly level: LogMethod;
   readonly message: string;
-  /** What the logger and the call know beside the text; `error` is an Error whose stack follows the line. */
+  /** Structured fields from the logger and the log call. `error` is an Error whose stack is printed after the line. */
   readonly fields: Readonly<Record<string, unknown>>;
   readonly processName: string;
   readonly pid: number;
-  /** Whether a task says it: whatever that is, it stays on one line. */
+  /** True if a task logged this record. Line breaks in its message are then escaped. */
   readonly isTask: boolean;
 }
 
 type Render = (record: LogRecord) => string;
 
-/** Where winston's formats leave the finished line. */
+/** The property in which winston formats store the formatted line. */
 export const LINE = Symbol.for('message');
 
 export interface Templates {
-  /** 'json', or a template in Python's %-style (`worker_log_format`). @defaultValue Celery's */
+  /** `'json'`, or a Python %-style template (`worker_log_format`). @defaultValue Celery's format */
   readonly format?: string;
-  /** The same for lines of running tasks (`worker_task_log_format`); ignored with 'json'. @defaultValue Celery's */
+  /**
+   * Template for lines logged by tasks (`worker_task_log_format`). Ignored if `format` is `'json'`. @defaultValue
+   * Celery's task format
+   */
   readonly taskFormat?: string;
-  /** How `%(asctime)s` is written, in the words of strftime (`worker_log_datefmt`). @defaultValue with milliseconds */
+  /** strftime format for `%(asctime)s` (`worker_log_datefmt`). @defaultValue date and time with milliseconds */
   readonly dateFormat?: string | null;
-  /** The same for lines of running tasks (`worker_task_log_datefmt`). */
+  /** strftime format for `%(asctime)s` in lines logged by tasks (`worker_task_log_datefmt`). */
   readonly taskDateFormat?: string | null;
 }
 
@@ -49,7 +53,7 @@ export interface LineStyle {
   readonly isColoured: boolean;
 }
 
-/** @throws ConfigError for a mistyped name in a template */
+/** @throws ConfigError if a template contains a misspelled attribute name. */
 export function lineStyle(templates: Templates, wantsColours: boolean): LineStyle {
   if (templates.format === 'json') return { render: jsonFormat, isColoured: false };
   const ofProcess = textFormat(templates.format ?? PROCESS_FORMAT, templates.dateFormat);
@@ -57,7 +61,7 @@ export function lineStyle(templates: Templates, wantsColours: boolean): LineStyl
   return { render: (record) => (record.isTask ? ofTask : ofProcess)(record), isColoured: wantsColours };
 }
 
-/** Celery's lines as a format of winston. */
+/** Creates a winston format that produces Celery's log lines. */
 export function celeryFormat(format: typeof winstonFormat, { render, isColoured }: LineStyle): Logform.Format {
   const text = format.printf((info) => render(info as unknown as LogRecord));
   return isColoured ? format.combine(text, format(colourLine)()) : text;
@@ -92,12 +96,15 @@ function attributeNamed(name: string): ((record: LogRecord) => string) | undefin
   throw new ConfigError(`log format: %(${name}) is not known; did you mean %(${meant})?`);
 }
 
-/** What Python's logging knows of its own code, which has no counterpart here. */
+/** Attributes of Python log records that have no equivalent here. They are printed as `-`. */
 const OF_PYTHON = new Set(
   'exc_info exc_text filename funcName lineno module pathname relativeCreated stack_info taskName thread'.split(' '),
 );
 
-/** What a project's filters add in Python, such as `request_id`, can be a field of the logger here. */
+/**
+ * Returns a renderer for a custom attribute such as `request_id`. Python projects add these with logging filters; here
+ * the value comes from the log fields.
+ */
 function fieldNamed(name: string): (record: LogRecord) => string {
   return ({ fields }) => {
     const value = Object.hasOwn(fields, name) ? fields[name] : undefined;
@@ -106,9 +113,11 @@ function fieldNamed(name: string): (record: LogRecord) => string {
 }
 
 /**
- * A renderer for `worker_log_format` or `worker_task_log_format`: Python's %-style with names.
- * @param dateFormat - of `%(asctime)s`, `worker_log_datefmt`; null: with milliseconds, as Python's logging has it
- * @throws ConfigError for a name that is another one mistyped. An unknown one stands for a field, or `-`.
+ * Compiles `worker_log_format` or `worker_task_log_format`, a Python %-style template with named attributes. An unknown
+ * name prints the log field of that name, or `-`.
+ *
+ * @param dateFormat - format of `%(asctime)s` (`worker_log_datefmt`). Null selects Python's default, with milliseconds.
+ * @throws ConfigError if a name looks like a misspelling of a known attribute.
  */
 function textFormat(template: string, dateFormat: string | null = null): Render {
   const pieces: ((record: LogRecord) => string)[] = [];
@@ -140,12 +149,15 @@ function textFormat(template: string, dateFormat: string | null = null): Render 
   };
 }
 
-/** Of several lines, of which only the first begins as lines of a log do, and none steers a terminal. */
+/**
+ * Sanitizes a multi-line message: escapes control characters, and indents continuation lines that could be mistaken for
+ * a new log entry.
+ */
 function continued(text: string): string {
   return printableLines(text).replace(/\n(?=[[\d])/g, '\n  ');
 }
 
-/** One JSON object a line, for log collectors. */
+/** Renders one JSON object per line, for log collectors. */
 const jsonFormat: Render = ({ timeMs, level, message, fields, processName, pid }) => {
   const { error, ...rest } = fields;
   const line = {
@@ -157,11 +169,11 @@ const jsonFormat: Render = ({ timeMs, level, message, fields, processName, pid }
     ...rest,
     ...(error === undefined ? {} : { error: errorText(error) }),
   };
-  // JSON leaves those control characters as they are that begin a sequence on their own.
+  // JSON does not escape DEL and the C1 control characters, some of which start a terminal escape sequence.
   return fieldsToJson(line).replace(/[\x7f-\x9f]/g, (char) => `\\u00${char.charCodeAt(0).toString(16)}`);
 };
 
-/** Celery's colours: by level, the whole line. */
+/** Celery's ANSI color for each level. It applies to the whole line. */
 const COLOURS: Readonly<Partial<Record<LogMethod, string>>> = {
   debug: '\x1b[1;34m',
   warn: '\x1b[1;33m',
@@ -169,14 +181,17 @@ const COLOURS: Readonly<Partial<Record<LogMethod, string>>> = {
   critical: '\x1b[1;35m',
 };
 
-/** Not winston's `colorize`, whose table of colours is shared with the program's own loggers. */
+/**
+ * Colors a line by level. winston's `colorize` is not used because its color table is shared with the application's
+ * loggers.
+ */
 function colourLine(info: Logform.TransformableInfo): Logform.TransformableInfo {
   const colour = COLOURS[info.level as LogMethod];
   if (colour !== undefined) info[LINE] = `${colour}${String(info[LINE])}\x1b[0m`;
   return info;
 }
 
-/** Whether a stream is a terminal that wants colours: no-color.org, and TERM=dumb. */
+/** Returns true if the stream is a terminal and colors are not disabled by NO_COLOR (no-color.org) or TERM=dumb. */
 export function wantsColour(stream: { readonly isTTY?: boolean }, env: NodeJS.ProcessEnv = process.env): boolean {
   return stream.isTTY === true && !env.NO_COLOR && env.TERM !== 'dumb';
 }
@@ -184,7 +199,7 @@ export function wantsColour(stream: { readonly isTTY?: boolean }, env: NodeJS.Pr
 let second = NaN;
 let secondText = '';
 
-/** `2026-11-22 01:12:21,123`, local time. */
+/** Formats a timestamp in local time, such as `2026-11-22 01:12:21,123`. */
 export function asctime(timeMs: number): string {
   const ofSecond = Math.floor(timeMs / 1000);
   if (ofSecond !== second) {

@@ -1,17 +1,17 @@
-/** Celery's log levels: Python's logging, by name or number. */
+/** Celery's log levels, with the names and numbers of Python's `logging` module. */
 
 import { ConfigError } from '../errors.ts';
 
-/** What `-l` takes, in any case. */
+/** A log level name, as accepted by `-l` (case-insensitive). */
 export type LogLevel = 'debug' | 'info' | 'warning' | 'error' | 'critical' | 'fatal';
 
-/** The methods of a Logger. */
+/** The names of a Logger's logging methods. */
 export type LogMethod = 'debug' | 'info' | 'warn' | 'error' | 'critical';
 
-/** Python's numbers; the higher, the graver. */
+/** Python's numeric log levels. A higher number is more severe. */
 export const SEVERITY: Readonly<Record<LogMethod, number>> = { debug: 10, info: 20, warn: 30, error: 40, critical: 50 };
 
-/** As `%(levelname)s` prints them. */
+/** Level names as printed by `%(levelname)s`. */
 export const LEVEL_NAMES: Readonly<Record<LogMethod, string>> = {
   debug: 'DEBUG',
   info: 'INFO',
@@ -30,7 +30,7 @@ const BY_NAME: ReadonlyMap<string, number> = new Map([
   ['FATAL', 50],
 ]);
 
-/** The number of a level's name, or the number itself. @throws ConfigError for an unknown name. */
+/** Converts a level name to its number. Numbers are returned unchanged. @throws ConfigError if the name is unknown. */
 export function severityOf(level: string | number): number {
   if (typeof level === 'number') return level;
   const severity = BY_NAME.get(level.toUpperCase());

@@ -1,6 +1,6 @@
 /**
- * What a program gives a logger, made fit for a line: any error or value in any place, as JavaScript passes it. Nothing
- * here throws, since a line that cannot be written would cost the task that says it.
+ * Normalizes logger arguments, since JavaScript callers can pass any value or error in any position. These functions
+ * never throw, because a failed log call would fail the task that made it.
  */
 import { isNativeError } from 'node:util/types';
 import { cutText } from '../util/values/cut-text.ts';
@@ -9,26 +9,28 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const UNPRINTABLE = '[unprintable]';
 const MOST_CAUSES = 5;
-/** Of one field in a line of text. The stack of an error and of what caused it has room. */
+/** Maximum length of one field in a plain-text line. It is large enough for an error's stack and its causes. */
 const LONGEST_FIELD = 8_192;
 
-/** Fields that lines of text have in a place of their own, or not at all. */
+/** Fields that are not appended to plain-text lines, because the template prints them elsewhere or omits them. */
 const PLACED: ReadonlySet<string> = new Set(['error', 'task_id', 'task_name', 'correlation_id', 'trace_id']);
 
-/** Among fields: the text says all, so they are for JSON only. */
+/** Marks a fields object whose content is already in the message. Such fields are written only in JSON output. */
 export const SAID = Symbol('celeriac.said');
 
-/** Among fields: the error that the text already describes. Only pino gets it, as `err`. */
+/** Key of a log field that contains an error the message already describes. Only pino receives it, as `err`. */
 export const DESCRIBED = Symbol('celeriac.described');
 
-/** An error of another process, made anew. Loggers show the name of its class, so the class has the given name. */
+/**
+ * Recreates an error from another process. Loggers print the class name, so the error gets a class with the given name.
+ */
 export function rebuiltError(name: string, message: string, stack: string | null): Error {
   const Rebuilt = Object.defineProperty(class extends Error {}, 'name', { value: name });
   Rebuilt.prototype.name = name;
   return Object.assign(new Rebuilt(message), { stack: stack ?? `${name}: ${message}` });
 }
 
-/** The name and message of what was thrown, for `rebuiltError`. */
+/** Returns the name and message of a thrown value, for use with `rebuiltError`. */
 export function errorHead(thrown: unknown): [name: string, message: string] {
   try {
     return isError(thrown) ? [readMessage(thrown.name), readMessage(thrown.message)] : ['Error', readMessage(thrown)];
@@ -37,13 +39,15 @@ export function errorHead(thrown: unknown): [name: string, message: string] {
   }
 }
 
-/** The text of a line: `logger.error(error)` gives an error instead. */
+/** Converts the message argument to a string. It may be an Error, as in `logger.error(error)`, or any other value. */
 export function readMessage(message: unknown): string {
   if (typeof message === 'string') return message;
   return isError(message) ? shortText(message) : (toJson(message) ?? String(message));
 }
 
-/** What stands beside the text: `logger.error('x', error)` gives an error, and a program without types anything. */
+/**
+ * Converts the fields argument to an object. It may be an Error, as in `logger.error('x', error)`, or any other value.
+ */
 export function readFields(message: unknown, given: unknown): Fields {
   const fields = namedFields(given);
   return isError(message) && fields.error === undefined ? { ...fields, error: message } : fields;
@@ -57,7 +61,10 @@ function namedFields(given: unknown): Fields {
   return typeof given === 'object' && !Array.isArray(given) ? (given as Fields) : { value: given };
 }
 
-/** One JSON object. A field that contains itself, or whose toJSON throws, hides no other. */
+/**
+ * Serializes fields as a JSON object. If one field is circular or its `toJSON` throws, the other fields are still
+ * included.
+ */
 export function fieldsToJson(fields: Fields): string {
   try {
     return JSON.stringify(fields, replaced);
@@ -70,7 +77,7 @@ export function fieldsToJson(fields: Fields): string {
   }
 }
 
-/** ` order=17 customer="Ann Lee"`: what a line of text says behind its message. */
+/** Formats fields as the suffix of a plain-text line, such as ` order=17 customer="Ann Lee"`. */
 export function fieldsToText(fields: Fields): string {
   let text = '';
   if (SAID in fields) return text;
@@ -84,7 +91,7 @@ export function fieldsToText(fields: Fields): string {
   return text;
 }
 
-/** An error with its stack and what caused it; anything else thrown as text. */
+/** Formats an error with its stack and its chain of causes. Other thrown values are converted to a string. */
 export function errorText(thrown: unknown): string {
   if (!isError(thrown)) return readMessage(thrown);
   try {
@@ -108,7 +115,7 @@ function fieldToJson(fields: Fields, name: string): string | undefined {
   }
 }
 
-/** undefined for what JSON leaves out, as functions. */
+/** Serializes a value without throwing. Returns undefined for values that JSON omits, such as functions. */
 function toJson(value: unknown): string | undefined {
   try {
     return JSON.stringify(value, replaced);
@@ -117,7 +124,7 @@ function toJson(value: unknown): string | undefined {
   }
 }
 
-/** JSON knows no bigint, and shows an error as {}. */
+/** JSON replacer for bigints, which JSON does not support, and for errors, which would become `{}`. */
 function replaced(_name: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
   return isError(value) ? errorText(value) : value;

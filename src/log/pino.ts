@@ -1,4 +1,4 @@
-/** A logger of pino's in the place of celeriac's own, as winston.ts has it for winston. */
+/** Adapts a pino logger to celeriac's Logger interface. winston.ts does the same for winston. */
 import type { Logger } from '../log.ts';
 import { methodsOver } from './adapter.ts';
 import { DESCRIBED } from './normalize-args.ts';
@@ -28,7 +28,7 @@ export function fromPino(pino: PinoLogger): Logger {
   const levelOf = (method: LogMethod): Exclude<LogMethod, 'critical'> | 'fatal' =>
     method === 'critical' ? 'fatal' : method;
   return {
-    // Pino writes an `err` with its type and stack.
+    // pino serializes the `err` field with its type and stack.
     ...methodsOver((method, message, fields, error) => {
       const { [DESCRIBED]: described, ...others } = fields as { readonly [DESCRIBED]?: Error };
       const err = error ?? described;

@@ -1,6 +1,8 @@
 /**
- * worker_redirect_stdouts: what tasks print goes to the log, line by line. Counterpart: LoggingProxy of celery/utils/log.py,
- * 5.6.3. Whoever has to write past it, the log itself first of all, takes `originals`.
+ * Implements `worker_redirect_stdouts`, which sends stdout and stderr to the log line by line. Counterpart:
+ * LoggingProxy in celery/utils/log.py, 5.6.3.
+ *
+ * Code that must bypass the redirect, including the logger itself, writes to the `Originals` streams.
  */
 import { StringDecoder } from 'node:string_decoder';
 import type { LogFields, Logger, LogMethod } from '../log.ts';
@@ -9,25 +11,27 @@ type Write = typeof process.stdout.write;
 
 export interface Originals {
   readonly stdout: (text: string) => void;
-  /** For the log, which writes here where it has no file. */
+  /** The real stderr. The logger writes to it if no log file is configured. */
   readonly stderr: NodeJS.WritableStream & { readonly isTTY?: boolean };
 }
 
-/** Longer without a line's end is cut there. */
+/** Output without a newline is logged once it exceeds this length. */
 const LONGEST = 64 * 1024;
 
 export function keepOriginals(): Originals {
   const { stdout, stderr } = process;
   const write = stderr.write.bind(stderr);
-  // A stream that is standard error in all but `write`, which will be another's.
+  // Create a view of stderr that keeps the original `write`, which the redirect will replace.
   const original = Object.create(stderr, { write: { value: write } }) as NodeJS.WritableStream;
   const print = stdout.write.bind(stdout);
   return { stdout: (text) => void print(text), stderr: original };
 }
 
 /**
- * @param fields - of the line that is printed right now
- * @returns what takes it back: the last words of a command are none for the log.
+ * Redirects stdout and stderr to the logger.
+ *
+ * @param fields - returns the log fields for the line being printed.
+ * @returns a function that undoes the redirect, so that a command's final output does not go to the log.
  */
 export function redirectToLog(logger: Logger, level: LogMethod, fields: () => LogFields): () => void {
   const undo = [process.stdout, process.stderr].map((stream) => {
@@ -39,7 +43,7 @@ export function redirectToLog(logger: Logger, level: LogMethod, fields: () => Lo
 }
 
 function lineWriter(log: (line: string) => void): Write {
-  // A character of several bytes may come in two chunks.
+  // A multi-byte character may be split across two chunks.
   const decoder = new StringDecoder();
   let rest = '';
   const write = (chunk: Uint8Array | string, encoding?: unknown, callback?: unknown): boolean => {

@@ -1,4 +1,4 @@
-/** Dates in the words of Python's `time.strftime`, in local time and English: `worker_log_datefmt`. */
+/** Implements Python's `time.strftime` for `worker_log_datefmt`, in local time and with English names. */
 
 const DAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday'];
 const MONTHS = [
@@ -10,19 +10,19 @@ const DAY_MS = 86_400_000;
 const two = (value: number, fill = '0'): string => String(value).padStart(2, fill);
 const hour12 = (date: Date): number => date.getHours() % 12 || 12;
 
-/** From 0. By the calendar: a day on which clocks change has other hours. */
+/** Returns the zero-based day of the year. It uses UTC dates because local days vary in length at DST changes. */
 function dayOfYear(date: Date): number {
   const midnight = Date.UTC(date.getFullYear(), date.getMonth(), date.getDate());
   return Math.round((midnight - Date.UTC(date.getFullYear(), 0, 1)) / DAY_MS);
 }
 
-/** Year and number of the week by ISO 8601, whose weeks belong to the year of their Thursday. */
+/** Returns the ISO 8601 week number and year. A week belongs to the year that contains its Thursday. */
 function isoWeek(date: Date): { readonly year: number; readonly week: number } {
   const thursday = new Date(date.getFullYear(), date.getMonth(), date.getDate() - ((date.getDay() + 6) % 7) + 3);
   return { year: thursday.getFullYear(), week: Math.floor(dayOfYear(thursday) / 7) + 1 };
 }
 
-/** As +0530. */
+/** Formats the UTC offset, such as `+0530`. */
 function offset(date: Date): string {
   const minutes = -date.getTimezoneOffset();
   const all = Math.abs(minutes);
@@ -78,7 +78,7 @@ const DIRECTIVES: Readonly<Record<string, string | ((date: Date) => string)>> = 
   '%': () => '%',
 };
 
-/** What is no directive stays as it is, as in glibc. */
+/** Formats a date. Unknown directives are left unchanged, as in glibc. */
 export function strftime(format: string, date: Date): string {
   return format.replace(/%([a-zA-Z%])/g, (given: string, letter: string) => {
     const directive = Object.hasOwn(DIRECTIVES, letter) ? DIRECTIVES[letter] : undefined;

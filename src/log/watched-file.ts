@@ -1,5 +1,5 @@
 /**
- * A log file that is opened again when it was moved or removed, so that logrotate needs no signal, and that can rotate
+ * A log file that is reopened after it is moved or deleted, so that logrotate needs no signal. It can also rotate
  * itself by size. Counterparts: Python's WatchedFileHandler, which `celery worker -f` uses, and RotatingFileHandler.
  */
 
@@ -14,12 +14,12 @@ export interface Rotation {
   readonly backupCount?: number;
 }
 
-/** Not `process.stderr`, which may be redirected into this log. */
+/** Writes directly to file descriptor 2, because `process.stderr` may be redirected into this log. */
 function tellOperator(text: string): void {
   try {
     writeSync(2, `${text}\n`);
   } catch {
-    // The standard error is closed.
+    // stderr is closed, so the message cannot be reported.
   }
 }
 
@@ -30,13 +30,13 @@ export class WatchedFile {
   readonly #tell: (text: string) => void;
   #descriptor: number;
   #lookedAt = 0;
-  /** The file's size at the last look, plus what this process has written since. */
+  /** The file size at the last check, plus the bytes that this process has written since. */
   #bytes = 0;
   /** Lines lost since the file became unwritable. */
   #lost = 0;
   #cannotRotate = false;
 
-  /** Lines are written at once: none wait. */
+  /** Always true, because writes are synchronous and nothing is buffered. */
   readonly hasRoom = true;
 
   /** @throws ConfigError when the file cannot be opened for appending. */
@@ -44,7 +44,7 @@ export class WatchedFile {
     this.#maxBytes = maxBytes > 0 ? maxBytes : Infinity;
     this.#backupCount = Math.max(1, backupCount);
     this.#tell = tell;
-    // A task may change the folder of the process.
+    // Resolve the path now, because a task may change the working directory.
     this.#path = resolve(path);
     try {
       this.#descriptor = openSync(path, 'a');
@@ -53,7 +53,7 @@ export class WatchedFile {
     }
   }
 
-  /** Unbuffered: the last lines before a crash are the most wanted ones. */
+  /** Writes synchronously, so that the last lines before a crash are not lost. */
   write(text: string): void {
     try {
       if (Date.now() - this.#lookedAt >= LOOK_EVERY_MS) this.#look();
@@ -74,7 +74,7 @@ export class WatchedFile {
     closeSync(this.#descriptor);
   }
 
-  /** Opens the path again if it names another file now, and reads the size. Devices and pipes count as empty. */
+  /** Reopens the path if it now refers to a different file, and updates the size. Devices and pipes count as empty. */
   #look(): void {
     this.#lookedAt = Date.now();
     let open = fstatSync(this.#descriptor);
@@ -106,7 +106,10 @@ export class WatchedFile {
     this.#look();
   }
 
-  /** Moves files only up to the first free number, so a rotation that fails again and again overwrites no backup. */
+  /**
+   * Shifts backups only up to the first unused number, so that a repeatedly failing rotation does not overwrite
+   * backups.
+   */
   #rotate(): void {
     const nameOf = (number: number): string => (number === 0 ? this.#path : `${this.#path}.${number}`);
     let last = 1;

@@ -1,6 +1,6 @@
 /**
- * A logger of winston's in the place of celeriac's own: lines go to its transports, in its formats, where its levels let them
- * through. Known by its methods, so that winston itself is the user's and never loaded from here.
+ * Adapts a winston logger to celeriac's Logger interface. Its own transports, formats and levels apply. The logger is
+ * detected by its methods, so this file never imports winston.
  */
 import type { Logger } from '../log.ts';
 import { methodsOver } from './adapter.ts';
@@ -13,7 +13,10 @@ export interface WinstonLogger {
   isLevelEnabled(level: string): boolean;
 }
 
-/** What levels are called in winston's own sets, `npm`, `syslog` and `cli`, and in many others; the first that is there. */
+/**
+ * Candidate names for each level, covering winston's `npm`, `syslog` and `cli` sets and common custom ones. The first
+ * name that the logger defines is used.
+ */
 const NAMES: Readonly<Record<LogMethod, readonly string[]>> = {
   debug: ['debug'],
   info: ['info'],
@@ -33,9 +36,9 @@ export function fromWinston(winston: WinstonLogger): Logger {
     NAMES[method].find((name) => Object.hasOwn(winston.levels, name)) ?? method;
   return {
     ...methodsOver((method, message, fields, error) => {
-      // Winston's formats print a `stack`, and an error among the fields as {}.
+      // winston formats print a `stack` field, but would print an Error field as `{}`.
       const thrown = error instanceof Error ? { stack: error.stack } : error === undefined ? {} : { error };
-      // One object: given a text and fields, winston glues a field named `message` to the text.
+      // Pass a single object. With separate arguments, winston would append a field named `message` to the log message.
       winston.log({ ...fields, ...thrown, level: levelOf(method), message });
     }),
     child: (fields) => fromWinston(winston.child(fields)),

@@ -1,8 +1,9 @@
 /**
- * Writes the lines of a logger and its children through winston: Celery's formats (format.ts), then one transport.
+ * Writes the records of a logger and its children through winston, using Celery's formats (format.ts) and one custom
+ * transport.
  *
- * The transport is ours. winston's own `Stream` and `File` buffer without a limit if a reader or a disk stands still, and
- * `File` writes later, so that a crash loses the last lines.
+ * winston's `Stream` and `File` transports are not used because they buffer without limit when the reader or disk
+ * stalls. `File` also writes asynchronously, so a crash would lose the last lines.
  */
 import type { Logger as Winston } from 'winston';
 import { winston } from '../util/packages.cjs';
@@ -10,14 +11,14 @@ import { celeryFormat, LINE, type LineStyle, type LogRecord } from './format.ts'
 import type { LogMethod } from './levels.ts';
 
 export interface Output {
-  /** False while lines would only pile up in memory. */
+  /** False while the output's buffer is full. */
   readonly hasRoom: boolean;
   write(text: string): unknown;
-  /** Writes what is pending. */
+  /** Flushes pending output. */
   finish(): Promise<void>;
 }
 
-/** In winston, the lowest number is the gravest level. */
+/** In winston, a lower number is more severe. */
 const LEVELS: Readonly<Record<LogMethod, number>> = { critical: 0, error: 1, warn: 2, info: 3, debug: 4 };
 
 export class LogWriter {
@@ -32,10 +33,11 @@ export class LogWriter {
 
   write(record: LogRecord): void {
     try {
-      // Loaded with the first line: most programs that only send tasks never log.
+      // Load winston lazily, because most programs that only send tasks never log.
       this.#winston ??= this.#open();
     } catch {
-      // A process without a free descriptor cannot load a package, and this line may say why.
+      // Loading winston fails if the process is out of file descriptors. Write the line directly, since it may explain
+      // the cause.
       this.#output.write(`${this.#style.render(record)}\n`);
       return;
     }
@@ -50,7 +52,7 @@ export class LogWriter {
         next();
       },
     });
-    // The loggers have compared the levels already, before they made the record.
+    // Accept every level here, because records are filtered before they reach winston.
     return createLogger({
       levels: LEVELS,
       level: 'debug',

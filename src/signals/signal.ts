@@ -1,30 +1,37 @@
 /**
- * One signal: functions to be called when something happens. Counterpart: celery/utils/dispatch/signal.py Signal, 5.6.3.
- * Observers only: nothing of the worker's own way hangs on them. Whoever emits asks `isListened` first, so that a signal
- * without receivers costs the look at one length: no payload, no promise.
+ * A Celery-style signal: a list of receivers that are called when an event occurs. Counterpart:
+ * celery/utils/dispatch/signal.py Signal, 5.6.3.
  *
- * Differs from Celery: receivers are held strongly (a function written in place would be collected at once), so there is no
- * `weak`; and a receiver may be asynchronous.
+ * Receivers only observe; the worker's own logic does not depend on them. Emitters check `isListened` first, so a
+ * signal without receivers allocates no payload and no promise.
+ *
+ * Differs from Celery: receivers may be async. They are also strongly referenced and there is no `weak` option, because
+ * an inline function would be garbage-collected immediately.
  */
 import { inspect } from 'node:util';
 import { oneForAllCopies } from '../util/values/global-singleton.ts';
 
-/** What every payload has. */
+/** Fields common to all signal payloads. */
 export interface SignalPayload {
-  /** Who it is about: the task's name, or the worker's node name; null where Celery sends None. */
+  /** The task name or the worker's node name. Null for signals where Celery's sender is None. */
   readonly sender: string | null;
 }
 
 export type Receiver<Payload extends SignalPayload> = (payload: Payload) => unknown;
 
 export interface ConnectOptions {
-  /** Only what this one sends: a task or its name, or a worker's node name. @defaultValue whoever */
+  /**
+   * Receive the signal only from this sender: a task, a task name, or a worker's node name. @defaultValue all senders
+   */
   readonly sender?: string | { readonly name: string };
-  /** Connects once for each of these, however often the module is loaded. @defaultValue the function itself */
+  /**
+   * Unique ID that prevents duplicate connections, for example if a module is loaded twice. @defaultValue the receiver
+   * function
+   */
   readonly dispatchUid?: string;
 }
 
-/** Where a failing receiver is reported. */
+/** The logger to which errors thrown by receivers are reported. */
 export interface SignalLogger {
   error(message: string, fields?: Readonly<Record<string, unknown>>): void;
 }
@@ -39,7 +46,7 @@ interface Link {
 const linksByName = oneForAllCopies('signals', () => new Map<string, Link[]>());
 
 export class Signal<Payload extends SignalPayload> {
-  /** As in `signals.taskPrerun`. */
+  /** The signal's property name in `signals`, such as `taskPrerun`. */
   readonly name: string;
   readonly #links: Link[];
 
@@ -49,27 +56,27 @@ export class Signal<Payload extends SignalPayload> {
     linksByName.set(name, this.#links);
   }
 
-  /** Whether anybody would be called, whoever the sender. */
+  /** True if at least one receiver is connected, for any sender. */
   get isListened(): boolean {
     return this.#links.length > 0;
   }
 
   /**
-   * Calls `receiver` from now on. Connecting the same function (or `dispatchUid`) for the same sender again does nothing.
+   * Connects a receiver. Connecting the same function (or `dispatchUid`) again for the same sender has no effect.
    *
-   * @returns what takes it off again.
-   * @throws TypeError when it is no function.
+   * @returns a function that disconnects the receiver.
+   * @throws TypeError if `receiver` is not a function.
    */
   connect(receiver: Receiver<Payload>, options: ConnectOptions = {}): () => boolean {
     return this.#connect(receiver, options, false);
   }
 
-  /** Calls `receiver` for the next time only. */
+  /** Connects a receiver that is called at most once. */
   once(receiver: Receiver<Payload>, options: ConnectOptions = {}): () => boolean {
     return this.#connect(receiver, options, true);
   }
 
-  /** Takes a receiver off, given as it was connected. False: it was not. */
+  /** Disconnects a receiver. Pass the same options as to `connect`. Returns false if the receiver was not connected. */
   disconnect(receiver: Receiver<Payload>, options: ConnectOptions = {}): boolean {
     const uid = options.dispatchUid ?? receiver;
     return this.#remove(this.#find(uid, senderName(options.sender)));
@@ -81,16 +88,16 @@ export class Signal<Payload extends SignalPayload> {
   }
 
   /**
-   * Calls the receivers in the order they were connected, each when the one before is done; synchronous ones before this
-   * returns. Never rejects: what a receiver throws is logged.
+   * Calls the receivers one after another, in the order in which they were connected. Receivers run synchronously until
+   * one returns a promise. Never rejects: errors thrown by receivers are logged.
    *
-   * @returns what those that did not fail returned.
+   * @returns the return values of the receivers that did not throw.
    */
   async send(payload: Payload, logger: SignalLogger): Promise<readonly unknown[]> {
     const responses: unknown[] = [];
     for (const link of this.#links.slice()) {
       if (link.sender !== null && link.sender !== payload.sender) continue;
-      // Taken off before the call: it may cause the same signal.
+      // Disconnect before the call, because the receiver may trigger the same signal again.
       if (link.once && !this.#remove(link)) continue;
       try {
         const response = (link.receiver as Receiver<Payload>)(payload);
@@ -138,7 +145,7 @@ function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as { then?: unknown } | null | undefined)?.then === 'function';
 }
 
-/** Anything can be thrown, also what throws when it is looked at. */
+/** Formats a thrown value for the log. Handles values that throw when they are inspected. */
 function described(thrown: unknown): [text: string, fields: { readonly error?: Error }] {
   try {
     if (thrown instanceof Error) return [`${thrown.name}: ${thrown.message}`, { error: thrown }];

@@ -1,7 +1,8 @@
 /**
- * Celery's signals by their names in camelCase, with their payloads. Counterpart: celery/signals.py, 5.6.3.
- * One set for the process, as in Celery: a module connects its receivers when it is loaded, before there is any app.
- * docs/reference/signals.md has the table of who sends what when, and who waits for it.
+ * Celery's signals, named in camelCase, and their payload types. Counterpart: celery/signals.py, 5.6.3.
+ *
+ * As in Celery, signals are global to the process, so a module can connect receivers on import, before an app exists.
+ * docs/reference/signals.md lists when each signal is sent and whether its receivers are awaited.
  */
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../log.ts';
@@ -11,7 +12,7 @@ import type { Retry } from '../tasks/outcome/predicates.ts';
 import type { TaskRequest } from '../tasks/outcome/request.ts';
 import { Signal, type SignalPayload } from './signal.ts';
 
-/** A worker, as far as receivers deal with it. */
+/** The worker API that is available to signal receivers. */
 export interface WorkerInstance {
   readonly nodename: string;
   stop(mode?: 'warm' | 'cold'): Promise<void>;
@@ -23,13 +24,16 @@ export interface WorkerPayload extends SignalPayload {
 }
 
 export interface WorkerSetupPayload extends WorkerPayload {
-  /** The settings in force. */
+  /** The worker's effective settings. */
   readonly conf: Config;
 }
 
 export interface ShuttingDownPayload extends SignalPayload {
   readonly sender: string;
-  /** The name of the signal that asked for it, SIGTERM; null: the program did, or a control command. */
+  /**
+   * The process signal that triggered the shutdown, such as SIGTERM. Null if application code or a control command
+   * triggered it.
+   */
   readonly sig: string | null;
   readonly how: 'Warm' | 'Cold';
   readonly exitcode: number;
@@ -43,13 +47,13 @@ export interface ProcessShutdownPayload extends SignalPayload {
 export interface BeforePublishPayload extends SignalPayload {
   /** The task's name. */
   readonly sender: string;
-  /** `[args, kwargs, embed]`, to be changed in place. */
+  /** The message body, `[args, kwargs, embed]`. Modify it in place to change the message. */
   readonly body: unknown[];
   readonly exchange: string;
   readonly routingKey: string;
-  /** To be changed in place: header by header, with the names of the wire. */
+  /** The message headers, keyed by their wire names. Modify them in place to change the message. */
   readonly headers: Record<string, unknown>;
-  /** To be changed in place; `priority` among them. */
+  /** The message properties, including `priority`. Modify them in place to change the message. */
   readonly properties: Record<string, unknown>;
 }
 
@@ -57,21 +61,21 @@ export type AfterPublishPayload = Omit<BeforePublishPayload, 'properties'>;
 
 export interface ReceivedPayload extends SignalPayload {
   readonly sender: string;
-  /** What the message says of the task, before its arguments are read. */
+  /** The task's message headers. They do not include the decoded arguments. */
   readonly request: TaskHeaders;
 }
 
 export interface RunPayload extends SignalPayload {
   readonly sender: string;
   readonly taskId: string;
-  /** The running task, as a bound task's handler gets it. */
+  /** The context of the running task, the same object that a bound task's handler receives. */
   readonly task: TaskContext;
   readonly args: readonly unknown[];
   readonly kwargs: Readonly<Record<string, unknown>>;
 }
 
 export interface PostrunPayload extends RunPayload {
-  /** What it returned, or threw. */
+  /** The value that the handler returned or threw. */
   readonly retval: unknown;
   /** SUCCESS, FAILURE, RETRY, IGNORED, REJECTED, REVOKED or PAUSED. */
   readonly state: string;
@@ -87,13 +91,16 @@ export interface SuccessPayload extends SignalPayload {
 export interface FailurePayload extends SignalPayload {
   readonly sender: string;
   readonly taskId: string;
-  /** The running task; null where it has no run to speak of any more: a lost process, a hard time limit. */
+  /**
+   * The context of the running task, or null if it is no longer available, such as after a lost process or a hard time
+   * limit.
+   */
   readonly task: TaskContext | null;
-  /** What it threw. */
+  /** The value that the task threw. */
   readonly exception: unknown;
   readonly args: readonly unknown[];
   readonly kwargs: Readonly<Record<string, unknown>>;
-  /** The stack with those of its causes, as it is stored. */
+  /** The stack trace, including those of the error's causes, as stored in the result backend. */
   readonly traceback: string | null;
 }
 
@@ -101,31 +108,31 @@ export interface RetryPayload extends SignalPayload {
   readonly sender: string;
   readonly task: TaskContext;
   readonly request: TaskRequest;
-  /** Its `exc` is what went wrong, if anything did. */
+  /** The retry request. Its `exc` property is the error that caused the retry, if any. */
   readonly reason: Retry;
 }
 
 export interface RevokedPayload extends SignalPayload {
   readonly sender: string;
   readonly request: TaskHeaders;
-  /** It ran and was ended. */
+  /** True if the task was terminated while it was running. */
   readonly terminated: boolean;
-  /** The number of the signal that ended it. */
+  /** The number of the process signal that terminated the task, if any. */
   readonly signum: number | null;
   readonly expired: boolean;
 }
 
-/** A message nobody here runs. */
+/** A message that this worker rejected without running it. */
 export interface RefusedMessage {
-  /** The queue it came from. */
+  /** The queue that the message came from. */
   readonly queue: string;
-  /** The envelope as it came. */
+  /** The raw message envelope, as received. */
   readonly raw: string;
 }
 
 export interface RejectedPayload extends SignalPayload {
   readonly message: RefusedMessage;
-  /** What is wrong with it. */
+  /** The error that explains why the message was rejected. */
   readonly exc: unknown;
 }
 
@@ -133,7 +140,7 @@ export interface UnknownPayload extends SignalPayload {
   readonly sender: string;
   readonly message: RefusedMessage;
   readonly exc: Error;
-  /** The name that is not registered. */
+  /** The unregistered task name. */
   readonly name: string;
   readonly id: string;
 }
@@ -146,9 +153,9 @@ export interface InternalErrorPayload extends SignalPayload {
   readonly exception: unknown;
 }
 
-/** A beat, as far as receivers deal with it. */
+/** The beat API that is available to signal receivers. */
 export interface BeatInstance {
-  /** `celery.beat.PersistentScheduler` */
+  /** The scheduler's name, such as `celery.beat.PersistentScheduler`. */
   readonly scheduler: string;
   stop(): Promise<void>;
 }
@@ -159,11 +166,11 @@ export interface BeatPayload extends SignalPayload {
 }
 
 export interface LoggingPayload extends SignalPayload {
-  /** The level's name, `info`. */
+  /** The log level name, such as `info`. */
   readonly loglevel: string;
-  /** Null: the standard error. */
+  /** The path of the log file, or null for stderr. */
   readonly logfile: string | null;
-  /** The template, or `json`; null: Celery's own. */
+  /** The log format template or `json`. Null means Celery's default format. */
   readonly format: string | null;
   readonly colorize: boolean;
 }
@@ -173,58 +180,63 @@ export interface LoggerPayload extends LoggingPayload {
 }
 
 export const signals = Object.freeze({
-  /** Before a task's message is published; the message may be changed. Celery: before_task_publish. */
+  /** Sent before a task message is published. Receivers may modify the message. Celery: before_task_publish. */
   beforeTaskPublish: new Signal<BeforePublishPayload>('beforeTaskPublish'),
-  /** The message is in Redis. Celery: after_task_publish. */
+  /** Sent after a task message has been written to Redis. Celery: after_task_publish. */
   afterTaskPublish: new Signal<AfterPublishPayload>('afterTaskPublish'),
 
-  /** A worker got a task it will run, now or later. Celery: task_received. */
+  /** Sent when a worker receives a task that it will run, now or later. Celery: task_received. */
   taskReceived: new Signal<ReceivedPayload>('taskReceived'),
-  /** Before the handler runs, as the current task. Celery: task_prerun. */
+  /** Sent before the handler runs, in the task's context. Celery: task_prerun. */
   taskPrerun: new Signal<RunPayload>('taskPrerun'),
-  /** After the handler, however it came out. Celery: task_postrun. */
+  /** Sent after the handler has run, regardless of the outcome. Celery: task_postrun. */
   taskPostrun: new Signal<PostrunPayload>('taskPostrun'),
-  /** The handler returned. Celery: task_success. */
+  /** Sent when the handler has returned successfully. Celery: task_success. */
   taskSuccess: new Signal<SuccessPayload>('taskSuccess'),
-  /** The task failed for good. Celery: task_failure. */
+  /** Sent when a task has failed and will not be retried. Celery: task_failure. */
   taskFailure: new Signal<FailurePayload>('taskFailure'),
-  /** The task is to run again. Celery: task_retry. */
+  /** Sent when a task is going to be retried. Celery: task_retry. */
   taskRetry: new Signal<RetryPayload>('taskRetry'),
-  /** The task was revoked, expired or terminated. Celery: task_revoked. */
+  /** Sent when a task is revoked, expires or is terminated. Celery: task_revoked. */
   taskRevoked: new Signal<RevokedPayload>('taskRevoked'),
-  /** A message was refused. Celery: task_rejected. */
+  /** Sent when a worker rejects an invalid message. Celery: task_rejected. */
   taskRejected: new Signal<RejectedPayload>('taskRejected'),
-  /** A task arrived that is not registered. Celery: task_unknown. */
+  /** Sent when a worker receives a task that is not registered. Celery: task_unknown. */
   taskUnknown: new Signal<UnknownPayload>('taskUnknown'),
-  /** Something of the worker's own failed around a task. Celery: task_internal_error. */
+  /** Sent when the worker hits an internal error while processing a task. Celery: task_internal_error. */
   taskInternalError: new Signal<InternalErrorPayload>('taskInternalError'),
 
-  /** Before a worker starts. Celery: worker_init. */
+  /** Sent before a worker starts. Celery: worker_init. */
   workerInit: new Signal<WorkerPayload>('workerInit'),
-  /** Before it consumes: the place to look at what it was set up with. Celery: celeryd_after_setup. */
+  /**
+   * Sent after a worker is set up and before it starts consuming. Use it to inspect the configuration. Celery:
+   * celeryd_after_setup.
+   */
   celerydAfterSetup: new Signal<WorkerSetupPayload>('celerydAfterSetup'),
-  /** It consumes. Celery: worker_ready. */
+  /** Sent when a worker has started consuming. Celery: worker_ready. */
   workerReady: new Signal<WorkerPayload>('workerReady'),
-  /** It was asked to stop. Celery: worker_shutting_down. */
+  /** Sent when a worker begins to shut down. Celery: worker_shutting_down. */
   workerShuttingDown: new Signal<ShuttingDownPayload>('workerShuttingDown'),
-  /** It has stopped; the app's connections are still open. Celery: worker_shutdown. */
+  /** Sent when a worker has stopped, while the app's connections are still open. Celery: worker_shutdown. */
   workerShutdown: new Signal<WorkerPayload>('workerShutdown'),
-  /** Before a pool makes a process. Celery: worker_before_create_process. */
+  /** Sent before a pool creates a child process. Celery: worker_before_create_process. */
   workerBeforeCreateProcess: new Signal<SignalPayload>('workerBeforeCreateProcess'),
-  /** In each process that runs tasks, before it does. Celery: worker_process_init. */
+  /** Sent in each process that runs tasks, before its first task. Celery: worker_process_init. */
   workerProcessInit: new Signal<SignalPayload>('workerProcessInit'),
-  /** In each process that ran tasks, before it ends. Celery: worker_process_shutdown. */
+  /** Sent in each process that runs tasks, before it exits. Celery: worker_process_shutdown. */
   workerProcessShutdown: new Signal<ProcessShutdownPayload>('workerProcessShutdown'),
-  /** Before a heartbeat event goes out. Celery: heartbeat_sent. */
+  /** Sent before each heartbeat event is published. Celery: heartbeat_sent. */
   heartbeatSent: new Signal<WorkerPayload>('heartbeatSent'),
 
-  /** Before a beat reads its entries: of its own, or in a worker. Celery: beat_init. */
+  /** Sent before beat reads its schedule, whether it is standalone or embedded in a worker. Celery: beat_init. */
   beatInit: new Signal<BeatPayload>('beatInit'),
-  /** The same, and only in a worker (`worker -B`); after `beatInit`. Celery: beat_embedded_init. */
+  /** Sent after `beatInit`, only if beat is embedded in a worker (`worker -B`). Celery: beat_embedded_init. */
   beatEmbeddedInit: new Signal<BeatPayload>('beatEmbeddedInit'),
 
-  /** Before logging is set up; a receiver that returns a Logger replaces celeriac's. Celery: setup_logging. */
+  /**
+   * Sent before logging is set up. A receiver can return a Logger to replace the default one. Celery: setup_logging.
+   */
   setupLogging: new Signal<LoggingPayload>('setupLogging'),
-  /** The logger stands. Celery: after_setup_logger. */
+  /** Sent after the logger has been set up. Celery: after_setup_logger. */
   afterSetupLogger: new Signal<LoggerPayload>('afterSetupLogger'),
 });
