@@ -1,10 +1,16 @@
-/** The log lines of a worker that must end because of its broker connection. Celery: worker/consumer/consumer.py, 5.6.3. */
+/**
+ * Logs the messages of a worker that exits because it cannot connect to the broker. Celery:
+ * worker/consumer/consumer.py, 5.6.3.
+ */
 import type { Config } from '../config/config.ts';
 import { BrokerConnectionError } from '../errors.ts';
 import { sentences, type Logger } from '../log.ts';
 import type { RedisOptions } from '../redis/base/options.ts';
 
-/** The start failed. The command prints the error itself, which says what the user has to mend. */
+/**
+ * Logs that the initial connection failed and retries are disabled. The CLI prints the error itself, which explains
+ * what to fix.
+ */
 export function sayCannotStart(error: unknown, connection: RedisOptions, config: Config, logger: Logger): void {
   if (!(error instanceof BrokerConnectionError) || connection.retryOnConnect !== false) return;
   const isOwnSetting = config.brokerConnectionRetryOnStartup !== null;
@@ -12,7 +18,7 @@ export function sayCannotStart(error: unknown, connection: RedisOptions, config:
   logger.critical(sentences.retryDisabled('establish', setting));
 }
 
-/** The worker has given up reconnecting. */
+/** Logs that the worker has stopped trying to reconnect. */
 export function sayGivenUp(error: Error, connection: RedisOptions, logger: Logger): void {
   logger.critical(
     connection.retryOnLoss === false

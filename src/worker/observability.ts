@@ -1,4 +1,4 @@
-/** Starts the metrics and probes of a worker, if its settings ask for them. docs/run/monitoring.md. */
+/** Starts a worker's metrics and health probes if they are configured. See docs/run/monitoring.md. */
 import type { Celeriac } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../log.ts';
@@ -6,16 +6,16 @@ import { TaskTally } from './metrics/task-counters.ts';
 import type { Probes } from './probes/probes.ts';
 import type { Worker } from './worker.ts';
 
-/** Counts the worker's tasks; undefined where there are no metrics. It is handed to the worker. */
+/** Creates the task counters to pass to the worker. Returns undefined if metrics are disabled. */
 export function openTally(config: Config): TaskTally | undefined {
   return config.celeriacMetricsPort === null ? undefined : new TaskTally();
 }
 
 /**
- * Starts the probe server. To be called before the worker starts: the probes then say that it lives and is not ready
- * yet.
+ * Starts the probe server. Call this before the worker starts, so that the probes report it as alive but not ready
+ * during startup.
  *
- * @throws ConfigError when a port can't be listened on.
+ * @throws ConfigError if the server cannot listen on a port.
  */
 export async function observe(
   worker: Worker,
@@ -25,7 +25,7 @@ export async function observe(
 ): Promise<Probes | undefined> {
   const { celeriacHealthPort: healthPort, celeriacMetricsPort: metricsPort, celeriacProbeHost: host } = config;
   if (healthPort === null && metricsPort === null) return undefined;
-  // Loaded only where they are used, so that a worker starts quickly.
+  // Import these lazily to keep startup fast for workers that do not use them.
   const [{ WorkerMetrics }, { Probes: ProbeServer }] = await Promise.all([
     import('./metrics/metrics.ts'),
     import('./probes/probes.ts'),

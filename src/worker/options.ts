@@ -1,4 +1,4 @@
-/** What a worker is started with. */
+/** Options for creating a worker. */
 import type { QueueDeclaration } from '../broker/routing/queue.ts';
 import type { AppSource } from '../client/app-source.ts';
 import type { LogMethod } from '../log.ts';
@@ -8,20 +8,23 @@ import type { PoolName } from './pool/create.ts';
 import type { TaskObserver } from './reporting/task-observer.ts';
 
 export interface WorkerOptions extends ClusterFlags {
-  /** Full node name, `celery@host`. */
+  /** The full node name, such as `celery@host`. */
   readonly nodename: string;
   readonly pool: PoolName;
   readonly concurrency: number;
   readonly queues: readonly QueueDeclaration[];
   readonly prefetchMultiplier: number;
-  /** Where the app comes from: pools prefork and threads load it again. */
+  /** The location of the app's module. The `prefork` and `threads` pools load it again in each child. */
   readonly source?: AppSource;
-  /** The range in which the pool's size follows the load. */
+  /** The minimum and maximum pool size for autoscaling. */
   readonly autoscale?: AutoscaleRange | undefined;
-  /** The log level for what tasks print in pools prefork and threads; null: it is not logged. @defaultValue null */
+  /**
+   * The log level for stdout and stderr output of tasks in the `prefork` and `threads` pools. Null disables the
+   * redirect. @defaultValue null
+   */
   readonly redirect?: LogMethod | null;
-  /** Counts the outcomes of tasks. */
+  /** Collects task metrics. */
   readonly observer?: TaskObserver | undefined;
-  /** Remote control asked for a warm shutdown. @defaultValue the worker stops */
+  /** Called when a remote control command requests a warm shutdown. @defaultValue stops the worker */
   readonly onShutdownRequest?: () => void;
 }

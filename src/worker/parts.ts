@@ -1,4 +1,7 @@
-/** The parts of a worker, in the order they are created. wiring/ connects them, and worker.ts starts and stops them. */
+/**
+ * Contains a worker's components, in creation order. The functions in wiring/ connect them, and worker.ts starts and
+ * stops them.
+ */
 import type { Backend } from '../backend/backend.ts';
 import type { Channel } from '../broker/channel.ts';
 import { brokerSettings, type BrokerSettings } from '../broker/base/settings.ts';
@@ -89,7 +92,7 @@ export class Parts implements Wired {
     return loopBlockLimitSeconds(this);
   }
 
-  /** Creates the parts that need the result backend. @param leaving - aborted when the worker stops */
+  /** Creates the components that need the result backend. @param stopSignal - aborted when the worker stops. */
   open(backend: Backend, leaving: AbortSignal): Cluster {
     this.#backend = backend;
     this.road = createRoad(this, leaving);

@@ -1,11 +1,13 @@
 /**
- * Connects the worker with other workers and monitors, in the order in which the steps must start and stop. Counterpart: the
- * steps Events, Mingle, Heart, Gossip and Control of celery/worker/consumer, 5.6.3.
+ * Starts and stops the services that communicate with other workers and monitors, in the required order. Counterparts:
+ * the bootsteps Events, Mingle, Heart, Gossip and Control in celery/worker/consumer, 5.6.3.
  *
- *   prepare: revokes from Redis, mingle      before the first message, so that no revoked task runs
- *   start:   gossip, mailbox, worker-online
- *   quiet:   mailbox and gossip end          after the last task, which can be inspected and terminated until then
- *   leave:   worker-offline, the last event
+ * - `prepare` loads revokes from Redis and runs mingle. It runs before the first message, so that no revoked task
+ *   starts.
+ * - `start` starts gossip and the pidbox, and sends `worker-online`.
+ * - `stopListening` stops the pidbox and gossip. It runs after the last task, so tasks can be inspected and terminated
+ *   until then.
+ * - `leave` sends `worker-offline` as the last event.
  */
 import { Askers } from '../broker/control/requesters.ts';
 import { Chores } from '../broker/background-runner.ts';
@@ -29,13 +31,16 @@ import { OtherTasks } from './peers/foreign-tasks.ts';
 import { Revokes } from './peers/revokes.ts';
 
 export interface ClusterFlags {
-  /** Sends no heartbeat events. @defaultValue false */
+  /** Disables heartbeat events. @defaultValue false */
   readonly withoutHeartbeat?: boolean;
-  /** Does not track other workers, and takes no part in elections. @defaultValue false */
+  /** Disables gossip, so the worker does not track other workers or take part in elections. @defaultValue false */
   readonly withoutGossip?: boolean;
-  /** Does not ask other workers for their clock and revoked ids at the start. @defaultValue false */
+  /**
+   * Disables mingle, so the worker does not sync its clock and revoked IDs with other workers at startup. @defaultValue
+   * false
+   */
   readonly withoutMingle?: boolean;
-  /** Seconds between two heartbeat events. @defaultValue 2 */
+  /** Seconds between heartbeat events. @defaultValue 2 */
   readonly heartbeatIntervalSeconds?: number;
 }
 
@@ -48,13 +53,13 @@ export interface ClusterOptions extends Omit<RemoteControlOptions, 'subscriber' 
   readonly onRevoked: (ids: readonly string[]) => Promise<void>;
 }
 
-/** Celery: Heart, worker/heartbeat.py. */
+/** Default heartbeat interval. Celery: Heart in worker/heartbeat.py. */
 export const HEARTBEAT_SECONDS = 2;
-/** How often the bindings of dead askers are removed. */
+/** Interval for removing the reply queue bindings of remote control clients that are gone. */
 const SWEEP_SECONDS = 15;
 
 export class Cluster {
-  /** The tasks that only other workers of these queues run. */
+  /** Handles tasks that are not registered here but that other workers on the same queues run. */
   readonly otherTasks: OtherTasks;
   readonly #options: ClusterOptions;
   readonly #census: Census;
@@ -129,7 +134,7 @@ export class Cluster {
     return this.#census.isAlone;
   }
 
-  /** Never rejects: a worker can run without these steps. */
+  /** Loads revoked IDs and runs mingle. Never rejects, because the worker can run without these steps. */
   async prepare(): Promise<void> {
     const { app, flags, channel, state, ...rest } = this.#options;
     await this.#revokes.load();
@@ -149,7 +154,7 @@ export class Cluster {
     this.#chores = Promise.all([this.#sweepRegularly(), this.#learnRegularly()]);
   }
 
-  /** Stops listening to commands and events. Idempotent. */
+  /** Stops listening for remote control commands and events. Idempotent. */
   async quiet(): Promise<void> {
     this.#ending.abort();
     this.#gossip?.stop();
@@ -159,13 +164,13 @@ export class Cluster {
     await this.#regular.once('Leaving the queues', () => this.#census.left(this.#options.nodename));
   }
 
-  /** Sends worker-offline. A later event would make monitors believe that the worker is alive. */
+  /** Sends `worker-offline`. This must be the last event, or monitors would consider the worker alive again. */
   async leave(): Promise<void> {
     this.#heart?.stop();
     await this.#options.events.idle();
   }
 
-  /** Ends at once. */
+  /** Stops gossip and background tasks and closes the subscriber connection immediately, without cleanup. */
   destroy(): void {
     this.#ending.abort();
     this.#gossip?.stop();
@@ -176,7 +181,7 @@ export class Cluster {
     const { app, channel } = this.#options;
     let isTold = false;
     this.#subscriber?.on('retrying', (_delayMs, _attempt, error) => {
-      // The broker connection logs an outage that affects all connections.
+      // Log only if the main broker connection is up. A full outage is already logged by that connection.
       if (isTold || !channel.redis.isReady) return;
       app.logger.error(
         `The worker is not ready: Redis accepts some of its connections, but not the one for remote control: ${error?.message ?? 'the server closes it'}`,

@@ -1,9 +1,10 @@
 /**
- * Follows `celeriac queues pause`. The worker stops taking from a paused queue, gives back what it has prefetched, and then
- * confirms the pause in its member record. It stays a consumer, so parked and limited messages remain where they are.
+ * Applies `celeriac queues pause`. The worker stops fetching from a paused queue, requeues its prefetched messages, and
+ * then confirms the pause in its member record. It remains a consumer of the queue, so parked and limited messages stay
+ * where they are.
  *
- * A task's road has no check for a pause. The worker reads the pauses when it starts, when a command tells it to, and at each
- * recovery interval in case it missed that command.
+ * Pauses are not checked per task. The worker reads them at startup, when a control command notifies it, and at each
+ * recovery interval in case it missed the command.
  */
 import type { Channel } from '../broker/channel.ts';
 import { PausedQueues } from '../broker/places/paused-queues.ts';
@@ -18,22 +19,25 @@ export interface QueuePausesPorts {
   readonly channel: Channel;
   readonly broker: PlaceSettings;
   readonly state: WorkerState;
-  /** Puts the chosen requests back that wait for a slot or their rate. */
+  /** Requeues the matching requests that are waiting for a slot or a `rate_limit` token. */
   readonly giveBack: (isMeant: (request: Request) => boolean) => Promise<void>;
-  /** A queue was resumed, so its lines may be open. */
+  /** Called when a queue is resumed, so that its limit wait lists can be checked again. */
   readonly resumed: () => void;
   readonly isStopping: () => boolean;
   readonly logger: Logger;
 }
 
 const POLL_MS = 10;
-/** After an internal error a hold stays without a request. It must not delay the confirmation for ever. */
+/**
+ * Maximum wait for `unacked` entries of this worker that are not running. An internal error can leave such an entry
+ * behind, and it must not block the pause confirmation forever.
+ */
 const STRAY_HOLD_MS = 3000;
 
 export class QueuePauses {
   readonly #ports: QueuePausesPorts;
   #paused: ReadonlySet<string> = new Set();
-  /** The ids of the confirmed pauses, as text. Null while a change is under way, or has failed. */
+  /** The IDs of the confirmed pauses, joined with commas. Null while an update is in progress or after it failed. */
   #confirmed: string | null = '';
   #reading: Promise<unknown> = Promise.resolve();
 
@@ -41,14 +45,14 @@ export class QueuePauses {
     this.#ports = ports;
   }
 
-  /** Settles when the pauses that Redis has now are in force and confirmed. */
+  /** Reads the paused queues from Redis. Resolves when the pauses are applied and confirmed. */
   read(): Promise<void> {
     const done = this.#reading.then(() => this.#read());
     this.#reading = done.catch(() => undefined);
     return done;
   }
 
-  /** Without waiting. After a failure the regular read tries again, and logs the reason. */
+  /** Starts `read()` in the background. Errors are ignored, because the periodic read retries and logs them. */
   readSoon(): void {
     this.read().catch(() => undefined);
   }
@@ -72,7 +76,10 @@ export class QueuePauses {
     this.#confirmed = ids.join();
   }
 
-  /** Waits until each message of these queues that was taken is running or back in Redis. False: the worker stops. */
+  /**
+   * Waits until every message fetched from these queues is either running or requeued. Returns false if the worker is
+   * stopping.
+   */
   async #drain(queues: readonly string[]): Promise<boolean> {
     const { channel, state, giveBack, isStopping } = this.#ports;
     const isMeant = ({ delivery }: Request): boolean =>
@@ -89,7 +96,10 @@ export class QueuePauses {
     return !isStopping();
   }
 
-  /** Asks Redis, which also knows the messages that are being delivered, decoded or admitted. */
+  /**
+   * Returns true if this worker owns messages from these queues that are not running. It queries Redis in order to
+   * include messages that are still being delivered, decoded or admitted.
+   */
   async #hasIdleHolds(queues: readonly string[]): Promise<boolean> {
     const { channel, broker, state } = this.#ports;
     const running = new Set([...state.active].map(({ delivery }) => delivery.field));

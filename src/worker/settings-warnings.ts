@@ -1,6 +1,6 @@
 /**
- * Warnings about the settings, which long-running commands log once at the start. Some settings, such as the routes, are
- * otherwise read only when first needed. They are read here, so that a mistake shows at the start.
+ * Collects the settings warnings that long-running commands log at startup. Some settings, such as routes, are normally
+ * parsed on first use. They are parsed here so that mistakes are reported early.
  */
 import { ignoredQueueFields, readExchangeType } from '../broker/routing/read-queue.ts';
 import type { Celeriac } from '../client/app.ts';
@@ -62,7 +62,7 @@ const READERS: readonly Reader[] = [
   },
 ];
 
-/** Call it when the tasks are loaded. */
+/** Returns all warnings about the app's settings. Call it after the tasks are loaded. */
 export async function settingsWarnings(app: Celeriac): Promise<string[]> {
   const warnings = new Set(app.config.warnings);
   for (const variable of app.config.celeriacRequiredVariables.filter((name) => !process.env[name])) {
@@ -85,7 +85,9 @@ export async function settingsWarnings(app: Celeriac): Promise<string[]> {
   return [...warnings, ...(await ignoredParts(app)), ...unreadEnvFile(process.cwd(), process.env)];
 }
 
-/** Parts of settings that mean something only to Python. */
+/**
+ * Returns warnings for values that only apply to Python and are ignored here: unknown queue fields and Python modules.
+ */
 async function ignoredParts({ config }: Celeriac): Promise<string[]> {
   const listed = (what: string, names: readonly string[]): string[] =>
     names.length === 0 ? [] : [`${what}: ${names.map((name) => JSON.stringify(name)).join(', ')}`];
@@ -101,7 +103,7 @@ async function ignoredParts({ config }: Celeriac): Promise<string[]> {
   ];
 }
 
-/** Throws for a queue that a route names and that must not be created. */
+/** Throws if a route names an undeclared queue and `task_create_missing_queues` is off. */
 function findRoutedQueues({ config, queues }: Celeriac): void {
   if (config.taskCreateMissingQueues) return;
   for (const table of [config.taskRoutes].flat()) {

@@ -1,6 +1,6 @@
 /**
- * Bounds the tidying steps of a stopping worker. They are skipped if Redis has been unreachable for some time, or refuses
- * them. Other workers recover what is left in Redis.
+ * Keeps a worker's shutdown from hanging on Redis. A cleanup step is skipped if it fails, or if Redis has been
+ * unreachable for too long. Other workers recover anything that is left in Redis.
  */
 import { setInterval } from '../util/async/timers.ts';
 
@@ -13,7 +13,7 @@ export class AwayWatch {
   #isAway = false;
   #hasRefused = false;
 
-  /** @param refused - called for the first step that failed */
+  /** @param onError - called with the error of the first step that fails. */
   constructor(isReady: () => boolean, patienceMs: number, refused: (error: unknown) => void) {
     this.#refused = refused;
     let awaySince: number | null = null;
@@ -28,12 +28,15 @@ export class AwayWatch {
     }, LOOK_EVERY_MS);
   }
 
-  /** Resolves when the step has ended or failed, or when Redis has been unreachable for too long. */
+  /** Resolves when the step has completed or failed, or when Redis has been unreachable for too long. */
   async unless(step: Promise<unknown> | undefined): Promise<void> {
     await Promise.race([step?.catch((error: unknown) => this.#failed(error)), this.#away]);
   }
 
-  /** What became of the steps. */
+  /**
+   * Stops monitoring Redis. Returns `done` if all steps succeeded, `away` if Redis was unreachable, or `refused` if a
+   * step failed.
+   */
   end(): 'done' | 'away' | 'refused' {
     clearInterval(this.#timer);
     if (this.#isAway) return 'away';
@@ -41,7 +44,7 @@ export class AwayWatch {
   }
 
   #failed(error: unknown): void {
-    // A skipped step fails when the connection is closed, which is not worth a log line.
+    // Report only the first error. Skipped steps also fail once the connection is closed, which is not worth logging.
     if (this.#isAway || this.#hasRefused) return;
     this.#hasRefused = true;
     this.#refused(error);

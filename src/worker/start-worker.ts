@@ -1,6 +1,9 @@
 /**
- * Runs a worker inside a user's program: `const worker = await startWorker(app)`. The program keeps control of signals, log
- * and exit. `celeriac worker` is a process of its own and adds probes, a state file and a beat (src/cli/worker/run-worker.ts).
+ * Runs a worker inside your own program: `const worker = await startWorker(app)`. Your program stays in control of
+ * process signals, logging and exit.
+ *
+ * The `celeriac worker` command runs a standalone process instead, and adds health probes, a state file and an embedded
+ * beat (src/cli/worker/run-worker.ts).
  */
 import { hostname } from 'node:os';
 import { loadTaskModules, type AppSource } from '../client/app-source.ts';
@@ -14,26 +17,32 @@ import type { PoolName } from './pool/create.ts';
 import type { StopMode } from './worker.ts';
 
 export interface StartWorkerOptions {
-  /** Its node name; `%h` is the host. @defaultValue celery@%h */
+  /** The worker's node name. `%h` is replaced with the host name. @defaultValue celery@%h */
   readonly hostname?: string;
-  /** The queues it consumes. @defaultValue those of the settings */
+  /** The queues to consume from. @defaultValue the queues in the app's settings */
   readonly queues?: readonly string[];
-  /** @defaultValue setting worker_pool */
+  /** The pool that runs tasks. @defaultValue the `worker_pool` setting */
   readonly pool?: PoolName;
-  /** Tasks that run at once; 0: the pool's default. @defaultValue setting worker_concurrency */
+  /**
+   * Maximum number of tasks that run at the same time. 0 selects the pool's default. @defaultValue the
+   * `worker_concurrency` setting
+   */
   readonly concurrency?: number;
-  /** The app's module, as -A takes it: pools prefork and threads load it again. @defaultValue none */
+  /**
+   * The module that exports the app, in the same format as `-A`. The `prefork` and `threads` pools load it in each
+   * child. @defaultValue none
+   */
   readonly module?: string;
 }
 
 export interface StartedWorker {
-  /** The name that monitors show. */
+  /** The worker's node name, as shown in monitors. */
   readonly nodename: string;
-  /** Resolves when the worker cannot go on, because it has given up its broker connection. */
+  /** Resolves with the error if the worker gives up reconnecting to the broker and cannot continue. */
   readonly failure: Promise<Error>;
   /**
-   * Waits for running tasks, puts prefetched ones back and closes the app's connections. `cold` ends running tasks too.
-   * Idempotent.
+   * Stops the worker: requeues prefetched tasks, waits for running tasks and closes the app's connections. With
+   * `'cold'`, running tasks are aborted instead. Idempotent.
    */
   stop(mode?: StopMode): Promise<void>;
 }
@@ -46,10 +55,13 @@ const OPTIONS: readonly string[] = [
   'module',
 ] satisfies (keyof StartWorkerOptions)[];
 
-/** Settles when the worker consumes. @throws ConfigError, BrokerConnectionError */
+/**
+ * Starts a worker in the current process. Resolves once it is consuming tasks. @throws ConfigError,
+ * BrokerConnectionError
+ */
 export async function startWorker(app: Celeriac, options: StartWorkerOptions = {}): Promise<StartedWorker> {
   checkArguments(app, options);
-  // Loaded here, so that programs which only send tasks need not load a worker.
+  // Import lazily, so that programs that only send tasks do not load the worker code.
   const [{ Worker }, { defaultConcurrency, poolNamed }, { settingsWarnings }] = await Promise.all([
     import('./worker.ts'),
     import('./pool/create.ts'),
@@ -81,9 +93,9 @@ export async function startWorker(app: Celeriac, options: StartWorkerOptions = {
   return { nodename, failure: worker.failure, stop: (mode = 'warm') => worker.stop(mode).finally(flushTelemetry) };
 }
 
-/** A caller in plain JavaScript can pass anything. @throws ConfigError */
+/** Validates the arguments at run time, since JavaScript callers can pass any value. @throws ConfigError */
 function checkArguments(app: unknown, options: unknown): void {
-  // Not `instanceof`: the app may come from another copy of this package.
+  // `instanceof` would fail for an app created by another copy of this package.
   if (!isObjectNotArray(app) || !('config' in app) || !('queues' in app))
     throw new ConfigError('startWorker: the first argument must be your app, as new Celeriac(...) makes it');
   if (!isObjectNotArray(options))
@@ -96,7 +108,10 @@ function checkArguments(app: unknown, options: unknown): void {
   }
 }
 
-/** Rounds up. @throws ConfigError for a number with which no task would ever run. */
+/**
+ * Rounds the concurrency up to an integer. Returns 0 (the pool's default) for null. @throws ConfigError for a negative
+ * number or NaN.
+ */
 function wholeSlots(given: number | null): number {
   if (given === null) return 0;
   if (given >= 0) return Math.ceil(given);

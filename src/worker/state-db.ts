@@ -1,9 +1,10 @@
 /**
- * --statedb: revoked ids outlive the worker. Counterpart: Persistent of celery/worker/state.py, 5.6.3.
+ * Implements `--statedb`, which persists revoked task IDs across worker restarts. Counterpart: Persistent in
+ * celery/worker/state.py, 5.6.3.
  *
- * Differs from Celery: the file is JSON, since Celery's is a pickle, which is code. It is written within a second of a
- * change, not only at the end, so that a crash forgets nothing. Times are those of the wall clock: the clock of revokes
- * starts anew with the machine.
+ * Differs from Celery: the file is JSON, because Celery's pickle format can execute code. It is written within a second
+ * of each change instead of only on exit, so revokes survive a crash. It stores wall-clock times, because the monotonic
+ * clock used for revokes resets on reboot.
  */
 import { readFileSync } from 'node:fs';
 import { ConfigError } from '../errors.ts';
@@ -31,13 +32,13 @@ export class StateDb {
   }
 
   /**
-   * Reads the file, and keeps it up to date. @throws ConfigError for a file that is another program's, or that cannot be read
-   * or written.
+   * Loads the file and starts saving changes periodically. @throws ConfigError if the file is not a celeriac state
+   * file, or cannot be read or written.
    */
   start(): void {
     const now = Date.now() / 1000;
     for (const [id, revokedAt] of this.#read()) {
-      // Converts wall-clock time to the clock of revokes; the result may lie before the machine's start.
+      // Convert wall-clock time to the monotonic clock. The result is negative for revokes from before the last reboot.
       this.#revoked.add(id, monotonicSeconds() - (now - revokedAt));
     }
     try {
@@ -49,7 +50,7 @@ export class StateDb {
     this.#timer.unref();
   }
 
-  /** Idempotent. */
+  /** Stops the periodic save and writes any remaining changes. Idempotent. */
   stop(): void {
     clearInterval(this.#timer);
     this.#keep();
@@ -78,7 +79,7 @@ export class StateDb {
       this.#write();
       this.#hasFailed = false;
     } catch (error) {
-      // Reported once, not every second: a full disk must not fill the log too.
+      // Log the error once instead of every second, so that a full disk does not also flood the log.
       if (!this.#hasFailed) this.#logger.error(`statedb: cannot write ${this.#path}`, { error });
       this.#hasFailed = true;
     }

@@ -1,4 +1,4 @@
-/** What becomes of tasks that this worker does not finish: they go back to their queues, where others take them at once. */
+/** Requeues the tasks that this worker will not finish, so that other workers can take them immediately. */
 import type { Channel } from '../broker/channel.ts';
 import type { Delivery } from '../broker/holding/delivery.ts';
 import { WorkerShutdownError } from '../errors.ts';
@@ -17,12 +17,12 @@ export interface UnfinishedOptions {
   readonly channel: Channel;
   readonly dispatcher: Dispatcher;
   readonly gates: OptionalGates;
-  /** Undefined until the worker has opened its result backend. */
+  /** Returns the message consumer, or undefined until the worker has opened its result backend. */
   readonly road: () => Road | undefined;
   readonly rateLimits: RateLimits;
   readonly pool: Pool;
   readonly events: TaskEvents;
-  /** Removes the note that a job runs here, for one that was about to start and goes to another worker. */
+  /** Removes the running record of a job that was about to start here but is being requeued. */
   readonly withdraw: (request: Request) => void;
   readonly logger: Logger;
 }
@@ -34,13 +34,13 @@ export class Unfinished {
     this.#options = options;
   }
 
-  /** Puts back the requests that wait for a slot or a rate limit, when the worker stops. */
+  /** Requeues the requests that are waiting for a slot or a `rate_limit` token. Called during shutdown. */
   async putBackWaiting(): Promise<void> {
     const { gates, road, rateLimits, state } = this.#options;
     await road()?.gates.idle();
     await gates.idle();
     const waiting = [...rateLimits.remove(() => true), ...state.unreserveAll()];
-    // In its list a message would lose the mark of a revoke that the workers have forgotten.
+    // If a revoked task's ID has dropped out of the revoked set, requeuing would let the task run. Discard it instead.
     const isForgotten = ({ isRevoked, headers }: Request): boolean => isRevoked && !state.isRevoked(headers);
     const ending = waiting.filter(isForgotten).map(async (request) => {
       await road()?.settlement.settle(request, { kind: 'discarded', reason: 'revoked' });
@@ -49,12 +49,16 @@ export class Unfinished {
     await Promise.all([this.#putBack(waiting.filter((request) => !isForgotten(request))), ...ending]);
   }
 
-  /** Aborts running tasks and ignores their outcomes. Puts back those that acknowledge late or have not begun. */
+  /**
+   * Aborts running tasks and ignores their outcomes. Requeues those that use late acknowledgement or have not started
+   * yet.
+   */
   async endRunning(): Promise<void> {
     const { dispatcher, events, pool, state } = this.#options;
     dispatcher.abandon();
     const begun = [...state.active, ...state.starting];
-    // Sent before other workers can take the messages, because monitors show the last event.
+    // Send `task-cancelled` before other workers can take the messages, because monitors show the state from the last
+    // event.
     for (const request of begun) if (request.isRunning) events.cancelled(request);
     for (const request of begun) pool.abort(request, new WorkerShutdownError());
     await Promise.all([
@@ -63,19 +67,22 @@ export class Unfinished {
     ]);
   }
 
-  /** For a request that was still at a gate when the worker began to stop. */
+  /** Requeues a request that was still being admitted when the worker began to stop. */
   async putBackStarting(request: Request): Promise<void> {
     await this.#putBack([request]);
   }
 
-  /** Returns the requests that wait for a slot to their queues, not marked as redelivered. */
+  /** Requeues all requests that are waiting for a slot, except `except`. They are not marked as redelivered. */
   async leaveWaiting(but: Request | undefined): Promise<void> {
     const { channel, state } = this.#options;
-    // Of a broadcast each worker has its own copy.
+    // Keep broadcasts, because every worker already has its own copy.
     await this.#leave(state.unreserveAll((request) => request === but || channel.isBroadcast(request.delivery)));
   }
 
-  /** The same for chosen requests, also if they wait for their rate. */
+  /**
+   * Requeues the matching requests that are waiting for a slot or a `rate_limit` token. They are not marked as
+   * redelivered.
+   */
   async giveBack(isMeant: (request: Request) => boolean): Promise<void> {
     const { rateLimits, state } = this.#options;
     const leaving = [...state.unreserveAll((request) => !isMeant(request)), ...rateLimits.remove(isMeant)];
@@ -89,8 +96,11 @@ export class Unfinished {
   }
 
   /**
-   * Ends running tasks that run elsewhere by now; their states are the other worker's to store. Celery: Request.cancel, for all
-   * that acknowledge late, with each loss of the connection, since there they are always delivered again.
+   * Terminates running late-ack tasks whose messages another worker has taken over. No state is stored, because the
+   * other worker stores it.
+   *
+   * Celery's Request.cancel terminates all late-ack tasks on every connection loss, because Celery always redelivers
+   * them.
    */
   endTakenOver(isLost: (delivery: Delivery) => boolean): void {
     const { dispatcher, logger, pool, state } = this.#options;
@@ -103,8 +113,8 @@ export class Unfinished {
   }
 
   /**
-   * Other workers took this one for dead and freed these slots, so they may have started tasks in their place. Running handlers are
-   * asked to stop, and the other requests do not start here.
+   * Handles permits that other workers released because they considered this worker dead. Other tasks may already be
+   * using those permits, so running handlers are aborted and waiting requests are requeued.
    */
   async giveUpLimited(slots: ReadonlySet<string>): Promise<void> {
     const { gates, logger, pool, rateLimits, state } = this.#options;
@@ -132,7 +142,7 @@ export class Unfinished {
     if (restored > 0) logger.info(sentences.restoring(restored));
   }
 
-  /** For requests whose early ack is on its way to Redis, and that will not start here. */
+  /** Restores the messages of requests whose early ack is already in flight but that will not start here. */
   async #takeBack(requests: readonly Request[]): Promise<void> {
     const { channel, logger, withdraw } = this.#options;
     if (requests.length === 0) return;

@@ -1,17 +1,18 @@
 /**
- * The worker: an ordered list of parts, started forwards and stopped backwards. Counterpart: celery/worker/worker.py
- * WorkController and its consumer's bootsteps, 5.6.3.
+ * The worker. It starts its components in order and stops them in reverse order. Counterpart: WorkController in
+ * celery/worker/worker.py and its consumer's bootsteps, 5.6.3.
  *
- *   new -start()-> starting -it consumes-> running
+ * `start()` resolves once the worker is consuming. Every kind of stop immediately requeues the tasks that are waiting
+ * for a slot or a `rate_limit` token. The modes differ in how they treat running tasks:
  *
- *   running  -stop('warm')-> finishing -all has ended-----> stopped
- *            -stop('soft')-> finishing -all ended, or time-> stopped    worker_soft_shutdown_timeout
- *            -stop('cold')-------------------------------> stopped
- *   finishing -stop('cold')------------------------------> stopped      also after stop('soft'), before its time is over
- *   new, starting -stop()--------------------------------> stopped      start() settles then, and begins nothing more
+ * - `stop('warm')` waits for all of them to finish.
+ * - `stop('soft')` waits for at most `worker_soft_shutdown_timeout`.
+ * - `stop('cold')` does not wait, and also cuts short a warm or soft stop.
  *
- * Whatever waits for a slot or its rate is put back at once. What still runs when it ends cold is told so by its signal, its
- * outcome is ignored, and where it acknowledges late its message is put back.
+ * Tasks that are still running after that are aborted through their signal, and their outcomes are ignored. Their
+ * messages are requeued if they use late acknowledgement.
+ *
+ * Calling `stop()` before or during startup skips the remaining startup steps and makes `start()` resolve.
  */
 import type { Backend } from '../backend/backend.ts';
 import { openBackend } from '../backend/open.ts';
@@ -38,20 +39,23 @@ import { Parts } from './parts.ts';
 
 export type { WorkerOptions };
 
-/** How long a stop waits for an unreachable Redis. It waits without a limit only for the results of tasks. */
+/** How long a shutdown waits for an unreachable Redis. Only the wait for storing task results is unlimited. */
 const AWAY_PATIENCE_MS = 5000;
-/** How long a request for metrics waits for Redis. */
+/** How long a metrics request waits for queue lengths from Redis. */
 const QUEUE_PATIENCE_MS = 1000;
 
-/** Warm waits for running tasks, soft for at most `worker_soft_shutdown_timeout`, cold not at all. */
+/**
+ * How a shutdown treats running tasks. `warm` waits for them, `soft` waits for at most `worker_soft_shutdown_timeout`,
+ * and `cold` aborts them.
+ */
 export type StopMode = 'warm' | 'soft' | 'cold';
 
 export class Worker {
   readonly nodename: string;
   readonly state: WorkerState;
-  /** What remote control changes at run time. */
+  /** The per-task `rate_limit` state, which remote control can change at run time. */
   readonly rateLimits: RateLimits;
-  /** Undefined where the pool's size is fixed. */
+  /** Undefined if the pool has a fixed size. */
   readonly autoscaler: Autoscaler | undefined;
   readonly #app: Celeriac;
   readonly #options: WorkerOptions;
@@ -60,15 +64,15 @@ export class Worker {
   readonly #parts: Parts;
   readonly #releasers = new Releasers();
   readonly #leaving = new AbortController();
-  /** `#leaving` as a promise, to race against steps that a stop does not wait for. */
+  /** Resolves when the worker stops. Startup steps are raced against it, so that a shutdown does not wait for them. */
   readonly #left = deferred<unknown>();
-  /** The steps of the start that write to Redis; undefined before them. */
+  /** The promise of the startup steps that write to Redis. Undefined until those steps begin. */
   #joining: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   #hasStarted = false;
   #queueWatch: QueueWatch | undefined;
   readonly #failure = deferred<Error>();
-  /** Resolved when a stop must no longer wait for tasks: it is cold, or a soft one has timed out. */
+  /** Resolves when a shutdown must stop waiting for running tasks: on a cold stop, or when a soft stop times out. */
   readonly #hurry = deferred<unknown>();
 
   constructor(app: Celeriac, options: WorkerOptions) {
@@ -87,7 +91,7 @@ export class Worker {
     ({ state: this.state, rateLimits: this.rateLimits, autoscaler: this.autoscaler } = this.#parts);
   }
 
-  /** Settles when a worker that runs can't go on: the connection to the broker was given up. The process should end. */
+  /** Resolves with the error if the worker gives up reconnecting to the broker. The process should then exit. */
   get failure(): Promise<Error> {
     return this.#failure.promise;
   }
@@ -96,22 +100,22 @@ export class Worker {
     return this.#stopping !== undefined;
   }
 
-  /** Whether the worker takes messages: it has started, is not stopping, and is connected to the broker. */
+  /** True if the worker is fetching messages: it has started, is not stopping, and is connected to the broker. */
   get isConsuming(): boolean {
     return this.#hasStarted && !this.isStopping && this.#parts.channel.isConsuming;
   }
 
-  /** Set after the start if the broker's eviction policy can lose messages. */
+  /** A warning if the broker's eviction policy can lose messages. Available after startup. */
   get brokerWarning(): string | undefined {
     return this.#parts.channel.warning;
   }
 
-  /** A loop that was blocked for longer ends the worker. */
+  /** The worker kills itself if its event loop is blocked for longer than this. */
   get loopBlockLimitSeconds(): number {
     return this.#parts.loopBlockLimitSeconds;
   }
 
-  /** The worker's current state, for metrics and probes. */
+  /** Returns the worker's current statistics, for metrics and probes. */
   figures(): WorkerFigures {
     return workerFigures({
       isConsuming: this.isConsuming,
@@ -126,20 +130,20 @@ export class Worker {
     });
   }
 
-  /** The lengths of the consumed queues; undefined while Redis is unreachable. */
+  /** Returns the lengths of the consumed queues, or undefined while Redis is unreachable. */
   async queueFigures(): Promise<ReadonlyMap<string, QueueFigures> | undefined> {
     const { redis, queues } = this.#parts.channel;
     if (!redis.isReady) return undefined;
     const { keys, prioritySteps } = this.#parts.broker;
     this.#queueWatch ??= new QueueWatch({ redis, keys, prioritySteps, instance: () => this.#parts.channel.instance });
-    // If the connection breaks meanwhile, this call waits for as long as the outage lasts.
+    // If the connection drops, this query hangs for the whole outage, so it is raced against a timeout.
     const figures = this.#queueWatch.look(queues).catch(() => undefined);
     return Promise.race([figures, sleep(QUEUE_PATIENCE_MS).then(() => undefined)]);
   }
 
   /**
-   * Resolves when the worker consumes, or when an earlier `stop` has ended it: see `isStopping`. If the worker cannot start,
-   * everything is undone and the promise rejects.
+   * Starts the worker. Resolves once it is consuming, or once a `stop()` call has interrupted the startup (check
+   * `isStopping`). If startup fails, all resources are released and the promise rejects.
    */
   async start(): Promise<void> {
     try {
@@ -155,9 +159,10 @@ export class Worker {
   }
 
   /**
-   * Idempotent: a second call waits for the first, a harder one cuts the waiting of the first short.
+   * Stops the worker. Repeated calls return the same promise, but a more forceful mode shortens the wait for running
+   * tasks.
    *
-   * @param sig - the process signal that asked for it, for receivers of workerShuttingDown.
+   * @param sig - the process signal that triggered the stop. It is passed to `workerShuttingDown` receivers.
    */
   stop(mode: StopMode = 'warm', sig: NodeJS.Signals | null = null): Promise<void> {
     if (mode === 'cold') this.#hurry.resolve(undefined);
@@ -182,9 +187,12 @@ export class Worker {
     await this.#unlessStopped(announceLife('workerReady', this, this.#logger));
   }
 
-  /** Runs a step of the start. A stop abandons the step, and no further step follows. */
+  /**
+   * Awaits a startup step. If the worker is stopped meanwhile, it abandons the step and throws, so that no further step
+   * runs.
+   */
   async #unlessStopped<T>(step: Promise<T>): Promise<T> {
-    // The failure of an abandoned step is ignored.
+    // Prevent an unhandled rejection if the step fails after it was abandoned.
     step.catch(() => undefined);
     const result = await Promise.race([step, this.#left.promise]);
     if (this.isStopping) throw new WorkerShutdownError();
@@ -206,7 +214,8 @@ export class Worker {
 
   async #stop(mode: StopMode, sig: NodeJS.Signals | null): Promise<void> {
     const { background, broker, channel, dispatcher, gates, pool, unfinished } = this.#parts;
-    // If the process is killed during the stop, its tasks are not to blame. Not awaited, since Redis may be unreachable.
+    // Record the shutdown in Redis, so that running tasks are not blamed if the process is killed now. This is not
+    // awaited, because Redis may be unreachable.
     channel.noteStop().catch(() => undefined);
     await announceShuttingDown(this, mode === 'warm' ? 'warm' : 'cold', sig, this.#logger);
     this.#leaving.abort();
@@ -228,7 +237,7 @@ export class Worker {
     await away.unless(unfinished.putBackWaiting());
     if (mode !== 'cold') await Promise.race([finished, this.#hurry.promise]);
     await away.unless(unfinished.endRunning());
-    // Messages that were still being decoded when the others were put back.
+    // Requeue again, for messages that were still being decoded during the first requeue.
     await away.unless(unfinished.putBackWaiting());
     await pool.stop();
     await away.unless(this.#parts.cluster?.quiet());
@@ -250,19 +259,22 @@ export class Worker {
     if (!this.isStopping) await cluster.start();
   }
 
-  /** Waits for a running step of the start, so that the stop can remove what that step writes to Redis. */
+  /** Waits for any startup step in progress, so that the shutdown can remove what that step writes to Redis. */
   async #endJoining(away: AwayWatch): Promise<void> {
     if (!this.#hasStarted) {
-      // Stops the step's retries.
+      // This cancels the startup step's retries.
       void this.#parts.channel.stopTaking();
-      // Nothing has been written, so there is no reason to wait for a connection.
+      // Nothing has been written to Redis yet, so there is no need to wait for a connection.
       if (!this.#parts.channel.redis.isReady) this.#abandon();
     }
-    // The broker may be reachable and still refuse one more connection.
+    // Use a timeout, because a reachable broker may still reject an additional connection that the startup is waiting
+    // for.
     await away.unless(Promise.race([this.#joining?.catch(() => undefined), sleep(AWAY_PATIENCE_MS)]));
   }
 
-  /** Ends at once. Other workers recover what is left in Redis. */
+  /**
+   * Closes the broker connections immediately, without cleanup. Other workers recover anything that is left in Redis.
+   */
   #abandon(): void {
     this.#parts.channel.destroy();
     this.#parts.gates.destroy();
@@ -280,9 +292,9 @@ export class Worker {
     }
   }
 
-  /** Before the first message is taken; a worker that stops takes none. */
+  /** Runs before the first message is fetched. Throws if the worker is stopping, so that it fetches nothing. */
   async #prepare(): Promise<void> {
-    // For retries and the next tasks of a canvas. Opened now, since Redis may refuse new connections by then.
+    // This connection sends retries and follow-up tasks. Open it now, because Redis may reject new connections later.
     if (!this.isStopping) this.#app.broker.connect().catch(() => undefined);
     if (!this.isStopping) await this.#parts.cluster?.prepare();
     if (!this.isStopping)
@@ -296,7 +308,7 @@ export class Worker {
     const { onShutdownRequest } = this.#options;
     this.#logger.warn(reason);
     if (onShutdownRequest !== undefined) onShutdownRequest();
-    // Not awaited: the stop waits for the command that asked for it.
+    // Do not await the stop: it waits for the current control command to finish, which would deadlock.
     else this.stop('warm').catch((error: unknown) => this.#logger.critical('The worker could not stop', { error }));
   }
 }

@@ -1,8 +1,9 @@
 /**
- * `worker_deduplicate_successful_tasks`: a redelivered message is not run again if its task has succeeded, here or, by
- * the result backend, elsewhere. Counterpart: build_tracer in celery/app/trace.py, 5.6.3. Only redelivered messages of
- * late-acknowledged tasks are checked. Followers that were not sent, because the process died before, are sent from the
- * stored result.
+ * Implements `worker_deduplicate_successful_tasks`: a redelivered message is skipped if its task already succeeded,
+ * according to this worker's memory or the result backend. Counterpart: build_tracer in celery/app/trace.py, 5.6.3.
+ *
+ * Only redelivered messages of late-ack tasks are checked. If the earlier process died before sending the follow-up
+ * tasks (callbacks, next task of a chain), they are sent now, using the stored result.
  */
 import type { Backend } from '../../backend/backend.ts';
 import { BackendError, BrokerConnectionError } from '../../errors.ts';
@@ -15,13 +16,16 @@ import type { Request } from '../request/request.ts';
 
 export interface DeduplicationPorts {
   readonly backend: Backend;
-  /** Ids of tasks that succeeded in this worker. */
+  /** IDs of tasks that succeeded in this worker. */
   readonly successful: LimitedSet;
   readonly followUps: FollowUps;
   readonly logger: Logger;
 }
 
-/** `again`: the followers could not be sent; a later delivery may do it. */
+/**
+ * Result of the deduplication check. `none`: no earlier success, so run the task. `settled`: it already succeeded, so
+ * ack the message. `again`: it succeeded but its follow-up tasks could not be sent, so requeue the message.
+ */
 export type EarlierSuccess = 'none' | 'settled' | 'again';
 
 export async function earlierSuccess(request: Request, ports: DeduplicationPorts): Promise<EarlierSuccess> {
@@ -33,7 +37,7 @@ export async function earlierSuccess(request: Request, ports: DeduplicationPorts
     try {
       meta = await backend.fetch(id);
     } catch (error) {
-      // As in Celery, a task runs when nobody can say whether it has succeeded.
+      // As in Celery, run the task if its earlier result cannot be read.
       const reason = error instanceof Error ? error.message : String(error);
       logger.warn(
         `Task ${name}[${id}] is delivered again, and its result cannot be read: it runs again (${reason})`,
@@ -49,7 +53,10 @@ export async function earlierSuccess(request: Request, ports: DeduplicationPorts
   return 'settled';
 }
 
-/** Celery sends callbacks and chains again too. Counting a chord's part twice does no harm here. */
+/**
+ * Sends any missing follow-up tasks of a task that already succeeded, as Celery does. Counting a chord part twice is
+ * harmless. Returns false after a broker or backend error, so that the caller requeues the message.
+ */
 async function isFollowedUp(
   request: Request,
   { result, children }: TaskMeta,
@@ -58,7 +65,8 @@ async function isFollowedUp(
   const { embed } = request.body;
   const { id, name } = request;
   try {
-    // The result is stored with its children only after all followers were sent.
+    // A stored result lists children only after all follow-up tasks were sent, so an empty list means they are still
+    // unsent.
     if (isFollowed(embed) && (children ?? []).length === 0) await followUps.proceed(request, result, undefined);
     if (embed.chord !== null) await followUps.count(request, 'SUCCESS', result, undefined);
   } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * What the worker does for a task that belongs to a canvas, as the settlement sees it. Whatever is sent here is sent as by
- * the task itself: it has the task as its parent, and stands among its children.
+ * Canvas operations (callbacks, errbacks, chains and chords) that run when a task is settled. Tasks are sent on behalf
+ * of the finished task, so they have it as their parent and are listed among its children.
  */
 import type { WireException } from '../../protocol/exceptions.ts';
 import { plainValue } from '../../protocol/serializers/json.ts';
@@ -18,27 +18,36 @@ import { asTask } from './send-in-context.ts';
 
 export interface FollowUps {
   /**
-   * Sends what follows a success. Gives the children its result is to name.
+   * Sends the callbacks and the next task of the chain after a success. Returns the children to store with the result.
    *
-   * @throws whatever keeps one from being sent.
+   * @throws if one of the tasks cannot be sent.
    */
   proceed(request: Request, value: unknown, children: Children): Promise<Children>;
-  /** Counts a request that has ended as a part of its chord, if it is one. @throws EncodeError */
+  /** Counts a finished task toward its chord. Does nothing if the task is not part of a chord. @throws EncodeError */
   count(request: Request, state: string, result: unknown, children: Children): Promise<void>;
-  /** A task that will not run: it was taken back, or nobody here knows it. Errbacks are not told, as in Celery. */
+  /**
+   * Fails the chord or the rest of the chain of a task that will not run because it is revoked or unregistered. As in
+   * Celery, errbacks are not called.
+   */
   followCancelled(task: CancelledTask, exception: WireException, state?: CancelledState): Promise<void>;
-  /** Counts, fails what would have followed, tells errbacks. `stores`: failures are stored at all. */
+  /**
+   * Propagates a failure: counts it toward the chord, fails the rest of the chain and calls errbacks. `stores` is false
+   * if failures are not stored for this task.
+   */
   fail(request: Request, failed: Failed, stores: boolean, children: Children): Promise<void>;
 }
 
 type Children = readonly ResultTuple[] | undefined;
 
-/** Whether a success has more to do than to be stored. Nearly all are plain, and pay for this look alone. */
+/**
+ * Returns true if a successful task has no callbacks, chain or chord. This is the common case, and it skips all canvas
+ * work.
+ */
 export function isPlain(embed: TaskEmbed): boolean {
   return embed.chord === null && !isFollowed(embed);
 }
 
-/** The same of a failure. */
+/** Returns true if a failed task has no errbacks, chain or chord to notify. */
 export function failsAlone(embed: TaskEmbed): boolean {
   return embed.chord === null && !isFollowed({ ...embed, callbacks: embed.errbacks });
 }
@@ -78,7 +87,7 @@ export function followUps(ports: FollowUpPorts): FollowUps {
   };
 }
 
-/** The request as a part of the chord it belongs to; null where it belongs to none. */
+/** Describes the request as a part of its chord's header. Returns null if the task is not part of a chord. */
 function headerTask({ id, headers, body, envelope, delivery }: Request): HeaderTask | null {
   const { chord } = body.embed;
   if (chord === null) return null;

@@ -1,4 +1,7 @@
-/** A task that runs nothing, and ends as another one has: whoever waits for it gets the same outcome. */
+/**
+ * Completes a task without running it, by copying another task's outcome. Callers and follow-up tasks receive that
+ * outcome.
+ */
 import type { Backend } from '../../backend/backend.ts';
 import { isFollowed } from '../../canvas/follow-ups/continuation.ts';
 import { TaskRevokedError } from '../../errors.ts';
@@ -11,11 +14,14 @@ import type { FollowUps } from './follow-ups.ts';
 export interface TakeOutcomeOptions {
   readonly backend: Backend;
   readonly followUps: FollowUps;
-  /** Ids under which it is stored; none: results are ignored. */
+  /** The task IDs under which the outcome is stored. Empty if results are ignored. */
   readonly ids: readonly string[];
 }
 
-/** May be repeated: what follows is sent with the same ids. */
+/**
+ * Stores the given outcome for the request and runs its canvas follow-ups. Safe to repeat, because follow-up tasks are
+ * sent with the same IDs.
+ */
 export async function takeOutcome(
   request: Request,
   { status: state, result, traceback }: Pick<TaskMeta, 'status' | 'result' | 'traceback'>,

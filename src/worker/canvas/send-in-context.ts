@@ -1,13 +1,13 @@
 /**
- * The worker sends a task's retry and followers as the task itself would: it is the current task for receivers of signals,
- * and its trace continues.
+ * Runs worker code in a task's context. Retries and follow-up tasks are sent this way, so that signal receivers see the
+ * task as the current task and its trace continues.
  */
 import type { ResultTuple } from '../../protocol/result-meta.ts';
 import { runAsCurrent, TaskContext, type TaskRuntime } from '../../tasks/context/context.ts';
 import { inTrace, isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
 
-/** @param children - what the task has sent so far */
+/** @param children - the tasks that this task has sent so far. */
 export async function asTask<T>(
   request: Request,
   runtime: TaskRuntime,

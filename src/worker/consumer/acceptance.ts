@@ -1,11 +1,11 @@
 /**
- * The last steps before a handler runs. Counterparts: Request.execute_using_pool and on_accepted in celery/worker/request.py,
- * 5.6.3.
+ * The last steps between getting a slot and running the handler. Counterparts: Request.execute_using_pool and
+ * on_accepted in celery/worker/request.py, 5.6.3.
  *
- *   got a slot -> a gate stops it (gates.ts)     no start
- *              -> delivered again, and done?     acknowledged, no start
- *              -> early acknowledgement          starts when Redis has confirmed it
- *              -> late acknowledgement           starts at once; `Settlement.settle` acknowledges after the run
+ * - If a gate stops the request (gates.ts), the task does not start.
+ * - If a redelivered task already succeeded, it is acknowledged and does not start.
+ * - With early acknowledgement, the task starts once Redis has confirmed the ack.
+ * - With late acknowledgement, it starts immediately, and `Settlement.settle` acknowledges it after the run.
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { Logger } from '../../log.ts';
@@ -40,7 +40,7 @@ export class Acceptance {
     this.#ports = ports;
   }
 
-  /** True: the handler may run now. Returns a promise only if something must be waited for. */
+  /** Returns true if the handler may run now. Returns a promise only if a step is asynchronous. */
   accept(request: Request): Passage {
     const passage = this.#ports.gates.mayStart(request);
     return typeof passage === 'boolean' ? passage && this.#start(request) : this.#startAfter(passage, request);
@@ -61,12 +61,13 @@ export class Acceptance {
     this.#storeStarted(request);
     if (request.acksLate) return request.delivery.whenClaimSent();
     request.isAcknowledged = true;
-    // False means that the lease was lost: another worker may have the message, so this one must not start the task.
+    // The ack resolves to false if this worker lost its lease. Another worker may then own the message, so the task
+    // must not start here.
     request.acknowledging = request.delivery.ack();
     return request.acknowledging;
   }
 
-  /** For a redelivered task of a type that must not run twice. Such types acknowledge late. */
+  /** Starts a redelivered task unless it already succeeded. Deduplication applies only to late-ack tasks. */
   async #startUnlessDone(request: Request): Promise<boolean> {
     const { state, backend, followUps, logger } = this.#ports;
     const earlier = await earlierSuccess(request, { backend, successful: state.successful, followUps, logger });
@@ -81,7 +82,7 @@ export class Acceptance {
 
   #storeStarted(request: Request): void {
     const { background, settlement, jobs } = this.#ports;
-    // Python's managers recognise a running job by this state.
+    // Always store STARTED for jobs, because Python job managers use that state to recognize a running job.
     if (request.type.trackStarted || jobs?.isRunning(request.delivery) === true)
       background.run('storing STARTED', settlement.storeStarted(request));
   }

@@ -1,6 +1,6 @@
 /**
- * Connects the parts that a message passes in a worker, from its receipt to its acknowledgement. ARCHITECTURE.md says what
- * each does, and who acknowledges at which exit.
+ * Wires together the stages that a message passes through in a worker, from receipt to acknowledgement. ARCHITECTURE.md
+ * describes each stage and where the message is acknowledged.
  *
  *   Receiver.receive -> strategy -> Gates.admit -> Dispatcher.reserve -> Acceptance.accept -> Gates.mayStart
  *     -> Pool.run -> Settlement.settle -> Delivery.ack
@@ -49,19 +49,19 @@ export interface RoadPorts {
   readonly nodename: string;
   readonly channel: Channel;
   readonly broker: BrokerSettings;
-  /** This worker's current instance. */
+  /** Returns this worker's current instance ID, which changes if it rejoins after losing its lease. */
   readonly instance: () => string;
-  /** Which of these instances lost their lease but lived on. */
+  /** Returns those of the given worker instances that only lost their lease and did not crash. */
   readonly outlived: (instances: readonly string[]) => Promise<string[]>;
-  /** Fired when the worker stops. */
+  /** Aborted when the worker stops. */
   readonly leaving: AbortSignal;
   readonly state: WorkerState;
   readonly pool: Pool;
   readonly runtime: TaskRuntime<Celeriac>;
   readonly rateLimits: RateLimits;
-  /** Undefined if no task or queue has limits. */
+  /** Returns the gate for distributed limits, or undefined if no task or queue has limits. */
   readonly limits: () => LimitGate | undefined;
-  /** Undefined if no task is unique. */
+  /** Returns the gate for unique tasks, or undefined if no task has the `unique` option. */
   readonly unique: () => UniqueGate | undefined;
   readonly events: TaskEvents;
   readonly observer: TaskObserver | undefined;
@@ -69,15 +69,18 @@ export interface RoadPorts {
   /** The content types that are accepted. */
   readonly accept: ReadonlySet<string>;
   readonly maxBodyBytes: number;
-  /** Gives a message for later back to Redis. */
+  /** Parks a message in Redis until its ETA, given in Unix seconds. */
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
-  /** Puts back a request that was at a gate when the worker began to stop. */
+  /** Requeues a request that was still being admitted when the worker began to stop. */
   readonly putBack: (request: Request) => Promise<void>;
-  /** Leaves a message whose task is not registered here to the others of its queue. False: nobody runs it. */
+  /**
+   * Requeues a message whose task is not registered here, for another worker on the queue. Returns false if no worker
+   * runs that task.
+   */
   readonly leaveToOthers: (delivery: Delivery, task: string) => Promise<boolean>;
-  /** Queues a request for a slot. */
+  /** Adds a request to the list of requests that wait for a free slot. */
   readonly reserve: (request: Request) => void;
-  /** The worker may want more messages than before. */
+  /** Called when the worker may have capacity for more messages. */
   readonly demandChanged: () => void;
 }
 
@@ -90,7 +93,7 @@ export interface Road {
   readonly keepers: Keepers;
   readonly revoked: RevokedMessages;
   readonly settlement: Settlement;
-  /** Undefined without a result backend: what is known of jobs lives there. */
+  /** Handles jobs. Undefined without a result backend, because job state is stored there. */
   readonly jobs: JobGate | undefined;
 }
 

@@ -1,8 +1,8 @@
 /**
- * Gives reserved requests to free slots, in order, and tells the fetcher how many more messages the worker wants.
+ * Assigns reserved requests to free slots in order, and computes how many more messages the fetcher should take.
  *
- * A slot is free as soon as its handler has ended, before the result is stored. The number of unstored results is bounded, so
- * an unreachable backend stops the work instead of filling the memory.
+ * A slot is freed as soon as its handler finishes, before the result is stored. The number of unstored results is
+ * capped, so an unreachable backend pauses the worker instead of exhausting its memory.
  */
 import type { Demand } from '../../broker/fetching/demand.ts';
 import { hasEnd } from '../../tasks/hooks.ts';
@@ -20,55 +20,69 @@ import { outcomeThatCounts } from './final-outcome.ts';
 export interface DispatcherOptions {
   readonly state: WorkerState;
   readonly pool: Pool;
-  /** How many unacknowledged messages may be held for each slot; 0: no limit. */
+  /** Maximum number of unacknowledged messages per slot. 0 means no limit. */
   readonly prefetchMultiplier: number;
-  /** Prefetching stops while the messages that wait for a slot have this many bytes. @defaultValue no limit */
+  /** Prefetching stops while the messages waiting for a slot total this many bytes. @defaultValue no limit */
   readonly prefetchBytes?: number;
-  /** The slots that the prefetch count is based on, for a pool that may grow. */
+  /** Returns the maximum slot count of an autoscaling pool. The prefetch count is based on it. */
   readonly mostSlots?: () => number;
-  /** Whether no other worker consumes this worker's queues. @defaultValue false */
+  /** Returns true if no other worker consumes this worker's queues. @defaultValue false */
   readonly isAlone?: () => boolean;
-  /** Requests that wait here for a rate limit and count against the prefetch. @defaultValue none */
+  /**
+   * Returns the number of requests that wait for a `rate_limit` token and count against the prefetch
+   * limit. @defaultValue 0
+   */
   readonly limited?: () => number;
-  /** Requests for which a gate is asking Redis. Each may need a slot in a moment. @defaultValue none */
+  /**
+   * Returns the number of requests awaiting an admission decision from Redis. Each may need a slot
+   * shortly. @defaultValue 0
+   */
   readonly admitting?: () => number;
-  /** Whether prefetching is pointless, because a prefetched message would go into a line. @defaultValue no */
+  /**
+   * Returns true if prefetching is pointless because a limit is full and new messages would only join its wait
+   * list. @defaultValue false
+   */
   readonly takesNoneAhead?: () => boolean;
-  /** Whether a message in a line may be able to start. Lines get every second slot. @defaultValue no */
+  /**
+   * Returns true if a message on a limit's wait list may be ready to start. Such messages get every second
+   * slot. @defaultValue false
+   */
   readonly isAwaited?: () => boolean;
-  /** Keeps other tasks from starting beside one that may have killed a worker. */
+  /** Keeps other tasks from starting alongside a task that is suspected of crashing a worker. */
   readonly trials: Trials;
-  /** The parts that follow the slot. They exist once the worker has opened its result backend. */
+  /**
+   * Returns the stages that process a request once it has a slot. They exist only after the result backend is opened.
+   */
   readonly road: () => {
     readonly acceptance: Pick<Acceptance, 'accept'>;
     readonly settlement: Pick<Settlement, 'settle'>;
     readonly keepers: Pick<Keepers, 'left'>;
   };
   readonly observer?: TaskObserver | undefined;
-  /** The handler starts now. */
+  /** Called just before the handler starts. */
   readonly started: (request: Request) => void;
-  /** Reports an internal error. */
+  /** Called when an internal error occurs while a request is processed. */
   readonly failed: (request: Request, error: unknown) => void;
-  /** Demand has changed. */
+  /** Called when the number of messages that the worker can take may have changed. */
   readonly changed: () => void;
 }
 
-/** No task starts while this many results are on their way to Redis. */
+/** No new task starts while this many results are still being written to Redis. */
 const MAX_UNSETTLED = 1000;
-/** The most prefetched messages, also for a worker without a prefetch limit. */
+/** Hard cap on prefetched messages. It also applies if the prefetch count is unlimited. */
 const MAX_AHEAD = 10_000;
-/** After this time without a new message the prefetch is topped up, even if only one is missing. */
+/** After this long without a new message, the prefetch buffer is refilled even if only one message is missing. */
 const QUIET_MS = 500;
 
 export class Dispatcher {
   readonly #options: DispatcherOptions;
   #running = 0;
   #unsettled = 0;
-  /** The number of running tasks that acknowledge late. */
+  /** The number of running tasks that use late acknowledgement. */
   #late = 0;
   #reservedAt = 0;
   #isFilling = true;
-  /** The next slot is for a message from a line, if one can start. */
+  /** True if the next free slot goes to a message from a limit's wait list, provided one can start. */
   #isTurnOfAwaited = false;
   #stopped = false;
   #abandoned = false;
@@ -78,20 +92,23 @@ export class Dispatcher {
     this.#options = options;
   }
 
-  /** How many messages may be held beyond the slots. */
+  /** The number of messages that may be prefetched in addition to one per slot. */
   get #ahead(): number {
     const { pool, prefetchMultiplier } = this.#options;
     if (prefetchMultiplier === 0) return MAX_AHEAD;
     return Math.min(MAX_AHEAD, Math.max(0, this.prefetchCount - pool.concurrency));
   }
 
-  /** Differs from Celery, which only counts: 400 large messages, the prefetch of pool async, would fill a container. */
+  /**
+   * True if the reserved messages have reached `prefetchBytes`. Differs from Celery, which limits only the count: 400
+   * large messages (the `async` pool's default prefetch) could exhaust a container's memory.
+   */
   get #isLaden(): boolean {
     const { state, prefetchBytes = Infinity } = this.#options;
     return state.reservedBytes >= prefetchBytes;
   }
 
-  /** How many unacknowledged messages may be held; 0: no limit. Celery: prefetch_count. */
+  /** Maximum number of unacknowledged messages, or 0 for no limit. Celery: prefetch_count. */
   get prefetchCount(): number {
     const { pool, prefetchMultiplier, mostSlots } = this.#options;
     return (mostSlots?.() ?? pool.concurrency) * prefetchMultiplier;
@@ -101,14 +118,17 @@ export class Dispatcher {
     return this.#running;
   }
 
-  /** Slots for messages from lines: the free slots that no reserved request needs, and every second one of the others. */
+  /**
+   * The number of slots available to messages from limit wait lists: free slots that no reserved request needs, plus
+   * every second slot when both compete.
+   */
   get spare(): number {
     if (this.#stopped || this.#options.trials.isClosed) return 0;
     const free = Math.max(0, this.#options.pool.capacity - this.#running);
     return Math.max(free - this.#options.state.reserved.length, this.#isTurnOfAwaited ? Math.min(free, 1) : 0);
   }
 
-  /** How many more requests may wait here once the free slots are taken. */
+  /** The number of additional requests that may be reserved once all free slots are filled. */
   get roomAhead(): number {
     if (this.#stopped || this.#ahead === 0 || this.#isLaden) return 0;
     return Math.max(
@@ -119,7 +139,8 @@ export class Dispatcher {
 
   reserve(request: Request): void {
     const { slot, isDue } = request.delivery;
-    // A request with a place in a limit goes first, because other tasks wait for that place. Roomy limits are exempt.
+    // A request with a limit permit goes first, because other tasks are waiting for that permit. It goes last if it got
+    // the permit without waiting and no slot is free.
     if (slot === null || !(isDue || this.#running < this.#options.pool.capacity)) {
       this.#options.state.reserve(request, 'last');
     } else {
@@ -131,10 +152,12 @@ export class Dispatcher {
   }
 
   /**
-   * How many messages the worker wants now. It prefetches only when half of its prefetch is used up, for fewer and larger takes.
+   * Returns how many messages the worker wants now. It prefetches only once half of its prefetch buffer is empty, so
+   * that fetches are fewer and larger.
    *
-   * A worker that is alone wants its whole prefetch, as Celery's does, so that monitors can list and revoke waiting tasks. Beside
-   * other workers it reports `room`, and the fetcher uses that only while the queue is long.
+   * The only worker on its queues fills its whole buffer, as in Celery, so that monitors can list and revoke waiting
+   * tasks. With other workers present, it reports its spare buffer as `room`, which the fetcher uses only while the
+   * queue is long.
    */
   demand(): Demand {
     const { pool, state, trials } = this.#options;
@@ -156,8 +179,9 @@ export class Dispatcher {
   }
 
   /**
-   * How many more messages may be held. Under load this is 0 until half are missing, and again when nearly all are there. A running
-   * task that was acknowledged early does not count. Celery: QoS.can_consume.
+   * Returns how many messages to fetch to refill the prefetch buffer. Under load, refilling starts when the buffer is
+   * half empty and stops when it is nearly full. Running tasks that were acknowledged early do not count. Celery:
+   * QoS.can_consume.
    */
   #lacking(waiting: number): number {
     const most = Math.min(MAX_AHEAD, this.prefetchCount || MAX_AHEAD);
@@ -167,7 +191,9 @@ export class Dispatcher {
     return this.#isFilling ? lacking : 0;
   }
 
-  /** Fills free slots and reports the demand, after the pool's size or anything else that they depend on has changed. */
+  /**
+   * Fills free slots and notifies the fetcher. Call it when the pool size or another input of `demand()` has changed.
+   */
   poolChanged(): void {
     this.#fill();
     this.#options.changed();
@@ -190,7 +216,9 @@ export class Dispatcher {
     }
   }
 
-  /** Starts no more tasks, and resolves when the running ones are settled. Waiting requests stay in `state.reserved`. */
+  /**
+   * Stops starting tasks, and resolves when the running ones are settled. Waiting requests stay in `state.reserved`.
+   */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#options.trials.stop();
@@ -198,7 +226,9 @@ export class Dispatcher {
     await new Promise<void>((resolve) => this.#idle.push(resolve));
   }
 
-  /** Running tasks will not be settled. Their messages are put back, or were acknowledged early. */
+  /**
+   * Stops without settling the running tasks. The caller requeues their messages, unless they were acknowledged early.
+   */
   abandon(): void {
     this.#stopped = true;
     this.#abandoned = true;
@@ -217,7 +247,7 @@ export class Dispatcher {
     }
   }
 
-  /** The next request, if it may begin. */
+  /** Removes and returns the next reserved request, unless crash isolation prevents it from starting. */
   #next(): Request | undefined {
     const { state, trials } = this.#options;
     const next = state.reserved[0];
@@ -228,8 +258,10 @@ export class Dispatcher {
   }
 
   /**
-   * A request's way from its slot to its settlement. Never rejects. One function and few promises: on the hot path each
-   * promise costs about a microsecond, since task code may ask for its context after any await.
+   * Accepts, runs and settles a request that has a slot. Never rejects.
+   *
+   * This is deliberately one function with few promises. Each promise costs about a microsecond on the hot path,
+   * because the task's async context must be tracked across every await.
    */
   async #process(request: Request): Promise<void> {
     const { state, road, started, pool, failed, trials } = this.#options;
@@ -242,7 +274,8 @@ export class Dispatcher {
       if (!(typeof accepted === 'boolean' ? accepted : await accepted)) return;
       const turn = pool.turn?.();
       if (turn !== undefined) await turn;
-      // The cold stop puts the message back. `acknowledging` tells it that an early ack must be undone.
+      // A cold shutdown requeues the message. `request.acknowledging` is still set, so the shutdown also undoes an
+      // early ack.
       if (this.#isAbandoned()) return;
       if (turn !== undefined) request.startedAt = Date.now() / 1000;
       started(request);
@@ -251,16 +284,17 @@ export class Dispatcher {
       isLate = !request.isAcknowledged;
       if (isLate) this.#late += 1;
       const { signum } = request;
-      // A task that was terminated while it was being accepted does not run.
+      // Do not run a task that was terminated while it was being accepted.
       const outcome: Outcome =
         signum === null ? await pool.run(request) : { kind: 'revoked', reason: 'terminated', signum };
-      // The next message is fetched while this result is on its way.
+      // Stop counting this task now, so that the next message is fetched while the result is being stored.
       if (isLate) this.#late -= 1;
       isLate = false;
       isGivenUp = !endRun(request);
       if (isGivenUp) return;
       if (outcome.kind === 'timeout') request.overrun = request.handlerEnded;
-      // Hooks and signals run in the slot, so that in pool solo they do not overlap with the next task.
+      // A task with hooks or signal receivers keeps its slot while they run, so that they do not overlap with the next
+      // task in the `solo` pool.
       if (!hasEnd(request.type.definition)) {
         hasSlot = false;
         this.#leaveSlot();
@@ -268,7 +302,7 @@ export class Dispatcher {
       if (this.#isAbandoned()) return;
       await this.#settle(request, outcome);
     } catch (error) {
-      // After a cold stop an error is expected, because the message was put back.
+      // Errors are expected after a cold shutdown, because the message has already been requeued.
       if (!this.#isAbandoned()) failed(request, error);
     } finally {
       state.starting.delete(request);
@@ -290,14 +324,14 @@ export class Dispatcher {
     return road().settlement.settle(request, outcome);
   }
 
-  /** The next task can start while this one is being settled. */
+  /** Frees the slot, so that the next task can start while this one is being settled. */
   #leaveSlot(): void {
     this.#running -= 1;
     this.#unsettled += 1;
     this.#freed();
   }
 
-  /** A method, so that TypeScript does not narrow the field across an await. */
+  /** This is a method so that TypeScript does not narrow the field's type across an await. */
   #isAbandoned(): boolean {
     return this.#abandoned;
   }
@@ -320,7 +354,7 @@ export class Dispatcher {
   }
 }
 
-/** Returns false if the run was ended already. */
+/** Marks the request as no longer running. Returns false if it was already marked. */
 function endRun(request: Request): boolean {
   const wasRunning = request.isRunning;
   request.isRunning = false;

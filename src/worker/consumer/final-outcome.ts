@@ -1,11 +1,12 @@
-/** Corrects the outcome of a run by what the worker has learned while the handler ran. */
+/** Adjusts a run's outcome for events that occurred while the handler was running: a lost lease or a revoke. */
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 
 export function outcomeThatCounts(request: Request, outcome: Outcome, state: WorkerState): Outcome {
   if (outcome.kind !== 'retry' && outcome.kind !== 'failure') return outcome;
-  // The handler was told to stop and is not at fault. If another worker has the message by now, the requeue does nothing.
+  // The worker aborted the handler after losing its lease, so requeue the task instead of failing it. The requeue is a
+  // no-op if another worker already owns the message.
   if (request.hasLostLimit && !request.isAcknowledged)
     return {
       kind: 'rejected',
@@ -13,7 +14,7 @@ export function outcomeThatCounts(request: Request, outcome: Outcome, state: Wor
       requeue: true,
       runtimeSeconds: outcome.runtimeSeconds,
     };
-  // No worker would know any more that the next attempt is revoked.
+  // The task was revoked, but its ID is no longer in the workers' revoked set, so a retry would run. Revoke it now.
   if (outcome.kind === 'retry' && request.isRevoked && !state.isRevoked(request.headers))
     return { kind: 'revoked', reason: 'revoked', signum: null };
   return outcome;

@@ -1,7 +1,9 @@
 /**
- * The gates that a request passes before it starts, in their one order. A gate lets the request go on, or deals with its
- * message: it ends the task (`Settlement.settle`) or leaves the message in Redis. A message that comes back from Redis passes
- * all gates again. For a task without options each gate is one check, and no promise is made.
+ * Defines the ordered admission checks (gates) that a request passes before it starts.
+ *
+ * A gate either lets the request continue or takes over its message, by settling the task (`Settlement.settle`) or
+ * leaving the message in Redis. A message that is delivered again passes all gates again. For a task without options,
+ * each gate is one synchronous check.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { Background } from '../../util/async/background.ts';
@@ -28,20 +30,20 @@ export interface GatesPorts {
   readonly background: Background;
   /** Undefined without a result backend. */
   readonly jobs: JobGate | undefined;
-  /** Undefined if no task is unique. */
+  /** Returns the gate for unique tasks, or undefined if no task has the `unique` option. */
   readonly unique: () => UniqueGate | undefined;
-  /** Undefined if no task or queue has limits. */
+  /** Returns the gate for distributed limits, or undefined if no task or queue has limits. */
   readonly limits: () => LimitGate | undefined;
   readonly rateLimits: RateLimits;
   readonly pythonLocks: Pick<PythonLocks, 'starting'>;
-  /** `celeriac_max_crashes` */
+  /** The `celeriac_max_crashes` setting. */
   readonly maxCrashes: number;
-  /** Which of these instances lost their lease but lived on. */
+  /** Returns those of the given worker instances that only lost their lease and did not crash. */
   readonly outlived: (instances: readonly string[]) => Promise<string[]>;
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
-  /** Queues the request for a slot: `Dispatcher.reserve`. */
+  /** Adds the request to those waiting for a free slot (`Dispatcher.reserve`). */
   readonly reserve: (request: Request) => void;
-  /** `asking` has decreased. */
+  /** Called when a gate has finished an asynchronous check, which lowers `Gates.pendingCount`. */
   readonly answered: () => void;
 }
 
@@ -57,7 +59,7 @@ export class Gates {
     (request) => this.#waitForRateLimit(request),
   ];
 
-  // Between the two lists the request waits for a slot (dispatcher.ts).
+  // After the gates above, the request waits for a slot (dispatcher.ts). The gates below run once it has one.
 
   readonly #withSlot: readonly ((request: Request) => Passage)[] = [
     (request) => this.#isAlive(request),
@@ -65,7 +67,7 @@ export class Gates {
     (request) => this.#isHarmless(request),
     (request) => this.#ports.unique()?.begin(request) ?? true,
     (request) => this.#ports.pythonLocks.starting(request),
-    // The gates above may have waited for Redis.
+    // Check again for a revoke or expiry, because the gates above may have waited for Redis.
     (request) => this.#isAlive(request),
   ];
 
@@ -76,12 +78,15 @@ export class Gates {
     this.#ports = ports;
   }
 
-  /** The number of requests for which a gate is asking Redis. Each may need a slot in a moment. */
+  /** The number of requests for which a gate is waiting for Redis. Each may need a slot shortly. */
   get asking(): number {
     return this.#asking.size;
   }
 
-  /** Takes a request through the gates before the slot. Returns a promise only if a gate does. */
+  /**
+   * Runs the gates that come before slot assignment, then reserves the request. Returns a promise only if a gate is
+   * asynchronous.
+   */
   admit(request: Request): Promise<void> | undefined {
     for (let gate; (gate = this.#onArrival[request.gatesPassed]) !== undefined;) {
       request.gatesPassed += 1;
@@ -94,7 +99,7 @@ export class Gates {
     return undefined;
   }
 
-  /** The answer of a gate that said `LATER`. */
+  /** Continues admission after a gate that returned `LATER` has made its decision. */
   resume(request: Request, passes: boolean): void {
     const { keepers, background } = this.#ports;
     if (!passes) {
@@ -105,7 +110,7 @@ export class Gates {
     if (pending !== undefined) background.run('admitting a task', pending);
   }
 
-  /** Takes a request that has a slot through the remaining gates. */
+  /** Runs the remaining gates for a request that has been assigned a slot. Returns true if the task may start. */
   mayStart(request: Request, from = 0): Passage {
     for (let at = from, gate; (gate = this.#withSlot[at]) !== undefined; at += 1) {
       const passage = gate(request);
@@ -115,7 +120,7 @@ export class Gates {
     return true;
   }
 
-  /** Ends a request that has no slot and waits for none. */
+  /** Settles a revoked or expired request in the background. The request must not have a slot or be reserved. */
   discard(request: Request, reason: 'revoked' | 'expired'): void {
     this.#leaveAfter(request, 'ending a task', this.#ports.settlement.settle(request, { kind: 'discarded', reason }));
   }
@@ -124,7 +129,7 @@ export class Gates {
     return this.#causeOfDeath(request) !== null;
   }
 
-  /** Resolves when no gate is asking Redis. */
+  /** Resolves when no gate is waiting for Redis. */
   async idle(): Promise<void> {
     while (this.#asking.size > 0) await Promise.allSettled(this.#asking);
   }
@@ -143,7 +148,10 @@ export class Gates {
     return asking;
   }
 
-  /** For a message that needs no slot any more: the worker may take others while Redis answers. */
+  /**
+   * Finishes `step` in the background, then runs the cleanup hooks. The request no longer needs a slot, so the worker
+   * can fetch other messages meanwhile.
+   */
   #leaveAfter(request: Request, what: string, step: Promise<void>): typeof LATER {
     const { background, keepers } = this.#ports;
     background.run(
@@ -153,7 +161,7 @@ export class Gates {
     return LATER;
   }
 
-  /** The one definition of a dead task. */
+  /** Returns the reason why a task must be discarded (revoked or expired), or null if it may run. */
   #causeOfDeath(request: Request): 'revoked' | 'expired' | null {
     if (request.isRevoked || this.#ports.state.isRevoked(request.headers)) return 'revoked';
     return request.isExpired ? 'expired' : null;
@@ -172,7 +180,10 @@ export class Gates {
     return reason === null || this.#ports.settlement.settle(request, { kind: 'discarded', reason }).then(() => false);
   }
 
-  /** Comes before the gates that give a request anything, because its message may go back to its list. */
+  /**
+   * Requeues the message if too many tasks of its type already wait for `rate_limit`. This must run before the gates
+   * that acquire keys or permits.
+   */
   #hasRoomUnderRateLimit(request: Request): Passage {
     return this.#ports.rateLimits.leaveInList(request)?.then(() => false) ?? true;
   }
@@ -182,9 +193,12 @@ export class Gates {
     return true;
   }
 
-  /** Differs from Celery: the message waits in Redis, not in memory, so it takes no prefetch and outlives this worker. */
+  /**
+   * Parks a message until its ETA. Differs from Celery: the message waits in Redis instead of in memory, so it does not
+   * count against the prefetch and survives this worker.
+   */
   #waitForEta(request: Request): Passage | typeof LATER {
-    // A unique task has its key while it waits, so its gate parks it.
+    // A unique task must own its key while it waits, so the unique gate parks it instead.
     if (request.type.definition.options.unique !== undefined) return true;
     const parked = this.#ports.park(request.delivery, Number(request.etaMs) / 1000);
     return this.#leaveAfter(request, 'parking a message', parked);
@@ -215,7 +229,8 @@ export class Gates {
     return this.#ports.outlived(crashes.alone).then(async (living) => {
       if (living.length === 0) await this.#ports.settlement.settle(request, { kind: 'poison', crashes });
       else {
-        // Some workers that were taken for dead are alive, so the message goes back without those deaths.
+        // Some recorded crashes were only lost leases of workers that are still alive. Requeue the message without
+        // those entries.
         request.isAcknowledged = true;
         await request.delivery.requeue({ ...crashes, alone: crashes.alone.filter((each) => !living.includes(each)) });
       }

@@ -1,5 +1,6 @@
 /**
- * Loads, opens and closes the two gates that most workers do not need: limits over all workers, and unique tasks.
+ * Lazily loads, opens and closes the two admission checks that most workers do not need: distributed limits and unique
+ * tasks.
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { Channel } from '../../broker/channel.ts';
@@ -22,9 +23,9 @@ export interface OptionalGatesOptions {
   readonly dispatcher: () => Dispatcher;
   readonly rateLimits: () => RateLimits;
   readonly isNobodys: (queue: string, task: string) => boolean;
-  /** Other workers have freed these slots of limits. */
+  /** Called with the limit permits that other workers released because they considered this worker dead. */
   readonly lost: (slots: ReadonlySet<string>) => void;
-  /** These two exist once the worker starts. */
+  /** `consumer` and `backend` are available only after the worker has started. */
   readonly road: () => Road;
   readonly backend: () => Backend;
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
@@ -42,12 +43,12 @@ export class OptionalGates {
     this.#options = options;
   }
 
-  /** Undefined where no task has limits over all workers. */
+  /** The gate for distributed limits. Undefined if no task or queue has such limits. */
   get limits(): LimitGate | undefined {
     return this.#limits;
   }
 
-  /** Undefined where no task is unique. */
+  /** The gate for unique tasks. Undefined if no task has the `unique` option. */
   get unique(): UniqueGate | undefined {
     return this.#unique;
   }
@@ -61,7 +62,7 @@ export class OptionalGates {
     if (tasks.some(({ unique }) => unique !== undefined)) await this.#openUnique();
   }
 
-  /** Can be called again after Redis has refused. */
+  /** Opens the limit gate once. If that fails, for example with a Redis error, the next call tries again. */
   openLimits(): Promise<LimitGate> {
     this.#limitsOpening ??= this.#createLimits().catch((error: unknown) => {
       this.#limitsOpening = undefined;
@@ -70,12 +71,12 @@ export class OptionalGates {
     return this.#limitsOpening;
   }
 
-  /** Settles when each message that asked has its answer. */
+  /** Resolves when all pending permit requests have been decided. */
   async idle(): Promise<void> {
     await this.#limits?.idle();
   }
 
-  /** The worker leaves, and nothing runs any more. */
+  /** Closes both gates during shutdown, after all tasks have stopped. */
   async close(): Promise<void> {
     try {
       await this.#limits?.close();
@@ -84,7 +85,7 @@ export class OptionalGates {
     }
   }
 
-  /** Ends at once, without telling Redis. */
+  /** Closes both gates immediately, without sending anything to Redis. */
   destroy(): void {
     this.#limits?.destroy();
     this.#unique?.close();
@@ -127,7 +128,7 @@ export class OptionalGates {
     });
   }
 
-  /** Fails a task that got no slot. */
+  /** Fails a task without running it. */
   #refuse(request: Request, error: Error): Promise<void> {
     return this.#options.road().settlement.settle(request, { kind: 'refused', error });
   }

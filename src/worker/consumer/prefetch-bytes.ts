@@ -1,12 +1,12 @@
-/** How many bytes of messages may wait in a worker for a slot. */
+/** Computes the maximum total size of the prefetched messages that wait for a slot. */
 import { memoryLimit } from '../../util/system/memory-limit.ts';
 
-/** More than the 10,000 ordinary messages of a worker without a prefetch limit. */
+/** Upper bound in bytes. It fits the 10,000 typical messages that a worker with unlimited prefetch takes. */
 const MOST = 16 * 1024 * 1024;
-/** A message is kept as it came and as arguments, and the heap grows to twice of what lives in it. */
+/** The share is small because each message is kept both raw and decoded, and the heap grows to twice its live data. */
 const SHARE_OF_MEMORY = 1 / 64;
 
-/** @param memory - bytes that the container may use; null: no limit */
+/** @param memory - the container's memory limit in bytes, or null if there is none. */
 export function prefetchBytes(memory = memoryLimit()): number {
   return Math.min(MOST, (memory ?? Infinity) * SHARE_OF_MEMORY);
 }

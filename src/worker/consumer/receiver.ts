@@ -1,10 +1,11 @@
 /**
- * Turns deliveries into requests. This is the only place where bytes from elsewhere become something that a worker
- * runs; all others are refused with a reason. Counterpart: celery/worker/consumer/consumer.py (on_task_received,
- * on_unknown_message, on_unknown_task, on_invalid_task, on_decode_error) and worker/strategy.py, 5.6.3.
+ * Decodes and validates incoming messages and turns them into requests. This is the only place where external input
+ * becomes a runnable task. Invalid messages are rejected with a reason. Counterparts:
+ * celery/worker/consumer/consumer.py (on_task_received, on_unknown_message, on_unknown_task, on_invalid_task,
+ * on_decode_error) and worker/strategy.py, 5.6.3.
  *
- * Differs from Celery: the quarantine keeps the bytes of messages that Celery drops, and a message that would kill a
- * Python worker (no id, a body of another shape) is refused like any other bad one. docs/reference/compat.md.
+ * Differs from Celery: messages that Celery drops are kept as dead letters. A message that would crash a Python worker
+ * (no ID, or a malformed body) is rejected like any other invalid message. See docs/reference/compat.md.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { ContentDisallowedError, DecodeError, InvalidTaskError, NotRegisteredError } from '../../errors.ts';
@@ -27,13 +28,13 @@ import { announceRejected } from '../reporting/worker-signals.ts';
 import type { Strategy } from './strategy.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
-/** The fields of a message that an answer for its task needs. */
+/** The message fields that are needed to store a failure for an unregistered task. */
 export interface TaskIdentity extends Pick<TaskHeaders, 'id' | 'task' | 'group' | 'groupIndex' | 'parentId'> {
-  /** Who waits for the task; null where the body can't be read. */
+  /** Reads the task's callbacks, chain and chord from the body. Resolves to null if the body cannot be decoded. */
   readonly readEmbed: () => Promise<TaskEmbed | null>;
 }
 
-/** A message that is not a task's: Celery warns of it and drops it. */
+/** Thrown for a message that is not a task message. Celery logs a warning and drops such messages. */
 class UnknownMessage extends DecodeError {}
 
 export interface ReceiverOptions {
@@ -41,11 +42,11 @@ export interface ReceiverOptions {
   readonly background: Background;
   readonly accept: ReadonlySet<string>;
   readonly maxBodyBytes: number;
-  /** `celeriac_hide_arguments`: refused messages are not printed. */
+  /** The `celeriac_hide_arguments` setting. If true, the content of rejected messages is not logged. */
   readonly hidesArguments: boolean;
-  /** The strategy of a task name; undefined: not registered. */
+  /** Returns the strategy for a task name, or undefined if the task is not registered. */
   readonly strategyOf: (name: string) => Strategy | undefined;
-  /** Answers for a task that is not registered, then drops the message. */
+  /** Handles an unregistered task: leaves it to another worker, or fails it and dead-letters its message. */
   readonly refuseUnknown: (delivery: Delivery, task: TaskIdentity, error: NotRegisteredError) => Promise<void>;
 }
 
@@ -56,7 +57,7 @@ export class Receiver {
     this.#options = options;
   }
 
-  /** Never throws: a bad message fails alone. */
+  /** Processes a batch of deliveries. Never throws, so one invalid message does not affect the others. */
   receive(deliveries: readonly Delivery[]): void {
     for (const delivery of deliveries) {
       try {
@@ -68,9 +69,9 @@ export class Receiver {
     }
   }
 
-  /** Reads a message's body. Gives a promise only where its compression needs one. */
+  /** Decodes a message body. Returns a promise only if decompression is asynchronous. */
   readBody(envelope: Envelope): TaskBody | Promise<TaskBody> {
-    // Old producers put a body of protocol 1 under headers of protocol 2.
+    // Old producers send a protocol 1 body with protocol 2 headers.
     const read = (decoded: unknown): TaskBody =>
       isProtocol1Body(decoded, envelope) ? liftProtocol1(envelope, decoded).body : readTaskBody(decoded);
     const decoded = this.#decodeBody(envelope);
@@ -87,8 +88,8 @@ export class Receiver {
     if (isTaskMessage(envelope)) {
       const name = envelope.headers['task'];
       const strategy = typeof name === 'string' ? strategyOf(name) : undefined;
-      // The task's name is checked before the content type, as in Celery: the sender of an unknown task gets an
-      // answer in any case.
+      // As in Celery, check the task name before the content type, so that the sender of an unregistered task always
+      // gets a failure result.
       if (strategy === undefined) {
         return this.#refuseUnknown(delivery, name, envelope.headers, () => this.readBody(envelope));
       }
@@ -108,9 +109,7 @@ export class Receiver {
     return decoded instanceof Promise ? decoded.then(lift) : lift(decoded);
   }
 
-  /**
-   * @param fields - the headers, or a body of protocol 1, with the id in them. Nothing else in them has to be sound.
-   */
+  /** @param fields - the headers, or a protocol 1 body. Only `id` has to be valid. */
   #refuseUnknown(
     delivery: Delivery,
     name: unknown,
@@ -138,7 +137,7 @@ export class Receiver {
       },
     };
     const refuse = (): Promise<void> => this.#options.refuseUnknown(delivery, identity, new NotRegisteredError(task));
-    // It may go back to its place for others, and must be held for that.
+    // The message may be requeued for other workers, which requires it to be in `unacked` first.
     return delivery.isArriving ? delivery.whenHeld().then(refuse) : refuse();
   }
 

@@ -1,7 +1,11 @@
 /**
- * Makes a revoke act on the message. The memory of revokes is bounded in time and size, but a message may wait for weeks. So a
- * revoked task that waits for its ETA, in a line or for a rate limit is ended at once. A task that runs is marked. So is one that
- * only waits for a slot: monitors see it until its turn, as they do in a Python worker, unless it keeps other tasks waiting.
+ * Applies revokes directly to messages. The set of revoked IDs is limited in age and size, but a message can wait for
+ * weeks.
+ *
+ * A revoked task that waits for its ETA, a limit permit or a `rate_limit` token is discarded immediately. A running
+ * task is only marked as revoked. A task that waits for a slot is also only marked, so monitors see it until its turn,
+ * as with a Python worker. The exception is a task that owns a permit or unique key, which is discarded because it
+ * blocks other tasks.
  */
 import type { Channel } from '../../broker/channel.ts';
 import { RevokeSearch } from '../../broker/control/revoke-search.ts';
@@ -37,12 +41,16 @@ export class RevokedMessages implements Keeper {
       ...{ redis: channel.redis, settings, logger, signal },
       queues: () => (channel.isConsuming ? channel.queues : null),
       isRevoked: (message) => this.#isRevoked(message),
-      // The first gate ends them.
+      // Deliver the revoked messages to this worker, whose gates then discard them.
       found: (messages) => channel.deliverNow(messages),
     });
   }
 
-  /** @param names - task ids, or names of stamps, that `WorkerState` has just learned to be revoked. */
+  /**
+   * Discards or marks the messages that match a new revoke.
+   *
+   * @param names - the task IDs or stamp names that were just marked as revoked in `WorkerState`.
+   */
   end(names: readonly string[]): void {
     if (names.length === 0) return;
     const { state, rateLimits, gates, channel } = this.#ports;
@@ -56,14 +64,20 @@ export class RevokedMessages implements Keeper {
     this.#search.lookFor(names);
   }
 
-  /** For a revoked message that was parked again. A worker whose slots are full does not take it when it is due. Never rejects. */
+  /**
+   * Fetches and discards a revoked, re-parked message at the given time. A worker with no free slots would otherwise
+   * not fetch it when it is due. Never rejects.
+   */
   async endAt(id: string, atMs: number): Promise<void> {
     const { signal } = this.#ports;
     await sleep(Math.max(0, atMs - Date.now()), signal);
     if (!signal.aborted) this.#search.lookFor([id]);
   }
 
-  /** A message that was on its way into Redis when its revoke came may have been missed by the search. */
+  /**
+   * Repeats the search for a revoked message that this worker just returned to Redis, because the first search may have
+   * missed it in transit.
+   */
   left({ end, headers }: Request): void {
     if (end === null && this.#ports.state.isRevoked(headers)) this.#search.lookFor([headers.id]);
   }
@@ -74,7 +88,7 @@ export class RevokedMessages implements Keeper {
     try {
       return state.revokedStamps.size > 0 && state.isRevoked(readHeaders(envelope));
     } catch {
-      // Protocol 1 has no headers, and no stamps.
+      // Protocol 1 messages have no task headers and therefore no stamps.
       return false;
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Makes a request from a message whose task is known, and sends it through the gates. Built once for each task type.
- * Counterpart: celery/worker/strategy.py default, 5.6.3.
+ * A strategy creates a request from a message of a registered task and starts its admission checks. There is one
+ * strategy per task type. Counterpart: celery/worker/strategy.py default, 5.6.3.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { InvalidTaskError } from '../../errors.ts';
@@ -12,25 +12,26 @@ import { Request } from '../request/request.ts';
 import type { TaskType } from '../request/task-type.ts';
 import type { Gates } from './gates.ts';
 
-/** A message with its headers read. Protocol 1 keeps its headers in the body, so there the body is read too. */
+/** A message with parsed headers. `body` is already set for protocol 1, which stores the headers in the body. */
 export interface TaskMessage {
   readonly envelope: Envelope;
   readonly headers: TaskHeaders;
   readonly body: TaskBody | undefined;
   /**
-   * Whether times without an offset are UTC, as always in protocol 2; otherwise they are in the worker's zone.
+   * True if timestamps without an offset are in UTC, which is always the case in protocol 2. Otherwise they are in the
+   * worker's time zone.
    * @defaultValue true
    */
   readonly utc?: boolean;
 }
 
-/** Takes over a message. Returns a promise if something must be waited for. Throws if the message is bad. */
+/** Handles a task message. Returns a promise only if a step is asynchronous. Throws if the message is invalid. */
 export type Strategy = (delivery: Delivery, message: TaskMessage) => Promise<void> | undefined;
 
 export interface StrategyPorts {
   readonly gates: Pick<Gates, 'admit'>;
   readonly hostname: string;
-  /** The zone of times without an offset in messages of protocol 1 that are not in UTC: setting `timezone`. */
+  /** The `timezone` setting. It applies to timestamps without an offset in non-UTC protocol 1 messages. */
   readonly timezone: string;
   readonly readBody: (envelope: Envelope) => TaskBody | Promise<TaskBody>;
 }
@@ -48,7 +49,9 @@ export function createStrategy(type: TaskType, { gates, hostname, timezone, read
   };
 }
 
-/** A header as Unix milliseconds. @param zone - of a text without an offset; null: UTC. */
+/**
+ * Parses a time header into Unix milliseconds. @param zone - time zone for a string without an offset, or null for UTC.
+ */
 function moment(name: string, value: string | number | null, zone: string | null): number | null {
   if (value === null || value === '') return null;
   if (typeof value === 'number') return value * 1000;

@@ -1,6 +1,6 @@
 /**
- * Answers for a task that is not registered: it fails, and so does what waits for it; its message is kept. Counterpart:
- * on_unknown_task, celery/worker/consumer/consumer.py, 5.6.3, which drops the message.
+ * Handles a task that is not registered: stores a failure, fails its chain or chord, and keeps the message as a dead
+ * letter. Counterpart: on_unknown_task in celery/worker/consumer/consumer.py, 5.6.3, which drops the message.
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
@@ -25,7 +25,10 @@ export interface UnknownTaskPorts {
   readonly logger: Logger;
 }
 
-/** Celery tells nothing of such a task, its group and its parent included. */
+/**
+ * Extended result fields for an unregistered task. Celery stores no details for such a task, not even its group or
+ * parent.
+ */
 const NOTHING_KNOWN = { name: null, args: null, kwargs: null, worker: null, retries: null, queue: null };
 
 export async function refuseUnknown(

@@ -1,12 +1,15 @@
 /**
- * Finds the task that kills workers. Every task that a worker held at its death is a suspect. Each suspect starts while no other
- * task starts, and the worker's member record names it (broker/leases/crash-suspects.ts). If the worker dies then, that task is to blame.
+ * Identifies the task that crashes workers. Every task that a worker held when it died is a suspect. Each suspect gets
+ * an isolation run, which is recorded in the worker's member record (broker/leases/crash-suspects.ts). If the worker
+ * dies during that run, the crash is attributed to the suspect.
  *
- *   a suspect is next -> no other task starts until the running ones have ended, or its time has passed
- *                     -> noted in Redis -> runs -> it ends, or its time passes -> the note is removed -> other tasks start
+ * 1. When a suspect is next, no task starts until the running tasks finish or the isolation time elapses.
+ * 2. The isolation run is recorded in Redis, and the suspect starts.
+ * 3. When the suspect finishes or its isolation time elapses, the record is removed and other tasks start again.
  *
- * The suspects of one death share the time for which they may hold up other tasks. That time is short at first, because most
- * killers kill at once and nearly all suspects are innocent. It grows with each further death, which has fewer suspects.
+ * The suspects of one crash share a time budget for blocking other tasks. The budget is short at first, because most
+ * faulty tasks crash immediately and nearly all suspects are innocent. It grows with each further crash, which has
+ * fewer suspects.
  */
 import type { Trial } from '../../broker/leases/crash-suspects.ts';
 import type { Logger } from '../../log.ts';
@@ -15,42 +18,42 @@ import type { Request } from '../request/request.ts';
 import { kills } from '../settling/poison.ts';
 
 export interface TrialsOptions {
-  /** `celeriac_max_crashes`; 0: nobody is suspected. */
+  /** The `celeriac_max_crashes` setting. 0 disables crash isolation. */
   readonly maxCrashes: number;
-  /** Whether each task has its own process or thread, whose death shows which task killed it. */
+  /** True if each task runs in its own process or thread, so that a crash already identifies the task. */
   readonly isolates: boolean;
-  /** Only a task that acknowledges late comes back after a death. */
+  /** Returns true if the task uses late acknowledgement. Only such tasks are redelivered after a crash. */
   readonly acksLate: (request: Request) => boolean;
-  /** The requests that run or are about to. */
+  /** Returns the requests that are running or about to start. */
   readonly begun: () => readonly Request[];
-  /** Writes the trial into the member record; null removes it. */
+  /** Writes the isolation run to this worker's member record in Redis. Null removes it. */
   readonly note: (trial: Trial | null) => Promise<void>;
-  /** Returns the reserved requests to their queues for other workers, except this one. */
+  /** Requeues all reserved requests except the given one, so that other workers can run them. */
   readonly leaveWaiting: (but: Request | undefined) => void;
-  /** Other tasks may be able to start now. */
+  /** Called when other tasks may be able to start again. */
   readonly changed: () => void;
   readonly logger: Logger;
   readonly clock: Clock;
 }
 
-/** The time for all suspects of a first death. It is GROWTH times as long with each further death. */
+/** Isolation time shared by all suspects after a first crash. It is multiplied by GROWTH for each further crash. */
 const FIRST_MS = 10_000;
 const GROWTH = 5;
 const LONGEST_MS = 300_000;
-/** Requests that a trial holds up for longer are left to other workers. */
+/** Requests that an isolation run blocks for longer than this are requeued for other workers. */
 const PATIENCE_MS = 1000;
 
 export class Trials {
-  /** Whether `mayBegin` must be asked for tasks that are no suspects too. */
+  /** True if `mayBegin` must be called for every task, not only for crash suspects. */
   isWatching = false;
-  /** The worker should take no messages, because they could not start. */
+  /** True while the worker should not fetch messages, because they could not start. */
   isClosed = false;
   readonly #options: TrialsOptions;
-  /** When the last task started. */
+  /** The time at which other tasks were last blocked from starting. */
   #quietSince = 0;
   #tried: Request | undefined;
   #noted: Promise<void> = Promise.resolve();
-  /** The suspect has had its time, so the next request ends its trial. */
+  /** True once the suspect's isolation time has elapsed. The next request then ends the isolation run. */
   #isOverdue = false;
   #isEnding = false;
   #isStopped = false;
@@ -61,7 +64,9 @@ export class Trials {
     this.#options = options;
   }
 
-  /** Whether the next request may begin now. If not, `changed` is called when it is worth asking again. */
+  /**
+   * Returns true if the next request may start now. Otherwise `changed` is called when the caller should check again.
+   */
   mayBegin(request: Request, running: number): boolean {
     if (this.#tried !== undefined) {
       if (this.#isOverdue) void this.#end();
@@ -78,7 +83,8 @@ export class Trials {
     this.isWatching = true;
     const left = this.#quietSince + ms - clock.now();
     if (running > 0 && left > 0) {
-      // This is asked again whenever a running task ends, which must not restart the timer for PATIENCE_MS.
+      // This method is called again whenever a running task finishes, which must not restart the REQUEUE_AFTER_MS
+      // timer.
       if (!this.isClosed) this.#close(request);
       this.#wakeAfter(left, () => this.#options.changed());
       return false;
@@ -87,24 +93,30 @@ export class Trials {
     return true;
   }
 
-  /** Resolves when the request may run. The suspect on trial must wait until Redis has the note. */
+  /** Resolves when the request may run. A suspect must wait until its isolation run is recorded in Redis. */
   async noted(request: Request): Promise<void> {
     if (request === this.#tried) await this.#noted;
   }
 
-  /** The request has left the worker. */
+  /** Called when the worker is done with a request. Ends the isolation run if the request was the suspect. */
   ended(request: Request): void {
     if (request === this.#tried) void this.#end();
   }
 
-  /** The worker stops. No task is to blame for its death from now on. */
+  /**
+   * Called on shutdown. Cancels the timers and records no further isolation runs, so that no task is blamed if the
+   * process is killed.
+   */
   stop(): void {
     this.#isStopped = true;
     this.#noTimer?.();
     this.#noPatience?.();
   }
 
-  /** How long other tasks wait for this one, and it for them; 0 if it is no suspect. */
+  /**
+   * Returns the task's isolation time in milliseconds, or 0 if it is not a suspect. It bounds both the wait for running
+   * tasks and how long new tasks are blocked.
+   */
   #timeOf(request: Request): number {
     const { maxCrashes, isolates, acksLate } = this.#options;
     const { crashes } = request;
@@ -126,7 +138,7 @@ export class Trials {
 
   async #noteStart(request: Request, isAlone: boolean, ms: number): Promise<void> {
     const { delivery } = request;
-    // Only then is it sure under which name it is held.
+    // The message's field name in `unacked` is final only after it has been claimed from the inbox.
     if (delivery.isArriving) await delivery.whenHeld();
     const others = isAlone ? [] : this.#options.begun().filter((other) => other !== request);
     await this.#note({ running: [request, ...others].map((each) => each.delivery.field), isAlone });
@@ -142,7 +154,8 @@ export class Trials {
     this.#isEnding = true;
     await this.#noted;
     this.#noTimer?.();
-    // The note goes before another task starts. If that one killed the worker, the suspect would be blamed.
+    // Remove the record before another task starts. Otherwise the suspect would be blamed if that task crashed the
+    // worker.
     await this.#note(null);
     this.#isEnding = false;
     this.#tried = undefined;
@@ -161,13 +174,13 @@ export class Trials {
     }
   }
 
-  /** Stops all starts, and after PATIENCE_MS leaves the waiting requests to other workers. */
+  /** Blocks new tasks from starting. After REQUEUE_AFTER_MS, requeues the waiting requests for other workers. */
   #close(next: Request | undefined): void {
     this.isClosed = true;
     this.#noPatience?.();
     this.#noPatience = this.#after(PATIENCE_MS, () => {
       this.#options.leaveWaiting(next);
-      // More messages may have been on their way here.
+      // Repeat, because messages that were already being fetched may still arrive.
       this.#close(next);
     });
   }

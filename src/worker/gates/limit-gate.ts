@@ -1,9 +1,10 @@
 /**
- * The gate of limits over all workers, and of turns. It reads from a message what it counts for, and asks Redis whether it may
- * start. If not, the message waits in a line there and is delivered again with its slot (src/limits).
+ * Enforces distributed limits and fair scheduling (`fairBy`). It reads the limit keys from a message and requests a
+ * permit from Redis. If none is available, the message joins a wait list in Redis and is delivered again with a permit
+ * (src/limits).
  *
- * As a keeper it gives the slot back: with its share of a rate if the task did not run, and with `keepOrder` only when the task
- * does not come again.
+ * As a cleanup hook, it releases the permit. If the task did not run, its share of the rate limit is refunded too. With
+ * `keepOrder`, the permit is retained as long as the task will be delivered again.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { Lines } from '../../limits/wait-lists.ts';
@@ -20,22 +21,22 @@ import type { Keeper } from '../settling/cleanup-hooks.ts';
 
 export interface LimitGatePorts {
   readonly lines: Lines;
-  /** Setting `celeriac_queue_limits`. */
+  /** The `celeriac_queue_limits` setting. */
   readonly queueLimits: ReadonlyMap<string, QueueLimitOptions>;
   readonly resume: Resume<Request>;
   readonly logger: Logger;
-  /** Fails a task that has not run. */
+  /** Fails a task without running it. */
   readonly fail: (request: Request, error: Error) => Promise<void>;
-  /** A broadcast is not stored in Redis, so it cannot wait there. */
+  /** Returns true for a broadcast message. Broadcasts are not stored in Redis, so they cannot join a wait list. */
   readonly isBroadcast: (delivery: Delivery) => boolean;
-  /** The message waits in Redis, or this worker no longer holds it. */
+  /** Called when the message has moved to a wait list in Redis, or this worker no longer owns it. */
   readonly passedOn: (delivery: Delivery) => void;
 }
 
-/** One limit, or the turns, as it applies to one task in one queue. */
+/** A limit or a `fairBy` rule, as it applies to one task type in one queue. */
 interface Rule {
   readonly name: string;
-  /** Null: all tasks count together. */
+  /** Extracts the limit key from a task's arguments. Null if the limit is not split by key. */
   readonly read: KeyReader | null;
   readonly failsWithoutKey: boolean;
   readonly limitsConcurrency: boolean;
@@ -46,24 +47,24 @@ interface Rule {
 export class LimitGate implements Keeper {
   readonly #ports: LimitGatePorts;
   readonly #rules = new Map<TaskDefinition, Map<string, readonly Rule[]>>();
-  /** Tasks for which a bad key has been logged. */
+  /** Names of the tasks for which an invalid limit key has already been logged. */
   readonly #warned = new Set<string>();
 
   constructor(ports: LimitGatePorts) {
     this.#ports = ports;
   }
 
-  /** How many messages have asked, and have no answer yet. */
+  /** The number of messages whose permit request is pending. */
   get admitting(): number {
     return this.#ports.lines.admitting;
   }
 
-  /** A prefetched message would have to wait in Redis. */
+  /** True if a prefetched message would only end up on a wait list in Redis. */
   get isFull(): boolean {
     return this.#ports.lines.isFull;
   }
 
-  /** Whether a message in a line may be able to start. */
+  /** True if a message on a wait list may be ready to start. */
   get isAwaited(): boolean {
     return this.#ports.lines.dueAt <= Date.now();
   }
@@ -92,7 +93,10 @@ export class LimitGate implements Keeper {
     return LATER;
   }
 
-  /** With `keepOrder` the place passes to the next attempt before that is sent, unless its arguments have another key. */
+  /**
+   * With `keepOrder`, retains the permit for the next attempt before the retry is sent. Does nothing if the retry's
+   * arguments have a different limit key.
+   */
   ending(request: Request, end: End): Promise<void> | undefined {
     const { delivery, type } = request;
     const { slot } = delivery;
@@ -120,7 +124,7 @@ export class LimitGate implements Keeper {
       delivery.isGone &&
       this.#keepsOrder(request)
     )
-      // If this fails, the regular check of kept places frees it.
+      // If this fails, the periodic check of retained permits releases the permit later.
       slots.freeKept(request.id).catch(() => undefined);
   }
 
@@ -128,22 +132,22 @@ export class LimitGate implements Keeper {
     return this.#rulesOf(request).some(({ limitsConcurrency }) => limitsConcurrency);
   }
 
-  /** There may be room for a message that waits. */
+  /** Checks the wait lists for messages that can start now. */
   look(): void {
     this.#ports.lines.look();
   }
 
-  /** Resolves when each message that asked has its answer. */
+  /** Resolves when all pending permit requests have been decided. */
   idle(): Promise<void> {
     return this.#ports.lines.idle();
   }
 
-  /** The worker leaves, and none of its tasks runs any more. Waiting messages stay for other workers. */
+  /** Closes the gate during shutdown, after all tasks have stopped. Messages on wait lists remain for other workers. */
   async close(): Promise<void> {
     await this.#ports.lines.close();
   }
 
-  /** Ends at once. Other workers give back this worker's slots. */
+  /** Closes the gate immediately. Other workers release this worker's permits during recovery. */
   destroy(): void {
     this.#ports.lines.destroy();
   }
@@ -161,7 +165,10 @@ export class LimitGate implements Keeper {
     return rules;
   }
 
-  /** If both the queue and the task have `keepOrder`, the task's limit is the ordered one. */
+  /**
+   * Returns the request's limit keys, and the key whose order must be kept. If both the queue and the task set
+   * `keepOrder`, the task's limit wins.
+   */
   #read(request: Request, rules: readonly Rule[]): { ks: string[]; ordered: string | null } | Error {
     const ks: string[] = [];
     let ordered: string | null = null;
@@ -181,7 +188,7 @@ export class LimitGate implements Keeper {
     return { ks, ordered };
   }
 
-  /** Once for each task, because there may be thousands of such messages. */
+  /** Warns about an invalid limit key. Logs once per task name, because thousands of messages may be affected. */
   #warn({ name, id }: Request, instead: string, { reason }: BadKey): void {
     if (this.#warned.has(name)) return;
     this.#warned.add(name);
@@ -189,12 +196,18 @@ export class LimitGate implements Keeper {
   }
 }
 
-/** The name of a queue's limit, or of its turns. Turns have a line for each key, and no allowance. */
+/**
+ * Returns the name of a queue's limit, or of its `fairBy` rule (`turns`). A `fairBy` rule has a wait list per key but
+ * no limit config.
+ */
 export function queueLimitName(queue: string, kind: 'queue' | 'turns' = 'queue'): string {
   return `${kind}/${limitName(queue)}`;
 }
 
-/** The turn comes first, because a message that only lacks a free slot waits in the line of its first rule. */
+/**
+ * Builds the rules for a task in a queue. The `fairBy` rule comes first, because a message that lacks only a free
+ * worker slot joins the wait list of its first rule.
+ */
 function rulesOf(definition: TaskDefinition, queue: string, ofQueue: QueueLimitOptions = {}): readonly Rule[] {
   const { limits } = definition.options;
   const { fairBy, rate, concurrency, onBadKey } = ofQueue;

@@ -1,9 +1,10 @@
 /**
- * Frees the locks of celery-once and celery-singleton, which Python callers take when they send a task. In Python the task's
- * base class does that, in `after_return`, `on_success` or `on_failure`.
+ * Releases the celery-once and celery-singleton locks that Python callers acquire when they send a task. In Python, the
+ * task's base class releases them in `after_return`, `on_success` or `on_failure`.
  *
- * Differs from Celery: the lock is freed before the result is stored, so a caller who sees the result can call again at once.
- * It is also freed for a task that was revoked, expired or lost its process, whose lock Python leaves behind.
+ * Differs from Celery: the lock is released before the result is stored, so a caller that sees the result can send the
+ * task again immediately. It is also released if the task is revoked, expires or loses its process, where Python leaks
+ * the lock.
  */
 import { settingWithOrigin, type Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
@@ -24,27 +25,30 @@ export interface PythonLocksApp {
   readonly config: Config;
   readonly logger: Logger;
   readonly broker: RedisPort;
-  /** A connection that closes with the app. */
+  /** Opens a Redis connection that is closed together with the app. */
   connectTo(target: RedisTarget): RedisPort;
 }
 
-/** After this time the task goes on. The lock is still deleted when its Redis is back. */
+/**
+ * Maximum time a task waits for its lock to be released. The lock is still deleted later, once its Redis server is
+ * reachable.
+ */
 const LONGEST_WAIT_MS = 5_000;
 
 export class PythonLocks implements Keeper {
   readonly #app: PythonLocksApp;
   readonly #adopted: ReadonlyMap<string, PythonTask>;
-  /** Null: the broker. */
+  /** The Redis server that stores each library's locks. Null means the broker. */
   readonly #targets: Readonly<Record<PythonLock['library'], RedisTarget | null>>;
   readonly #connections = new Map<RedisTarget, RedisPort>();
 
-  /** @throws ConfigError for a setting that is unsound */
+  /** @throws ConfigError if a setting is invalid. */
   constructor(app: PythonLocksApp) {
     const { config } = app;
     const { celeriacOnceUrl, celeriacSingletonUrl, resultBackend } = config;
     const targetOf = (url: string | null, name: 'celeriac_once_url' | 'celeriac_singleton_url') =>
       url === null ? null : parseRedisTarget(url, { setting: settingWithOrigin(config, name) });
-    // celery-singleton: Config.backend_url.
+    // celery-singleton defaults to the result backend if that is Redis (Config.backend_url).
     const besideResults = resultBackend?.startsWith('redis://') === true ? resultBackend : null;
     this.#app = app;
     this.#adopted = pythonTasks(config.celeriacPythonTasks);
@@ -54,7 +58,7 @@ export class PythonLocks implements Keeper {
     };
   }
 
-  /** The last gate before a run. It lets every request pass. */
+  /** Releases the lock before the run if `unlockBeforeRun` is set. Always lets the request start. */
   starting(request: Request): Passage {
     const lock = this.#lockOf(request);
     return lock?.unlockBeforeRun !== true || this.#free(request, lock).then(() => true);
@@ -63,7 +67,7 @@ export class PythonLocks implements Keeper {
   ending(request: Request, end: End): Promise<void> | undefined {
     const lock = this.#lockOf(request);
     if (lock === undefined || !isFinal(request, end)) return undefined;
-    // A lock that was freed at the start of an attempt belongs to a later call by now.
+    // If the lock was released when an attempt started, it may now belong to a later call and must not be deleted.
     const wasFreed = lock.unlockBeforeRun === true && (request.startedAt !== null || request.headers.retries > 0);
     return wasFreed ? undefined : this.#free(request, lock);
   }
@@ -100,7 +104,7 @@ export class PythonLocks implements Keeper {
   }
 }
 
-/** Whether the task will not run again. An ignored or rejected task keeps its lock, as in Python. */
+/** Returns true if the task will not run again. An ignored or rejected task keeps its lock, as in Python. */
 function isFinal({ type, headers, isAcknowledged }: Request, { kind }: End): boolean {
   if (kind === 'timeout') return isAcknowledged || type.acksOnTimeout;
   if (kind !== 'lost') return !['retry', 'paused', 'ignored', 'rejected'].includes(kind);
@@ -112,6 +116,6 @@ function bodyWithFloats({ delivery, body, isAdopted }: Request): TaskBody {
   const envelope = delivery.decode();
   if (isAdopted || envelope.contentType !== 'application/json' || envelope.headers['compression']) return body;
   const read = loadsWithFloats(bodyBytes(envelope).toString());
-  // A body of protocol 1 is no list.
+  // A protocol 1 body is an object, not an array.
   return Array.isArray(read) ? readTaskBody(read) : body;
 }

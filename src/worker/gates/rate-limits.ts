@@ -1,8 +1,9 @@
 /**
- * Celery's `rate_limit`: a token bucket for each task type, for this worker alone. A few requests wait here for a token, in
- * order and unacknowledged. Further messages stay in their lists, and the worker looks past them for other tasks
- * (broker/fetching/throttled-tasks.ts). Counterpart: bucket_for_task and _limit_task in celery/worker/consumer/consumer.py,
- * 5.6.3.
+ * Implements Celery's per-worker `rate_limit`, with one token bucket per task type. Counterparts: bucket_for_task and
+ * _limit_task in celery/worker/consumer/consumer.py, 5.6.3.
+ *
+ * A few unacknowledged requests per type wait in memory for a token, in order. Further messages of that type stay in
+ * Redis, and the worker skips over them to fetch other tasks (broker/fetching/throttled-tasks.ts).
  */
 import type { ThrottledTasks } from '../../broker/fetching/throttled-tasks.ts';
 import { parseRate } from '../../tasks/context/rate.ts';
@@ -13,23 +14,25 @@ import type { Request } from '../request/request.ts';
 
 export interface RateLimitsOptions {
   readonly clock: Clock;
-  /** Setting `worker_disable_rate_limits`. */
+  /** The `worker_disable_rate_limits` setting. */
   readonly isDisabled: boolean;
   readonly throttled: () => Pick<ThrottledTasks, 'has' | 'throttle'>;
-  /** A dead request goes on without a token. */
+  /** Returns true if the request is revoked or expired. Such a request proceeds without using a token. */
   readonly isDead: (request: Request) => boolean;
-  /** Receives the requests that have waited. */
+  /** Called with each request when its wait for a token is over. */
   readonly resume: (request: Request) => void;
-  /** A type that had filled its room wants more messages. */
+  /** Called when a task type whose buffer was full can accept more messages. */
   readonly wantsMore: () => void;
 }
 
-/** The room for waiting requests of one type is what starts within a second, within these bounds. */
+/**
+ * Bounds for the number of buffered requests per task type. Within them, the buffer holds one second's worth of tasks.
+ */
 const ROOM = { least: 4, most: 1000 };
 
 export class RateLimits {
   readonly #options: RateLimitsOptions;
-  /** By task name; only types that have a limit. */
+  /** Rate limiters by task name. Tasks without a rate limit have no entry. */
   readonly #limits = new Map<string, RateLimit>();
 
   constructor(options: RateLimitsOptions) {
@@ -40,14 +43,14 @@ export class RateLimits {
     return this.#options.isDisabled;
   }
 
-  /** The number of requests that wait. */
+  /** The number of requests that are waiting for a token. */
   get size(): number {
     let size = 0;
     for (const limit of this.#limits.values()) size += limit.waiting.length;
     return size;
   }
 
-  /** The number of requests that wait beyond the room of their type. They count against the prefetch. */
+  /** The number of waiting requests that exceed their type's buffer size. They count against the prefetch limit. */
   get excess(): number {
     if (this.#limits.size === 0) return 0;
     let excess = 0;
@@ -55,21 +58,21 @@ export class RateLimits {
     return excess;
   }
 
-  /** How many more requests of a task may wait here. */
+  /** Returns how many more requests of this task type fit in its buffer. */
   roomFor(task: string): number {
     return Math.max(0, this.#limits.get(task)?.room ?? Infinity);
   }
 
-  /** Waiting requests, in the order of each type. */
+  /** Yields all requests that are waiting for a token, in order within each task type. */
   *waiting(): IterableIterator<Request> {
     for (const limit of this.#limits.values()) yield* limit.waiting;
   }
 
-  /** Returns the message to its list if enough of its type wait here. Undefined: the request may go on. */
+  /** Requeues the message if its task type's buffer is full. Returns undefined if the request may proceed. */
   leaveInList({ type, delivery }: Request): Promise<void> | undefined {
     const { name } = type.definition;
     const limit = this.#limits.get(name);
-    // A message that has had its turn in a line must not lose it.
+    // Never requeue a message that has a limit permit, because it would lose its turn.
     if (limit === undefined || delivery.slot !== null) return undefined;
     const throttled = this.#options.throttled();
     const wouldOvertake = delivery.isDue && throttled.has(name);
@@ -84,7 +87,10 @@ export class RateLimits {
     return LATER;
   }
 
-  /** Sets the limit of a task type, also for requests that wait. @throws ConfigError if it is no rate; nothing is changed. */
+  /**
+   * Sets a task type's rate limit, including for requests that are already waiting. @throws ConfigError if the rate is
+   * invalid, in which case nothing changes.
+   */
   set(task: string, rate: unknown): void {
     const perSecond = parseRate(rate);
     const before = this.#limits.get(task);
@@ -95,7 +101,7 @@ export class RateLimits {
     if (before !== undefined) this.#options.wantsMore();
   }
 
-  /** Takes waiting requests away, and returns them. */
+  /** Removes and returns the waiting requests that match the predicate. */
   remove(isMeant: (request: Request) => boolean): Request[] {
     return [...this.#limits.values()].flatMap((limit) => limit.remove(isMeant));
   }
@@ -116,19 +122,19 @@ class RateLimit {
     this.#capacity = Math.min(ROOM.most, Math.max(ROOM.least, Math.ceil(perSecond)));
   }
 
-  /** Negative if more wait than should. */
+  /** Free space in the buffer. Negative if the buffer is over capacity. */
   get room(): number {
     return this.#capacity - this.waiting.length;
   }
 
-  /** Zero until half of the room is free, so that refills are few and large. */
+  /** The number of messages to fetch. It is zero until the buffer is half empty, so that refills are few and large. */
   get wanted(): number {
     return this.room * 2 >= this.#capacity ? this.room : 0;
   }
 
   add(request: Request): void {
     this.waiting.push(request);
-    // A running timer fires when the first request may start.
+    // If a timer is already set, it will release the first request when a token is available.
     if (this.#cancelTimer === undefined) this.#release();
     else this.#watchRoom();
   }

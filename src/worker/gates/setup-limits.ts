@@ -1,6 +1,6 @@
 /**
- * Sets up the gate of limits over all workers. Loaded only if a task or queue has such limits, or if messages wait in lines of
- * this worker's queues.
+ * Sets up the gate for distributed limits. This module is loaded only if a task or queue has such limits, or if this
+ * worker's queues have messages on wait lists.
  */
 import type { Channel } from '../../broker/channel.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
@@ -28,10 +28,10 @@ export interface OpenLimitsOptions
   readonly rateLimits: RateLimits;
 }
 
-/** JSON has no Infinity. */
+/** Stands in for Infinity, which JSON cannot represent. */
 const ANY_NUMBER = 1_000_000;
 
-/** @throws ConfigError if two tasks share a limit and give it different values. */
+/** @throws ConfigError if two tasks share a limit but configure it differently. */
 export async function openLimits(options: OpenLimitsOptions): Promise<LimitGate> {
   const {
     channel,

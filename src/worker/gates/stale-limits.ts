@@ -1,10 +1,13 @@
-/** Recognises limits that Redis still has and the code no longer has. Messages need not wait for them. */
+/**
+ * Detects limits that are still stored in Redis but have been removed from the code. Messages no longer need to wait
+ * for them.
+ */
 import { limitName } from '../../tasks/options/limit-options.ts';
 import type { TaskType } from '../request/task-type.ts';
 
 const OF_QUEUE = 'queue/';
 
-/** @param name - as Redis stores it. */
+/** @param name - the limit's URL-encoded name, as stored in Redis. */
 export function isEndedLimit(
   name: string,
   types: ReadonlyMap<string, Pick<TaskType, 'definition'>>,
@@ -14,7 +17,7 @@ export function isEndedLimit(
   const type = types.get(owner);
   if (type === undefined) return owner.startsWith(OF_QUEUE) && !queueLimits.has(owner.slice(OF_QUEUE.length));
   if (type.definition.options.limits !== undefined) return false;
-  // Other tasks may share a limit of that name.
+  // The task no longer has limits, but other tasks may still use a shared limit with the same name.
   return ![...types.values()].some(({ definition }) => {
     const { limits } = definition.options;
     return limits?.name !== undefined && limitName(limits.name) === name;

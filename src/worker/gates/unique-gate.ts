@@ -1,12 +1,14 @@
 /**
- * The worker's side of the option `unique`. Redis decides (limits/unique), and this gate carries the decision out.
+ * Enforces the `unique` task option in the worker. Scripts in Redis make the decisions (limits/unique), and this gate
+ * applies them.
  *
- *   enter   the request takes its key, is parked as a waiter, or ends as a duplicate
- *   begin   it starts: with `until: 'started'` the key is free
- *   ending  the key is free before the outcome is stored, so whoever sees the outcome may send the next call at once
- *   left    the outcome is stored: waiters are woken
+ * - `enter`: the request acquires its key, is parked to wait for it, or is discarded as a duplicate.
+ * - `begin`: the task starts. With `until: 'started'`, this releases the key.
+ * - `ending`: the key is released before the outcome is stored, so a caller that sees the outcome can send the next
+ *   task immediately.
+ * - `left`: the outcome is stored, and requests waiting for the key are woken.
  *
- * A retry needs no step here: sending it moves the key to the new message (client/unique-sending.ts).
+ * A retry needs no step here, because sending it transfers the key to the new message (client/unique-sending.ts).
  */
 import type { Backend } from '../../backend/backend.ts';
 import { shouldStore } from '../../backend/should-store.ts';
@@ -41,7 +43,7 @@ export interface UniqueGatePorts {
 }
 
 const SWEEP_SECONDS = 5;
-/** Ends after which the message may be sent or delivered again. Whether it is, is known when the request has left. */
+/** Outcomes after which the task may be retried or redelivered. Whether it will be is known only after settlement. */
 const MAY_COME_AGAIN: ReadonlySet<End['kind']> = new Set(['retry', 'rejected', 'timeout', 'lost']);
 
 export class UniqueGate implements Keeper {
@@ -50,11 +52,11 @@ export class UniqueGate implements Keeper {
   readonly #calls: AnsweredCalls;
   readonly #closed = new AbortController();
   readonly #readers = new Map<TaskDefinition, KeyReader>();
-  /** The requests that have passed this gate with a key. */
+  /** The requests that acquired their unique key in this gate. */
   readonly #holders = new WeakMap<Request, UniqueCall>();
-  /** The requests that have released their key, and whether waiters are to be woken. */
+  /** The requests that have released their key. The value is true if waiting requests must be woken. */
   readonly #released = new WeakMap<Request, boolean>();
-  /** Names of the tasks for which a missing key was logged. */
+  /** Names of the tasks for which a missing key has already been logged. */
   readonly #warned = new Set<string>();
 
   constructor(ports: UniqueGatePorts) {
@@ -76,7 +78,10 @@ export class UniqueGate implements Keeper {
     this.#closed.abort();
   }
 
-  /** Whether the request may go on now. A holder with an ETA is parked here, and keeps its key meanwhile. */
+  /**
+   * Tries to acquire the request's unique key, and resolves to true if it may proceed now. A task with a future ETA is
+   * parked and keeps its key while it waits.
+   */
   async enter(request: Request): Promise<boolean> {
     const { channel } = this.#ports;
     const { delivery } = request;
@@ -89,16 +94,16 @@ export class UniqueGate implements Keeper {
     try {
       return await this.#enter(request, callOf(request, key, channel.instance), false);
     } catch (error) {
-      // The worker has given up on Redis. Other workers recover its messages.
+      // The worker has disconnected from Redis permanently. Other workers will recover its messages.
       if (this.#closed.signal.aborted) return false;
       throw error;
     }
   }
 
-  /** Whether the request may start. If not, its message is back in its queue. */
+  /** Marks the unique task as started and returns true if it may run. Otherwise its message is requeued. */
   begin(request: Request): Passage {
     const call = this.#holders.get(request);
-    // The hold of a message that is acknowledged late shows by itself that the call lives.
+    // A late-ack task needs no extra record, because its entry in `unacked` shows that it is still active.
     if (call === undefined || (request.acksLate && !call.isUntilStarted)) return true;
     return this.#begin(request, call, !request.acksLate).then(async (mayStart) => {
       if (!mayStart) await request.delivery.requeue();
@@ -109,9 +114,10 @@ export class UniqueGate implements Keeper {
   ending(request: Request, end: End): Promise<void> | undefined {
     if (request.type.definition.options.unique === undefined) return undefined;
     const call = this.#holders.get(request);
-    // A handler that goes on after its end keeps its key until `left`, without a message.
+    // A handler that keeps running after a timeout or terminate keeps its key until `left`, even though its message is
+    // gone.
     if (call !== undefined && request.overrun !== null) return this.#begin(request, call, true).then(() => undefined);
-    // A duplicate keeps its age in Redis until its message is gone.
+    // Do not release anything for a duplicate yet. Redis must remember when it was sent until its message is gone.
     const isDuplicate = call === undefined && !(end.kind === 'discarded' && end.reason !== 'duplicate');
     return isDuplicate || MAY_COME_AGAIN.has(end.kind) ? undefined : this.#release(request);
   }
@@ -185,14 +191,14 @@ export class UniqueGate implements Keeper {
   async #wait(request: Request, call: UniqueCall, pause: Pause & { readonly hasWoken?: boolean }): Promise<false> {
     const { channel, park } = this.#ports;
     await park(request.delivery, pause.until);
-    // A waiter that misses its wake-up asks again by itself, after the pause.
+    // Errors can be ignored: a parked request that misses its wake-up checks again when its pause is over.
     const isDue = await this.#uniques.parked(call).catch(() => false);
     channel.noteParked(Date.now() / 1000 + pause.seconds);
     if (isDue || pause.hasWoken === true) channel.noteParked(Date.now() / 1000);
     return false;
   }
 
-  /** Gives a duplicate the outcome of the call that it has joined. */
+  /** Completes a duplicate with the outcome of the original task that had the same key. */
   async #join(request: Request, call: UniqueCall, ended: Extract<Entrance, { kind: 'ended' }>): Promise<boolean> {
     const { backend, settle } = this.#ports;
     if (!ended.isStored) return this.#refuse(request, ended.of);
@@ -227,18 +233,22 @@ export class UniqueGate implements Keeper {
     if (!this.#released.has(request)) await this.#release(request);
     const call = this.#released.get(request) === true ? this.#callOf(request) : null;
     if (call === null) return;
-    // The key itself was given up at the start, and its waiters were woken then.
+    // With `until: 'started'`, the key was released at the start. Wake only the duplicates that wait for this run's
+    // outcome.
     const isRun = call.isUntilStarted && request.startedAt !== null;
     await this.#wake(call.key, isRun ? call.id : '');
   }
 
   async #wake(key: string, joined?: string): Promise<void> {
-    // A waiter that is not woken asks again by itself.
+    // Errors can be ignored: a parked request that is not woken checks again after a delay.
     await this.#uniques.wake(key, joined).catch(() => undefined);
     this.#ports.channel.noteParked(Date.now() / 1000);
   }
 
-  /** A request that has not passed this gate may have its key all the same, from its sender or an earlier delivery. */
+  /**
+   * Returns the request's key and options. A request that never passed this gate may still own its key, acquired by its
+   * sender or an earlier delivery.
+   */
   #callOf(request: Request): UniqueCall | null {
     const call = this.#holders.get(request);
     if (call !== undefined) return call;
@@ -246,7 +256,7 @@ export class UniqueGate implements Keeper {
     return typeof key === 'string' ? callOf(request, key, '') : null;
   }
 
-  /** Null for a broadcast, which every worker runs. */
+  /** Computes the request's unique key. Returns null for a broadcast, which every worker runs. */
   #keyOf({ delivery, type: { definition }, args, kwargs }: Request): string | BadKey | null {
     if (this.#ports.channel.isBroadcast(delivery)) return null;
     const reader = this.#readers.get(definition) ?? uniqueReader(definition);

@@ -1,9 +1,9 @@
 /**
- * The two gates of a job (consumer/gates.ts).
+ * The two admission checks for jobs (see consumer/gates.ts).
  *
- *   complete, on arrival     the job becomes known; a resumed job gets its arguments and followers (job-succession.ts), or is
- *                            parked until the old job has stopped; an obsolete message is dropped
- *   mayStart, with a slot    a paused job is shelved; any other is noted as running
+ * - `complete` runs on arrival. It registers the job and drops obsolete messages. A resumed job inherits its arguments
+ *   and follow-up tasks (job-succession.ts), or is parked until the old job has stopped.
+ * - `mayStart` runs once a slot is assigned. It shelves a paused job and records any other job as running.
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
@@ -28,48 +28,55 @@ import { stopSentence } from './job-log-messages.ts';
 export interface JobAdmissionPorts {
   readonly store: JobStore;
   readonly backend: Backend;
-  /** Tells those that wait for a job that does not run here. */
+  /** Sends or fails the follow-up tasks of a job that finishes without running here. */
   readonly followUps: FollowUps;
-  /** Decides what becomes of a job that continues another. */
+  /** Decides how to handle a job that resumes an earlier job. */
   readonly succession: Pick<JobSuccession, 'of'>;
-  /** Ids of tasks that succeeded in this worker. */
+  /** IDs of tasks that succeeded in this worker. */
   readonly successful: LimitedSet;
-  /** Gives a message back to Redis until that time, in Unix seconds. */
+  /** Parks a message in Redis until the given time, in Unix seconds. */
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
-  /** Gives a message back to its queue, since the worker stops. */
+  /** Requeues a message because the worker is stopping. */
   readonly putBack: (request: Request) => Promise<void>;
   readonly logger: Logger;
-  /** Aborted when the worker stops: waits end then. */
+  /** Aborted when the worker stops, which cancels pending waits. */
   readonly signal: AbortSignal;
-  /** Notes that the job runs, unless it must not start. */
+  /** Records the job as running, unless it was cancelled or resumed under another ID. */
   readonly start: (request: Request, stored: StoredJob) => Promise<Start>;
   readonly shelve: (request: Request) => Promise<Shelving>;
-  /** Ends a job that runs nowhere. */
+  /** Marks a job that is not running on any worker as cancelled. */
   readonly cancel: (id: string, message: MessageRecord) => Promise<void>;
-  /** The job does not run here after all. */
+  /** Removes the job from this worker's running jobs, because it will not start after all. */
   readonly forget: (delivery: Delivery) => void;
 }
 
-/** `away`: the message is back in Redis. `over`: it is to be acknowledged. */
+/**
+ * Result of an admission step. `passes`: the job may proceed. `away`: the message was parked or requeued. `over`: the
+ * message must be acknowledged.
+ */
 type Verdict = 'passes' | 'away' | 'over';
 
-/** The pause before what is stored of a job is read again. */
+/** Delay before retrying after a job's state could not be read or written. */
 const RETRY_MS = 1000;
 /**
- * The pause before the next check whether a job has stopped: a quarter of the time waited so far, within these bounds.
+ * Bounds for the delay between checks of whether the old job has stopped. The delay is a quarter of the time waited so
+ * far.
  */
 const LOOK_MS = { least: 200, most: 10_000 };
 
 export class JobAdmission {
   readonly #ports: JobAdmissionPorts;
-  /** The answer to the job that arrived last. */
+  /** The admission result of the most recently received job. */
   #lastAnswer: Promise<unknown> = Promise.resolve();
 
   constructor(ports: JobAdmissionPorts) {
     this.#ports = ports;
   }
 
-  /** Jobs are completed side by side, but answered in their order of arrival, which limits and unique keys depend on. */
+  /**
+   * Runs the arrival check. Checks run concurrently but resolve in arrival order, which limits and unique keys depend
+   * on.
+   */
   complete(request: Request): Promise<boolean> {
     const passes = this.#decide(request, () => this.#complete(request));
     const answer = Promise.allSettled([this.#lastAnswer, passes]).then(() => passes);
@@ -81,7 +88,7 @@ export class JobAdmission {
     return this.#decide(request, () => this.#start(request));
   }
 
-  /** Repeats a step while Redis cannot answer, until the worker stops. */
+  /** Runs an admission step, retrying on recoverable Redis errors until the worker stops. */
   async #decide(request: Request, step: () => Promise<Verdict>): Promise<boolean> {
     const { logger, signal, putBack, forget } = this.#ports;
     const { id, name } = request;
@@ -111,11 +118,11 @@ export class JobAdmission {
     const stored = await unlessAborted(store.readOne(request.id), signal);
     if (stored.record?.resumedAs != null) return this.#drop(request, 'copy');
     if (readStatus(stored.meta?.status) === 'cancelled') {
-      // The next gate ends it.
+      // The next gate discards the revoked request.
       request.isRevoked = true;
       return 'passes';
     }
-    // A worker died after the job had succeeded, before the message was acknowledged. Nothing is left to continue from.
+    // A worker may have died after the job succeeded but before the ack. In that case there is nothing left to run.
     if (request.deliveryInfo.redelivered && stored.record?.hasEnded === true) {
       const earlier = await earlierSuccess(request, this.#ports);
       if (earlier === 'settled') return 'over';
@@ -138,7 +145,10 @@ export class JobAdmission {
     return 'passes';
   }
 
-  /** From now on the job is listed, and can be paused and cancelled. Its message is kept once it is complete. */
+  /**
+   * Registers the job so that it can be listed, paused and cancelled. Its message is stored only once its arguments are
+   * complete.
+   */
   async #makeKnown(request: Request, { record, meta }: StoredJob, isComplete: boolean): Promise<void> {
     const { store, logger } = this.#ports;
     const { id, headers, body, deliveryInfo, etaMs } = request;
@@ -157,7 +167,8 @@ export class JobAdmission {
       if (eta !== null) await store.keepBeyond(id, eta);
     } catch (error) {
       if (isOutage(error)) throw error;
-      // Another program's value stands under one of the job's keys. The work matters more than its notes.
+      // Another program may have overwritten one of the job's keys. Running the job matters more than recording its
+      // state.
       logger.error(`Job ${id} was received, but that cannot be noted`, { error });
     }
   }
@@ -187,12 +198,12 @@ export class JobAdmission {
   async #parkFor({ delivery, etaMs }: Request, { record }: StoredJob): Promise<void> {
     const waitedMs = Date.now() - (record?.waitsSinceMs ?? Date.now());
     const restMs = Math.min(LOOK_MS.most, Math.max(LOOK_MS.least, waitedMs / 4));
-    // A message that was parked counts as due when it comes back.
+    // Park at least until the job's ETA, because a parked message is treated as due when it is delivered again.
     await this.#ports.park(delivery, Math.max(Date.now() + restMs, etaMs ?? 0) / 1000);
   }
 }
 
-/** Rejects when the signal fires, since Redis may never answer. */
+/** Waits for the promise, but rejects if the signal is aborted first, since Redis may never reply. */
 async function unlessAborted<T>(asked: Promise<T>, signal: AbortSignal): Promise<T> {
   const aborted = deferred<never>();
   const abort = (): void => aborted.reject(new WorkerShutdownError());
@@ -205,7 +216,10 @@ async function unlessAborted<T>(asked: Promise<T>, signal: AbortSignal): Promise
   }
 }
 
-/** Another program's value stays where it is. Any other refusal may be mended, a missing permission too. */
+/**
+ * Returns true if retrying may help. Outages and errors such as missing permissions can be fixed, but WRONGTYPE (a key
+ * used by another program) persists.
+ */
 function mayAnswerLater(error: unknown): boolean {
   return isOutage(error) || (error instanceof RedisReplyError && error.reply !== 'WRONGTYPE');
 }

@@ -1,6 +1,6 @@
 /**
- * A job that runs nothing, since another has done its work: the one that it was to continue, or one with the same key. Its
- * callers and followers get the same outcome.
+ * Completes a job without running it, because another job already did the work: the job it was meant to resume, or one
+ * with the same unique key. Its callers and follow-up tasks receive that job's outcome.
  */
 import type { Backend } from '../../backend/backend.ts';
 import { closeJob, STATUS_OF_STATE } from '../../jobs/ending.ts';

@@ -1,8 +1,9 @@
 /**
- * What a worker does for jobs: the gates (job-admission.ts), shelving a paused job, and noting how a job ended. A task that is
- * no job pays one check.
+ * Job handling in the worker: admission checks (job-admission.ts), shelving paused jobs, and recording each job's final
+ * status. A task that is not a job costs only one check.
  *
- * If the process dies between two steps, the message is delivered again, and the pause flag or the record says what to do.
+ * If the process dies between two steps, the message is redelivered, and the pause flag or the job record determines
+ * how to continue.
  */
 import type { Backend } from '../../backend/backend.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
@@ -40,21 +41,21 @@ import type { Request } from '../request/request.ts';
 
 export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve' | 'cancel' | 'forget'> {
   readonly nodename: string;
-  /** The instance id of this worker's lease. */
+  /** Returns this worker's current instance ID, which identifies its lease. */
   readonly instance: () => string;
-  /** Takes a revoked job's parked message back at that time, in Unix milliseconds, even if no slot is free. */
+  /** Fetches a revoked job's parked message at the given time (Unix milliseconds), even if no slot is free. */
   readonly recall: (id: string, atMs: number) => void;
 }
 
 interface Running {
   readonly id: string;
-  /** These jobs get the same outcome. */
+  /** IDs of the earlier jobs that this job resumes. They receive the same outcome. */
   readonly continues: readonly string[];
   readonly startedAt: string;
   readonly acksLate: boolean;
 }
 
-/** The gate of an app's worker; undefined without a result backend. */
+/** Creates the worker's job gate. Returns undefined without a Redis result backend. */
 export function openJobGate(
   app: Celeriac,
   backend: Backend,
@@ -80,13 +81,13 @@ export function openJobGate(
 export class JobGate {
   readonly #ports: JobGatePorts;
   /**
-   * Jobs that run here. By delivery, not by id: the next attempt of a job may begin before the run that asked for it is
-   * settled.
+   * The jobs running in this worker. Keyed by delivery instead of ID, because a retry can start before the previous
+   * attempt is settled.
    */
   readonly #running = new Map<Delivery, Running>();
 
   readonly #admission: JobAdmission;
-  /** Pruning begins with the first job, so that a worker without jobs asks Redis nothing. */
+  /** Pruning of expired jobs starts with the first job, so that a worker without jobs sends no extra Redis commands. */
   #isPruning = false;
 
   constructor(ports: JobGatePorts) {
@@ -108,7 +109,7 @@ export class JobGate {
     return this.#running.has(delivery);
   }
 
-  /** The first gate of every request. */
+  /** Runs the arrival check for a job. This is the first gate for every request, and other tasks pass immediately. */
   complete(request: Request): Passage {
     if (!this.isJob(request)) return true;
     if (!this.#isPruning) void pruneRegularly(this.#ports);
@@ -116,12 +117,17 @@ export class JobGate {
     return this.#admission.complete(request);
   }
 
-  /** Whether a job that got a slot may start; if not, its message has been dealt with. */
+  /**
+   * Returns true if a job that has a slot may start. Otherwise its message has already been acknowledged or requeued.
+   */
   mayStart(request: Request): Promise<boolean> {
     return this.#admission.mayStart(request);
   }
 
-  /** Keeps the job's message and stores PAUSED, unless something else has become of it: a cancelled one ends here. */
+  /**
+   * Saves a paused job's message and stores the PAUSED state. If the job was cancelled meanwhile, it is finalized
+   * instead. The result indicates what happened.
+   */
   async shelve(request: Request, progress: unknown): Promise<Shelving> {
     const { store, backend } = this.#ports;
     const { id, headers, body, deliveryInfo } = request;
@@ -140,7 +146,7 @@ export class JobGate {
         parentId: headers.parentId,
         traceback: null,
       },
-      // The state of a paused job does not expire.
+      // A paused job's state must not expire.
       { expiresSeconds: 0 },
     );
     await noteJob(store, id, message, {
@@ -151,7 +157,10 @@ export class JobGate {
     return 'shelved';
   }
 
-  /** The outcome of a run is stored: it is noted under every id that the job was ever known by. */
+  /**
+   * Called after a run's outcome is stored. Records the final status under the job's ID and the IDs of all jobs that it
+   * resumed.
+   */
   async ended(delivery: Delivery, record: ResultRecord): Promise<void> {
     const { store, backend, logger } = this.#ports;
     const running = this.#running.get(delivery);
@@ -159,7 +168,8 @@ export class JobGate {
     const { id } = running;
     const status = STATUS_OF_STATE.get(record.state);
     if (status === undefined) {
-      // The next attempt of a retry may run elsewhere. If it cannot be sent, this run ends differently.
+      // The state is not final, so mark the job as not running here: a retry may run on another worker. If the retry
+      // cannot be sent, this method is called again with the failure.
       await store.leave(id).catch((error: unknown) => this.#report(id, error));
       return;
     }
@@ -176,14 +186,14 @@ export class JobGate {
     await closeJob(store, id, ending).catch((error: unknown) => this.#report(id, error));
   }
 
-  /** A job that has the key of another, and gets its outcome. */
+  /** Completes a duplicate job with the outcome of the job that had the same unique key. */
   endAs(request: Request, outcome: TaskMeta): Promise<void> {
     return endAs(request, { kind: 'ended', outcome, continues: [] }, this.#ports);
   }
 
   /**
-   * This worker's instance id has changed while its jobs run on; they must not count as lost. Jobs that acknowledge
-   * late belong to another worker by now, which notes them itself.
+   * Updates the records of running jobs after this worker's instance ID has changed, so that they are not considered
+   * lost. Late-ack jobs are skipped, because they now belong to another worker.
    */
   async rejoined(): Promise<void> {
     const { store, instance } = this.#ports;
@@ -191,20 +201,21 @@ export class JobGate {
     await Promise.all(own.map(({ id }) => store.setRecord(id, { instance: instance() })));
   }
 
-  /** Forgets a run that is over, whatever was stored of it. */
+  /** Stops tracking a run in memory, without changing Redis. */
   forget(delivery: Delivery): void {
     this.#running.delete(delivery);
   }
 
-  /** The job was about to start, and does not. */
+  /** Undoes the running record of a job that was about to start but will not. */
   async withdraw({ id, delivery }: Request): Promise<void> {
     this.#running.delete(delivery);
     await this.#ports.store.leave(id).catch((error: unknown) => this.#report(id, error));
   }
 
   /**
-   * For a job that is revoked, has expired or is a duplicate, before its start. False: it does not end now, since it is paused or
-   * may be, and its message has been dealt with.
+   * Handles a job that is revoked, expired or a duplicate before it starts. Returns false if the job must not be
+   * discarded now, for example because it is or may be paused. Its message has then already been acknowledged or
+   * parked.
    */
   async mayDiscard(request: Request, reason: DiscardReason): Promise<boolean> {
     const { store, backend, logger, park, recall } = this.#ports;
@@ -225,7 +236,7 @@ export class JobGate {
         return false;
       }
       if (fate.kind === 'revoked') {
-        // Also for a task that ignores its results: the job would seem to wait for ever.
+        // Store REVOKED even if the task ignores results. Otherwise the job would appear to be pending forever.
         await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: [] });
       } else {
         await store.keepMessage(id, message);
@@ -237,7 +248,10 @@ export class JobGate {
     return !delivery.isSettled;
   }
 
-  /** Remote control revoked these ids. Shelved jobs run nowhere, so they end here. Never rejects. */
+  /**
+   * Cancels the shelved jobs among these revoked IDs. Shelved jobs are not in any queue or worker, so nothing else
+   * would finalize them. Never rejects.
+   */
   async cancelShelved(ids: readonly string[]): Promise<void> {
     const { store, logger } = this.#ports;
     try {
@@ -250,7 +264,7 @@ export class JobGate {
     }
   }
 
-  /** Ends a job that runs nowhere. Its message names those that wait for it. */
+  /** Marks a job that is not running as cancelled, and fails the chain or chord in its message. */
   async #cancel(id: string, message: MessageRecord | null, reason: DiscardReason = 'revoked'): Promise<void> {
     const { store, backend, followUps } = this.#ports;
     const follow: StandingPorts['follow'] = (...of) => followUps.followCancelled(...of);
@@ -278,7 +292,8 @@ export class JobGate {
       });
     } catch (error) {
       if (isOutage(error)) throw error;
-      // Another program's value stands under one of the job's keys. The work matters more than its notes.
+      // Another program may have overwritten one of the job's keys. Running the job matters more than recording its
+      // state.
       logger.error(`Job ${id} runs, though that cannot be noted`, { error });
     }
     return 'started';

@@ -1,4 +1,4 @@
-/** Why a job does not run, or no longer, in the words of the log. */
+/** Returns the log message that explains why a job stopped or did not start. */
 import { sentences } from '../../log.ts';
 import type { Shelving } from '../../jobs/store.ts';
 import type { Request } from '../request/request.ts';

@@ -1,4 +1,6 @@
-/** Removes expired jobs from the index where no manager runs. One worker does it for all. */
+/**
+ * Removes expired jobs from the job index, for deployments without a job manager. Only one worker prunes per interval.
+ */
 import type { Backend } from '../../backend/backend.ts';
 import { pruneIndex } from '../../jobs/pruning.ts';
 import type { JobStore } from '../../jobs/store.ts';
@@ -12,12 +14,15 @@ export interface PruningPorts {
   readonly signal: AbortSignal;
 }
 
-/** Seconds between two prunings, or the time to live of a job's meta if that is shorter. */
+/** Seconds between pruning runs. The TTL of job metadata is used instead if it is shorter. */
 const INTERVAL_SECONDS = 3600;
-/** Workers ask more often than that whether it is time, so that short-lived ones take their turn too. */
+/**
+ * Seconds between checks of whether pruning is due. This is shorter than the interval so that short-lived workers also
+ * prune.
+ */
 const ASK_SECONDS = 60;
 
-/** Resolves when the signal fires. Never rejects. */
+/** Prunes periodically until the signal is aborted. Never rejects. */
 export function pruneRegularly({ store, backend, logger, signal }: PruningPorts): Promise<void> {
   const seconds = Math.ceil(Math.min(INTERVAL_SECONDS, store.keys.settings.metaSeconds));
   const prune = async (): Promise<void> => {

@@ -1,6 +1,8 @@
 /**
- * A job that is revoked or has expired before it starts. Older Python managers pause a job with a revoke and a mark in its
- * meta, in either order, and resume it later. So its message is kept, and its followers are told only after a grace.
+ * Decides what happens to a job that is revoked or expires before it starts.
+ *
+ * Older Python job managers pause a job by revoking it and setting `paused` in its metadata, in either order, and
+ * resume it later. The job's message is therefore kept, and its chain or chord is failed only after a grace period.
  */
 import { writeCheckpoint } from '../../jobs/checkpoint.ts';
 import { checkpointIn } from '../../jobs/message.ts';
@@ -10,11 +12,14 @@ import type { JobStore } from '../../jobs/store.ts';
 import type { DiscardReason } from '../request/end.ts';
 import type { Request } from '../request/request.ts';
 
-/** How long the mark may come after the revoke. */
+/** How long to wait after a revoke for the `paused` flag to appear. */
 const GRACE_MS = 2000;
 
 export type Fate =
-  /** `copy`: the job has a successor. `cancelled`: for good. `revoked`: a later mark can still make it a paused job. */
+  /**
+   * `copy`: the job was resumed under another ID. `cancelled`: this is final. `revoked`: a later `paused` flag can
+   * still turn it into a paused job.
+   */
   | { readonly kind: 'copy' | 'cancelled' | 'paused' | 'revoked' }
   | { readonly kind: 'undecided'; readonly untilMs: number };
 
@@ -28,12 +33,12 @@ export async function fateOf(
   if (record?.resumedAs != null) return { kind: 'copy' };
   if (reason !== 'revoked' || readStatus(meta?.status) === 'cancelled') return { kind: 'cancelled' };
   if (meta?.paused === true) return { kind: 'paused' };
-  // Python's managers refuse to resume a job without a checkpoint.
+  // Write a checkpoint, because Python job managers do not resume a job that has none.
   const checkpoint = writeCheckpoint(message.task, checkpointIn(message.kwargs) ?? null);
   const { checkpointSeconds } = store.keys.settings;
   await store.redis.command('SET', store.keys.checkpoint(id), checkpoint, 'EX', checkpointSeconds, 'NX');
   const hasPredecessors = (continues?.length ?? 0) > 0;
-  // Without followers nothing is final, so there is no need to wait.
+  // Without a chain, chord or predecessor, the revoke has no irreversible effect, so no grace period is needed.
   if (!hasPredecessors && message.chord === null && (message.chain?.length ?? 0) === 0) return { kind: 'revoked' };
   const revokedAtMs = record?.revokedAtMs ?? Date.now();
   if (record?.revokedAtMs == null) await store.setRecord(id, { revokedAt: String(revokedAtMs) });

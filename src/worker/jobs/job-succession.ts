@@ -1,14 +1,15 @@
 /**
- * Completes the message of a resumed job. Python's managers send a new message that only names the old job, at any time:
+ * Fills in the message of a resumed job. Python job managers resume a job by sending a new message that only references
+ * the old job. The new job's behavior depends on the old job's state:
  *
- *   the old job      the new job
- *   is paused        becomes its successor (jobs/succession.ts): takes its checkpoint, missing arguments and followers
- *   runs             asks it to stop at its next pause point, and waits without a slot
- *   is unseen        waits until a worker has received it, since only its message names its followers
- *   has ended        gets the same outcome and runs nothing; a job that failed before the resume is continued
- *   has a successor  continues that successor
+ * - Paused: the new job becomes its successor (jobs/succession.ts) and inherits its checkpoint, missing arguments and
+ *   follow-up tasks.
+ * - Running: the new job asks it to stop at its next pause point, and waits without using a slot.
+ * - Not received yet: the new job waits until a worker receives it, because only its message lists its follow-up tasks.
+ * - Finished: the new job copies its outcome without running. A job that failed before the resume is continued instead.
+ * - Already resumed: the new job continues its successor.
  *
- * A message that mentions another job but brings no checkpoint is a job of its own, unless the other job is paused.
+ * A message that references another job but has no checkpoint is an independent job, unless the other job is paused.
  */
 import type { Backend } from '../../backend/backend.ts';
 import {
@@ -39,10 +40,10 @@ import { FAILURE } from '../../protocol/states.ts';
 import type { Request } from '../request/request.ts';
 
 export type Succession =
-  /** The job starts; these jobs get its outcome too. */
+  /** The job starts. `continues` lists the earlier jobs that also receive its outcome. */
   | { readonly kind: 'starts'; readonly continues: readonly string[] }
   | { readonly kind: 'waits'; readonly forId: string }
-  /** The other job has ended, so nothing is left to do. These jobs continue it as well. */
+  /** The old job has already finished, so nothing runs. The jobs in `continues` also receive its outcome. */
   | { readonly kind: 'ended'; readonly outcome: TaskMeta; readonly continues: readonly string[] };
 
 export interface JobSuccessionPorts {
@@ -57,14 +58,17 @@ interface OldJob {
   readonly status: JobStatus | null;
   readonly task: TaskMeta | Error;
   readonly hasEnded: boolean;
-  /** Jobs between the two that were paused while they waited, and have taken nothing over. */
+  /** Intermediate jobs in the resume chain that were paused while waiting and never took over the old job's work. */
   readonly passed: readonly StoredJob[];
 }
 
 const ALONE: Succession = { kind: 'starts', continues: [] };
-/** Unacknowledged messages are back in their queue by then, so a message that has not come is lost. */
+/**
+ * Maximum wait for the old job's message to reach a worker. Unacknowledged messages are requeued within this time, so
+ * after it the message is considered lost.
+ */
 const UNSEEN_MS = 3600_000;
-/** The most jobs in a row that continue one another; more must be a ring. */
+/** Maximum length of a chain of resumed jobs. A longer chain is assumed to be a cycle. */
 const MOST_STEPS = 1000;
 
 export class JobSuccession {
@@ -74,7 +78,7 @@ export class JobSuccession {
     this.#ports = ports;
   }
 
-  /** May be repeated, here or by another worker, after any failure. */
+  /** Decides whether the job starts, waits or copies an outcome. Safe to repeat on any worker after a failure. */
   async of(request: Request, own: StoredJob): Promise<Succession> {
     const { store } = this.#ports;
     const { id, kwargs } = request;
@@ -93,8 +97,8 @@ export class JobSuccession {
   }
 
   /**
-   * The last successor of the named job. Null if there is no such job, if it belongs to another user, or if the name
-   * only stands in metadata that was copied from a successor.
+   * Returns the latest successor of the named job. Returns null if the job does not exist, belongs to another user, or
+   * is only named in metadata that was copied from a successor.
    */
   async #latest(
     name: string,
@@ -159,8 +163,8 @@ export class JobSuccession {
         return { kind: 'ended', outcome: task as TaskMeta, continues: goesOn.continues };
       }
       default: {
-        // No worker has seen the job's message yet. Only the message says what follows the job, and perhaps its
-        // arguments.
+        // Check whether any worker has received the old job's message yet. Only that message contains its follow-up
+        // tasks, and possibly its arguments.
         const isUnseen =
           stored.record?.shelvedAt == null && (await this.#ports.store.messageIfSound(stored.id)) === null;
         const hasState = !(task instanceof Error) && task.status !== 'PENDING';
@@ -172,7 +176,7 @@ export class JobSuccession {
     }
   }
 
-  /** Asks the old job to stop, whichever worker runs it. */
+  /** Sets the old job's pause flag so that it stops on whichever worker runs it, and makes the new job wait. */
   async #wait({ id, name, headers }: Request, old: StoredJob, waitsSinceMs: number | null): Promise<Succession> {
     const { store, logger } = this.#ports;
     if (!old.isFlagged) await store.setPause(old.id, headers.task);
@@ -183,12 +187,15 @@ export class JobSuccession {
     return { kind: 'waits', forId: old.id };
   }
 
-  /** Makes the request the old job's successor, and completes its message from the old one. */
+  /**
+   * Makes the request the old job's successor, and fills in its arguments and follow-up tasks from the old job's
+   * message.
+   */
   async #takeOver(request: Request, { stored, hasEnded, passed }: OldJob): Promise<Succession> {
     const { store } = this.#ports;
     const old = { stored, hasEnded, message: await store.messageIfSound(stored.id) };
     const successor = await nameSuccessor(store, old, { id: request.id, takesProgress: true, isSent: true });
-    // The old job was started, or got another successor: the next check shows which.
+    // The old job has started or got another successor meanwhile. Wait, and let the next check decide.
     if (successor?.id !== request.id) return { kind: 'waits', forId: stored.id };
     const continues = [...(await this.#succeedPassed(request, passed)), ...successor.continues];
     await noteResumed(store, old, request.headers.task, request.id);
@@ -216,7 +223,10 @@ export class JobSuccession {
     return continued;
   }
 
-  /** A manager that did not know whose the old job was could not pass its owner on. */
+  /**
+   * Copies `user_id` and `job_type` from the old job if they are missing, because the manager that resumed it may not
+   * have known them.
+   */
   async #inherit(id: string, { meta: old }: StoredJob): Promise<void> {
     await this.#ports.store.changeMeta(id, (meta) => {
       const { user_id: userId, job_type: jobType } = mergeMeta(meta, null);
@@ -224,7 +234,10 @@ export class JobSuccession {
     });
   }
 
-  /** Redis may have a newer checkpoint than the message: the old job went on since, or this one has run before. */
+  /**
+   * Replaces the message's checkpoint with the one in Redis. That one is newer if the old job made more progress or
+   * this job has run before.
+   */
   async #refreshCheckpoint(request: Request): Promise<void> {
     const saved = await savedCheckpoint(this.#ports.store, request.id);
     if (saved === undefined) return;
@@ -233,7 +246,10 @@ export class JobSuccession {
   }
 }
 
-/** The state may have expired before the job's meta, which says how the job ended. */
+/**
+ * Returns the old job's outcome. If its task result has expired, builds an empty outcome from the status in the job
+ * metadata.
+ */
 function outcomeOf(task: TaskMeta | Error, status: 'completed' | 'cancelled'): TaskMeta {
   const state = status === 'completed' ? 'SUCCESS' : 'REVOKED';
   if (!(task instanceof Error) && task.status === state) return task;
@@ -241,7 +257,7 @@ function outcomeOf(task: TaskMeta | Error, status: 'completed' | 'cancelled'): T
   return { ...nothing, status: state, groupId: null, parentId: null, extra: {} };
 }
 
-/** The death of its worker is not the job's own failure: the job is continued. */
+/** Returns true if the job failed with its own error. WorkerLostError does not count, so such a job is resumed. */
 function hasFailedItself(task: TaskMeta | Error): boolean {
   if (task instanceof Error || task.status !== FAILURE) return false;
   return readWireException(task.result)?.exc_type !== 'WorkerLostError';

@@ -1,4 +1,6 @@
-/** Makes the worker's event dispatcher from its options and settings. Counterpart: worker/consumer/events.py, 5.6.3. */
+/**
+ * Creates the worker's event dispatcher from its options and settings. Counterpart: worker/consumer/events.py, 5.6.3.
+ */
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { EventDispatcher } from '../../events/dispatcher.ts';
@@ -18,7 +20,7 @@ export interface EventPorts {
   readonly options: EventOptions;
 }
 
-/** Without -E only events about the worker itself are sent, until remote control enables the rest. */
+/** Creates the dispatcher. Without `-E`, only worker events are sent until remote control enables task events. */
 export function openEvents({ app, redis, broker, options }: EventPorts): EventDispatcher {
   const { nodename, withoutHeartbeat = false, withoutGossip = false } = options;
   const { eventExchange, eventSerializer, workerSendTaskEvents } = app.config;

@@ -1,9 +1,8 @@
 /**
- * Sends monitors the events of each task. Counterparts: Request.send_event and its callers in celery/worker/request.py,
- * and celery/worker/strategy.py, 5.6.3. The fields have Celery's order.
+ * Sends `task-*` events to monitors, with fields in Celery's order. Counterparts: Request.send_event and its callers in
+ * celery/worker/request.py, and celery/worker/strategy.py, 5.6.3.
  *
- * Each method first checks whether anybody wants the event: where task events are off, a task costs a few reads of a
- * field.
+ * Each method first checks whether task events are enabled, so disabled events cost only a few field reads per task.
  */
 import type { EventDispatcher } from '../../events/dispatcher.ts';
 import type { EventFields } from '../../events/event.ts';
@@ -20,9 +19,11 @@ export type ToldHeaders = Pick<
 >;
 
 /**
- * Whether the sender of this message has already sent its `task-received`, as a celeriac worker does for a retry. Monitors
- * show the state of the last event, and a task that waits for its next attempt must show RETRY. So `task-received` comes
- * before `task-retried`, as it does from Celery's workers.
+ * Returns true if the sender already emitted `task-received` for this message, which a celeriac worker does for a
+ * delayed retry.
+ *
+ * Monitors show the state from the last event, and a task waiting for its next attempt must show RETRY. `task-received`
+ * must therefore come before `task-retried`, as it does with Celery workers.
  */
 export function isToldBySender({ lang, retries, eta }: TaskHeaders): boolean {
   return lang === 'js' && retries > 0 && eta !== null;
@@ -30,7 +31,7 @@ export function isToldBySender({ lang, retries, eta }: TaskHeaders): boolean {
 
 const lineage = (id: string | null): unknown => (id === null ? null : idToWrite(id));
 
-/** `duplicate`: another task has its key, by the option `unique`. */
+/** The reason why a task ends as REVOKED. `duplicate` means that another task owns its `unique` key. */
 export type RevokeReason = 'revoked' | 'expired' | 'terminated' | 'duplicate';
 
 export class TaskEvents {
@@ -45,7 +46,10 @@ export class TaskEvents {
     return this.#events.sendsTasks && type.sendsEvents;
   }
 
-  /** Sent once for each message: for one with an ETA when it is parked, and not again when it is due. */
+  /**
+   * Sends `task-received`, once per message. For a task with an ETA, it is sent when the message is parked and not
+   * again when it is due.
+   */
   received(type: TaskType, headers: ToldHeaders): void {
     if (!this.isWanted(type)) return;
     this.#events.send('task-received', {
@@ -65,23 +69,26 @@ export class TaskEvents {
     if (this.isWanted(type)) this.#events.send('task-started', { uuid: idToWrite(id) });
   }
 
-  /** @param result - repr of the result; see isWanted. */
+  /** @param result - the repr of the result. Callers check `isWanted` first to avoid computing it needlessly. */
   succeeded(request: Request, result: string, runtime: number): void {
     const { type, id } = request;
     if (this.isWanted(type)) this.#events.send('task-succeeded', { uuid: idToWrite(id), result, runtime });
   }
 
   failed(request: Request, exception: string, traceback: string | null): void {
-    // A run that was ended by force has no traceback.
+    // A forcibly terminated run has no traceback, so the exception is sent in its place.
     this.#send(request, 'task-failed', { exception, traceback: traceback ?? exception });
   }
 
-  /** @param exception - repr of the cause; `None` where there is none. */
+  /** @param exception - the repr of the error that caused the retry, or `None` if there was none. */
   retried(request: Request, exception: string, traceback: string | null): void {
     this.#send(request, 'task-retried', { exception, traceback: traceback ?? '' });
   }
 
-  /** The worker ended while it ran. Celery: Request._announce_cancelled, 5.7.0. */
+  /**
+   * Sends `task-cancelled` for a task that was interrupted by a worker shutdown. Celery: Request._announce_cancelled,
+   * 5.7.0.
+   */
   cancelled(request: Request): void {
     this.#send(request, 'task-cancelled', {});
   }
@@ -96,7 +103,7 @@ export class TaskEvents {
     this.#events.send('task-revoked', { uuid: idToWrite(id), ...fields });
   }
 
-  /** No task of that name is registered, so there is no type to check. */
+  /** Sends `task-failed` for an unregistered task, which has no per-task event option to check. */
   unknown(id: string, exception: string): void {
     this.#events.send('task-failed', { uuid: idToWrite(id), exception });
   }

@@ -1,14 +1,14 @@
-/** Counts what happens to tasks. A worker has an observer only if metrics are on. */
+/** Receives task lifecycle notifications for metrics. A worker has an observer only if metrics are enabled. */
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
 
 export interface TaskObserver {
-  /** The task waits for a slot, or for its rate limit. */
+  /** Called when the task starts waiting for a slot or a `rate_limit` token. */
   reserved(request: Request): void;
   started(request: Request): void;
   ended(request: Request, outcome: Outcome): void;
-  /** Revoked or expired before it started. */
+  /** Called when a task is revoked or expires before it starts. */
   revoked(taskName: string): void;
-  /** No task of that name is registered. */
+  /** Called when a message names a task that is not registered. */
   unknown(): void;
 }

@@ -1,4 +1,4 @@
-/** Reports the arrival of a message in the log, to monitors and to signal receivers. */
+/** Reports a received task to the log, to monitors and to signal receivers. */
 import { sentences, type Logger } from '../../log.ts';
 import type { Request } from '../request/request.ts';
 import { announceReceived } from './worker-signals.ts';
@@ -14,7 +14,10 @@ export class Arrivals {
     this.#logger = logger;
   }
 
-  /** The task will run, now or later. A message that waited in Redis was reported by the worker that put it there. */
+  /**
+   * Reports a task that will run now or later. A message that was parked or on a wait list is skipped, because the
+   * worker that first received it already reported it.
+   */
   received(request: Request): void {
     const { type, headers, delivery } = request;
     if (delivery.isDue) return;
@@ -23,7 +26,10 @@ export class Arrivals {
     this.#log(request);
   }
 
-  /** The task was dead on arrival. Celery logs these as received too, but sends no event. */
+  /**
+   * Reports a task that was already revoked or expired on arrival. Like Celery, this logs it as received but sends no
+   * `task-received` event.
+   */
   dead(request: Request, reason: 'revoked' | 'expired'): void {
     if (reason === 'expired' && request.delivery.cameAtOnce) this.#warnOfClocks(request);
     if (!request.delivery.isDue) this.#log(request);
@@ -34,7 +40,7 @@ export class Arrivals {
     if (logger.isEnabled('info')) logger.info(sentences.taskReceived(request.name, request.id), request.logFields);
   }
 
-  /** Only once, because a wrong clock may expire thousands of tasks. */
+  /** Warns about possible clock skew. Logs only once, because a wrong clock can expire thousands of tasks. */
   #warnOfClocks({ name, id, expiresAtMs, logFields }: Request): void {
     if (this.#hasWarnedOfClocks) return;
     this.#hasWarnedOfClocks = true;

@@ -1,8 +1,9 @@
 /**
- * Sends the worker's own signals. Each function first checks whether anybody listens, so that an unused signal costs
- * nothing. Callers wait for those that return a promise; the others are sent from code that must not wait.
- * Counterparts: where celery/apps/worker.py, worker/{worker,request,strategy}.py and worker/consumer/consumer.py,
- * 5.6.3, send them. docs/reference/signals.md.
+ * Helpers that send the worker's signals. Per-task helpers first check for receivers, so an unused signal costs
+ * nothing. Callers await the helpers that return a promise. The other helpers are for code that must not block.
+ *
+ * Counterparts: the signal calls in celery/apps/worker.py, worker/{worker,request,strategy}.py and
+ * worker/consumer/consumer.py, 5.6.3. See docs/reference/signals.md.
  */
 import type { Config } from '../../config/config.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
@@ -29,7 +30,7 @@ export async function announceSetup(instance: WorkerInstance, conf: Config, logg
   await signals.celerydAfterSetup.send({ sender: instance.nodename, instance, conf }, logger);
 }
 
-/** @param sig - the name of the process signal that caused it; null: the program stops the worker itself. */
+/** @param sig - the name of the process signal that triggered the shutdown, or null if application code did. */
 export async function announceShuttingDown(
   instance: WorkerInstance,
   mode: 'warm' | 'cold',
@@ -58,7 +59,10 @@ export function announceRevoked(
   return signals.taskRevoked.send({ sender: request.task, request, terminated, signum, expired }, logger);
 }
 
-/** A failure that the run itself did not see: it was ended by force, or its result cannot be stored. */
+/**
+ * Sends `taskFailure` for a failure that occurred outside the handler, such as a forced termination or a result that
+ * cannot be stored.
+ */
 export function announceFailure(
   { headers, args, kwargs }: Request,
   exception: unknown,
@@ -90,7 +94,7 @@ export function announceInternalError({ headers, args, kwargs }: Request, except
   inPassing(signals.taskInternalError, payload, logger);
 }
 
-/** Does not wait: `send` never rejects. */
+/** Sends a signal without waiting for its receivers. This is safe because `send` never rejects. */
 function inPassing<Payload extends SignalPayload>(signal: Signal<Payload>, payload: Payload, logger: Logger): void {
   void signal.send(payload, logger);
 }

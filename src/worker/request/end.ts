@@ -1,4 +1,7 @@
-/** How the work on one message ends. Every end passes `Settlement.settle`. */
+/**
+ * The result of processing one message, whether or not its handler ran. Every such value is passed to
+ * `Settlement.settle`.
+ */
 import type { Crashes } from '../../protocol/crashes.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
@@ -6,13 +9,13 @@ import type { Outcome } from '../../tasks/outcome/outcome.ts';
 export type End = Outcome | EndWithoutRun;
 
 export type EndWithoutRun =
-  /** Stored as REVOKED. */
+  /** The task was revoked, expired or a duplicate. It is stored as REVOKED. */
   | { readonly kind: 'discarded'; readonly reason: DiscardReason }
-  /** Fails with this error, such as for a bad key. */
+  /** The task fails with this error without running, for example because its limit key or unique key is invalid. */
   | { readonly kind: 'refused'; readonly error: Error }
-  /** Has killed its process too often. */
+  /** The task has crashed its process too many times and is not run again. */
   | { readonly kind: 'poison'; readonly crashes: Crashes }
-  /** Gets the outcome of another task with the same unique key. */
+  /** The task receives the outcome of another task with the same unique key. */
   | { readonly kind: 'joined'; readonly outcome: TaskMeta };
 
 export type DiscardReason = 'revoked' | 'expired' | 'duplicate';

@@ -1,10 +1,13 @@
-/** What a gate answers. The gates and their order are in consumer/gates.ts. */
+/** Return types of the admission checks (gates). consumer/gates.ts defines the gates and their order. */
 
-/** True: the request goes on. False: the gate has dealt with the message; it has ended, parked or returned it. */
+/** True if the request may proceed. False if the gate has already settled, parked or requeued its message. */
 export type Passage = boolean | Promise<boolean>;
 
-/** The gate keeps the request for now, and calls `Resume` exactly once. */
+/** Returned by a gate that defers its decision. The gate must later call its `Resume` callback exactly once. */
 export const LATER = Symbol('later');
 
-/** Gives the answer of a gate that said `LATER`. Unlike a promise it acts at once, so no slot is given out twice meanwhile. */
+/**
+ * Callback for the decision of a gate that returned `LATER`. Unlike a promise, it takes effect synchronously, so a slot
+ * cannot be assigned twice in between.
+ */
 export type Resume<Waiting> = (request: Waiting, passes: boolean) => void;

@@ -2,7 +2,10 @@ import type { LogFields } from '../../log.ts';
 import { findCurrentTask } from '../../tasks/context/context.ts';
 import { taskLogFields } from '../../tasks/outcome/task-logger.ts';
 
-/** The log fields of the task that runs here, for what it prints. None outside of a task. */
+/**
+ * Returns the current task's log fields, which are attached to its redirected stdout and stderr. Returns no fields
+ * outside a task.
+ */
 export function currentLogFields(): LogFields {
   const task = findCurrentTask();
   return task === undefined ? {} : taskLogFields(task.request, task.trace ?? task.request.headers);

@@ -1,9 +1,9 @@
 /**
- * One message accepted for execution, from its receipt to its settlement. Counterpart: celery/worker/request.py
- * Request, 5.6.3. The life of a request:
+ * A task message and its processing state, from receipt to settlement. Counterpart: celery/worker/request.py Request,
+ * 5.6.3. Its lifecycle (see consumer/gates.ts, consumer/dispatcher.ts and settling/settle.ts):
  *
- *   received -> gates -> waits for a slot -> gates -> running -> settled     (consumer/gates.ts, consumer/dispatcher.ts)
- *                 \-> ended, parked or put in a line                         (settling/settle.ts)
+ *   received -> gates -> waits for a slot -> gates -> running -> settled
+ *                 \-> settled, parked or added to a wait list
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { LogFields } from '../../log.ts';
@@ -28,51 +28,61 @@ export class Request {
   readonly envelope: OpenedEnvelope;
   headers: TaskHeaders;
   body: TaskBody;
-  /** Unix time in milliseconds before which the task must not start; null: it has no ETA. */
+  /** The earliest start time in Unix milliseconds, or null if the task has no ETA. */
   readonly etaMs: number | null;
-  /** Unix time in milliseconds after which the task must not start; null: it does not expire. */
+  /** The latest start time in Unix milliseconds, or null if the task does not expire. */
   readonly expiresAtMs: number | null;
   readonly hostname: string;
-  /** Its signal tells the task to end. Node.js makes the signal only when somebody asks for it. */
+  /** Aborted to ask the handler to stop. Node.js creates `controller.signal` lazily, on first access. */
   readonly controller = new AbortController();
-  /** How many of the gates before the slot it has entered. */
+  /** The number of pre-slot gates that the request has entered. `Gates.admit` resumes from this index. */
   gatesPassed = 0;
-  /** It was revoked while this worker had it, or is a cancelled job. This outlasts the worker's memory of revokes. */
+  /**
+   * True if the task was revoked while in this worker, or is a cancelled job. The flag stays set even after the ID
+   * drops out of the worker's revoked set.
+   */
   isRevoked = false;
-  /** Other workers freed its place in a limit while it ran, so its signal was aborted. */
+  /**
+   * True if the handler was aborted because other workers released its limit permit after this worker lost its lease.
+   */
   hasLostLimit = false;
-  /** Set when `Settlement.settle` begins. */
+  /** The request's outcome. Null until `Settlement.settle` is called. */
   end: End | null = null;
-  /** `Keepers.left` was called. */
+  /** True once `CleanupHooks.left` has been called for this request. */
   hasLeft = false;
-  /** Resolves when the handler has returned. Only set by pools that cannot end a handler by force. */
+  /** Resolves when the handler returns. Set only by pools that cannot kill a handler. */
   handlerEnded: Promise<unknown> | null = null;
-  /** The same as `handlerEnded`, if the run was ended by its hard time limit or by `terminate` while the handler went on. */
+  /** Set to `handlerEnded` if the handler keeps running after its hard time limit or a `terminate`. Otherwise null. */
   overrun: Promise<unknown> | null = null;
   isAcknowledged = false;
-  /** The early acknowledgement that its start waits for; null: none, or it has started. */
+  /** The pending early ack that must complete before the task starts. Null if there is none or the task has started. */
   acknowledging: Promise<boolean> | null = null;
-  /** The message's record of processes that died with it; null: none did. */
+  /** The crashes recorded in the message: processes that died while they had it. Null if there were none. */
   readonly crashes: Crashes | null;
-  /** The task has killed its process too often, so its message becomes a dead letter. */
+  /** True if the task has crashed its process too many times. Its message then becomes a dead letter. */
   isPoison = false;
-  /** The run continues another task's work: headers and body are not those of the message. */
+  /** True if the headers or body differ from the raw message, because the task resumes another task's work. */
   isAdopted = false;
-  /** Of a resumed job: the jobs that get its outcome too, the latest first. Null for any other task. */
+  /**
+   * For a resumed job, the IDs of the earlier jobs that also receive its outcome, newest first. Null for other tasks.
+   */
   continues: readonly string[] | null = null;
-  /** The pool runs it, and the outcome still counts. */
+  /** True while the pool runs the task and the worker still waits for its outcome. */
   isRunning = false;
-  /** The number of the process signal that terminated it; null: it was not terminated. */
+  /** The number of the process signal that terminated the task, or null if it was not terminated. */
   signum: number | null = null;
-  /** The message is acknowledged after the run. The task type says so; for a job, `jobsAckLate`. */
+  /**
+   * True if the message is acknowledged after the run. Taken from the task type's `acksLate`, or `jobsAckLate` for a
+   * job.
+   */
   acksLate: boolean;
-  /** Unix time in milliseconds when it began to wait for a slot; 0 where nobody measures that. */
+  /** The time in Unix milliseconds at which the request began to wait for a slot. 0 if metrics are disabled. */
   receivedAtMs = 0;
-  /** Unix time in seconds when it got a slot; null before. */
+  /** The time in Unix seconds at which the task was started in a slot, or null if it has not started. */
   startedAt: number | null = null;
   /** The error that failed the task after its run, such as a result that cannot be stored. */
   lateError: unknown;
-  /** The process that runs it; null before. */
+  /** The PID of the process that runs the task, or null before one is assigned. */
   workerPid: number | null = null;
 
   constructor(
@@ -104,7 +114,10 @@ export class Request {
     return taskLogFields(this.headers, this.trace);
   }
 
-  /** The headers that name the span of the run; before it has ended, or if it was not traced, those of the message. */
+  /**
+   * The trace context headers of the run's span. Falls back to the message's headers if the run is unfinished or was
+   * not traced.
+   */
   get trace(): Readonly<Record<string, unknown>> {
     const { end, headers } = this;
     return (end !== null && 'trace' in end ? end.trace : undefined) ?? joinedHeaders(headers.custom);
@@ -118,7 +131,7 @@ export class Request {
     return this.body.kwargs;
   }
 
-  /** The message's own header wins over the task type's option. Celery: Request.ignore_result. */
+  /** True if the result is not stored. The message header overrides the task option. Celery: Request.ignore_result. */
   get ignoresResult(): boolean {
     return this.headers.ignoreResult ?? this.type.ignoreResult;
   }
@@ -127,7 +140,9 @@ export class Request {
     return deliveryInfoOf(this.envelope, this.delivery.queue);
   }
 
-  /** Takes over what was to follow another task, whose work this one continues. */
+  /**
+   * Inherits the callbacks, errbacks, chain, chord and group membership of the task whose work this request resumes.
+   */
   adopt({ callbacks, errbacks, chain, chord, groupId, groupIndex, rootId, parentId }: MessageRecord): void {
     const { embed } = this.body;
     this.body = {
@@ -153,12 +168,15 @@ export class Request {
     return this.expiresAtMs !== null && Date.now() > this.expiresAtMs;
   }
 
-  /** Its ETA is ahead. Redis' clock decides for a parked message, or a slow clock here would park it again and again. */
+  /**
+   * True if the task's ETA is in the future. Always false for a message that Redis' clock has found due, because a slow
+   * local clock would otherwise park it repeatedly.
+   */
   get isForLater(): boolean {
     return this.etaMs !== null && !this.delivery.isDue && this.etaMs > Date.now();
   }
 
-  /** As task code sees it. */
+  /** Returns the request object that task code sees as `task.request`. */
   toTaskRequest(): TaskRequest {
     return taskRequestOf(this, this.hostname, this.delivery.queue);
   }

@@ -1,5 +1,5 @@
 /**
- * What one worker knows of its tasks: one object, handed to the parts that need it. Counterpart: the module globals of
+ * A worker's in-memory task state, shared by the components that need it. Counterpart: the module globals in
  * celery/worker/state.py.
  */
 import type { Config } from '../../config/config.ts';
@@ -8,18 +8,21 @@ import { LimitedSet } from '../../util/values/limited-set.ts';
 import type { Request } from './request.ts';
 
 export class WorkerState {
-  /** Received, waiting for a slot, in order. */
+  /** Received requests that are waiting for a slot, in order. */
   readonly reserved: Request[] = [];
-  /** The size of their messages. */
+  /** The total size of the raw messages in `reserved`. */
   reservedBytes = 0;
-  /** Requests that have a slot, while the last gates decide whether they start. */
+  /** Requests that have a slot and are going through the final admission checks. */
   readonly starting = new Set<Request>();
-  /** Accepted and not settled yet. Two may have one id: a message can be sent, or delivered, twice. */
+  /**
+   * Requests that are accepted but not yet settled. Two can have the same ID, because a message can be sent or
+   * delivered twice.
+   */
   readonly active = new Set<Request>();
   readonly revoked: LimitedSet;
-  /** Revoked values of stamps, by the stamp's name. A task that carries one of them must not run. */
+  /** Revoked stamp values by stamp name. A task that has one of these values must not run. */
   readonly revokedStamps = new Map<string, readonly unknown[]>();
-  /** Ids of late-acknowledged tasks that succeeded. Kept where a redelivered task must not run again. */
+  /** IDs of late-ack tasks that succeeded. Filled only if `worker_deduplicate_successful_tasks` is enabled. */
   readonly successful: LimitedSet;
   /** The number of accepted tasks, by task name. */
   readonly totals = new Map<string, number>();
@@ -29,7 +32,7 @@ export class WorkerState {
     this.successful = new LimitedSet(config.workerSuccessfulMax, config.workerSuccessfulExpires, monotonicSeconds);
   }
 
-  /** Revoked by id, or by one of its stamps. Celery: Request.revoked. */
+  /** Returns true if the task is revoked by its ID or by one of its stamps. Celery: Request.revoked. */
   isRevoked({ id, stampedHeaders, stamps }: TaskHeaders): boolean {
     if (this.revoked.has(id)) return true;
     if (this.revokedStamps.size === 0 || stampedHeaders === null) return false;
@@ -56,7 +59,9 @@ export class WorkerState {
     this.reservedBytes -= this.reserved.shift()?.delivery.raw.length ?? 0;
   }
 
-  /** Removes the reserved requests, except those for which `but` is true, and returns them in order. */
+  /**
+   * Removes the reserved requests, except those for which `keep` returns true, and returns the removed ones in order.
+   */
   unreserveAll(but: (request: Request) => boolean = () => false): Request[] {
     const all = this.reserved.splice(0);
     this.reservedBytes = 0;
@@ -64,7 +69,7 @@ export class WorkerState {
     return all.filter((request) => !but(request));
   }
 
-  /** The request has passed all gates, and is about to run. */
+  /** Marks a request as active. Called when it has passed all admission checks and is about to run. */
   accepted(request: Request): void {
     this.starting.delete(request);
     this.active.add(request);
@@ -78,7 +83,10 @@ export class WorkerState {
   }
 }
 
-/** CLOCK_MONOTONIC: the clock that Python members use for revokes, and compare in mingle. */
+/**
+ * Returns CLOCK_MONOTONIC in seconds. Python workers use this clock to timestamp revokes, and exchange those timestamps
+ * in mingle.
+ */
 export function monotonicSeconds(): number {
   return Number(process.hrtime.bigint() / 1000n) / 1e6;
 }

@@ -1,13 +1,15 @@
 /**
- * A message as its task sees it; made where the task runs. Counterpart: what celery/app/trace.py hands to Context,
- * 5.6.3.
+ * Builds the `task.request` object from a message, in the process that runs the task. Counterpart: the values that
+ * celery/app/trace.py passes to Context, 5.6.3.
  */
 import type { Envelope } from '../../protocol/envelope.ts';
 import { joinedHeaders, type TaskBody, type TaskHeaders } from '../../protocol/task-message.ts';
 import type { DeliveryInfo, TaskRequest } from '../../tasks/outcome/request.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
-/** What is still needed of an envelope that was read. Its body may have megabytes. */
+/**
+ * The part of an envelope that is kept after decoding. The encoded body is dropped because it can be megabytes in size.
+ */
 export type OpenedEnvelope = Pick<Envelope, 'properties'>;
 
 export interface ReadMessage {

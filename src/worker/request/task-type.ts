@@ -1,5 +1,5 @@
 /**
- * Everything that is the same for all requests of a task type, computed once. Counterpart: the closure over task
+ * A task's effective options, computed once and shared by all its requests. Counterpart: the closure over task
  * attributes in celery/worker/strategy.py default, 5.6.3.
  */
 import type { StoreOptions } from '../../backend/backend.ts';
@@ -15,40 +15,49 @@ import type { TaskDefinition } from '../../tasks/task.ts';
 export interface TaskType {
   readonly definition: TaskDefinition;
   readonly acksLate: boolean;
-  /** The same for a run that is a job: jobs acknowledge late unless the task's own option says otherwise. */
+  /**
+   * The value of `acksLate` when the task runs as a job. Jobs use late acknowledgement unless the task's own option
+   * disables it.
+   */
   readonly jobsAckLate: boolean;
-  /** Each run is a job. */
+  /** True if every run of this task is a job (the `job` option). */
   readonly isJob: boolean;
   readonly acksOnFailure: boolean;
   readonly acksOnTimeout: boolean;
-  /** With late acknowledgement: a task whose process died goes back to its queue. */
+  /** If true, a late-ack task is requeued when its process dies. */
   readonly rejectOnWorkerLost: boolean;
-  /** A task whose process died is retried, as if it had asked for it. */
+  /** If true, a task whose process dies is retried, as if it had called `task.retry()`. */
   readonly retryOnWorkerLost: boolean;
-  /** A task that fails for good becomes a dead letter under this name; null: its message is dropped. */
+  /** The dead-letter queue for messages of permanently failed tasks. If null, those messages are dropped. */
   readonly deadLetterQueue: string | null;
-  /** With late acknowledgement: a redelivered task that has succeeded is not run again. */
+  /** If true, a redelivered late-ack task that already succeeded is not run again. */
   readonly deduplicates: boolean;
-  /** MiB its process or thread may take; null: as much as there is. */
+  /** Memory limit in MiB for the task's process or thread, or null for no limit. */
   readonly memoryMebibytes: number | null;
-  /** Seconds; null: no limit. A limit in the message wins. Remote control can change it, as it can `rateLimit`. */
+  /**
+   * Hard time limit in seconds, or null for no limit. A limit in the message overrides it. Like `rateLimit`, it can be
+   * changed by remote control.
+   */
   timeLimit: number | null;
   softTimeLimit: number | null;
-  /** The option as it was given; see parseRate. */
+  /** The unparsed `rate_limit` value. `parseRate` converts it. */
   rateLimit: unknown;
   readonly ignoreResult: boolean;
   readonly storeErrorsEvenIfIgnored: boolean;
   readonly trackStarted: boolean;
   readonly resultExtended: boolean;
-  /** The longest text of a result in logs and events, in characters; undefined: Celery's default. */
+  /** Maximum length of a result's repr in logs and events, in characters. Undefined selects Celery's default. */
   readonly resultreprMaxsize: number | undefined;
-  /** Events are sent for tasks of this type. */
+  /** True if monitoring events are sent for tasks of this type. */
   readonly sendsEvents: boolean;
-  /** How long results are kept; undefined: as long as the backend's settings say. */
+  /** Per-task result expiry and serializer. If undefined, the backend's settings apply. */
   readonly storeOptions: StoreOptions | undefined;
 }
 
-/** By task name. Counterpart: Consumer.update_strategies, celery/worker/consumer/consumer.py, 5.6.3. @throws ConfigError */
+/**
+ * Computes the TaskType of each definition, keyed by task name. Counterpart: Consumer.update_strategies in
+ * celery/worker/consumer/consumer.py, 5.6.3. @throws ConfigError
+ */
 export function compileTaskTypes(
   definitions: Iterable<TaskDefinition>,
   config: Config,
@@ -60,7 +69,7 @@ export function compileTaskTypes(
   return types;
 }
 
-/** @throws ConfigError when `task_annotations` give the task options it cannot have. */
+/** @throws ConfigError if `task_annotations` sets invalid options for the task. */
 export function compileTaskType(registered: TaskDefinition, config: Config): TaskType {
   const definition = annotated(registered, config.taskAnnotations);
   const { options } = definition;

@@ -1,22 +1,29 @@
 /**
- * Frees what a task has besides its message: a unique key, a place in a limit, the note that a job runs. Each feature is a
- * `Keeper` and hears of every end in the same two calls, so none needs its own idea of when a task is over.
+ * Releases the resources that a task owns besides its message, such as a unique key, a limit permit or a job's running
+ * record. Each feature implements `CleanupHook` and gets the same two calls for every outcome, so no feature has to
+ * detect on its own when a task is finished.
  */
 import { setTimeout } from '../../util/async/timers.ts';
 import type { End } from '../request/end.ts';
 import type { Request } from '../request/request.ts';
 
 export interface Keeper {
-  /** Called before the end is stored, a chord is told or a retry is sent, because whoever sees the end may act on it at once. */
+  /**
+   * Called before the outcome is stored, a chord is updated or a retry is sent. Resources must be released by then,
+   * because clients may react to the outcome immediately.
+   */
   ending?(request: Request, end: End): Promise<void> | undefined;
   /**
-   * Called once, when the request has left this worker. If the task has ended, `request.end` says how. Otherwise its message
-   * was parked, put in a line or returned to its queue.
+   * Called once, when this worker is done with the request. If the task was settled, `request.end` contains the
+   * outcome. Otherwise its message was parked, added to a wait list or requeued.
    */
   left?(request: Request): void;
 }
 
-/** The longest time for which a handler that ignores its hard time limit, or `terminate`, keeps its limits and its key. */
+/**
+ * Maximum time for which a handler that ignores its hard time limit or `terminate` keeps its permits and its unique
+ * key.
+ */
 export const LONGEST_OVERRUN_MS = 600_000;
 
 export class Keepers {
@@ -26,7 +33,7 @@ export class Keepers {
     this.#keepers = keepers;
   }
 
-  /** Returns a promise only if a keeper has something to do. */
+  /** Calls every hook's `ending`. Returns a promise only if a hook is asynchronous. */
   ending(request: Request, end: End): Promise<unknown> | undefined {
     let all: Promise<unknown> | undefined;
     for (const keeper of this.#keepers) {
@@ -36,7 +43,10 @@ export class Keepers {
     return all;
   }
 
-  /** Idempotent. If the handler still runs, the keepers are told when it ends. */
+  /**
+   * Calls every hook's `left`, at most once per request. If the handler is still running, the calls are delayed until
+   * it returns.
+   */
   left(request: Request): void {
     if (request.hasLeft) return;
     request.hasLeft = true;

@@ -1,4 +1,4 @@
-/** The last step of a task that failed for good. */
+/** Disposes of the message of a task that has failed permanently. */
 import { changeCrashes } from '../../protocol/crashes.ts';
 import { exceptionRepr, type WireException } from '../../protocol/exceptions.ts';
 import { asFirstAttempt } from '../../protocol/first-attempt.ts';
@@ -6,12 +6,12 @@ import type { Request } from '../request/request.ts';
 import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
 
-/** Characters of an error that are kept with its message. The stored result has all of it. */
+/** Maximum length of the error stored with a dead letter. The task result contains the full error. */
 const MOST_REASON = 1000;
 
 /**
- * Gives the message up, or keeps it with its error: where the task's type names a queue for that, also one that was
- * acknowledged before it ran; and any whose task kills its process.
+ * Acknowledges or drops a failed task's message, or keeps it as a dead letter. It becomes a dead letter if the task has
+ * a dead-letter queue (even after an early ack) or has crashed its process too many times.
  */
 export async function endFailed(
   request: Request,
@@ -21,7 +21,7 @@ export async function endFailed(
 ): Promise<void> {
   const { delivery, type } = request;
   const isDeadLetter = type.deadLetterQueue !== null || request.isPoison;
-  // Sent before the acknowledgement, over the same connection.
+  // The failure history is written before the ack and on the same connection, so Redis processes it first.
   ports.keepFailure?.(request, exceptionRepr(exception), isDeadLetter ? null : firstAttemptOf(request));
   if (!isDeadLetter) return endHold(request, verb, ports);
   const isHeld = !request.isAcknowledged;

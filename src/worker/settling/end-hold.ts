@@ -1,13 +1,13 @@
-/** The last step of each outcome: the message is given up, or put back. */
+/** The last step of settling a task: acknowledging or requeuing its message. */
 import type { Crashes } from '../../protocol/crashes.ts';
 import type { Request } from '../request/request.ts';
 import type { SettlementPorts } from './ports.ts';
 
 /**
- * Ends the hold of a message that acknowledges late; one that was acknowledged early is gone already. `drop`: rejected for
- * good, which on Redis is an acknowledgement.
+ * Acknowledges, drops or requeues a late-ack message. Does nothing if the message is already acknowledged. `drop`
+ * rejects it without a requeue, which on Redis is the same as an ack.
  *
- * @param crashes - the new record of crashes for a message that goes back. @defaultValue the record is unchanged
+ * @param crashes - the updated crash record for a requeued message. @defaultValue the record is unchanged
  */
 export async function endHold(
   request: Request,

@@ -1,4 +1,4 @@
-/** A failure as it is stored and told, made of what was thrown here or of what a pool reports. */
+/** A task failure in the form that is stored and reported. It is built from a thrown error or from a pool's outcome. */
 import type { ErrorIdentity } from '../../protocol/values/error-identity.ts';
 import { toWireException, type WireException } from '../../protocol/exceptions.ts';
 import type { ResultTuple } from '../../protocol/result-meta.ts';
@@ -6,12 +6,12 @@ import type { ResultTuple } from '../../protocol/result-meta.ts';
 export interface Failure {
   readonly exception: WireException;
   readonly traceback: string | null;
-  /** The option `throws` lists it: not logged as an error. */
+  /** True if the task's `throws` option lists this error, so it is not logged at error level. */
   readonly isExpected?: boolean;
   readonly children?: readonly ResultTuple[] | undefined;
 }
 
-/** Of an error that was thrown in this process. */
+/** Converts an error thrown in this process to a Failure. */
 export function failureOf(error: unknown): Failure {
   return { exception: toWireException(error), traceback: stackOf(error) };
 }

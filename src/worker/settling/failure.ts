@@ -1,4 +1,7 @@
-/** FAILURE: the handler threw, its result is no data, or what should follow it could not be sent. */
+/**
+ * Settles a task as FAILURE: the handler threw, its result is not serializable, or its follow-up tasks could not be
+ * sent.
+ */
 import type { Ending } from '../../tasks/hooks.ts';
 import type { Request } from '../request/request.ts';
 import { endFailed } from './end-failed.ts';
@@ -8,7 +11,7 @@ import type { SettlementPorts } from './ports.ts';
 import { storeFailure } from './store.ts';
 import { tellFailure } from './log-outcome.ts';
 
-/** @param ending - what the hooks are told. */
+/** @param ending - the outcome that is passed to the task's hooks, such as `onFailure`. */
 export async function fail(
   request: Request,
   failure: Failure,

@@ -1,4 +1,4 @@
-/** What follows when a hook of the task, called after the run, throws. */
+/** Runs a task's post-run hooks and handles errors that they throw. */
 import { exceptionRepr } from '../../protocol/exceptions.ts';
 import { hasEnd, type Ending } from '../../tasks/hooks.ts';
 import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
@@ -11,8 +11,9 @@ import { storeFailure } from './store.ts';
 import { tellFailure } from './log-outcome.ts';
 
 /**
- * Calls the hooks. True: one threw, and the request has been settled as failed by it. A stored SUCCESS stays; any other
- * stored state becomes FAILURE. Celery: the outermost `except` of trace_task, app/trace.py.
+ * Calls the task's hooks. Returns true if a hook threw, in which case the request has been settled as failed. A stored
+ * SUCCESS is kept, and any other stored state becomes FAILURE. Celery: the outermost `except` in trace_task,
+ * app/trace.py.
  */
 export async function failsByHook(
   request: Request,
@@ -27,7 +28,8 @@ export async function failsByHook(
   await storeFailure(request, { exception: stored.exception, traceback: stored.traceback }, ports);
   const second = await finish(request, { kind: 'hook-failure' });
   const verb = request.type.acksOnFailure ? 'ack' : 'drop';
-  // After a success its result stands, and after a retry the next attempt is on its way.
+  // Only a failed task can become a dead letter. After a success the result is kept, and after a retry the next attempt
+  // is already sent.
   if (ending.kind === 'failure') await endFailed(request, verb, stored.exception, ports);
   else await endHold(request, verb, ports);
   tellFailure(request, stored, ports);

@@ -1,4 +1,4 @@
-/** A duplicate that runs nothing and ends as the task that had its unique key. */
+/** Settles a duplicate of a unique task without running it, using the outcome of the task that owned the key. */
 import { shouldStore } from '../../backend/should-store.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import { readWireException, toWireException } from '../../protocol/exceptions.ts';
@@ -25,7 +25,7 @@ export async function endAsOther(request: Request, outcome: TaskMeta, ports: Set
   else if (status === REVOKED) ports.events.revoked(request.type, request.id, 'duplicate', null);
   else {
     const exception = readWireException(result) ?? toWireException(new TaskRevokedError('duplicate'));
-    // The other task has logged the error already.
+    // Mark the failure as expected, because the original task has already logged the error.
     tellFailure(request, { exception, traceback, isExpected: true }, ports);
   }
 }

@@ -1,4 +1,4 @@
-/** Says in the log and to monitors how a run ended; both show the same text. */
+/** Reports a task's outcome to the log and to monitors, using the same result string for both. */
 import { HIDDEN, sentences, type LogFields } from '../../log.ts';
 import { DESCRIBED, rebuiltError } from '../../log/normalize-args.ts';
 import { exceptionRepr, PythonError, type WireException } from '../../protocol/exceptions.ts';
@@ -34,7 +34,7 @@ export function tellFailure(
     );
 }
 
-/** The fields of the log line of a failure. */
+/** Returns the log fields for a task failure, including an Error rebuilt from the serialized exception. */
 export function failureFields(request: Request, exception: WireException, traceback: string | null = null): LogFields {
   const { name, message } = new PythonError(exception.exc_type, exception.exc_message);
   return { ...request.logFields, [DESCRIBED]: rebuiltError(name, message, traceback) };
@@ -44,7 +44,10 @@ function shown({ type }: Request, outcome: SuccessOutcome, { hidesArguments }: S
   return hidesArguments ? HIDDEN : (outcome.shown ?? resultRepr(outcome.value, type.resultreprMaxsize));
 }
 
-/** Celery: Task.resultrepr_maxsize. Results that are not stored may be anything. */
+/**
+ * Returns a result's repr, truncated like Celery's Task.resultrepr_maxsize. Never throws, because a result that is not
+ * stored can be any value.
+ */
 function resultRepr(value: unknown, maxLength: number | undefined): string {
   try {
     return saferepr(value, maxLength);

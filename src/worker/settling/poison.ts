@@ -1,6 +1,7 @@
 /**
- * Tasks that kill their process. A message records such deaths (protocol/crashes.ts): recovery adds those of workers, and this
- * file those of a pool's processes. Beyond `celeriac_max_crashes` the task fails, and its message becomes a dead letter.
+ * Handles tasks that crash their process. Crashes are recorded in the message (protocol/crashes.ts): recovery adds
+ * worker crashes, and this file adds crashes of pool processes. Above `celeriac_max_crashes`, the task fails and its
+ * message becomes a dead letter.
  */
 import { PythonError, toWireException } from '../../protocol/exceptions.ts';
 import { diedWith, type Crashes } from '../../protocol/crashes.ts';
@@ -9,15 +10,21 @@ import type { Request } from '../request/request.ts';
 import { fail } from './failure.ts';
 import type { SettlementPorts } from './ports.ts';
 
-/** A death by one of these is not the task's fault: systemd may send them to all processes of a worker. */
+/**
+ * An exit caused by one of these signals is not counted as a crash, because systemd may send them to all of a worker's
+ * processes.
+ */
 const STOP_SIGNALS = new Set(['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP']);
 
-/** Whether the task must not run again. @param maxCrashes - setting `celeriac_max_crashes`; 0: no limit */
+/**
+ * Returns true if the task has crashed too often to run again. @param maxCrashes - the `celeriac_max_crashes` setting,
+ * or 0 for no limit.
+ */
 export function kills({ alone }: Crashes, maxCrashes: number): boolean {
   return maxCrashes > 0 && alone.length > maxCrashes;
 }
 
-/** The message's record of crashes after the death of its process in a pool. */
+/** Returns the message's updated crash record after its pool process has died. */
 export function crashesAfter(
   { crashes }: Request,
   { signal, suspects, pid }: LostOutcome,
@@ -32,7 +39,7 @@ export function poisonError({ alone }: Crashes, maxCrashes: number): PythonError
   return new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });
 }
 
-/** Fails a task that was to run once more. */
+/** Fails a redelivered task without running it, because it has exceeded `celeriac_max_crashes`. */
 export async function condemn(request: Request, crashes: Crashes, ports: SettlementPorts): Promise<void> {
   request.isPoison = true;
   const exception = toWireException(poisonError(crashes, ports.maxCrashes));

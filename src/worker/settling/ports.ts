@@ -1,4 +1,4 @@
-/** What the outcomes need of the worker, tied in consumer/consumer.ts. */
+/** The dependencies needed to settle a task. consumer/consumer.ts provides them. */
 import type { Backend } from '../../backend/backend.ts';
 import type { Logger } from '../../log.ts';
 import type { Ending, HookFailure } from '../../tasks/hooks.ts';
@@ -18,28 +18,30 @@ export interface SettlementPorts {
   readonly logger: Logger;
   readonly events: TaskEvents;
   readonly hostname: string;
-  /** `celeriac_hide_arguments`: results are not printed. */
+  /** The `celeriac_hide_arguments` setting. If true, results are not logged. */
   readonly hidesArguments: boolean;
-  /** `celeriac_max_crashes` */
+  /** The `celeriac_max_crashes` setting. */
   readonly maxCrashes: number;
-  /** Fired when the worker stops. */
+  /** Aborted when the worker stops. */
   readonly leaving: AbortSignal;
-  /** Ids of tasks that succeeded here and must not run again: `worker_deduplicate_successful_tasks`. */
+  /** IDs of tasks that succeeded in this worker, used by `worker_deduplicate_successful_tasks`. */
   readonly successful: LimitedSet;
   /** Publishes the message of the next attempt. */
   readonly sendRetry: (request: Request, outcome: RetryOutcome) => Promise<ToldHeaders>;
-  /** What follows for runs that are jobs; undefined unless results are in Redis. */
+  /** Updates job state for tasks that run as jobs. Undefined unless the result backend is Redis. */
   readonly jobs?: JobGate | undefined;
-  /** The run finished everything that its checkpoint counts, and its success is stored. Never rejects. */
+  /**
+   * Deletes a task's checkpoint after it has completed all checkpointed work and its success is stored. Never rejects.
+   */
   readonly clearCheckpoint?: (id: string) => Promise<void>;
-  /** Undefined if the settings keep no failures. */
+  /** Adds a failed task to the failure history. Undefined if the history is disabled. */
   readonly keepFailure?: KeepFailure | undefined;
   readonly keepers: Keepers;
   readonly observer?: TaskObserver | undefined;
-  /** What belongs to a canvas. */
+  /** Handles callbacks, errbacks, chains and chords. */
   readonly followUps: FollowUps;
-  /** Tells the instruments how the request ended. Never rejects. */
+  /** Reports the request's outcome to instrumentation such as OpenTelemetry and Sentry. Never rejects. */
   readonly report?: (request: Request, settled: Settled) => Promise<void>;
-  /** Calls the hooks of a run, where its code runs. */
+  /** Calls the task's post-run hooks in the process or thread that ran its handler. */
   readonly finish: (request: Request, ending: Ending) => Promise<HookFailure | null>;
 }

@@ -1,4 +1,4 @@
-/** Notes a failure for the history, without making the task's end wait for it. */
+/** Records a failed task in the failure history, without delaying its settlement. */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Config } from '../../config/config.ts';
 import { MOST_TEXT } from '../../history/changes.ts';
@@ -10,12 +10,14 @@ import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { Request } from '../request/request.ts';
 
-/** @param message - as its first attempt; null if it is kept as a dead letter. */
+/**
+ * @param message - the raw message, reset to its first attempt. Null if the message is kept as a dead letter instead.
+ */
 export type KeepFailure = (request: Request, exception: string, message: string | null) => void;
 
 const WARN_EVERY_MS = 60_000;
 
-/** @returns undefined if the settings keep no failures */
+/** @returns undefined if the settings disable the failure history. */
 export function failureKeeper(
   config: Config,
   broker: { readonly redis: RedisPort; readonly keys: BrokerKeys },

@@ -1,6 +1,7 @@
 /**
- * The handler gave its message back, or rejected it for good. Then it never runs again, so that is a FAILURE, of which all
- * hear who wait for the task. Counterpart: Request.on_failure of celery/worker/request.py, 5.7.0.
+ * Settles a task whose handler rejected its message. With `requeue`, the message is requeued. Otherwise the task never
+ * runs again, so it is stored as FAILURE and its chain or chord fails. Counterpart: Request.on_failure in
+ * celery/worker/request.py, 5.7.0.
  */
 import { raisedRepr } from '../../canvas/follow-ups/chord-error.ts';
 import { sentences } from '../../log.ts';
@@ -24,7 +25,7 @@ export async function reject(
   const exception = toWireException(error);
   const text = raisedRepr(exception);
   logger.warn(sentences.taskRejected(request.name, request.id, text), request.logFields);
-  // Celery ends the run before it makes a failure of it.
+  // Celery sends task_postrun before it turns the rejection into a failure.
   if (signals.taskPostrun.isListened) await ports.finish(request, { kind: 'over', state: 'REJECTED' });
   if (requeue) return endHold(request, 'requeue', ports);
   await storeFailure(request, { exception, traceback: null, children }, ports);

@@ -1,4 +1,7 @@
-/** What error reporters and monitors are told of the end of a message, including the errors that no run could report itself. */
+/**
+ * Converts a task's outcome to the status reported to instrumentation such as Sentry. It includes an error only if the
+ * run could not report that error itself.
+ */
 import { TimeLimitExceeded } from '../../errors.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
 import type { Settled } from '../../tasks/tracing/instrument.ts';
@@ -17,7 +20,8 @@ export function settledOf({ lateError }: Request, end: End, maxCrashes: number):
     case 'rejected':
       return { status: end.requeue ? 'other' : 'failed' };
     case 'failure': {
-      // Only an outcome that has passed the instruments has a trace. The pool makes others, such as for a memory limit.
+      // An outcome with a trace was already reported by the instrumentation. Outcomes created by the pool, such as for
+      // a memory limit, have no trace.
       if (end.trace !== undefined || end.isExpected) return { status: 'failed' };
       const { excType, excArgs, excModule: module } = end.exception;
       return { status: 'failed', error: new PythonError(excType, excArgs, { module }) };

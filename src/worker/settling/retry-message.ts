@@ -1,7 +1,10 @@
 /**
- * The message of the next attempt: the same id, one retry more, everything else as it came unless the plan says otherwise.
- * Counterpart: celery/app/task.py Task.signature_from_request and Task.retry, 5.7.0; headers as recorded in [retry_*].
- * How it is serialised and compressed is the task's to say, not the message's: so it is in Celery.
+ * Builds and sends the message for a retry. It has the same ID and an incremented retry count. Other fields are copied
+ * from the original message unless the retry options override them. As in Celery, the serializer and compression come
+ * from the task's options and not from the original message.
+ *
+ * Counterparts: Task.signature_from_request and Task.retry in celery/app/task.py, 5.7.0. The headers match the messages
+ * recorded from Celery in [retry_*].
  */
 import { hostname } from 'node:os';
 import { withPassedHeaders } from '../../client/passed-headers.ts';
@@ -17,7 +20,7 @@ import { nextArguments } from '../../tasks/retry.ts';
 import type { Request } from '../request/request.ts';
 import type { ToldHeaders } from '../reporting/task-events.ts';
 
-/** @returns the headers of the next attempt, as far as monitors are told of them */
+/** @returns the headers of the next attempt that a `task-received` event needs. */
 export async function sendRetry(
   sender: Sender,
   config: Config,
@@ -29,7 +32,7 @@ export async function sendRetry(
   const own = type.definition.options;
   const { args, kwargs } = nextArguments(plan, body, type.definition.parameters);
   const message = buildTaskMessage({
-    // What the producer keeps out of logs stays out of them.
+    // Keep a custom `argsrepr` or `kwargsrepr`, which producers use to hide sensitive arguments from logs.
     argsrepr: isMask(headers.argsrepr, new Tuple(body.args), config) ? headers.argsrepr : null,
     kwargsrepr: isMask(headers.kwargsrepr, body.kwargs, config) ? headers.kwargsrepr : null,
     reprLevels: config.taskReprMaxlevels,
@@ -47,7 +50,7 @@ export async function sendRetry(
     timeLimit: options.timeLimit === undefined ? headers.timelimit.hard : options.timeLimit,
     softTimeLimit: options.softTimeLimit === undefined ? headers.timelimit.soft : options.softTimeLimit,
     rootId: headers.rootId,
-    // Recorded: a root task's retry has the task itself as its parent.
+    // As observed in Celery, the retry of a root task has the task itself as its parent.
     parentId: headers.parentId ?? headers.id,
     shadow: headers.shadow,
     origin: headers.origin ?? anonNodename(process.pid, hostname()),
@@ -61,7 +64,7 @@ export async function sendRetry(
     chord: body.embed.chord,
     headers: options.headers === undefined ? headers.custom : withPassedHeaders(config, options.headers),
     replyTo: typeof envelope.properties['reply_to'] === 'string' ? envelope.properties['reply_to'] : '',
-    // Recorded: null where the producer told none (protocol 1).
+    // As observed in Celery, this is null if the producer sent no origin (protocol 1).
     properties: { origin: headers.origin },
   });
   const toExchange = deliveryInfo.exchange !== '' && options.queue === undefined;
@@ -78,14 +81,20 @@ export async function sendRetry(
   return { ...headers, ...({ parentId, argsrepr, kwargsrepr, retries, eta, expires } as Partial<ToldHeaders>) };
 }
 
-/** The text as it came; one that would name another moment in protocol 2, or none, as the moment it names. */
+/**
+ * Returns the `expires` header for the retry. The original string is kept if protocol 2 parses it to the same time.
+ * Otherwise the time is reformatted as ISO 8601.
+ */
 function expiresText({ headers: { expires }, expiresAtMs }: Request): string | null {
   if (expires === null || expiresAtMs === null) return null;
   const isPlain = typeof expires === 'string' && parseIso8601(expires)?.epochMs === expiresAtMs;
   return isPlain ? expires : isoformat(expiresAtMs);
 }
 
-/** Whether a producer wrote something else in place of the arguments. A list is shown as `[1, 2]` by some, and is none. */
+/**
+ * Returns true if the producer set a custom repr instead of the real arguments. Some producers write `[1, 2]` instead
+ * of `(1, 2)`, which does not count as custom.
+ */
 function isMask(shown: string | null, value: unknown, config: Config): boolean {
   if (!shown) return false;
   const plain = saferepr(value, undefined, config.taskReprMaxlevels);

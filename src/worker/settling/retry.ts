@@ -1,4 +1,6 @@
-/** RETRY: the state is stored, the message of the next attempt is sent (retry-message.ts), then this one is given up. */
+/**
+ * Settles a retry: stores RETRY, sends the next attempt (retry-message.ts), and then acknowledges the current message.
+ */
 import { ConfigError, EncodeError } from '../../errors.ts';
 import { sentences } from '../../log.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
@@ -19,7 +21,9 @@ export async function retry(request: Request, outcome: RetryOutcome, ports: Sett
   await tellRetried(request, outcome, ports);
 }
 
-/** Stores RETRY and sends the message of the next attempt. @returns null, or why it could not be sent */
+/**
+ * Stores RETRY and sends the next attempt. @returns null on success, or the rejection if the message could not be sent.
+ */
 export async function sendNext(
   request: Request,
   outcome: RetryOutcome,
@@ -33,13 +37,14 @@ export async function sendNext(
     children: [...(outcome.children ?? []), resultTuple(request.id)],
   };
   const storing = storeState(request, state, ports);
-  // The next attempt writes about the same job. It is sent even where this state is refused.
+  // For a job, wait for this write, because the next attempt updates the same job record. The retry is sent even if the
+  // write fails.
   if (jobs?.isRunning(request.delivery) === true) await Promise.allSettled([storing]);
-  // The state is sent first, so that it cannot overwrite the end of the next attempt. The message does not wait for its reply:
-  // while the backend is away, the next attempt would exist only in this process.
+  // The RETRY write is issued first, so that it cannot overwrite the next attempt's result. The send does not wait for
+  // that write, because during a backend outage the retry would then exist only in this process.
   const [sent, stored] = await Promise.allSettled([sendRetry(request, outcome), storing]);
   if (sent.status === 'rejected') return sent;
-  // The worker that receives it sends no event: see isToldBySender.
+  // Send `task-received` for the delayed retry here. The worker that receives it will not (see `isReportedBySender`).
   if (sent.value.eta !== null) ports.events.received(request.type, sent.value);
   if (stored.status === 'rejected') throw stored.reason;
   return null;
@@ -53,8 +58,9 @@ export async function tellRetried(request: Request, outcome: RetryOutcome, ports
 }
 
 /**
- * Puts the message back where the next attempt can be sent later. Anything else is a failure, of which whoever waits for
- * the task hears. Differs from Celery, which rejects the message and stores nothing.
+ * Handles a retry that could not be sent. If the error is temporary and the message is unacknowledged, it is requeued.
+ * Otherwise the task fails, so that callers do not wait forever. Differs from Celery, which rejects the message and
+ * stores nothing.
  */
 async function notSent(request: Request, error: unknown, ports: SettlementPorts): Promise<void> {
   const isPermanent = error instanceof EncodeError || error instanceof ConfigError;

@@ -1,4 +1,4 @@
-/** REVOKED: the task must not run, or was terminated. Its message is done with. */
+/** Settles a discarded or terminated task: stores REVOKED and acknowledges its message. */
 import { shouldStore } from '../../backend/should-store.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import { sentences } from '../../log.ts';
@@ -12,14 +12,14 @@ import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
 import { storeRecord } from './store.ts';
 
-/** Ends a task that has not started. */
+/** Settles a revoked, expired or duplicate task that has not started. */
 export async function discard(request: Request, reason: DiscardReason, ports: SettlementPorts): Promise<void> {
   if (ports.jobs?.isJob(request) === true && !(await ports.jobs.mayDiscard(request, reason))) return;
   await revoke(request, reason, null, ports);
   ports.observer?.revoked(request.headers.task);
 }
 
-/** @param signum - the number of the signal that ended the run; null when none did. */
+/** @param signum - the number of the signal that terminated the run, or null if there was none. */
 export async function revoke(
   request: Request,
   reason: RevokeReason,
@@ -45,7 +45,7 @@ export async function revoke(
   if (shouldStore('REVOKED', { ignoreResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored })) {
     await storeRecord(request, record, ports);
   }
-  // A chord or the rest of a chain may wait for the task: they fail then.
+  // Fail the chord or the rest of the chain, which would otherwise keep waiting for this task.
   const { chord, chain } = body.embed;
   await followUps.followCancelled({ id, groupId, groupIndex, chord, chain }, exception);
   await jobs?.ended(delivery, record);

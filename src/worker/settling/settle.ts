@@ -1,35 +1,35 @@
 /**
- * The one way out. Whatever ends a task passes `settle`: the keepers free what the task has (cleanup-hooks.ts), the state is stored,
- * the canvas is told, the message is acknowledged, and the log says so. The order is Celery's (app/trace.py, worker/request.py,
- * 5.6.3): with late acknowledgement a message is given up only when its result is durable.
+ * Finishes a task. Every outcome goes through `settle`, which runs the cleanup hooks (cleanup-hooks.ts), stores the
+ * state, continues the canvas, acknowledges the message and logs the outcome. The order is Celery's (app/trace.py,
+ * worker/request.py, 5.6.3): a late-ack message is acknowledged only after its result is stored.
  *
- *   end         stored            late ack            file
- *   success     SUCCESS           ack                 here; success-in-canvas: callbacks and the next of its chain before
- *   failure     FAILURE           ack, or drop *      failure; also of a result that is no data
- *   retry       RETRY             ack                 retry; after the new message is in Redis
- *   ignored     nothing           ack                 here
- *   paused      PAUSED            ack                 here; after the message is kept with the job
- *   paused      nothing           requeue             here; the pause was taken back meanwhile
- *   paused      REVOKED           ack                 here; the job was cancelled meanwhile
- *   rejected    FAILURE           drop                rejected
- *   rejected    nothing           requeue             rejected; asked for by `requeue`
- *   revoked     REVOKED           ack                 revoked
- *   timeout     FAILURE           ack, or requeue *   by-force
- *   lost        FAILURE           ack, or drop *      by-force
- *   lost        nothing           requeue             by-force; option rejectOnWorkerLost
- *   lost again  FAILURE           dead letter         by-force; more often than celeriac_max_crashes, or before it runs: poison
- *   discarded   REVOKED           ack                 revoked; revoked, expired or a duplicate before it ran
- *   refused     FAILURE           ack, or drop *      failure
- *   joined      another's state   ack                 joined
- *                                                     (* option acksOnFailureOrTimeout is off)
+ *   outcome     stored state   late-ack message    file and notes
+ *   success     SUCCESS        ack                 this file; success-in-canvas.ts first sends the follow-up tasks
+ *   failure     FAILURE        ack, or drop *      failure.ts; includes results that are not serializable
+ *   retry       RETRY          ack                 retry.ts; after the new message is in Redis
+ *   ignored     none           ack                 this file
+ *   paused      PAUSED         ack                 this file; after the message is saved with the job
+ *   paused      none           requeue             this file; if the pause was undone meanwhile
+ *   paused      REVOKED        ack                 this file; if the job was cancelled meanwhile
+ *   rejected    FAILURE        drop                rejected.ts
+ *   rejected    none           requeue             rejected.ts; if the handler set `requeue`
+ *   revoked     REVOKED        ack                 revoked.ts
+ *   timeout     FAILURE        ack, or requeue *   terminated.ts
+ *   lost        FAILURE        ack, or drop *      terminated.ts
+ *   lost        none           requeue             terminated.ts; with rejectOnWorkerLost
+ *   lost again  FAILURE        dead letter         terminated.ts or poison.ts; above celeriac_max_crashes
+ *   discarded   REVOKED        ack                 revoked.ts; revoked, expired or a duplicate before it ran
+ *   refused     FAILURE        ack, or drop *      failure.ts
+ *   joined      copied         ack                 joined.ts; a duplicate gets the original task's state
+ *   (* if acksOnFailureOrTimeout is off)
  *
- * A message that was acknowledged early was so when it was accepted (consumer/acceptance.ts).
+ * Early-ack messages are acknowledged before the run instead (consumer/acceptance.ts).
  *
- * A part of a chord is counted once its SUCCESS, FAILURE or REVOKED is stored; with a FAILURE the rest of the chain fails,
- * and errbacks are told (canvas/follow-ups).
+ * A chord part is counted after its SUCCESS, FAILURE or REVOKED state is stored. A FAILURE also fails the rest of the
+ * chain and calls the errbacks (canvas/follow-ups.ts).
  *
- * If the process dies before the ack, the message is delivered again by whoever recovers it; a stored SUCCESS is then
- * never overwritten.
+ * If the process dies before the ack, another worker recovers the message and it is redelivered. A stored SUCCESS is
+ * never overwritten in that case.
  */
 import { BackendError, EncodeError } from '../../errors.ts';
 import { sentences } from '../../log.ts';
@@ -59,7 +59,10 @@ import { storeState } from './store.ts';
 import { succeedInCanvas } from './success-in-canvas.ts';
 import { tellSuccess } from './log-outcome.ts';
 
-/** The state that receivers of taskPostrun are told. For other ends they died with the process, were told already, or saw no run. */
+/**
+ * The state passed to `taskPostrun` receivers for each outcome. Other outcomes send no signal here, because the process
+ * died, the signal was already sent, or the task never ran.
+ */
 const POSTRUN_STATE: Readonly<Partial<Record<End['kind'], string>>> = {
   success: 'SUCCESS',
   failure: 'FAILURE',
@@ -78,9 +81,9 @@ export class Settlement {
   }
 
   /**
-   * Carries an end through. If Redis refuses the result for good, the message is given up all the same, with a loud
-   * log line: the run is over, and another one would end the same way. Rejects only when the message can't be given up
-   * either.
+   * Stores the outcome and acknowledges or requeues the message. If Redis permanently rejects the result, the error is
+   * logged and the message is dropped anyway, because another run would fail the same way. Rejects only if dropping the
+   * message also fails.
    */
   async settle(request: Request, outcome: End): Promise<void> {
     const ports = this.#ports;
@@ -88,7 +91,7 @@ export class Settlement {
     try {
       const freeing = ports.keepers.ending(request, outcome);
       if (freeing !== undefined) await freeing;
-      // The most frequent outcome is settled here: one promise fewer.
+      // Success is the most common outcome, so it is handled inline to save a promise.
       if (outcome.kind !== 'success') {
         await this.#settleOther(request, outcome);
         return;
@@ -116,14 +119,17 @@ export class Settlement {
     } finally {
       ports.jobs?.forget(request.delivery);
       if (isInstrumented()) await ports.report?.(request, settledOf(request, outcome, ports.maxCrashes));
-      // Signal receivers that saw the start of a run always see its end.
+      // Send `taskPostrun` even after an error, so that receivers that saw the run start also see it finish.
       const state = POSTRUN_STATE[outcome.kind];
       if (state !== undefined && request.startedAt !== null && signals.taskPostrun.isListened)
         await ports.finish(request, { kind: 'over', state });
     }
   }
 
-  /** Stores STARTED. Nobody waits for it: it is written in order, before whatever follows. */
+  /**
+   * Stores the STARTED state. Callers need not await this, because writes are ordered and later states cannot overtake
+   * it.
+   */
   async storeStarted(request: Request): Promise<void> {
     const { hostname } = this.#ports;
     const result = { pid: request.workerPid ?? process.pid, hostname };
@@ -162,7 +168,7 @@ export class Settlement {
     }
   }
 
-  /** Pauses a job, unless it was cancelled or resumed while it stopped. */
+  /** Pauses a job, unless it was cancelled or resumed while its handler was stopping. */
   async #pause(request: Request, progress: unknown): Promise<void> {
     const { jobs, events, logger } = this.#ports;
     const shelving = (await jobs?.shelve(request, progress)) ?? 'shelved';
@@ -172,7 +178,10 @@ export class Settlement {
     logger.info(stopSentence(shelving, request), request.logFields);
   }
 
-  /** A result that is not data, or that Redis always refuses, fails its task. Any other error is not the task's. */
+  /**
+   * Fails a task whose result is not serializable or is permanently rejected by Redis. Other errors are internal and
+   * are rethrown.
+   */
   async #failUnstorable(request: Request, error: unknown): Promise<void> {
     if (!(error instanceof EncodeError) && !(error instanceof BackendError)) throw error;
     await fail(request, failureOf(error), this.#ports, { kind: 'failure', error });

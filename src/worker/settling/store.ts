@@ -1,4 +1,4 @@
-/** Writes the state of a task, and what follows from it for a job and for a canvas. */
+/** Stores a task's state in the result backend, and updates its job and canvas accordingly. */
 import { shouldStore } from '../../backend/should-store.ts';
 import { EncodeError } from '../../errors.ts';
 import type { ExtendedMeta, ResultRecord } from '../../protocol/result-meta.ts';
@@ -14,7 +14,7 @@ type StateToStore = Pick<ResultRecord, 'state' | 'result' | 'traceback'> & {
   readonly children?: readonly unknown[] | undefined;
 };
 
-/** Undefined where nothing is stored: a promise fewer. */
+/** Stores the task's state. Returns undefined if nothing needs to be stored, which saves a promise. */
 export function storeState(request: Request, outcome: StateToStore, ports: SettlementPorts): Promise<void> | undefined {
   const { type, headers } = request;
   const { jobs } = ports;
@@ -39,7 +39,7 @@ export function storeRecord(task: Request, record: ResultRecord, ports: Settleme
   return resultExtended ? storeExtended(task, record, ports) : ports.backend.store(record, storeOptions);
 }
 
-/** Stores FAILURE, then fails what waits for the task. */
+/** Stores FAILURE, then propagates the failure to the task's chord, chain and errbacks. */
 export async function storeFailure(
   request: Request,
   { exception, traceback, children }: Failure,
@@ -55,7 +55,10 @@ export async function storeFailure(
   await ports.followUps.fail(request, { exception, traceback }, stores, children);
 }
 
-/** Stores the task's state, then what follows for the job: whoever sees the job done sees its result too. */
+/**
+ * Stores the task's state before updating the job, so that a client that sees the job as finished can also read its
+ * result.
+ */
 async function storeJob(
   request: Request,
   record: ResultRecord,
@@ -66,7 +69,10 @@ async function storeJob(
   await ports.jobs?.ended(request.delivery, record);
 }
 
-/** Stores the arguments too. The handler may have put something into them that is no data: then their repr is stored. */
+/**
+ * Stores the state with the `result_extended` fields. If the handler has made the arguments unserializable, their repr
+ * is stored instead.
+ */
 async function storeExtended(task: Request, record: ResultRecord, ports: SettlementPorts): Promise<void> {
   const { backend, hostname } = ports;
   const { storeOptions } = task.type;
@@ -81,7 +87,7 @@ async function storeExtended(task: Request, record: ResultRecord, ports: Settlem
   }
 }
 
-/** What `result_extended` adds to a stored state. */
+/** Returns the fields that `result_extended` adds to a stored state. */
 function extended({ headers, body, envelope, delivery }: Request, worker: string): ExtendedMeta {
   return {
     name: headers.task,
@@ -90,7 +96,7 @@ function extended({ headers, body, envelope, delivery }: Request, worker: string
     worker,
     retries: headers.retries,
     queue: deliveryInfoOf(envelope, delivery.queue).routingKey,
-    // Empty where the message has no such header.
+    // These are empty strings if the message lacks the header, and are then stored as null.
     argsrepr: headers.argsrepr || null,
     kwargsrepr: headers.kwargsrepr || null,
     periodicTaskName: textOrNull(headers.custom['periodic_task_name']),

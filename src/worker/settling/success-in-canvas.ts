@@ -1,4 +1,4 @@
-/** SUCCESS of a task that others follow, or that is a part of a chord. */
+/** Settles a successful task that has callbacks, continues a chain or is part of a chord. */
 import { isFollowed } from '../../canvas/follow-ups/continuation.ts';
 import { BrokerConnectionError } from '../../errors.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
@@ -10,7 +10,10 @@ import { failureOf } from './failure-value.ts';
 import type { SettlementPorts } from './ports.ts';
 import { storeState } from './store.ts';
 
-/** Sends the followers first, so that the stored result names them. False: the request is settled otherwise. */
+/**
+ * Sends the follow-up tasks first, so that the stored result lists them as children. Returns false if sending failed
+ * and the request was failed or requeued instead.
+ */
 export async function succeedInCanvas(
   request: Request,
   { value, children }: SuccessOutcome,
@@ -31,7 +34,10 @@ export async function succeedInCanvas(
   return true;
 }
 
-/** The followers could not be sent: the task runs again where that may help; otherwise it has failed, as in Celery. */
+/**
+ * Handles follow-up tasks that could not be sent. After a broker connection error, an unacknowledged task is requeued.
+ * Otherwise the task fails, as in Celery.
+ */
 async function notFollowed(request: Request, error: unknown, ports: SettlementPorts): Promise<void> {
   if (!(error instanceof BrokerConnectionError) || request.isAcknowledged) {
     return fail(request, failureOf(error), ports, { kind: 'failure', error });

@@ -1,4 +1,4 @@
-/** Runs that were ended from outside: by the hard time limit, or because their process or thread died. */
+/** Settles runs that were terminated by the hard time limit or by the death of their process or thread. */
 import { TimeLimitExceeded } from '../../errors.ts';
 import { sentences } from '../../log.ts';
 import { exceptionRepr, PythonError, toWireException, type WireException } from '../../protocol/exceptions.ts';
@@ -15,7 +15,7 @@ import { sendNext, tellRetried } from './retry.ts';
 import { storeFailure } from './store.ts';
 import { failureFields } from './log-outcome.ts';
 
-/** FAILURE, TimeLimitExceeded. Celery stores it even where the message goes back to its queue. */
+/** Fails the task with TimeLimitExceeded. As in Celery, FAILURE is stored even if the message is requeued. */
 export async function timeOut(
   request: Request,
   { limitSeconds }: TimeoutOutcome,
@@ -25,7 +25,7 @@ export async function timeOut(
   const error = new TimeLimitExceeded(limitSeconds);
   const exception = toWireException(error);
   const isGivenUp = request.isAcknowledged || request.type.acksOnTimeout;
-  // First, so that the log has it even if the worker dies before it has done the rest.
+  // Log first, so that the timeout is recorded even if the worker dies during the next steps.
   logger.error(sentences.hardTimeLimit(request.name, request.id, limitSeconds), failureFields(request, exception));
   await storeFailure(request, { exception, traceback: null }, ports);
   if (isGivenUp) await endFailed(request, 'ack', exception, ports);
@@ -35,8 +35,8 @@ export async function timeOut(
 }
 
 /**
- * FAILURE, WorkerLostError; or another attempt or back to the queue, by `retryOnWorkerLost` and `rejectOnWorkerLost`, unless
- * its process has died too often.
+ * Settles a task whose process died. By default it fails with WorkerLostError. With `retryOnWorkerLost` it is retried.
+ * With `rejectOnWorkerLost` it is requeued, unless it has crashed too many times.
  */
 export async function lose(request: Request, outcome: LostOutcome, ports: SettlementPorts): Promise<void> {
   const { events, logger, maxCrashes } = ports;
@@ -67,8 +67,8 @@ function hasRetriesLeft({ headers, type }: Request): boolean {
 }
 
 /**
- * As `task.retry()` would, but without the hooks, whose process is gone. False: the next attempt could not be sent. Celery:
- * Request._retry_worker_lost, 5.7.
+ * Retries a task whose process died, like `task.retry()` but without hooks, which would have run in that process.
+ * Returns false if the retry could not be sent. Celery: Request._retry_worker_lost, 5.7.
  */
 async function retryLost(request: Request, exception: WireException, ports: SettlementPorts): Promise<boolean> {
   const { defaultRetryDelay: countdownSeconds } = request.type.definition.options;

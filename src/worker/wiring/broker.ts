@@ -1,4 +1,4 @@
-/** Creates the parts that take messages from the broker, and that give them back. */
+/** Creates the components that fetch messages from the broker and requeue them. */
 import { Channel } from '../../broker/channel.ts';
 import { sayGivenUp } from '../broker-loss.ts';
 import { QueuePauses } from '../queue-pauses.ts';
@@ -47,7 +47,10 @@ export function createChannel(parts: Wired): Channel {
   });
 }
 
-/** The worker ends itself if its event loop is blocked for longer. A limit of 0 counts as not set, as in Celery. */
+/**
+ * Returns how long the event loop may be blocked before the worker kills itself. As in Celery, a limit of 0 counts as
+ * unset.
+ */
 export function loopBlockLimitSeconds({ config, broker }: Pick<Wired, 'config' | 'broker'>): number {
   const { celeriacLoopBlockLimit, taskTimeLimit: hard } = config;
   return celeriacLoopBlockLimit || (hard ? hard + 30 : broker.visibilityTimeoutSeconds);

@@ -1,4 +1,4 @@
-/** Creates the road of a message, and the gates on it. */
+/** Creates the message consumer and its admission checks (gates). */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
 import { systemClock } from '../../util/async/clock.ts';
@@ -7,7 +7,7 @@ import { OptionalGates } from '../consumer/optional-gates.ts';
 import { openRoad, type Road } from '../consumer/consumer.ts';
 import type { Wired } from './wired.ts';
 
-/** @param leaving - aborted when the worker stops */
+/** @param stopSignal - aborted when the worker stops. */
 export function createRoad(parts: Wired, leaving: AbortSignal): Road {
   const { backend } = parts;
   return openRoad({
@@ -68,7 +68,7 @@ export function createRateLimits(parts: Wired): RateLimits {
   });
 }
 
-/** Which bodies the worker decodes, for tasks and for remote control. */
+/** Returns the accepted content types and the maximum body size, for both task messages and remote control messages. */
 export function decoding(parts: Wired): { accept: ReadonlySet<string>; maxBodyBytes: number } {
   return { accept: acceptSet(parts.config.acceptContent), maxBodyBytes: parts.config.celeriacMaxMessageBytes };
 }

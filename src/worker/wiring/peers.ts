@@ -1,4 +1,4 @@
-/** Creates the parts that answer other workers and remote control. */
+/** Creates the components that communicate with other workers and handle remote control commands. */
 import { systemClock } from '../../util/async/clock.ts';
 import { Cluster, HEARTBEAT_SECONDS } from '../peer-services.ts';
 import { Deputy } from '../control/fallback-responder.ts';
@@ -38,7 +38,7 @@ export function createCluster(parts: Wired, types: ReadonlyMap<string, TaskType>
 
 export function createDeputy(parts: Wired): Deputy | undefined {
   const { nodename, withoutHeartbeat = false, heartbeatIntervalSeconds = HEARTBEAT_SECONDS } = parts.options;
-  // Tasks in other processes or threads cannot block this event loop.
+  // No fallback responder is needed, because tasks in other processes or threads cannot block this event loop.
   if (parts.options.pool === 'prefork' || parts.options.pool === 'threads') return undefined;
   const { accept } = decoding(parts);
   const intervalSeconds = withoutHeartbeat ? null : heartbeatIntervalSeconds;

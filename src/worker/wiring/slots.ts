@@ -1,4 +1,4 @@
-/** Creates the parts that decide when a request runs, and that run it. */
+/** Creates the components that schedule and run requests: the pool, the autoscaler and the dispatcher. */
 import { systemClock } from '../../util/async/clock.ts';
 import { Autoscaler } from '../pool/base/autoscale.ts';
 import { Dispatcher } from '../consumer/dispatcher.ts';
@@ -67,7 +67,7 @@ export function createDispatcher(parts: Wired): Dispatcher {
   });
 }
 
-/** The slots of a pool that has grown to its maximum. */
+/** Returns the number of slots that the pool has at its maximum autoscale size. */
 function mostSlots(parts: Wired): number {
   const { size, concurrency } = parts.pool;
   return ((parts.autoscaler?.max ?? size) * concurrency) / size;

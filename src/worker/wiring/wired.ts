@@ -1,6 +1,7 @@
 /**
- * The parts of a worker, as the functions in this folder see them. Parts call each other in cycles, so a function may use a part
- * that is created later only inside a callback. parts.ts has the order.
+ * Types for the worker components that the factories in this folder receive. Components depend on each other
+ * cyclically, so a factory may access a component that is created later only from inside a callback. parts.ts defines
+ * the creation order.
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { Channel } from '../../broker/channel.ts';
@@ -27,12 +28,12 @@ import type { WorkerOptions } from '../options.ts';
 
 export interface PartsPorts {
   readonly isStopping: () => boolean;
-  /** Called before the first message is taken. */
+  /** Called before the first message is fetched. */
   readonly prepare: () => Promise<void>;
   readonly beforeHeartbeat: () => void;
-  /** Remote control asked for the end of the worker. */
+  /** Called when a remote control command requests a shutdown. */
   readonly shutdownRequested: (reason: string) => void;
-  /** The connection to the broker was given up. */
+  /** Called when the worker has stopped trying to reconnect to the broker. */
   readonly gaveUp: (error: Error) => void;
 }
 
@@ -49,7 +50,10 @@ export interface Wired {
   readonly pool: Pool;
   readonly gates: OptionalGates;
   readonly rateLimits: RateLimits;
-  /** Undefined if tasks cannot block the event loop. */
+  /**
+   * Sends heartbeats and replies to `ping` while a task blocks the event loop. Undefined for pools whose tasks cannot
+   * block it.
+   */
   readonly deputy: Deputy | undefined;
   readonly channel: Channel;
   readonly events: EventDispatcher;
@@ -59,9 +63,9 @@ export interface Wired {
   readonly dispatcher: Dispatcher;
   readonly unfinished: Unfinished;
   readonly pauses: QueuePauses;
-  /** Throws until the worker has opened the result backend. */
+  /** The result backend. Accessing it throws until the worker has opened it. */
   readonly backend: Backend;
-  /** Both are undefined until then. */
+  /** This field and the next are undefined until the result backend is opened. */
   readonly road: Road | undefined;
   readonly cluster: Cluster | undefined;
 }
