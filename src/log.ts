@@ -145,7 +145,7 @@ class Sink {
   #tellOfLost(): void {
     const count = this.#lost;
     this.#lost = 0;
-    this.#put('warn', `${count} lines of this log are lost: whoever reads it stood still`, {}, false);
+    this.#put('warn', `${count} log lines were dropped because the log reader stalled`, {}, false);
   }
 }
 

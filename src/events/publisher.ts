@@ -90,7 +90,7 @@ export class EventPublisher {
     try {
       text = this.#encode(payload, routingKey);
     } catch (error) {
-      this.#options.logger.error(`An event could not be written: ${messageOf(error)}`);
+      this.#options.logger.error(`An event could not be serialized: ${messageOf(error)}`);
       return;
     }
     this.#unanswered += 1;

@@ -194,7 +194,7 @@ export class Cluster {
 
   #learnRegularly(): Promise<void> {
     const seconds = this.#options.app.config.celeriacNeighbourMemory / 3;
-    return this.#regular.regularly('Asking who else consumes', seconds, () => this.#census.keep());
+    return this.#regular.regularly('Discovering other workers', seconds, () => this.#census.keep());
   }
 
   #sweepRegularly(): Promise<void> {

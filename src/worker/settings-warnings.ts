@@ -79,7 +79,7 @@ export async function settingsWarnings(app: Celeriac): Promise<string[]> {
       const { message } = error;
       const what = message.startsWith(setting) ? message.slice(setting.length) : `: ${message}`;
       const stop = /[.?]$/u.test(what) ? '' : '.';
-      warnings.add(`${settingWithOrigin(app.config, setting)}${what}${stop} Until this is mended, ${loss}`);
+      warnings.add(`${settingWithOrigin(app.config, setting)}${what}${stop} Until this is fixed, ${loss}`);
     }
   }
   return [...warnings, ...(await ignoredParts(app)), ...unreadEnvFile(process.cwd(), process.env)];

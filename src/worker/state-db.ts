@@ -68,7 +68,7 @@ export class StateDb {
     const state = parse(text);
     if (state === null) {
       throw new ConfigError(
-        `--statedb: ${this.#path} is no state file of celeriac (Celery's is Python's own format); name another file`,
+        `--statedb: ${this.#path} is not a celeriac state file (Celery's pickle format is not supported); choose another file`,
       );
     }
     return state;

@@ -123,7 +123,7 @@ export class Unfinished {
     for (const request of [...state.active].filter((each) => each.isRunning && isLost(each))) {
       const { name, id, logFields } = request;
       logger.warn(
-        `Task ${name}[${id}] is asked to stop: the worker lost its lease, and with it the task's place in its limit`,
+        `Task ${name}[${id}] is asked to stop: the worker lost its lease, and with it the task's limit permit`,
         logFields,
       );
       request.hasLostLimit = true;

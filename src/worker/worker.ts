@@ -226,7 +226,7 @@ export class Worker {
       (error) => {
         const reason = explainRefusal(error, broker.keys);
         this.#logger.warn(
-          `What this worker leaves in Redis is recovered by others, since it cannot tidy up: ${reason}`,
+          `This worker cannot clean up, so other workers will recover what it leaves in Redis: ${reason}`,
         );
       },
     );
@@ -246,7 +246,9 @@ export class Worker {
     await away.unless(channel.leave());
     const end = away.end();
     if (end === 'away')
-      this.#logger.warn('Redis is away: what this worker held is recovered by others, or by the next one that starts');
+      this.#logger.warn(
+        "Redis is unreachable: this worker's messages will be recovered by other workers, or by the next one that starts",
+      );
     if (end !== 'done') this.#abandon();
     await announceLife('workerShutdown', this, this.#logger);
     await this.#releasers.release();

@@ -72,7 +72,7 @@ async function isFollowedUp(
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error);
     logger.error(
-      `Task ${name}[${id}] has succeeded before, but what follows could not be sent: ${text}`,
+      `Task ${name}[${id}] has succeeded before, but its follow-up tasks could not be sent: ${text}`,
       request.logFields,
     );
     return !(error instanceof BrokerConnectionError || error instanceof BackendError);

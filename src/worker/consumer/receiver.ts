@@ -120,7 +120,9 @@ export class Receiver {
     if (typeof name !== 'string' && typeof name !== 'number' && typeof name !== 'boolean')
       throw new InvalidTaskError(`invalid task header: expected a name, not ${name === null ? 'null' : typeof name}`);
     if (typeof id !== 'string' || id === '')
-      throw new InvalidTaskError(`task message has no id to answer under; its task ${pyRepr(name)} is not registered`);
+      throw new InvalidTaskError(
+        `task message has no id to store a result under; its task ${pyRepr(name)} is not registered`,
+      );
     const task = typeof name === 'string' ? name : pyRepr(name);
     const identity: TaskIdentity = {
       id,

@@ -132,7 +132,7 @@ export class Trials {
     this.#isOverdue = false;
     this.#quietSince = clock.now();
     this.#close(undefined);
-    logger.info(`Task ${name}[${id}] was there when a worker died, so no other begins beside it at first`, logFields);
+    logger.info(`Task ${name}[${id}] was held by a worker that died, so it starts in isolation`, logFields);
     this.#noted = this.#noteStart(request, isAlone, ms);
   }
 
@@ -168,7 +168,7 @@ export class Trials {
     try {
       await this.#options.note(trial);
     } catch (error) {
-      this.#options.logger.warn('Could not note which task is tried, so a crash would not count against it', {
+      this.#options.logger.warn('Could not record the isolation run, so a crash would not count against the task', {
         error,
       });
     }

@@ -177,7 +177,11 @@ export class LimitGate implements Keeper {
       if (key instanceof BadKey) {
         if (failsWithoutKey)
           return new PythonError('ValueError', [`the message ${key.reason}, by which it is limited`]);
-        this.#warn(request, isTurn ? 'takes its turn with all that have no key' : 'runs without its limit', key);
+        this.#warn(
+          request,
+          isTurn ? 'shares one fairBy group with all tasks that have no key' : 'runs without its limit',
+          key,
+        );
         if (isTurn) ks.push(name);
         continue;
       }
@@ -192,7 +196,9 @@ export class LimitGate implements Keeper {
   #warn({ name, id }: Request, instead: string, { reason }: BadKey): void {
     if (this.#warned.has(name)) return;
     this.#warned.add(name);
-    this.#ports.logger.warn(`Task ${name}[${id}] ${instead}: the message ${reason}. Further ones are not told of`);
+    this.#ports.logger.warn(
+      `Task ${name}[${id}] ${instead}: the message ${reason}. Further occurrences are not logged`,
+    );
   }
 }
 

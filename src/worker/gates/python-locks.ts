@@ -80,7 +80,10 @@ export class PythonLocks implements Keeper {
     let timer: NodeJS.Timeout | undefined;
     const deleted = this.#delete(request, lock).catch((error: unknown) => {
       const task = `Task ${request.name}[${request.id}]`;
-      this.#app.logger.error(`${task}: its lock of ${lock.library} is not freed: ${String(error)}`, request.logFields);
+      this.#app.logger.error(
+        `${task}: its ${lock.library} lock could not be released: ${String(error)}`,
+        request.logFields,
+      );
     });
     await Promise.race([deleted, new Promise<void>((resolve) => (timer = setTimeout(resolve, LONGEST_WAIT_MS)))]);
     clearTimeout(timer);

@@ -77,7 +77,9 @@ export async function openLimits(options: OpenLimitsOptions): Promise<LimitGate>
   for (const queue of queueLimits.keys()) {
     const nearest = channel.queues.includes(queue) ? null : nearestName(queue, channel.queues);
     if (nearest === null) continue;
-    logger.warn(`celeriac_queue_limits names "${queue}", which is no queue of this worker. Did you mean "${nearest}"?`);
+    logger.warn(
+      `celeriac_queue_limits names "${queue}", which is not a queue of this worker. Did you mean "${nearest}"?`,
+    );
   }
   try {
     await lines.start();
@@ -90,7 +92,7 @@ export async function openLimits(options: OpenLimitsOptions): Promise<LimitGate>
   }
   if (allowances.size > 0) {
     const names = [...allowances.keys()].map(decodeURIComponent).join(', ');
-    logger.info(`Limits over all celeriac workers: ${names}. Python workers of the same queues do not know them`);
+    logger.info(`Limits over all celeriac workers: ${names}. Python workers on the same queues do not enforce them`);
   }
   return new LimitGate({
     lines,

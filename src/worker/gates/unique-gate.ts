@@ -125,7 +125,7 @@ export class UniqueGate implements Keeper {
   left(request: Request): void {
     if (request.type.definition.options.unique === undefined) return;
     if (request.delivery.isGone || this.#released.has(request))
-      this.#ports.background.run('freeing the key of a task', this.#letOthersIn(request));
+      this.#ports.background.run('releasing the key of a task', this.#letOthersIn(request));
   }
 
   async #enterWithoutKey(request: Request, key: BadKey | null): Promise<boolean> {
@@ -205,7 +205,7 @@ export class UniqueGate implements Keeper {
     const outcome = await backend.fetch(ended.of).catch(() => null);
     if (outcome === null || !READY_STATES.has(outcome.status))
       return ended.seconds > 0 ? this.#wait(request, call, ended) : this.#enter(request, call, true);
-    this.#log(request, `it ends as ${ended.of}, which had the same key`);
+    this.#log(request, `it gets the outcome of ${ended.of}, which had the same key`);
     await settle(request, { kind: 'joined', outcome });
     return false;
   }

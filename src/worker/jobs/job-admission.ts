@@ -100,7 +100,7 @@ export class JobAdmission {
       } catch (error) {
         if (!signal.aborted) {
           if (!mayAnswerLater(error)) throw error;
-          logger.warn(`Job ${name}[${id}] waits: what is known of it cannot be read or noted`, { error });
+          logger.warn(`Job ${name}[${id}] is delayed: its state cannot be read or written`, { error });
           await sleep(RETRY_MS, signal);
         }
         if (!signal.aborted) continue;
@@ -169,7 +169,7 @@ export class JobAdmission {
       if (isOutage(error)) throw error;
       // Another program may have overwritten one of the job's keys. Running the job matters more than recording its
       // state.
-      logger.error(`Job ${id} was received, but that cannot be noted`, { error });
+      logger.error(`Job ${id} was received, but its state could not be recorded`, { error });
     }
   }
 

@@ -34,5 +34,5 @@ export async function endAs(
   await noteJob(store, id, message, { status });
   const ending = { status, startedAt: null, completedAt: nowText() };
   for (const one of [...continues, id]) await closeJob(store, one, ending);
-  logger.info(`Job ${name}[${id}] runs nothing: the job whose outcome it gets is ${status}`, request.logFields);
+  logger.info(`Job ${name}[${id}] does not run: it gets the outcome of a job that is ${status}`, request.logFields);
 }

@@ -294,12 +294,12 @@ export class JobGate {
       if (isOutage(error)) throw error;
       // Another program may have overwritten one of the job's keys. Running the job matters more than recording its
       // state.
-      logger.error(`Job ${id} runs, though that cannot be noted`, { error });
+      logger.error(`Job ${id} is running, but its state could not be recorded`, { error });
     }
     return 'started';
   }
 
   #report(id: string, error: unknown): void {
-    this.#ports.logger.error(`Job ${id}: its end could not be noted`, { error });
+    this.#ports.logger.error(`Job ${id}: its final state could not be recorded`, { error });
   }
 }

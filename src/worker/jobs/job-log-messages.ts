@@ -10,6 +10,6 @@ export function stopSentence(why: Exclude<Shelving, 'runs on'>, { name, id }: Re
     case 'cancelled':
       return sentences.taskRevoked(name, id);
     case 'copy':
-      return `Task ${name}[${id}] goes on under another id`;
+      return `Task ${name}[${id}] continues under another id`;
   }
 }

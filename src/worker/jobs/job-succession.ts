@@ -115,7 +115,7 @@ export class JobSuccession {
       if (old.status === null) return found;
       if (isCopied(stored)) return null;
       if (!mayContinue(owner, stored)) {
-        logger.warn(`Job ${id} names ${next}, which belongs to another user: it does not go on with that`);
+        logger.warn(`Job ${id} names ${next}, which belongs to another user: that job is not resumed`);
         return found;
       }
       const resumedAs = stored.record?.resumedAs ?? null;
@@ -182,7 +182,7 @@ export class JobSuccession {
     if (!old.isFlagged) await store.setPause(old.id, headers.task);
     if (waitsSinceMs === null) {
       await store.setRecord(id, { waitsSince: String(Date.now()) });
-      logger.info(`Job ${name}[${id}] waits for ${old.id}, which it goes on with, to stop`);
+      logger.info(`Job ${name}[${id}] waits for ${old.id} to stop before resuming it`);
     }
     return { kind: 'waits', forId: old.id };
   }

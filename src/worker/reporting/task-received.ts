@@ -46,7 +46,7 @@ export class Arrivals {
     this.#hasWarnedOfClocks = true;
     const seconds = (Date.now() - Number(expiresAtMs)) / 1000;
     this.#logger.warn(
-      `Task ${name}[${id}] had expired ${seconds.toFixed(1)} s before it came. If it was sent just now, the clock of its sender or of this worker is wrong: compare them with "celeriac doctor". Further ones are not told of`,
+      `Task ${name}[${id}] had expired ${seconds.toFixed(1)} s before it arrived. If it was sent just now, the clock of its sender or of this worker is wrong: compare them with "celeriac doctor". Further occurrences are not logged`,
       logFields,
     );
   }

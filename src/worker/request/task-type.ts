@@ -65,7 +65,7 @@ export function compileTaskTypes(
 ): ReadonlyMap<string, TaskType> {
   const types = new Map(Array.from(definitions, (each) => [each.name, compileTaskType(each, config)]));
   for (const { name, nearest } of strayAnnotations(config.taskAnnotations, [...types.keys()]))
-    logger.warn(`task_annotations names "${name}", which is no task of this worker. Did you mean "${nearest}"?`);
+    logger.warn(`task_annotations names "${name}", which is not a task of this worker. Did you mean "${nearest}"?`);
   return types;
 }
 
@@ -110,7 +110,7 @@ function storeOptions({ name, options }: TaskDefinition, config: Config): StoreO
     assertHoldsResults(resultSerializer, `task "${name}": resultSerializer`);
     if (contentType === undefined || !isAccepted(contentType, acceptSet(accepted))) {
       throw new ConfigError(
-        `task "${name}": nobody here may read results in "${resultSerializer}": ` +
+        `task "${name}": results in "${resultSerializer}" are not accepted: ` +
           `add it to result_accept_content (now ${JSON.stringify(accepted)}), or choose another resultSerializer`,
       );
     }

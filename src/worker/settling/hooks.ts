@@ -36,7 +36,7 @@ export async function failsByHook(
   if (second !== null) {
     const text = exceptionRepr(toWire(second.exception));
     logger.error(
-      `Task ${request.name}[${request.id}]: its onFailure raised ${text} when told of that\n${second.traceback ?? ''}`,
+      `Task ${request.name}[${request.id}]: its onFailure raised ${text} while handling that error\n${second.traceback ?? ''}`,
       request.logFields,
     );
   }

@@ -70,7 +70,7 @@ async function notSent(request: Request, error: unknown, ports: SettlementPorts)
   await endHold(request, 'requeue', ports);
   const text = exceptionRepr(toWireException(error));
   ports.logger.error(
-    `Task ${request.name}[${request.id}] was put back: its retry could not be sent: ${text}`,
+    `Task ${request.name}[${request.id}] was requeued: its retry could not be sent: ${text}`,
     request.logFields,
   );
 }

@@ -45,7 +45,7 @@ async function notFollowed(request: Request, error: unknown, ports: SettlementPo
   await endHold(request, 'requeue', ports);
   const text = exceptionRepr(toWireException(error));
   ports.logger.error(
-    `Task ${request.name}[${request.id}] was put back: what follows it could not be sent: ${text}`,
+    `Task ${request.name}[${request.id}] was requeued: its follow-up tasks could not be sent: ${text}`,
     request.logFields,
   );
 }

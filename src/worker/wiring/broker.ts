@@ -38,7 +38,7 @@ export function createChannel(parts: Wired): Channel {
     onRejoined: () => {
       parts.pauses.readSoon();
       const jobs = parts.road?.jobs;
-      if (jobs !== undefined) parts.background.run('noting who runs the jobs', jobs.rejoined());
+      if (jobs !== undefined) parts.background.run('updating the records of running jobs', jobs.rejoined());
     },
     onGaveUp: (error) => {
       sayGivenUp(error, parts.broker.connection, parts.logger);

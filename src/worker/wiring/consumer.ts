@@ -48,7 +48,8 @@ export function createOptionalGates(parts: Wired): OptionalGates {
     dispatcher: () => parts.dispatcher,
     rateLimits: () => parts.rateLimits,
     isNobodys: (queue, task) => parts.cluster?.otherTasks.isNobodys(queue, task) === true,
-    lost: (slots) => parts.background.run('giving up limited tasks', parts.unfinished.giveUpLimited(slots)),
+    lost: (slots) =>
+      parts.background.run('aborting tasks that lost their permits', parts.unfinished.giveUpLimited(slots)),
     road: () => parts.road as Road,
     backend: () => parts.backend,
     park: (delivery, etaSeconds) => park(parts, delivery, etaSeconds),

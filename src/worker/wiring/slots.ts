@@ -82,7 +82,7 @@ function createTrials(parts: Wired): Trials {
     note: (trial) => parts.channel.noteTrial(trial),
     leaveWaiting: (but) => {
       if (parts.cluster?.isAlone === true) return;
-      parts.background.run('leaving what waits to others', parts.unfinished.leaveWaiting(but));
+      parts.background.run('requeuing waiting tasks', parts.unfinished.leaveWaiting(but));
     },
     changed: () => parts.dispatcher.poolChanged(),
     logger: parts.logger,

@@ -213,7 +213,7 @@ describe('a server that refuses connections', () => {
     await until('it tries', () => pauses(never).length > 0);
     await until('it is lost', () => lines(idle, 'WARNING', /Connection to broker lost/).length > 0);
     expect(await Promise.all([never.stop(), idle.stop()])).toEqual([0, 0]);
-    expect(idle.output()).toContain('Redis is away: what this worker held is recovered by others');
+    expect(idle.output()).toContain("Redis is unreachable: this worker's messages will be recovered by other workers");
   });
 });
 

@@ -53,7 +53,9 @@ test("somebody else's value stands under its key: the job runs all the same", as
   await port.command('SET', `celeriac:job:${id}`, 'not a hash');
   await sendJob(id);
   expect(await app.asyncResult(id).get({ timeout: 60 })).toBe(42);
-  await until('the log to say so', () => worker.output().includes(`Job ${id} runs, though that cannot be noted`));
+  await until('the log to say so', () =>
+    worker.output().includes(`Job ${id} is running, but its state could not be recorded`),
+  );
   expect(worker.output()).not.toContain('INTERNAL ERROR');
 });
 

@@ -38,7 +38,9 @@ test('it finishes what runs, says what it cannot do, and closes its connections'
   await until('it to run', () => told.length > 0);
   await redis.command('CONFIG', 'SET', 'min-replicas-to-write', 1);
   const stopped = worker.stop().then(() => told.push('stopped'));
-  await until('the refusal to be told', () => lines.some((line) => /cannot tidy up: .*NOREPLICAS/u.test(line)));
+  await until('the refusal to be told', () =>
+    lines.some((line) => /cannot clean up, .* in Redis: .*NOREPLICAS/u.test(line)),
+  );
   gate.resolve(undefined);
   await stopped;
   expect(told).toEqual(['begun', 'ended', 'stopped']);

@@ -271,7 +271,7 @@ async function account(
 /** Who sent a task nobody knows is told so. */
 async function expectAnswers(quarantined: readonly { message: Buffer; reason: string }[]): Promise<void> {
   for (const { message, reason } of quarantined) {
-    if (!reason.includes('not registered') || reason.includes('no id to answer under')) continue;
+    if (!reason.includes('not registered') || reason.includes('no id to store a result under')) continue;
     const envelope = decodeEnvelope(message.toString());
     // Of protocol 1 the id is elsewhere, whatever the headers say.
     const id = isTaskMessage(envelope) ? String(envelope.headers['id']) : '';

@@ -60,7 +60,7 @@ describe('what is logged', () => {
     const kept = reader.lines.filter((each) => each.startsWith('x')).length;
     expect(kept).toBe(8 * 1024);
     expect(reader.lines.slice(-2)).toEqual([
-      `${10_000 - kept} lines of this log are lost: whoever reads it stood still\n`,
+      `${10_000 - kept} log lines were dropped because the log reader stalled\n`,
       'after it\n',
     ]);
   });

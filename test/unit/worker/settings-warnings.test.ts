@@ -11,7 +11,7 @@ function warningsOf(settings: Settings): Promise<string[]> {
   return settingsWarnings(app);
 }
 
-const NO_TASKS = 'Until this is mended, no task can be sent';
+const NO_TASKS = 'Until this is fixed, no task can be sent';
 
 test.each<[Record<string, unknown>, string]>([
   [

@@ -22,7 +22,7 @@ test("a task's own result serializer and lifetime go with what it stores", () =>
 });
 
 test.each([
-  ['msgpack', {}, /may read results in "msgpack": add it to result_accept_content \(now \["json"\]\)/],
+  ['msgpack', {}, /results in "msgpack" are not accepted: add it to result_accept_content \(now \["json"\]\)/],
   ['raw', { accept_content: ['json', 'raw'] }, /resultSerializer "raw" holds no results/],
   ['yamll', {}, /yamll/],
   ['pickle', {}, /pickle/],

@@ -355,7 +355,7 @@ describe('a retry that cannot be sent', () => {
     const error = new BrokerConnectionError('away');
     const { steps, lines } = await settle(retry, { options: late, sendRetry: refuse(error) });
     expect(steps).toEqual(['RETRY', 'requeue']);
-    expect(lines).toEqual([expect.stringMatching(/was put back: its retry could not be sent: BrokerConnectionError/)]);
+    expect(lines).toEqual([expect.stringMatching(/was requeued: its retry could not be sent: BrokerConnectionError/)]);
   });
 
   test('and cannot be put back either fails the task', async () => {
@@ -383,7 +383,7 @@ test('ids of successes are remembered only where they are not to run again', asy
 test.each([
   ['shelved', 'Task t.t[id-1] paused', []],
   ['cancelled', 'Discarding revoked task: t.t[id-1]', ['task-revoked']],
-  ['copy', 'Task t.t[id-1] goes on under another id', []],
+  ['copy', 'Task t.t[id-1] continues under another id', []],
 ])('of a job that stops the log says what became of it: %s', async (hold, sentence, types) => {
   const jobs = { shelve: async () => hold, forget: () => undefined } as unknown as JobGate;
   const outcome: Outcome = { kind: 'paused', progress: null, runtimeSeconds: 1 };
