@@ -43,7 +43,7 @@ export interface GatesPorts {
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
   /** Adds the request to those waiting for a free slot (`Dispatcher.reserve`). */
   readonly reserve: (request: Request) => void;
-  /** Called when a gate has finished an asynchronous check, which lowers `Gates.pendingCount`. */
+  /** Called when a gate has finished an asynchronous check, which lowers `Gates.pending`. */
   readonly answered: () => void;
 }
 

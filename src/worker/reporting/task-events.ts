@@ -69,7 +69,7 @@ export class TaskEvents {
     if (this.isWanted(type)) this.#events.send('task-started', { uuid: idToWrite(id) });
   }
 
-  /** @param result - the repr of the result. Callers check `isWanted` first to avoid computing it needlessly. */
+  /** @param result - the repr of the result. Callers check `isEnabled` first to avoid computing it needlessly. */
   succeeded(request: Request, result: string, runtime: number): void {
     const { type, id } = request;
     if (this.isWanted(type)) this.#events.send('task-succeeded', { uuid: idToWrite(id), result, runtime });
