@@ -1,14 +1,16 @@
-/** The console's only way to the manager: requests with the user's key, and a hook that keeps an answer fresh. */
+/**
+ * HTTP client of the web console. Sends requests to the manager with the user's API key, and provides a polling hook.
+ */
 import { useEffect, useState } from 'preact/hooks';
 import { Store } from './store.ts';
 
-/** The key lives as long as the tab. */
+/** Name under which the API key is kept in `sessionStorage`, so the browser deletes it when the tab closes. */
 const KEY = `celeriac.key:${location.pathname}`;
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 2000;
 
 export class ApiError extends Error {
-  /** 0: the manager did not answer. */
+  /** HTTP status code, or 0 if the manager did not respond. */
   readonly status: number;
 
   constructor(status: number, message: string) {
@@ -17,9 +19,11 @@ export class ApiError extends Error {
   }
 }
 
-/** Who is away, by the latest request. */
+/** The service that was unreachable during the latest request, or null if there is no outage. */
 export const outage = new Store<'manager' | 'redis' | null>(null);
-/** Counts changes and logins; each makes all views ask again. */
+/**
+ * Counter that increases after each POST request, login and logout. Every increase makes all views refetch their data.
+ */
 export const revision = new Store(0);
 
 export function setKey(key: string | null): void {
@@ -30,12 +34,12 @@ export function setKey(key: string | null): void {
 
 export const hasKey = (): boolean => sessionStorage.getItem(KEY) !== null;
 
-/** A path with its ids escaped: path`jobs/${id}/pause`. */
+/** Template tag that URL-encodes the interpolated ids, as in path`jobs/${id}/pause`. */
 export function path(parts: TemplateStringsArray, ...ids: string[]): string {
   return String.raw({ raw: parts }, ...ids.map(encodeURIComponent));
 }
 
-/** `?a=1`, without the empty values. */
+/** Builds a query string such as `?a=1`. Empty and undefined values are omitted. */
 export function query(values: Readonly<Record<string, string | undefined>>): string {
   const text = new URLSearchParams(
     Object.entries(values).filter((entry): entry is [string, string] => Boolean(entry[1])),
@@ -43,7 +47,10 @@ export function query(values: Readonly<Record<string, string | undefined>>): str
   return text === '' ? '' : `?${text}`;
 }
 
-/** @param body - JSON text, so that numbers that the user typed keep all their digits */
+/**
+ * Sends a request to the manager's API and returns the parsed response.
+ * @param body - already serialized JSON, so that large numbers typed by the user keep all their digits.
+ */
 async function request<T>(method: string, route: string, body?: string): Promise<T> {
   const key = sessionStorage.getItem(KEY);
   const headers = {
@@ -57,7 +64,7 @@ async function request<T>(method: string, route: string, body?: string): Promise
     signal: AbortSignal.timeout(TIMEOUT_MS),
   }).catch(() => null);
   const answer: unknown = await response?.json().catch(() => undefined);
-  // A proxy answers for a manager that is away, but not with JSON.
+  // If the manager is down, a reverse proxy may still respond, but its error page is not JSON.
   if (response === null || answer === undefined) {
     outage.set('manager');
     throw new ApiError(0, 'The manager does not answer.');
@@ -77,12 +84,15 @@ export async function post<T>(route: string, body?: object | string): Promise<T>
 }
 
 export interface Resource<T> {
-  /** The latest answer. It stays during an outage. */
+  /** The latest successful response. It is kept during an outage. */
   readonly data: T | undefined;
   readonly error: ApiError | undefined;
 }
 
-/** Asks at once, after each change, and `everyMs` after each answer while the tab is visible. Null asks nothing. */
+/**
+ * Hook that polls a GET route. It fetches immediately, whenever `revision` changes, and `everyMs` after each response
+ * while the tab is visible. Pass null as the route to fetch nothing.
+ */
 export function useApi<T>(route: string | null, everyMs = 3000): Resource<T> {
   const [known, setKnown] = useState<Resource<T> & { route: string | null }>({
     route,

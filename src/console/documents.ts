@@ -1,4 +1,7 @@
-/** What the HTTP API answers, as far as the console reads it. /openapi.json is the reference. */
+/**
+ * Types of the HTTP API's responses, limited to the fields that the console reads. See /openapi.json for the full
+ * schemas.
+ */
 
 export interface Me {
   user: string;

@@ -1,4 +1,4 @@
-/** Numbers and times for people. */
+/** Formats numbers, durations and times for display. */
 
 export const count = (value: number): string => value.toLocaleString('en');
 
@@ -20,12 +20,12 @@ export function relative(time: string): string {
 
 export const absolute = (time: string): string => new Date(time).toLocaleString();
 
-/** Ids in tables: a UUID by its first group. */
+/** Shortens a UUID to its first 8 characters for use in tables. Other ids are returned unchanged. */
 export const shortId = (id: string): string => (/^[\da-f]{8}-[\da-f-]{27}$/u.test(id) ? id.slice(0, 8) : id);
 
 const MOST_SHOWN = 1000;
 
-/** JSON, with one line for each key of an object, and long values cut. */
+/** Formats a value as JSON for display. Each key of an object gets its own line, and long values are truncated. */
 export function asText(value: unknown): string {
   const cut = (item: unknown): string => {
     const text = JSON.stringify(item);

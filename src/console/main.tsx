@@ -1,4 +1,7 @@
-/** The console: the login, the navigation, and the view that the URL names. It knows the manager only by its HTTP API. */
+/**
+ * Entry point of the web console. Renders the login form, the navigation and the view selected by the URL. The console
+ * communicates with the manager only through the HTTP API.
+ */
 import { render, type ComponentType } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { hasKey, outage, setKey, useApi, type ApiError } from './api.ts';
@@ -81,7 +84,10 @@ function Console() {
   );
 }
 
-/** A change of the view moves the focus to its heading, as a new page would for a screen reader. */
+/**
+ * Updates the document title and moves the focus to the heading when the view changes, so that screen readers announce
+ * the view like a new page.
+ */
 function useAnnouncement(title: string, { view, id }: Route): void {
   const isFirst = useRef(true);
   useEffect(() => {

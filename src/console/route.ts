@@ -1,10 +1,13 @@
-/** The view and its filters are in the URL's fragment, `#/tasks/ID?state=failure`, which works under any path prefix. */
+/**
+ * Hash-based routing. The view and its filters are stored in the URL fragment, such as `#/tasks/ID?state=failure`, so
+ * the console works under any path prefix.
+ */
 import { query } from './api.ts';
 import { Store } from './store.ts';
 
 export interface Route {
   readonly view: string;
-  /** Empty for a list. */
+  /** Id of the selected task or job. Empty in a list view. */
   readonly id: string;
   readonly params: Readonly<Record<string, string | undefined>>;
 }
@@ -29,7 +32,7 @@ export function link(view: string, target: string | Route['params'] = {}): strin
   return typeof target === 'string' ? `#/${view}/${encodeURIComponent(target)}` : `#/${view}${query(target)}`;
 }
 
-/** Changes some filters of the current view, and returns to its first page. */
+/** Updates the given filters of the current view and resets pagination to the first page. */
 export function setParams(changes: Route['params']): void {
   location.hash = link(route.value.view, { ...route.value.params, cursor: undefined, ...changes });
 }

@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 
-/** A value outside of the components, which each of them can follow. */
+/** Observable value for global state. Components subscribe to it with `use()`. */
 export class Store<T> {
   #value: T;
   readonly #listeners = new Set<(value: T) => void>();
@@ -18,7 +18,7 @@ export class Store<T> {
     for (const listener of this.#listeners) listener(value);
   }
 
-  /** A hook. */
+  /** Hook that returns the current value and re-renders the component when the value changes. */
   use(): T {
     const [, update] = useState(this.#value);
     useEffect(() => {

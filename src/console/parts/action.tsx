@@ -1,4 +1,4 @@
-/** Buttons that change something: the question before, and the notice after. */
+/** Buttons that trigger a change, together with their confirmation dialog and the notice that shows the outcome. */
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Done, Me } from '../documents.ts';
@@ -16,7 +16,7 @@ interface Question {
   readonly text: string;
   readonly verb: string;
   readonly isDangerous: boolean;
-  /** Inputs, whose values `run` gets. */
+  /** Form inputs shown in the dialog. Their values are passed to `run`. */
   readonly fields: ComponentChildren;
   readonly run: (values: Values) => Promise<void>;
 }
@@ -29,18 +29,20 @@ const question = new Store<Question | null>(null);
 
 interface ActionProps {
   readonly label: string;
-  /** What it acts on, for the dialog's title and for screen readers. */
+  /** Name of the action's target, such as a queue. Used in the dialog title and the button's `aria-label`. */
   readonly on: string;
   readonly run: (values: Values) => Promise<Done>;
-  /** The question, for what cannot be undone. */
+  /** Text of the confirmation dialog. Set it for actions that cannot be undone. */
   readonly asks?: string;
   readonly isDangerous?: boolean;
-  /** Users may do it too, to their own jobs. */
+  /**
+   * If true, the button is also shown to the `user` role, which can act on its own jobs. Otherwise only admins see it.
+   */
   readonly isForUsers?: boolean;
   readonly children?: ComponentChildren;
 }
 
-/** Absent for callers whose role does not allow it. */
+/** Renders a button that runs an action, or nothing if the current user's role does not allow the action. */
 export function Action({ label, on, run, asks, isDangerous = false, isForUsers = false, children }: ActionProps) {
   const { role } = useContext(Caller);
   const [isBusy, setBusy] = useState(false);
@@ -79,7 +81,10 @@ export function Action({ label, on, run, asks, isDangerous = false, isForUsers =
   );
 }
 
-/** A notice with an error or a note stays until it is closed. */
+/**
+ * Displays a notice. It disappears after `NOTICE_MS`, except that errors and multi-line notices stay until they are
+ * closed.
+ */
 function show(shown: Notice): void {
   notice.set(shown);
   if (shown.isError || shown.lines.length > 1) return;

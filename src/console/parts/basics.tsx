@@ -1,4 +1,4 @@
-/** Small parts that every view uses. */
+/** Basic UI components shared by all views. */
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Resource } from '../api.ts';
@@ -47,7 +47,9 @@ export function Card({
 
 export const Empty = ({ children }: { children: ComponentChildren }) => <p class="empty">{children}</p>;
 
-/** Shows an answer, or why there is none. */
+/**
+ * Renders `children` with the fetched data. Until there is data, it renders a loading indicator or the error message.
+ */
 export function Loaded<T>({
   from: { data, error },
   children,
@@ -89,7 +91,13 @@ export function When({ time }: { time: string | null }) {
 export interface Column<Row> {
   readonly title: string;
   readonly cell: (row: Row) => ComponentChildren;
-  /** `number`: right-aligned. `wide`: takes the remaining room, and is cut. `minor`: hidden on a phone. `end`: buttons. */
+  /**
+   * CSS classes of the column:
+   * - `number`: right-aligned.
+   * - `wide`: fills the remaining width and truncates its content.
+   * - `minor`: hidden on phones.
+   * - `end`: contains the row's buttons.
+   */
   readonly kind?: string;
 }
 
@@ -128,7 +136,7 @@ export function Table<Row>(props: {
   );
 }
 
-/** The items without a value are left out. */
+/** Renders a list of labeled values. Items that are null or undefined are omitted. */
 export function Facts({ items }: { items: Readonly<Record<string, ComponentChildren>> }) {
   return (
     <dl class="facts">
@@ -156,7 +164,7 @@ export function Pager({ cursor, next }: { cursor: string | undefined; next: stri
   );
 }
 
-/** A filter that is kept in the URL. @param options - value and label */
+/** Renders a drop-down filter whose value is stored in the URL. Each item of `options` is a `[value, label]` pair. */
 export function Choice(props: {
   name: string;
   label: string;
@@ -177,7 +185,9 @@ export function Choice(props: {
   );
 }
 
-/** A text filter that is kept in the URL. It applies on Enter, or when it loses the focus. */
+/**
+ * Renders a text filter whose value is stored in the URL. The filter is applied on Enter or when the input loses focus.
+ */
 export function Field({
   name,
   label,
@@ -190,7 +200,7 @@ export function Field({
   hint?: string;
 }) {
   const input = useRef<HTMLInputElement>(null);
-  // Not a controlled input: a refresh of the view would drop what is being typed.
+  // The input is uncontrolled, because each refresh of the view would otherwise discard what the user is typing.
   useLayoutEffect(() => {
     if (input.current !== null) input.current.value = value;
   }, [value]);

@@ -1,4 +1,7 @@
-/** The tasks of a canvas as a graph. An arrow leads from a task to one that it sent or that waits for it. */
+/**
+ * Draws the tasks of a Celery canvas as a graph. An arrow points from a task to each task that it sent or that waits
+ * for it.
+ */
 import dagre from '@dagrejs/dagre';
 import { useMemo } from 'preact/hooks';
 import type { Relative } from '../documents.ts';
@@ -7,7 +10,7 @@ import { link } from '../route.ts';
 import { toneOf } from './basics.tsx';
 
 export interface CanvasTask extends Relative {
-  /** Tasks that must end before this one is sent. */
+  /** Ids of the tasks that must finish before this task is sent. */
   readonly waitsFor?: readonly string[];
 }
 
@@ -15,7 +18,10 @@ const WIDTH = 176;
 const HEIGHT = 44;
 const MOST_NAME = 21;
 
-/** A task holds up the rest if it has not succeeded and waits for no other. */
+/**
+ * True if the task blocks the rest of the canvas, meaning that it has not succeeded and is not waiting for another
+ * task.
+ */
 const holdsUp = ({ state, waitsFor = [] }: CanvasTask): boolean => state !== 'SUCCESS' && waitsFor.length === 0;
 
 export function Canvas({ tasks, current }: { tasks: readonly CanvasTask[]; current: string }) {
@@ -66,7 +72,7 @@ interface Point {
 }
 
 function layOut(tasks: readonly CanvasTask[]): { width: number; height: number; places: Point[]; arrows: string[] } {
-  // Nodes are named by their index, since the graph keeps names as keys of objects.
+  // Name the nodes by index, because dagre uses node names as object keys and a task id can be any string.
   const indexes = new Map(tasks.map(({ id }, at) => [id, String(at)]));
   const graph = new dagre.graphlib.Graph().setGraph({
     rankdir: 'LR',

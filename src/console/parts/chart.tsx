@@ -1,18 +1,18 @@
-/** A chart of values by the minute. */
+/** Time series chart with one data point per minute. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 
 export interface Series {
   readonly label: string;
-  /** A class of style.css, which has its colour. */
+  /** Name of a color defined in style.css, such as `good` or `warn`. */
   readonly tone: string;
   readonly values: readonly (number | null)[];
 }
 
 interface ChartProps {
-  /** Says what the chart shows, for screen readers. */
+  /** Text description of the chart for screen readers. */
   readonly summary: string;
-  /** Unix seconds. */
+  /** Timestamps of the data points, in Unix seconds. */
   readonly times: readonly number[];
   readonly series: readonly Series[];
   readonly format: (value: number) => string;

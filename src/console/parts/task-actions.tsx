@@ -1,4 +1,4 @@
-/** Running again and revoking, for one task or for all that match a filter. */
+/** Buttons that rerun or revoke one task, or all tasks that match a filter. */
 import { post } from '../api.ts';
 import type { Done } from '../documents.ts';
 import { Action, type Values } from './action.tsx';
@@ -27,7 +27,10 @@ export function Rerun({ id, on }: { id: string; on: string }) {
   );
 }
 
-/** The typed texts go into the body as they are: JSON.parse would round large integers. */
+/**
+ * Reruns a task with the arguments that the user typed. The input is inserted into the request body verbatim, because a
+ * round trip through `JSON.parse` would round large integers.
+ */
 async function rerun(id: string, values: Values): Promise<Done> {
   const members = Object.entries(values).flatMap(([name, text = '']) => {
     if (text.trim() === '') return [];

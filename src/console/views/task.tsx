@@ -8,13 +8,13 @@ import { link, type Route } from '../route.ts';
 
 export function TaskView({ id }: Route) {
   const past = useApi<{ task: Task; relatives: Relative[] }>(path`history/tasks/${id}`);
-  // The search of `why` costs Redis more than any other request.
+  // Poll less often, because the `why` route searches Redis for the task and is the most expensive request.
   const why = useApi<Whereabouts>(path`tasks/${id}/why`, 15_000);
   const task = past.data?.task;
   const name = task?.name ?? why.data?.task_name ?? 'Task';
   const state = task?.state ?? why.data?.state ?? 'PENDING';
   const awaited = awaitedIn(why.data);
-  // A task that is not sent yet has no history, but the tasks that it waits for have.
+  // A task that has not been sent yet has no history, so load its canvas from the history of a task that it waits for.
   const before = useApi<{ relatives: Relative[] }>(
     task === undefined && awaited[0] ? path`history/tasks/${awaited[0].task_id}` : null,
   );
@@ -104,7 +104,10 @@ function awaitedIn(why: Whereabouts | undefined): { task_id: string; place: stri
   return task_id === undefined ? missing : [{ task_id, place: 'pending' }];
 }
 
-/** The history has the tasks that were sent. `why` adds those that this task waits for. */
+/**
+ * Returns the tasks for the canvas graph. It merges the tasks that were already sent (`relatives`, from the history)
+ * with the tasks that this task is waiting for (`awaited`, from the `why` route).
+ */
 function canvasOf(
   id: string,
   name: string,

@@ -43,7 +43,7 @@ export function Tasks({ params }: Route) {
       {state === 'FAILURE' && error === undefined && <Errors filter={filter} />}
       <Loaded from={page}>
         {({ tasks, total, next_cursor }) => {
-          // Tasks that change after this page was read are not meant.
+          // Set `until` so that bulk actions exclude tasks that changed after this page was loaded.
           const shown = { ...filter, until: cursor === undefined ? tasks[0]?.time : undefined };
           const all = counted(total, 'task');
           const aside =
