@@ -1,11 +1,11 @@
 /**
- * Jobs as lines of JSON, to be kept or taken to another Redis. A line has every value that is kept of one job, by a name
- * that does not depend on the settings for keys:
+ * Exports and imports jobs as JSON Lines, for backups or for moving them to another Redis. Each line contains all Redis
+ * values of one job, under names that do not depend on the configured key prefixes:
  *
  *   {"job_id": "...", "created": 1760000000000, "values": {"meta": {"kind": "string", "items": ["{...}"],
  *    "expires_at": 1760604800000}, "log": {"kind": "list", ...}, "record": {"kind": "hash", ...}, ...}}
  *
- * Items that are no text stand as {"base64": "..."}. A job that is there already is left as it is, so an import can be
+ * Items that are not valid UTF-8 are written as {"base64": "..."}. An import skips existing jobs, so it can be
  * repeated.
  */
 import type { Backend } from '../backend/backend.ts';
@@ -21,10 +21,10 @@ import { isJobId, indexEntryOf } from './job.ts';
 import type { JobReader } from './reader.ts';
 import type { Repair } from './repair.ts';
 
-/** The last job of an export that was broken off. */
+/** Identifies the last job written by an interrupted export, so that the export can continue after it. */
 export interface ArchivePlace {
   readonly id: string;
-  /** When it was created, Unix milliseconds. */
+  /** Creation time of the job, in Unix milliseconds. */
   readonly created: number;
 }
 
@@ -40,9 +40,9 @@ type Kind = 'string' | 'list' | 'hash';
 
 interface Value {
   readonly kind: Kind;
-  /** Of a hash: its fields, each with its value behind it. */
+  /** The contents of the Redis key. For a hash, field names and values alternate. */
   readonly items: readonly Item[];
-  /** Unix milliseconds; null: for ever. */
+  /** Expiration time in Unix milliseconds, or null if the key never expires. */
   readonly expires_at: number | null;
 }
 
@@ -50,10 +50,10 @@ interface Line extends ArchivePlace {
   readonly values: Readonly<Record<string, Value>>;
 }
 
-/** The values that are not strings. */
+/** Redis data types of a job's values, by name. Values that are not listed are strings. */
 const KINDS: Readonly<Record<string, Kind>> = { log: 'list', record: 'hash', results: 'hash' };
 
-/** Jobs in one look at the index, and how many ids that looks at. */
+/** Maximum number of jobs returned by one scan of the job index and, below, of ids examined in that scan. */
 const PAGE_JOBS = 100;
 const LOOK = 2000;
 
@@ -64,13 +64,16 @@ export class JobArchive {
     this.#ports = ports;
   }
 
-  /** How many jobs an export from there has to look at. */
+  /** Returns the number of jobs to export, either in total or when continuing from `after`. */
   async count(after?: ArchivePlace): Promise<number> {
     const { redis, keys } = this.#ports.store;
     return Number(await redis.command('ZCOUNT', keys.index('all'), '-inf', after?.created ?? '+inf'));
   }
 
-  /** A line for each job, the latest first; also of those that only Python's managers know. */
+  /**
+   * Yields one JSON line per job, newest first. A new export first updates the index, to include jobs created by Python
+   * managers.
+   */
   async *lines(after?: ArchivePlace): AsyncGenerator<string, void, undefined> {
     const { store, repair } = this.#ports;
     if (after === undefined) await repair.walk();
@@ -87,7 +90,10 @@ export class JobArchive {
     }
   }
 
-  /** False: something of the job is there already. @throws InputError for a line that is none. */
+  /**
+   * Imports one line of an export. Returns false and changes none of the job's keys if any of them already exists.
+   * @throws InputError if the line is invalid.
+   */
   async add(text: string): Promise<boolean> {
     const { store, reader } = this.#ports;
     const { id, created, values } = readLine(text);
@@ -100,13 +106,16 @@ export class JobArchive {
       imported.push({ key: keys[name] as string, kind, expiresAtMs, items });
     }
     const isNew = await WRITE_VALUES.run(store.redis, Object.values(keys), imported);
-    // Also for a job that exists: an earlier import may have died before this step.
+    // Index the job even if it already existed, because an earlier import may have crashed before this step.
     const job = await reader.one(id);
     if (job !== null) await store.index.put([{ ...indexEntryOf(job), createdMs: created }]);
     return isNew;
   }
 
-  /** Reads a value as the manager and workers will. @throws InputError if they could not */
+  /**
+   * Validates an imported value by parsing it the same way as the manager and the workers will.
+   * @throws InputError if the value cannot be parsed.
+   */
   async #check(id: string, name: string, kind: Kind, items: readonly (string | Buffer)[]): Promise<void> {
     const where = `the value "${name}" of job ${id}`;
     const expected = KINDS[name] ?? 'string';
@@ -140,7 +149,7 @@ export class JobArchive {
         expires_at: restMs < 0 ? null : now + restMs,
       };
     }
-    // It has expired, and the index does not know that yet.
+    // The job has expired but has not been removed from the index yet.
     if (Object.keys(values).length === 0) return null;
     return JSON.stringify({ job_id: id, created, values });
   }
@@ -161,7 +170,10 @@ export class JobArchive {
   }
 }
 
-/** Where the line of an export stands. @throws InputError */
+/**
+ * Returns the job id and creation time of an export line, from which the export can be continued.
+ * @throws InputError if the line is invalid.
+ */
 export function placeOf(text: string): ArchivePlace {
   const { id, created } = readLine(text);
   return { id, created };

@@ -1,4 +1,7 @@
-/** Creates jobs: what is known of one is written before its message is sent, so that nothing is lost in between. */
+/**
+ * Creates jobs. A job is stored in Redis before its message is sent, so that a crash between the two steps cannot lose
+ * it.
+ */
 import { randomUUID } from 'node:crypto';
 import type { Celeriac } from '../client/app.ts';
 import type { SendOptions } from '../client/send.ts';
@@ -13,13 +16,13 @@ import { isJobId } from './job.ts';
 import { checkArguments, messageOf, optionsOfTask } from './sending.ts';
 
 export interface CreateJobOptions extends Omit<SendOptions, 'taskId'> {
-  /** Any text, to filter lists by. */
+  /** Free-form category by which job lists can be filtered. */
   readonly jobType?: string;
-  /** Any data to keep with the job. The task finds it in the header `metadata`. */
+  /** Arbitrary data to store with the job. The task receives it in the `metadata` header. */
   readonly metadata?: Readonly<Record<string, unknown>>;
-  /** The owner of the job. @defaultValue `user_id` of the metadata */
+  /** The owner of the job. @defaultValue `metadata.user_id` */
   readonly userId?: string;
-  /** @defaultValue a new one */
+  /** The id of the new job. @defaultValue a random UUID */
   readonly jobId?: string;
 }
 
@@ -29,7 +32,9 @@ export interface CreationPorts {
   readonly sender: JobSender;
 }
 
-/** @throws as JobManager.createJob does */
+/**
+ * Stores a new job, sends its task and returns the job id. See `JobManager.createJob` for the errors that it throws.
+ */
 export async function createJob(
   { app, store, sender }: CreationPorts,
   taskName: string,
@@ -77,12 +82,12 @@ export async function createJob(
   return id;
 }
 
-/** Python's managers take it from there. */
+/** Returns `metadata.priority` if it is an integer. Python job managers read a job's priority from that field. */
 function priorityIn({ priority }: Readonly<Record<string, unknown>>): number | undefined {
   return typeof priority === 'number' && Number.isInteger(priority) ? priority : undefined;
 }
 
-/** When a job may start, Unix milliseconds; null: at once. */
+/** Returns the earliest start time of a job in Unix milliseconds, or null if it can start immediately. */
 function momentToStart({ countdown, eta }: SendOptions): number | null {
   if (countdown !== undefined && countdown > 0) return Date.now() + countdown * 1000;
   if (eta === undefined) return null;

@@ -1,4 +1,7 @@
-/** Ends jobs that run nowhere any more: a paused one that is cancelled, one that died with its worker. */
+/**
+ * Stores the final state of jobs that no worker will finish, such as a paused job that is canceled or a job whose
+ * worker died.
+ */
 import type { Backend } from '../backend/backend.ts';
 import { followCancelled } from '../canvas/follow-ups/cancelled.ts';
 import type { Celeriac } from '../client/app.ts';
@@ -35,16 +38,22 @@ export class JobEndings {
     await this.#end(id, CANCELLED);
   }
 
-  /** Its message was acknowledged before it ran, so it will not run again. Errbacks are not told: none is called twice. */
+  /**
+   * Fails a job whose worker died. Its message was acknowledged early, so it will not be redelivered. Errbacks are not
+   * called, so that none is ever called twice.
+   */
   async failLost(id: string): Promise<void> {
-    // The job may have been resumed since it was found lost.
+    // The job may have been resumed since it was detected as lost.
     if ((await this.#ports.store.readOne(id)).record?.resumedAs != null) return;
     const text = `Worker of job ${id} is gone, and its message was acknowledged.`;
     const error = new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });
     await this.#end(id, { state: FAILURE, exception: toWireException(error) });
   }
 
-  /** Gives a job the outcome of its successor, which ended on a Python worker or as an unknown task. */
+  /**
+   * Copies the outcome of a resumed job's successor to the job itself. This is needed if the successor finished on a
+   * Python worker or failed as an unknown task.
+   */
   async endAs(id: string, { jobId, status, completedAt }: Job): Promise<void> {
     const { store, backend } = this.#ports;
     const [task] = await backend.fetchMany([jobId]);

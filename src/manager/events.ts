@@ -1,6 +1,6 @@
 /**
- * A job and each change of it, until it has ended. States are heard as they are published; what is not published (a pause
- * flag, a worker that died) is found by looking now and then.
+ * Yields a job and then every change to it, until the job finishes. State changes arrive through the result backend's
+ * pub/sub. Changes that are not published, such as a pause request or a dead worker, are detected by polling.
  */
 import type { Backend } from '../backend/backend.ts';
 import { FINAL_STATUSES } from '../jobs/status.ts';

@@ -1,4 +1,6 @@
-/** Completes the index of jobs: adds the jobs that only Python's managers know, and removes those that have expired. */
+/**
+ * Reconciles the job index with the job keys in Redis. Adds jobs created by Python managers, and removes expired jobs.
+ */
 import type { Backend } from '../backend/backend.ts';
 import { FIRST_PLACE, type IndexPage, type IndexPlace } from '../jobs/job-index.ts';
 import { keysWithPrefix, PAGE_SIZE, pruneIndex } from '../jobs/pruning.ts';
@@ -22,7 +24,7 @@ export class IndexWalk {
     this.#ports = ports;
   }
 
-  /** One walk through everything. */
+  /** Performs one full scan of the job keys and the index. */
   async run(signal?: AbortSignal): Promise<void> {
     const { store, backend } = this.#ports;
     const { metaPrefix, legacyMetaPrefix } = store.keys.settings;
@@ -42,7 +44,7 @@ export class IndexWalk {
     await store.index.put(jobs.flatMap((job) => (job === null ? [] : [indexEntryOf(job)])));
   }
 
-  /** Once a day: members of 0.1.0 put jobs into no set by task. */
+  /** Backfills the per-task index sets once a day, because celeriac 0.1.0 processes do not add jobs to them. */
   async #addTasks(signal?: AbortSignal): Promise<void> {
     const { store } = this.#ports;
     const { redis, keys } = store;

@@ -1,19 +1,19 @@
 /**
- * Sends the messages of jobs, and notes that it did. A job that is sent exists, noted or not: at worst it is sent a second
- * time under its id.
+ * Sends job messages and marks the jobs as sent. A failure to store that mark does not fail the job: at worst, its
+ * message is sent a second time with the same id.
  */
 import type { Celeriac } from '../client/app.ts';
 import { continuedJobs, ownerOf } from '../jobs/continuation.ts';
 import { momentOf, type JobStore } from '../jobs/store.ts';
 import { sendAgain } from './sending.ts';
 
-/** A creator that has not sent its job by then counts as dead. */
+/** If a job is still unsent this long after its creation, the process that created it is assumed to have crashed. */
 const SENDING_MS = 10_000;
 
 export class JobSender {
   readonly #app: Celeriac;
   readonly #store: JobStore;
-  /** Messages that are being sent here, by id. */
+  /** Sends in progress in this process, by job id. */
   readonly #sending = new Map<string, Promise<void>>();
 
   constructor(app: Celeriac, store: JobStore) {
@@ -21,7 +21,10 @@ export class JobSender {
     this.#store = store;
   }
 
-  /** `ensureSent` waits for this, however long it takes. */
+  /**
+   * Runs `send` and marks the job as sent. `ensureSent` waits for this call, however long it takes, to avoid a
+   * duplicate.
+   */
   async send(id: string, send: () => Promise<unknown>): Promise<void> {
     const sending = send().then(async () => {
       await this.#store.setRecord(id, { isSent: '1' }).catch((error: unknown) => {
@@ -32,7 +35,10 @@ export class JobSender {
     await sending.finally(() => this.#sending.delete(id));
   }
 
-  /** Sends what its creator died before sending. Nothing happens to a job that was sent, or was created a moment ago. */
+  /**
+   * Sends a job's message if the process that created the job crashed before sending it. Does nothing if the job was
+   * already sent or is younger than `SENDING_MS`.
+   */
   async ensureSent(id: string): Promise<void> {
     const store = this.#store;
     await this.#sending.get(id)?.catch(() => undefined);

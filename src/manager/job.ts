@@ -1,4 +1,4 @@
-/** A job as those see it that ask for it: what is stored of it in several places, put together. */
+/** The public `Job` object, which is assembled from the job's Redis keys and its task's result. */
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { exceptionRepr, pyStr, readWireException } from '../protocol/exceptions.ts';
 import { factsOf } from '../jobs/facts.ts';
@@ -10,7 +10,7 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 
 export interface JobError {
-  /** The exception's name, as Python has it. */
+  /** Name of the Python exception class, such as `ValueError`. */
   readonly type: string;
   readonly message: string;
   readonly traceback: string | null;
@@ -18,65 +18,71 @@ export interface JobError {
 
 export interface Job {
   readonly jobId: string;
-  /** Null if it was not noted. */
+  /** Name of the job's task, or null if it was not recorded. */
   readonly taskName: string | null;
   readonly status: JobStatus;
-  /** Celery's state of the task. */
+  /** The Celery state of the task, such as `PENDING` or `SUCCESS`. */
   readonly state: string;
   readonly jobType: string | null;
   readonly userId: string | null;
-  /** ISO 8601, UTC, as all times here. */
+  /** Creation time. Like all times of a job, it is an ISO 8601 string in UTC. */
   readonly createdAt: string | null;
   readonly startedAt: string | null;
   readonly completedAt: string | null;
-  /** Not before then; null: as soon as there is a slot. */
+  /** Earliest start time, or null if the job starts as soon as a worker is free. */
   readonly eta: string | null;
-  /** What the task told of its progress last: current, total, percentage, message and more. */
+  /** The latest progress that the task reported: `current`, `total`, `percentage`, `message` and any custom fields. */
   readonly progress: Readonly<Record<string, unknown>> | null;
-  /** What the task returned. */
+  /** The task's return value, or null if the task has not succeeded. */
   readonly result: unknown;
-  /** In lists: its result, or what it failed with, is stored and too large for a list. */
+  /** True if the result or error was left out of a job list because it is too large. Use `getJob` to read it. */
   readonly isResultOmitted?: boolean;
   readonly error: JobError | null;
   readonly metadata: Readonly<Record<string, unknown>>;
-  /** The job this one goes on with. */
+  /** Id of the job that this job resumes or restarts. */
   readonly originalJobId: string | null;
   readonly resumedFrom: string | null;
   readonly resumedAt: string | null;
-  /** The job under which this one goes on. */
+  /** Id of the new job that continues this job after it was resumed. */
   readonly resumedAs: string | null;
-  /** The last job that ran this one again from the start, after it had ended. */
+  /** Id of the most recent job that restarted this job after it had finished. */
   readonly restartedAs: string | null;
-  /** It runs, and stops at its next pause point. */
+  /** True if the job is still running but will stop at its next pause point. */
   readonly isPauseRequested: boolean;
-  /** The node that runs it. */
+  /** Node name of the worker that is running the job. */
   readonly worker: string | null;
-  /** False: its creator has not sent its message yet, or died first. @internal */
+  /** False if the process that created the job has not sent its message yet, or crashed before sending it. @internal */
   readonly isSent: boolean;
-  /** False: the job that goes on with it may not be there yet. @internal */
+  /** True once the job in `resumedAs` has been sent. Until then, that job may not exist. @internal */
   readonly isResumeSent: boolean;
-  /** It was resumed while it ran, and an older worker has stopped it all the same. @internal */
+  /**
+   * True if the pause was withdrawn while the job was running, but an older worker version stopped the job
+   * anyway. @internal
+   */
   readonly isResumeMissed: boolean;
-  /** It failed with its worker, and that is not stored yet. @internal */
+  /** True if the job's worker died and the resulting failure has not been stored yet. @internal */
   readonly isLost: boolean;
-  /** It was cancelled after a worker had started it, and that worker has not noted the end yet. @internal */
+  /** True if the job was canceled after it started, and its worker has not yet recorded that it stopped. @internal */
   readonly isStopping: boolean;
-  /** It was cancelled, and died with its worker before its followers were told. @internal */
+  /**
+   * True if the job was canceled and its worker died before notifying dependent tasks, such as its chain or
+   * chord. @internal
+   */
   readonly isLostStopping: boolean;
-  /** What is stored of it and cannot be read. */
+  /** Stored values of the job that could not be parsed, with the reason for each. */
   readonly problems: readonly { readonly key: string; readonly message: string }[];
 }
 
-/** What is stored, and what lives. */
+/** The inputs from which a `Job` is built: the job's stored keys, its task's result and the set of live workers. */
 export interface JobSources {
   readonly stored: StoredJob;
   readonly task: TaskMeta | Error;
-  /** Instances of living workers; null if that is not known. */
+  /** Instance ids of the workers that are alive, or null if unknown. */
   readonly living: ReadonlySet<string> | null;
   readonly nowMs: number;
 }
 
-/** Null if there is no such job. */
+/** Builds a `Job` from its stored data. Returns null if the job does not exist. */
 export function jobOf({ stored, task, living, nowMs }: JobSources): Job | null {
   const { id, meta, record } = stored;
   const taskMeta = task instanceof Error ? null : task;
@@ -118,10 +124,11 @@ export function jobOf({ stored, task, living, nowMs }: JobSources): Job | null {
   };
 }
 
-/** Its entry in the index. */
+/** Returns the entry that represents a job in the job index. */
 export function indexEntryOf(job: Job): IndexEntry {
   const { jobId: id, jobType, userId, taskName } = job;
-  // A lost job stays among the running ones, where unfinished.ts finds and ends it.
+  // Index a job whose worker died as running, so that the periodic check in unfinished.ts finds it and stores its
+  // failure.
   const status = job.isLost ? 'running' : job.status;
   return {
     id,
@@ -135,15 +142,15 @@ export function indexEntryOf(job: Job): IndexEntry {
 }
 
 /**
- * The job is cancelled, but its followers have not been told: the manager or the worker died first, or the job was shelved
- * at the same time.
+ * True if the job is canceled but its dependent tasks (such as its chain or chord) have not been notified. This happens
+ * if the manager or the worker crashed first, or if a worker paused the job at the same time.
  */
 export function isHalfCancelled({ status, state, isLostStopping }: Job, { record }: StoredJob): boolean {
   if (status !== 'cancelled' || record?.resumedAs != null) return false;
   return state === PAUSED || record?.shelvedAt != null || isLostStopping;
 }
 
-/** Any text: Python's programs make up ids of their own, of any length. */
+/** True for any non-empty string, because Python applications can choose job ids of any format and length. */
 export function isJobId(id: unknown): id is string {
   return typeof id === 'string' && id !== '';
 }
@@ -153,7 +160,10 @@ function progressOf(task: TaskMeta | null): Readonly<Record<string, unknown>> | 
   return isObjectNotArray(task.result) ? task.result : null;
 }
 
-/** Null for what is no exception: the last state of a lost job has other data, and so may a state from another program. */
+/**
+ * Returns the exception in a task's result, or null if the result is something else. That is the case for the last
+ * state of a job whose worker died, and possibly for states written by other programs.
+ */
 function exceptionOf(task: TaskMeta | null): ReturnType<typeof readWireException> {
   try {
     return task === null ? null : readWireException(task.result);

@@ -1,4 +1,7 @@
-/** What a job can be sent again from: its message as it was kept, or what its task's result tells with `result_extended`. */
+/**
+ * Finds the message from which a job can be sent again. Uses the job's stored message if there is one, and otherwise
+ * rebuilds it from the task name and arguments that `result_extended` adds to the result.
+ */
 import type { Backend } from '../backend/backend.ts';
 import type { MessageRecord } from '../jobs/record.ts';
 import type { JobStore } from '../jobs/store.ts';
@@ -6,7 +9,10 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { messageOf } from './sending.ts';
 
-/** Null where neither is there: Python's workers keep no messages. @throws DecodeError for a damaged one. */
+/**
+ * Returns null if neither source exists, which can happen because Python workers do not store job messages.
+ * @throws DecodeError if the stored message is corrupt.
+ */
 export async function knownMessage(store: JobStore, backend: Backend, id: string): Promise<MessageRecord | null> {
   const kept = await store.message(id);
   if (kept !== null) return kept;
@@ -14,7 +20,7 @@ export async function knownMessage(store: JobStore, backend: Backend, id: string
   if (task === undefined || task instanceof Error) return null;
   const { name, args, kwargs, queue } = task.extra;
   const taskName = textOrNull(name);
-  // Arguments that were no data are stored as a text that only people can read.
+  // Arguments that could not be serialized are stored as a display string, from which they cannot be restored.
   if (taskName === null || !Array.isArray(args) || !isObjectNotArray(kwargs)) return null;
   const queueName = textOrNull(queue);
   return messageOf(taskName, { args, kwargs, ...(queueName === null ? {} : { queue: queueName }) });

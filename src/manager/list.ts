@@ -1,7 +1,7 @@
 /**
- * Pages of jobs from the index: the smallest of the sets asked for is walked, latest first, and each job found is read. What
- * a job really is decides, not the index: one that has changed meanwhile is left out and its line mended; one that is gone
- * goes from the index too.
+ * Lists jobs page by page. It scans the smallest index set that matches the query, newest first, and reads each job
+ * found. The job's own keys are the source of truth. If the index is stale, the job is omitted and its index entry is
+ * corrected, or removed if the job no longer exists.
  */
 import { InputError } from '../errors.ts';
 import { FIRST_PLACE, type IndexPlace } from '../jobs/job-index.ts';
@@ -16,22 +16,22 @@ export interface JobQuery {
   readonly jobType?: string;
   readonly userId?: string;
   readonly taskName?: string;
-  /** False: without those that have ended and were restarted; true: only they. */
+  /** If true, lists only finished jobs that were restarted. If false, excludes those jobs. */
   readonly isRestarted?: boolean;
-  /** Created at or after. */
+  /** Lists only jobs created at or after this time. */
   readonly since?: Date;
-  /** Created before. */
+  /** Lists only jobs created before this time. */
   readonly until?: Date;
-  /** @defaultValue 100, at most 1000 */
+  /** Maximum number of jobs per page, up to 1000. @defaultValue 100 */
   readonly limit?: number;
-  /** Where the page before ended. */
+  /** The `nextCursor` of the previous page. */
   readonly cursor?: string | null;
 }
 
 export interface JobPage {
-  /** Without results beyond 64 KiB, and fewer than asked for where they are large. */
+  /** The jobs, without results larger than 64 KiB. If the jobs are large, a page can have fewer than `limit`. */
   readonly jobs: readonly Job[];
-  /** Of the next page; null: there is none. */
+  /** Cursor for the next page, or null if this is the last page. */
   readonly nextCursor: string | null;
 }
 
@@ -42,22 +42,25 @@ export interface JobListPorts {
 }
 
 /**
- * The moment and the id of the job that a page ended with, or less of that where the job is not on the page; it need not be
- * there any more. No flags: OpenAPI has none.
+ * Format of a cursor: `<creation time>_<job id>` of the last job scanned, which need not exist anymore. The id is
+ * truncated if that job is not on the page. The regex has no flags, because OpenAPI patterns do not support them.
  */
 export const CURSOR = /^(-?\d+(?:\.\d+)?)_([\s\S]*)$/;
 
 const MOST = 1000;
-/** Bytes of jobs, as they are stored, after which a page ends. */
+/** A page is cut off once the stored size of its jobs reaches this many bytes. */
 export const PAGE_BYTES = 8_388_608;
-/** The first moment that a Date can be, in Unix milliseconds. */
+/** The earliest time that a `Date` can represent, in Unix milliseconds. */
 const EARLIEST = -8.64e15;
-/** Ids in one look of Redis, which serves no other client meanwhile: a few milliseconds. */
+/** Maximum number of ids examined per index scan. A scan blocks Redis, and this limits it to a few milliseconds. */
 const LOOK = 2000;
-/** Looks for one page. A query that matches almost nothing gets an empty page and a cursor. */
+/**
+ * Maximum number of index scans per page. A query with very few matches may therefore return an empty page with a
+ * cursor.
+ */
 const MOST_LOOKS = 50;
 
-/** The sets that a page is made of, and the lowest score in it. */
+/** The index sets that a query scans, and the lowest score (creation time) that it includes. */
 interface Walked {
   readonly sets: readonly string[];
   readonly lowest: number;
@@ -107,8 +110,8 @@ export class JobList {
   }
 
   /**
-   * What the next page begins behind; null where nothing is left for one. It names no job that is not on this one: that may
-   * be another user's.
+   * Returns the cursor for the next page, or null if no jobs are left. The cursor never reveals the id of a job that is
+   * not on the current page, because that job may belong to another user.
    */
   async #cursor(place: IndexPlace, jobs: readonly Job[], { sets, lowest }: Walked): Promise<string | null> {
     const { index } = this.#ports.store;
@@ -117,7 +120,8 @@ export class JobList {
     const { id, score } = place;
     if (jobs.at(-1)?.jobId === id) return `${score}_${id}`;
     const { last: next } = await index.walk(sets.slice(0, 1), { behind: place, wanted: 1, most: 1 });
-    // Of another moment: behind this one altogether. Else the shortest text that stands between the two ids.
+    // If the next job has a different creation time, the time alone is enough as a cursor. Otherwise, add the shortest
+    // id prefix that sorts between the two jobs.
     if (next === null || Number(next.score) !== Number(score)) return `${score}_`;
     let length = 1;
     while (id.slice(0, length) === next.id.slice(0, length)) length += 1;
@@ -132,7 +136,7 @@ export class JobList {
     return Object.fromEntries(JOB_STATUSES.map((status, i) => [status, Number(replies[i]) || 0]));
   }
 
-  /** The sets to be in, the smallest first. */
+  /** Returns the index sets that a job must be in to match the query, smallest first. */
   async #sets(query: JobQuery): Promise<string[]> {
     const { redis, index } = this.#ports.store;
     const sets = index.setsOf(query);

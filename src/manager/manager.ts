@@ -1,10 +1,10 @@
 /**
- * Jobs on top of tasks: created, watched, paused, resumed, restarted, cancelled, listed. Counterpart: the job managers that
- * Python applications wrote for themselves on Celery; the keys are theirs (src/jobs/keys.ts), so both kinds may serve the
- * same jobs at the same time.
+ * Creates, watches, pauses, resumes, restarts, cancels and lists jobs, which are built on top of tasks. Counterpart:
+ * the custom job managers that Python applications build on Celery. This class uses the same Redis keys
+ * (src/jobs/keys.ts), so both can manage the same jobs at the same time.
  *
- * Each verb does its steps in an order in which any of them may be the last one that happens: what is known of a job is
- * written before its message is sent, and a successor is named before its message is sent.
+ * Each operation orders its steps so that a crash after any step is safe. A job is stored before its message is sent,
+ * and the id of a resumed job's successor is recorded before the successor is sent.
  */
 import type { Backend } from '../backend/backend.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
@@ -36,18 +36,18 @@ import { sleep } from '../util/async/sleep.ts';
 export type { CreateJobOptions };
 
 export interface JobLogOptions {
-  /** How many of the last lines. @defaultValue 100 */
+  /** Number of lines to return from the end of the log. @defaultValue 100 */
   readonly tail?: number;
 }
 
-/** How far a job got. */
+/** The data that a job saved so that it can be resumed. */
 export interface JobCheckpoint {
-  /** ISO 8601, UTC; null where nothing is saved, or the time was not noted. */
+  /** Time of the checkpoint in ISO 8601 (UTC), or null if there is no checkpoint or its time was not recorded. */
   readonly savedAt: string | null;
   readonly data: unknown;
 }
 
-/** One line of `task.log`. */
+/** A log line that a job wrote with `task.log`. */
 export interface JobLogLine {
   readonly timestamp: string | null;
   readonly level: string | null;
@@ -55,7 +55,10 @@ export interface JobLogLine {
   readonly [field: string]: unknown;
 }
 
-/** A worker that has not noted the end of its job by then is dead. */
+/**
+ * Maximum time that `forgetJob` waits for a worker to record that its job finished. After that, the worker is assumed
+ * dead.
+ */
 const CLOSING_MS = 2000;
 const LOOK_MS = 10;
 
@@ -80,10 +83,11 @@ export class JobManager {
   }
 
   /**
-   * Creates a job, sends its task, and returns its id.
+   * Creates a job, sends its task, and returns the job id.
    *
-   * @throws InputError when the arguments do not fit a task that is registered here, ConfigError and EncodeError when it
-   * cannot be sent, JobConflictError when there is a job of that id.
+   * @throws InputError if the task is registered in this app and the arguments do not match its parameters.
+   * @throws ConfigError or EncodeError if the task cannot be sent.
+   * @throws JobConflictError if a job with this id already exists.
    */
   async createJob(taskName: string, options: CreateJobOptions = {}): Promise<string> {
     const { store, sender } = await this.#open();
@@ -91,43 +95,44 @@ export class JobManager {
   }
 
   /**
-   * Sends the message of a job whose creator died before sending it, for a repeated request. Nothing happens to a job that
-   * was sent, or was created a moment ago.
+   * Sends a job's message if the process that created the job crashed before sending it. Called when a request is
+   * retried. Does nothing if the job was already sent or has only just been created.
    * @internal
    */
   async ensureSent(id: string): Promise<void> {
     await (await this.#open()).sender.ensureSent(id);
   }
 
-  /** The job with this id. @throws JobNotFoundError if there is none. */
+  /** Returns the job with this id. @throws JobNotFoundError if it does not exist. */
   async getJob(id: string): Promise<Job> {
     const job = await this.findJob(id);
     if (job === null) throw new JobNotFoundError(id);
     return job;
   }
 
-  /** @deprecated It returns the whole job: use {@link getJob}. */
+  /** @deprecated Use {@link getJob}. Despite its name, this method returns the whole job. */
   getJobStatus(id: string): Promise<Job> {
     return this.getJob(id);
   }
 
-  /** The job with this id, or null. */
+  /** Returns the job with this id, or null if it does not exist. */
   async findJob(id: string): Promise<Job | null> {
     return isJobId(id) ? (await this.#open()).reader.one(id) : null;
   }
 
   /**
-   * Pauses a job. If it runs, it stops at its next pause point. If it waits, it does not start. It stays paused until it is
-   * resumed, restarted or cancelled.
+   * Pauses a job. A running job stops at its next pause point, and a waiting job does not start. The job stays paused
+   * until it is resumed, restarted or canceled.
    *
-   * @throws JobNotFoundError; JobConflictError when it has ended, or goes on under another id.
+   * @throws JobNotFoundError if the job does not exist.
+   * @throws JobConflictError if the job has finished or was resumed under another id.
    */
   async pauseJob(id: string): Promise<Job> {
     const { store } = await this.#open();
     const job = await this.getJob(id);
     if (isOver(job)) throw conflict(job, 'paused');
     await store.setPause(id, job.taskName ?? '');
-    // It may have ended, or gone on, since the look.
+    // Read the job again, because it may have finished or been resumed since the check above.
     const after = await this.#noted(id);
     if (!isOver(after)) return after;
     await store.delete(store.keys.pause(id));
@@ -135,30 +140,32 @@ export class JobManager {
   }
 
   /**
-   * Continues a paused job, or one that failed and left a checkpoint, from that checkpoint, as a new job; its id. What
-   * was to follow a paused job (callbacks, the rest of its chain, its chord) follows the new one, and whoever waits for
-   * the old id gets the new one's outcome.
+   * Resumes a paused job, or a failed job that saved a checkpoint, and returns the id of the new job that continues
+   * from the checkpoint. The callbacks, remaining chain and chord of a paused job move to the new job. Callers that
+   * wait for the old id receive the new job's outcome.
    *
-   * @throws JobNotFoundError; JobConflictError when there is nothing to continue.
+   * @throws JobNotFoundError if the job does not exist.
+   * @throws JobConflictError if the job cannot be resumed.
    */
   async resumeJob(id: string): Promise<string> {
     return (await this.#open()).resumption.resume(id);
   }
 
   /**
-   * Runs a job again from the start, and returns the id of the new job. A paused job ends with this. Until that new job has
-   * ended, and for 10 seconds at least, another restart of the old one returns it again.
+   * Runs a job again from the beginning and returns the id of the new job. A paused job is replaced by the new job.
+   * Repeated calls return the same new job until it has finished, and for at least 10 seconds.
    *
-   * @throws JobNotFoundError; JobConflictError while it waits or runs, or when its arguments are not known any more.
+   * @throws JobNotFoundError if the job does not exist.
+   * @throws JobConflictError if the job is waiting or running, or if its arguments are no longer known.
    */
   async restartJob(id: string): Promise<string> {
     return (await this.#open()).resumption.restart(id);
   }
 
   /**
-   * Cancels a job and deletes its checkpoint. A job that has ended does not change.
+   * Cancels a job and deletes its checkpoint. The status of a finished job does not change.
    *
-   * @throws JobNotFoundError
+   * @throws JobNotFoundError if the job does not exist.
    */
   async cancelJob(id: string): Promise<Job> {
     const { store, backend, endings } = await this.#open();
@@ -168,11 +175,11 @@ export class JobManager {
       return job;
     }
     await store.cancel(id);
-    // Read afterwards: from now on the job cannot be shelved or get a successor.
+    // Read the record only after marking the job as canceled, because from then on it cannot be paused or resumed.
     const { record } = await store.readOne(id);
     const now = await this.getJob(id);
     if (now.status === 'completed' || now.status === 'failed') {
-      // It has ended since the look, and its worker may have noted that before it was cancelled.
+      // The job finished after the first check. The cancel mark may have overwritten its final status, so restore that.
       const { status, startedAt, completedAt } = now;
       await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowText() });
       return this.cancelJob(id);
@@ -182,12 +189,13 @@ export class JobManager {
       await this.cancelJob(next);
       return this.getJob(id);
     }
-    // The successor is named but not created yet. Now it never will be.
+    // A resume has reserved an id for the new job but not created it yet. Cancel that id so that the job never runs.
     if (next !== null) await store.cancel(next);
     const isStanding = record?.shelvedAt != null || job.state === PAUSED || job.isLostStopping;
     if (next !== null || isStanding) await endings.cancelStanding(id);
     else {
-      // It ends where its message is: with a worker, or with the one that takes it from its queue.
+      // Revoke the task. The worker that is running it, or that later takes it from the queue, completes the
+      // cancellation.
       await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: null });
       await this.app.control.revoke(id, { terminate: true });
     }
@@ -195,16 +203,18 @@ export class JobManager {
   }
 
   /**
-   * Deletes everything that is stored about an ended job.
+   * Deletes all stored data of a finished job.
    *
-   * @throws JobNotFoundError; JobConflictError while it has not ended.
+   * @throws JobNotFoundError if the job does not exist.
+   * @throws JobConflictError if the job has not finished.
    */
   async forgetJob(id: string): Promise<void> {
     const { store, backend } = await this.#open();
     const job = await this.getJob(id);
     if (!FINAL_STATUSES.has(job.status)) throw conflict(job, 'forgotten: cancel it first');
     let stored = await store.readOne(id);
-    // Its result is there before its worker has noted the end, and that note would bring back a part of the job.
+    // The worker stores the result first and updates the job's record afterwards. Wait for that update, because it
+    // would recreate some of the deleted keys.
     for (const askedAt = performance.now(); isClosing(stored) && performance.now() - askedAt < CLOSING_MS;) {
       await sleep(LOOK_MS);
       stored = await store.readOne(id);
@@ -212,13 +222,16 @@ export class JobManager {
     await forgetJob(store, backend, stored);
   }
 
-  /** One page of jobs, the latest first. @throws InputError for a cursor that is none. */
+  /** Returns one page of jobs, newest first. @throws InputError if the cursor is invalid. */
   async listJobs(query: JobQuery = {}): Promise<JobPage> {
     const { list } = await this.#open();
     return list.page(query);
   }
 
-  /** The last lines that the task has logged with `task.log`, oldest first. @throws JobNotFoundError */
+  /**
+   * Returns the last lines that the task wrote with `task.log`, oldest first.
+   * @throws JobNotFoundError if the job does not exist.
+   */
   async getJobLogs(id: string, { tail = 100 }: JobLogOptions = {}): Promise<JobLogLine[]> {
     const { store } = await this.#open();
     await this.getJob(id);
@@ -227,9 +240,11 @@ export class JobManager {
   }
 
   /**
-   * What a resume goes on from; its data is null for a job that has saved nothing, or needs it no more.
+   * Returns the checkpoint from which the job would be resumed. `data` is null if the job has saved no checkpoint or no
+   * longer needs it.
    *
-   * @throws JobNotFoundError; JobConflictError when it cannot be read.
+   * @throws JobNotFoundError if the job does not exist.
+   * @throws JobConflictError if the checkpoint cannot be parsed.
    */
   async getJobCheckpoint(id: string): Promise<JobCheckpoint> {
     const { store } = await this.#open();
@@ -244,34 +259,40 @@ export class JobManager {
     }
   }
 
-  /** The job now and after each change, until it has ended. @throws JobNotFoundError */
+  /**
+   * Yields the job immediately and again after each change, until it has finished.
+   * @throws JobNotFoundError if the job does not exist.
+   */
   async *events(id: string, options: { readonly signal?: AbortSignal } = {}): AsyncGenerator<Job, void, undefined> {
     const { backend } = await this.#open();
     yield* jobEvents({ backend, read: () => this.getJob(id) }, id, options.signal);
   }
 
-  /** How many jobs the index has by status. */
+  /** Returns the number of jobs per status, according to the job index. */
   async countJobs(): Promise<Readonly<Record<string, number>>> {
     return (await this.#open()).list.counts();
   }
 
-  /** Keeps the index true and ends jobs that died with their worker, until `close`. A server calls it; a script need not. */
+  /**
+   * Starts background maintenance, which keeps the job index up to date and fails jobs whose worker died. It runs until
+   * `close` is called. Long-running servers should call this, but short scripts do not need to.
+   */
   async start(): Promise<void> {
     (await this.#open()).repair.start();
   }
 
-  /** Takes jobs out, and in again: for `celeriac jobs export` and `import`. @internal */
+  /** Returns the exporter and importer used by `celeriac jobs export` and `celeriac jobs import`. @internal */
   async archive(): Promise<JobArchive> {
     return (await this.#open()).archive;
   }
 
-  /** What stands under the manager, for its HTTP side. @internal */
+  /** Returns the job store, broker connection and result backend, for use by the HTTP API. @internal */
   async parts(): Promise<{ readonly store: JobStore; readonly broker: RedisPort; readonly backend: Backend }> {
     const { store, backend } = await this.#open();
     return { store, backend, broker: this.app.broker };
   }
 
-  /** Ends what `start` began; the connections are the app's. Idempotent. */
+  /** Stops the background maintenance. The Redis connections belong to the app and stay open. Idempotent. */
   async close(): Promise<void> {
     const opened = this.#opened;
     this.#opened = undefined;
@@ -323,7 +344,7 @@ export class JobManager {
     return { backend, store, reader, list, repair, endings, sender, resumption, archive };
   }
 
-  /** The job as it is now, which the index is told. */
+  /** Reads the job, updates its entry in the job index, and returns it. */
   async #noted(id: string): Promise<Job> {
     const { store } = await this.#open();
     const job = await this.getJob(id);
@@ -336,14 +357,17 @@ function isClosing({ record }: StoredJob): boolean {
   return record !== null && record.instance !== null && !record.hasEnded;
 }
 
-/** The job is cancelled, but its end is not noted: the manager may have died before it told the worker. */
+/**
+ * True if a cancellation was started but not completed, for example because the manager crashed before notifying the
+ * worker.
+ */
 function isCancelledInPart(job: Job, stored: StoredJob): boolean {
   const { status, completed_at: endedAt } = stored.meta ?? {};
   const isTold = readStatus(status) !== 'cancelled' || endedAt != null;
   return job.status === 'cancelled' && (isHalfCancelled(job, stored) || !isTold);
 }
 
-/** The job has ended, or has a successor. */
+/** True if the job has finished or was resumed as a new job. */
 function isOver({ status }: Job): boolean {
   return FINAL_STATUSES.has(status) || status === 'resumed';
 }
@@ -353,7 +377,7 @@ function readLine(text: string): JobLogLine {
     const value = loads(text);
     if (isObjectNotArray(value)) return { timestamp: null, level: null, message: '', ...value };
   } catch {
-    // Another program wrote plain text.
+    // The line is not JSON. Another program wrote plain text, which is returned as the message below.
   }
   return { timestamp: null, level: null, message: text };
 }

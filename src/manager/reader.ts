@@ -1,6 +1,6 @@
 /**
- * Reads jobs: all that is stored of those asked for in one turn, their tasks' states too, in one call to Redis. For lists
- * it reads no more than fits, and leaves out results that are large: `getJob` returns them.
+ * Reads jobs from Redis. Reads requested in the same event loop tick are batched into one call, which also fetches the
+ * task states. For lists, each call has a size limit and large results are omitted. `getJob` returns them in full.
  */
 import type { Backend } from '../backend/backend.ts';
 import type { JobStore, SizedJob, StoredJob } from '../jobs/store.ts';
@@ -17,17 +17,17 @@ export interface JobReaderPorts {
   readonly members: Members;
 }
 
-/** The first of the jobs asked for; null for one that is no more. */
+/** The jobs for a leading part of the requested ids. An element is null if that job no longer exists. */
 export interface SomeJobs {
   readonly jobs: readonly (Job | null)[];
-  /** As they are stored. */
+  /** Total stored size of these jobs, in bytes. */
   readonly bytes: number;
 }
 
 const CHUNK = 100;
-/** The longest result in a list, in bytes as it is stored. */
+/** Maximum stored size, in bytes, of a result that is included in a job list. */
 export const LONGEST_RESULT = 65_536;
-/** Bytes of jobs that are read at once. */
+/** Maximum total size, in bytes, of the jobs read in one Redis call. */
 const AT_ONCE = 2_097_152;
 
 export class JobReader {
@@ -39,19 +39,19 @@ export class JobReader {
     this.#batcher = new Batcher({ maxItems: CHUNK, maxInFlight: 4, run: (ids) => this.#read(ids) });
   }
 
-  /** Null where there is no such job. */
+  /** Returns the job with its full result, or null if it does not exist. */
   one(id: string): Promise<Job | null> {
     return this.#batcher.add(id);
   }
 
-  /** As lists have them, one part after the other. */
+  /** Reads the jobs in consecutive batches. Large results are omitted, as in job lists. */
   async many(ids: readonly string[]): Promise<(Job | null)[]> {
     const jobs: (Job | null)[] = [];
     while (jobs.length < ids.length) jobs.push(...(await this.first(ids.slice(jobs.length))).jobs);
     return jobs;
   }
 
-  /** As many of the first as are read at once, but one at least. */
+  /** Reads as many of the leading ids as fit in one batch, and always at least one. */
   async first(ids: readonly string[]): Promise<SomeJobs> {
     const { store, backend } = this.#ports;
     const room = { longest: LONGEST_RESULT, total: AT_ONCE };
@@ -59,7 +59,7 @@ export class JobReader {
     const living = await this.#living(stored);
     const jobs: (Job | null)[] = [];
     let bytes = 0;
-    // One after the other: what is compressed may grow.
+    // Decode the results one at a time to limit memory use, because a compressed result can expand a lot.
     for (const one of stored) {
       const { task, isOmitted } = await this.#listedTask(one);
       const job = jobOf({ stored: one, task, living, nowMs: Date.now() });
@@ -97,7 +97,7 @@ export class JobReader {
     if (furtherBytes === null && !isPacked) return { task: await this.#taskOf(stored), isOmitted: false };
     const state = isPacked ? undefined : stateIn(further);
     if (state !== undefined) return { task: stateAlone(stored.id, state), isOmitted: true };
-    // Its head does not tell how it ended: all of it is read, and let go of.
+    // The state is not visible in the first bytes, so fetch the whole result. If it is too large, keep only its state.
     const [task = new Error('it could not be read')] = await this.#ports.backend.fetchMany([stored.id]);
     const isOmitted =
       furtherBytes !== null || (!(task instanceof Error) && jsonText(task.result).length > LONGEST_RESULT);
@@ -105,7 +105,10 @@ export class JobReader {
   }
 }
 
-/** Of a meta in JSON or msgpack, which begin with the state. */
+/**
+ * Extracts the task state from the first bytes of a stored result. JSON and msgpack results both start with the
+ * `status` field.
+ */
 function stateIn(head: Buffer | null): string | undefined {
   return /^[^a-z]{1,4}status[^A-Za-z]{1,4}([A-Z][A-Z_]+)/u.exec(head?.toString('latin1') ?? '')?.[1];
 }

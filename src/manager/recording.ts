@@ -1,4 +1,7 @@
-/** A manager's part in the history: it records the events of all workers, and keeps them in memory for quick answers. */
+/**
+ * Records the task events of all workers in the history, and keeps an in-memory copy up to date so that queries are
+ * fast.
+ */
 import { brokerSettings } from '../broker/base/settings.ts';
 import type { Celeriac } from '../client/app.ts';
 import { HistoryKeys } from '../history/keys.ts';
@@ -9,7 +12,7 @@ import { within } from '../util/async/with-timeout.ts';
 const REFRESH_SECONDS = 5;
 const STOP_MS = 2000;
 
-/** @returns what stops it */
+/** Starts recording task events. Returns a function that stops the recording. */
 export function startRecording(app: Celeriac): () => Promise<void> {
   const { config, logger } = app;
   const recorder = new Recorder({
@@ -28,13 +31,13 @@ export function startRecording(app: Celeriac): () => Promise<void> {
   recorder.start();
 
   const stopping = new AbortController();
-  // A request reports the same error to its caller.
+  // Ignore errors here, because an API request that reads the history reports the same error to its client.
   const refresh = (): Promise<unknown> => app.history.coverage().catch(() => undefined);
   if (config.celeriacHistoryMaxBytes > 0)
     void refresh().then(() => periodic(REFRESH_SECONDS, stopping.signal, refresh, () => undefined));
   return () => {
     stopping.abort();
-    // While Redis is away, the last write would wait for it.
+    // Use a timeout, because the final write would otherwise block for as long as Redis is unavailable.
     return within(STOP_MS, recorder.stop());
   };
 }

@@ -1,6 +1,6 @@
 /**
- * What a manager does as long as it runs, besides what it is asked: it looks after jobs that have not ended, and walks
- * through all that is stored to keep the index true.
+ * Background maintenance of a running manager. It periodically checks unfinished jobs, and scans all stored jobs to
+ * keep the job index up to date.
  */
 import type { Logger } from '../log.ts';
 import { sleep } from '../util/async/sleep.ts';
@@ -11,7 +11,10 @@ export type RepairPorts = IndexWalkPorts & UnfinishedPorts;
 
 const LOOK_EVERY_MS = 1000;
 const STOP_MS = 1000;
-/** The walk rests at least so long, and so many times as long as it took. */
+/**
+ * Minimum pause between two full scans. The pause is `SCAN_PAUSE_FACTOR` times the duration of the last scan if that is
+ * longer.
+ */
 const WALK_REST_MS = 2000;
 const WALK_SHARE = 20;
 
@@ -45,19 +48,21 @@ export class Repair {
     ]);
   }
 
-  /** Waits for what is under way, but not for a Redis that is away. */
+  /**
+   * Stops the maintenance. Waits up to `STOP_MS` for work in progress, so that a Redis outage cannot block shutdown.
+   */
   async stop(): Promise<void> {
     this.#stopping?.abort();
     this.#stopping = undefined;
     await Promise.race([this.#running, sleep(STOP_MS)]);
   }
 
-  /** Looks at jobs that the index takes for not ended, and moves those that are something else by now. */
+  /** Checks the jobs that the index lists as unfinished, and updates the entries of those whose status has changed. */
   refreshUnfinished(): Promise<void> {
     return this.#unfinished.look();
   }
 
-  /** Looks for jobs that are not in the index at all, and for entries of jobs that have expired. */
+  /** Scans all job keys. Adds jobs that are missing from the index and removes the entries of expired jobs. */
   walk(signal?: AbortSignal): Promise<void> {
     return this.#index.run(signal);
   }
@@ -70,7 +75,7 @@ export class Repair {
         restMs = await work();
         trouble.isTold = false;
       } catch (error) {
-        // A stop closes the connection.
+        // Log only the first of consecutive errors, and none during shutdown, when the connection is closed on purpose.
         if (!trouble.isTold && this.#stopping !== undefined)
           this.#logger.warn('the index of jobs could not be looked after', { error });
         trouble.isTold = true;

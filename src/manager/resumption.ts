@@ -1,6 +1,7 @@
 /**
- * The manager's verbs `resume` and `restart`: when they are allowed, and the message of the new job. The old job names its
- * successor before anything is sent (jobs/succession.ts), so two managers, or a repeated request, create only one job.
+ * Implements `resumeJob` and `restartJob`: checks that the operation is allowed and builds the message of the new job,
+ * called the successor. The successor's id is stored on the old job before anything is sent (jobs/succession.ts), so
+ * concurrent managers or a retried request create only one job.
  */
 import { randomUUID } from 'node:crypto';
 import type { Backend } from '../backend/backend.ts';
@@ -24,32 +25,37 @@ export interface ResumptionPorts {
   readonly store: JobStore;
   readonly backend: Backend;
   readonly sender: JobSender;
-  /** @throws JobNotFoundError */
+  /** Returns the job with this id. @throws JobNotFoundError if it does not exist. */
   readonly statusOf: (id: string) => Promise<Job>;
   readonly find: (id: string) => Promise<Job | null>;
-  /** Tells the index how a job stands. */
+  /** Updates the job index with the job's current status. */
   readonly noted: (id: string) => Promise<unknown>;
 }
 
 type Verb = 'resumed' | 'restarted';
 
-/** A job that ran an ended one again. */
+/** A job that was created by restarting a finished job. */
 interface Rerun {
   readonly id: string;
   readonly isOver: boolean;
 }
 
-/** A job as the manager read it. */
+/** Snapshot of a job at the start of a resume or restart attempt. */
 interface Seen {
   readonly job: Job;
   readonly stored: StoredJob;
-  /** The last rerun, which has ended. */
+  /** The job created by the previous restart, if any. It has already finished. */
   readonly rerun?: Rerun | null;
 }
 
-/** A second restart within this time returns the same job: a quick job may have ended before a proxy repeats a request. */
+/**
+ * A second restart within this time returns the same job, because a short job may finish before a proxy retries the
+ * request.
+ */
 const SAME_RESTART_MS = 10_000;
-/** Attempts after which a job that keeps changing is reported as a conflict. */
+/**
+ * Maximum number of retries if the job keeps changing concurrently. After that, the operation fails with a conflict.
+ */
 const MOST_LOOKS = 5;
 
 export class Resumption {
@@ -63,7 +69,7 @@ export class Resumption {
     const { store, app, backend } = this.#ports;
     return this.#untilDone(id, 'resumed', async (seen) => {
       const { job, stored } = seen;
-      // It has not stopped yet.
+      // The job was asked to pause but is still running. Withdraw the pause if possible, and otherwise retry.
       if (job.isPauseRequested) return canRunOn(stored) ? this.#unpause(id) : null;
       if (stored.record?.isUnpaused === true && isUnderWay(job)) return id;
       const next = await this.#resumedBefore(seen);
@@ -75,8 +81,8 @@ export class Resumption {
       let message = await store.message(id);
       const mayWait = job.status === 'paused' && job.state !== PAUSED && job.state !== 'REVOKED';
       if (mayWait && (message === null || !app.registry.has(message.task))) {
-        // Its message may wait where no celeriac worker has seen it, or a Python worker tries it again and again: then it goes
-        // on by itself as soon as it may.
+        // The message may still be queued, unseen by any celeriac worker, or a Python worker may be retrying it while
+        // it is paused. In both cases, clearing the pause flag is enough for the job to continue.
         const unpaused = await this.#unpause(id);
         if (unpaused !== null) return unpaused;
       }
@@ -87,8 +93,8 @@ export class Resumption {
   }
 
   /**
-   * The job's successor, if it was resumed before, perhaps by a request whose answer was lost. A paused successor is
-   * resumed in turn.
+   * Returns the id of the new job if this job was already resumed, for example by a request whose response was lost. If
+   * that new job is paused, it is resumed too. Returns null if this job has not been resumed.
    */
   async #resumedBefore({ job, stored: { record } }: Seen): Promise<string | null> {
     const mayBe = job.status === 'resumed' || job.status === 'failed';
@@ -98,7 +104,10 @@ export class Resumption {
     return isUnderWay(next) ? next.jobId : this.resume(next.jobId);
   }
 
-  /** Withdraws the pause of a job that has not stopped. Returns its id, or null if it has stopped by now. */
+  /**
+   * Withdraws the pause request of a job that has not stopped yet. Returns its id, or null if it has stopped in the
+   * meantime.
+   */
   async #unpause(id: string): Promise<string | null> {
     if (!(await this.#ports.store.unpause(id))) return null;
     await this.#ports.noted(id);
@@ -113,7 +122,7 @@ export class Resumption {
       if (!isOpen) throw conflict(job, 'restarted');
       const rerun = await this.#lastRerun(stored);
       if (rerun?.isOver === false) {
-        // The job was restarted before, perhaps by a request whose answer was lost.
+        // The job was already restarted, for example by a request whose response was lost.
         await sender.ensureSent(rerun.id);
         return rerun.id;
       }
@@ -127,37 +136,44 @@ export class Resumption {
     });
   }
 
-  /** Null: there is no rerun, or its manager has not created it yet. */
+  /**
+   * Returns the job created by the last restart, or null if there was no restart or that job has not been created yet.
+   */
   async #lastRerun({ record }: StoredJob): Promise<Rerun | null> {
     const { find } = this.#ports;
-    // The restart of a paused job is its successor.
+    // Restarting a paused job stores the new id in `resumedAs`, while restarting a finished job stores it in
+    // `restartedAs`.
     const id = record?.restartedAs ?? (record?.restarts === true ? record.resumedAs : null);
     if (id === null) return null;
     const first = await find(id);
     if (first === null) return record?.isRestartSent === true ? { id, isOver: true } : null;
     let latest = first;
-    // The rerun may have been paused and resumed.
+    // The new job may itself have been paused and resumed, so follow the links to the latest job.
     while (latest.status === 'resumed' && latest.resumedAs !== null) {
       const next = await find(latest.resumedAs);
       if (next === null) break;
       latest = next;
     }
     const isRecent = Date.now() - (momentOf(first.createdAt) ?? 0) < SAME_RESTART_MS;
-    // After a cancel, a restart means a new job at once.
+    // If the previous restart was canceled, allow a new one immediately, without waiting for `SAME_RESTART_MS`.
     const isOver = latest.status === 'cancelled' || (FINAL_STATUSES.has(latest.status) && !isRecent);
     return { id: isOver ? id : latest.jobId, isOver };
   }
 
-  /** Finishes a resume or restart whose manager died after it had named the successor. */
+  /** Completes a resume or restart that was interrupted by a manager crash after the new job's id had been stored. */
   async finish(id: string): Promise<string> {
     const { record } = await this.#ports.store.readOne(id);
     return record?.restarts === true ? this.restart(id) : this.resume(id);
   }
 
-  /** Reads the job again and repeats `act` if a worker or another manager has changed the job meanwhile. */
+  /**
+   * Reads the job and calls `act`. Retries while `act` returns null, which means that a worker or another manager
+   * changed the job.
+   */
   async #untilDone(id: string, verb: Verb, act: (seen: Seen) => Promise<string | null>): Promise<string> {
     for (let looks = 0; ; looks += 1) {
-      // In this order: a start between the two is noticed when the successor is named.
+      // Read the record first. If the job starts between the two reads, `nameSuccessor` detects that the record is
+      // stale.
       const stored = await this.#ports.store.readOne(id);
       const job = await this.#ports.statusOf(id);
       const newId = await act({ job, stored });
@@ -167,7 +183,10 @@ export class Resumption {
     }
   }
 
-  /** The data of its checkpoint; undefined for none. @throws JobConflictError for one that cannot be read. */
+  /**
+   * Returns the job's checkpoint data, or undefined if it has none.
+   * @throws JobConflictError if the checkpoint cannot be parsed.
+   */
   async #checkpoint(id: string): Promise<unknown> {
     try {
       return await savedCheckpoint(this.#ports.store, id);
@@ -176,21 +195,22 @@ export class Resumption {
     }
   }
 
-  /** Creates and sends the new job. Null: the old job has changed since it was read. */
+  /** Creates and sends the new job, and returns its id. Returns null if the old job has changed since it was read. */
   async #goOn(seen: Seen, message: MessageRecord, verb: Verb, checkpoint: unknown): Promise<string | null> {
     const { job, stored, rerun = null } = seen;
     const { app, store, sender } = this.#ports;
     const { jobId: oldId } = job;
     const old = { stored, message, hasEnded: FINAL_STATUSES.has(job.status) && !job.isLost };
     const isResume = verb === 'resumed';
-    // An ended job has one successor at most, but may be run again from its start any number of times.
+    // A finished job can be resumed at most once, but it can be restarted any number of times.
     const isRerun = old.hasEnded && !isResume;
     const previous = rerun === null ? null : (stored.record?.restartedAs ?? null);
     const successor = isRerun
       ? { id: await store.nameRerun(oldId, randomUUID(), previous), isSent: false, continues: [] }
       : await nameSuccessor(store, old, { id: randomUUID(), takesProgress: isResume, isSent: false });
     if (successor === null || successor.isSent) return null;
-    // The id may be that of another manager, which is at the same step or has died there. Both create the same job.
+    // Another manager may have chosen this id, and may be at the same step or have crashed here. Both create the same
+    // job.
     const { id, continues } = successor;
     const now = nowText();
     const origin = isResume ? { resumed_from: oldId, resumed_at: now } : { restarted_from: oldId };
@@ -206,7 +226,7 @@ export class Resumption {
       ? withCheckpoint({ ...own.kwargs, [ORIGINAL_KEYWORD]: oldId }, checkpoint, parameters)
       : restartingKwargs(own);
     const next = { ...own, kwargs, headers };
-    // A job that was paused before its ETA still waits for it.
+    // A job that was paused before its ETA keeps that ETA when it is resumed.
     const etaMs = isResume && !old.hasEnded ? comingMs(stored) : null;
     const status = etaMs === null ? 'pending' : 'scheduled';
     const meta: JobMeta = {
@@ -222,14 +242,15 @@ export class Resumption {
       ...origin,
     };
     if (!(await store.create(id, meta, next, etaMs))) {
-      // The manager that created the job sends it, unless that manager has died.
+      // Another manager created the job first and will send it. `ensureSent` only sends it if that manager has crashed.
       await sender.ensureSent(id);
       const described = (await store.readOne(id)).meta;
       const isSameVerb = isResume ? described?.resumed_from === oldId : described?.['restarted_from'] === oldId;
       return isSameVerb ? id : null;
     }
     await store.index.put([indexEntry(id, meta, status)]);
-    // A manager that began to resume the job, and died, may have left a copy of the progress.
+    // A restart must begin without a checkpoint, but a manager that crashed during a resume may have copied one to this
+    // id.
     if (!isResume) await store.forgetProgress(id);
     await sender.send(id, () => sendAgain(app, id, next, etaMs === null ? null : new Date(etaMs)));
     await store.setRecord(oldId, isRerun ? { isRestartSent: '1' } : { isResumeSent: '1' });
@@ -242,12 +263,12 @@ function isUnderWay({ status, isPauseRequested }: Job): boolean {
   return status === 'pending' || status === 'scheduled' || (status === 'running' && !isPauseRequested);
 }
 
-/** The job is paused, or has a successor that may never have been created. */
+/** True if the job is paused, or if a resume was started but the new job may never have been created. */
 function isStanding({ status, isResumeSent }: Job): boolean {
   return status === 'paused' || (status === 'resumed' && !isResumeSent);
 }
 
-/** The job's ETA in Unix milliseconds, if that is still to come. */
+/** Returns the job's ETA in Unix milliseconds, or null if it has none or the ETA has passed. */
 function comingMs({ record }: StoredJob): number | null {
   return record?.etaMs != null && record.etaMs > Date.now() ? record.etaMs : null;
 }
@@ -259,8 +280,9 @@ function restartingKwargs({ kwargs }: MessageRecord): Record<string, unknown> {
 }
 
 /**
- * The mark of an older manager would stop it all the same, and so does a worker of ours that has seen the flag: then its
- * message must run again, which one that is acknowledged cannot. A run in Python looks at the flag alone.
+ * True if clearing the pause flag is enough to keep a running job going. It is not enough if an older manager also set
+ * `meta.paused`. A celeriac worker that has already seen the flag stops anyway, so its message must be redelivered,
+ * which requires `acksLate`. A Python worker (no `instance`) checks only the flag.
  */
 function canRunOn({ isFlagged, meta, record }: StoredJob): boolean {
   return isFlagged && meta?.paused !== true && (record?.acksLate === true || record?.instance == null);

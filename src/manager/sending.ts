@@ -1,4 +1,6 @@
-/** Sends a job's task: the first time by its name, as any task is sent, and again from the message that was kept of it. */
+/**
+ * Sends a job's task. The first send goes by task name, like any other task. Later sends use the job's stored message.
+ */
 import { hostname } from 'node:os';
 import type { Celeriac } from '../client/app.ts';
 import type { SendOptions } from '../client/send.ts';
@@ -8,12 +10,18 @@ import { anonNodename } from '../protocol/nodename.ts';
 import { buildTaskMessage } from '../protocol/task-publish.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 
-/** What a task that is known here says of how it is sent, as if it were called. Celery: Task.apply_async. */
+/**
+ * Returns the send options of a task that is registered in this app, as a direct call would apply them. Celery:
+ * Task.apply_async.
+ */
 export function optionsOfTask(app: Celeriac, definition: TaskDefinition | undefined): SendOptions {
   return definition === undefined ? {} : app.sendOptionsOf(definition);
 }
 
-/** @throws InputError with the place of each fault when the arguments do not fit a task that is known here. */
+/**
+ * Validates the arguments of a task that is registered in this app.
+ * @throws InputError with the path of each problem if they do not match the task's parameters.
+ */
 export async function checkArguments(
   definition: TaskDefinition | undefined,
   args: readonly unknown[],
@@ -35,7 +43,10 @@ export async function checkArguments(
   }
 }
 
-/** What a task that is about to be sent can be sent again from; where it goes is for the routes to say again. */
+/**
+ * Builds the message record from which the task can be resent later. Only an explicit queue or exchange is stored.
+ * Otherwise the task routes are applied again on each send.
+ */
 export function messageOf(task: string, options: SendOptions): MessageRecord {
   return {
     task,
@@ -62,7 +73,7 @@ export function messageOf(task: string, options: SendOptions): MessageRecord {
   };
 }
 
-/** Sends a kept message under an id. */
+/** Publishes a stored message with the given task id. */
 export async function sendAgain(
   app: Celeriac,
   id: string,

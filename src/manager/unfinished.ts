@@ -1,6 +1,7 @@
 /**
- * Checks unfinished jobs regularly, because Python's workers do not update the index and a process may die between any two
- * steps. It corrects their status in the index, finishes what a dead manager began, and ends jobs that died with their worker.
+ * Checks unfinished jobs periodically, because Python workers do not update the job index and any process can crash
+ * between two steps. The check corrects statuses in the index, completes operations that a crashed manager started, and
+ * fails jobs whose worker died.
  */
 import { BrokerConnectionError, JobConflictError } from '../errors.ts';
 import { closeJob } from '../jobs/ending.ts';
@@ -16,16 +17,18 @@ export interface UnfinishedPorts {
   readonly store: JobStore;
   readonly reader: JobReader;
   readonly endings: JobEndings;
-  /** Sends the message of a job whose manager died before sending it. */
+  /** Sends a job's message if the manager that created the job crashed before sending it. */
   readonly ensureSent: (id: string) => Promise<void>;
-  /** Finishes a resume or restart whose manager died. */
+  /** Completes a resume or restart that was interrupted by a manager crash. */
   readonly goOn: (id: string) => Promise<unknown>;
   readonly logger: Logger;
 }
 
-/** Jobs of one status in one look; where there are more, each look has the next ones. */
+/**
+ * Maximum number of jobs per status in one check. If there are more, the next check continues where this one stopped.
+ */
 const MOST_AT_ONCE = 500;
-/** A check is not repeated within this time. */
+/** Minimum interval between two checks. */
 const FRESH_MS = 250;
 const HOUR = 3600;
 
@@ -36,11 +39,14 @@ export class Unfinished {
   readonly #offsets = new Map<string, number>();
   #looking: Promise<void> | undefined;
   #lookedAt = -Infinity;
-  /** Jobs whose failure to send has been logged. */
+  /** Ids of jobs for which a send failure was already logged, so that it is not logged at every check. */
   readonly #unsendable = new LimitedSet(1000, HOUR, secondsNow);
-  /** Jobs whose successor was missing or had ended at an earlier check. Another process may have been busy with it then. */
+  /**
+   * Ids of resumed jobs whose new job was missing or finished at an earlier check. They are repaired only at a second
+   * check, because another process may still have been updating them at the first.
+   */
   readonly #doubtful = new LimitedSet(10_000, HOUR, secondsNow);
-  /** Paused, waiting jobs whose time to live has been extended. */
+  /** Ids of paused jobs that are still queued and whose TTL has already been extended. */
   readonly #kept = new LimitedSet(100_000, HOUR, secondsNow);
 
   constructor(ports: UnfinishedPorts) {
@@ -74,7 +80,7 @@ export class Unfinished {
       );
       await this.#each(
         [...there.filter(({ isResumeMissed }) => isResumeMissed), ...(await this.#afterResumed(there))],
-        // A conflict means that another manager has resumed or cancelled the job.
+        // A conflict means that another manager has already resumed or canceled the job.
         (id) => goOn(id).catch(ignoreConflict),
         'it was resumed, and cannot go on here',
       );
@@ -85,7 +91,10 @@ export class Unfinished {
     }
   }
 
-  /** What is kept of a job does not expire while it runs, nor the pause of one that waits for a worker. */
+  /**
+   * Extends the TTL of job keys, so that they do not expire while a job is running or while a paused job is still
+   * queued.
+   */
   async #keep(jobs: readonly Job[]): Promise<void> {
     const { store } = this.#ports;
     const longAgo = Date.now() - (store.keys.settings.metaSeconds * 1000) / 2;
@@ -99,7 +108,8 @@ export class Unfinished {
   }
 
   /**
-   * Ends the jobs whose successor has ended. Returns the jobs whose manager died between naming the successor and creating it.
+   * Checks resumed jobs. If the new job has finished, its outcome is copied to the old job. Returns the jobs whose
+   * manager crashed after storing the new job's id but before creating that job.
    */
   async #afterResumed(jobs: readonly Job[]): Promise<readonly Job[]> {
     const { reader, endings } = this.#ports;
@@ -118,7 +128,10 @@ export class Unfinished {
     return dead;
   }
 
-  /** A job that can never be sent (a damaged message, a queue that the settings here do not know) holds up no other. */
+  /**
+   * Calls `send` for each job and logs failures, so that a job that can never be sent does not block the others. Its
+   * message may be corrupt, or its queue may be missing from this manager's settings.
+   */
   async #each(jobs: readonly Job[], send: (id: string) => Promise<unknown>, why: string): Promise<void> {
     for (const { jobId: id } of jobs) {
       try {
@@ -128,13 +141,16 @@ export class Unfinished {
           this.#ports.logger.error(`job ${id} waits: ${why}`, { error });
           this.#unsendable.add(id);
         }
-        // Each would wait for the broker in vain.
+        // The broker is unreachable, so the remaining jobs would only wait and fail too.
         if (error instanceof BrokerConnectionError) return;
       }
     }
   }
 
-  /** True: the job had ended, on a Python worker or with its worker, without a note of it, and is closed now. */
+  /**
+   * Records the final status of a job that finished without updating its own keys, because it ran on a Python worker or
+   * its worker died. Returns true if the status was recorded.
+   */
   async #close(job: Job): Promise<boolean> {
     const { store, endings } = this.#ports;
     const { jobId: id, status, startedAt, completedAt } = job;
@@ -148,9 +164,10 @@ export class Unfinished {
       await endings.cancelStanding(id);
       return true;
     }
-    // A worker of ours that still runs it closes it itself.
+    // The celeriac worker that is still running this job will record the final status itself.
     if (status === 'cancelled' && stored.record?.instance != null) return false;
-    // Noted in the meta, which outlives the state.
+    // The final status goes into the job's meta key, which outlives the task result. Skip jobs with missing or corrupt
+    // data.
     if (job.problems.length > 0 || stored.meta === null) return false;
     await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowText() });
     return true;

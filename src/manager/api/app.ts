@@ -1,4 +1,7 @@
-/** The HTTP API as an Express application that does not listen: whoever has it can serve it, or put it into another. */
+/**
+ * Builds the HTTP API as an Express application. It does not listen on a port, so the caller can either serve it or
+ * mount it in another application.
+ */
 import express, { Router, type NextFunction, type Request, type Response } from 'express';
 import helmet from 'helmet';
 import type { JobManager } from '../manager.ts';
@@ -30,22 +33,27 @@ import { JobSockets, withSubProtocol } from './websocket.ts';
 
 export interface Api {
   readonly app: express.Express;
-  /** Begins the work beside the requests: the index of jobs, heartbeats of workers, the history. */
+  /**
+   * Starts the background work: maintaining the job index, tracking worker heartbeats and recording the task history.
+   */
   start(): Promise<void>;
-  /** Ends the answers that last as long as a job does. */
+  /** Closes all open server-sent event streams and WebSockets, which otherwise stay open until their job finishes. */
   hangUp(): void;
   stop(): Promise<void>;
 }
 
 export interface ApiOptions {
-  /** The checks of `celeriac doctor`, for the console. @defaultValue none */
+  /** Runs the checks of `celeriac doctor`, whose warnings the web console displays. @defaultValue none */
   readonly examine?: ApiContext['examine'];
 }
 
-/** Paths that are open to all. */
+/** Matches the health check and documentation paths, which need no authentication. */
 const OPEN = /^\/(?:api\/v1\/)?(?:health-check|docs|openapi\.json)(?:\/|$)/iu;
 
-/** @throws ConfigError when the settings let nobody in. */
+/**
+ * Creates the HTTP API for a job manager.
+ * @throws ConfigError if no authentication method is configured.
+ */
 export async function createApi(manager: JobManager, { examine = async () => [] }: ApiOptions = {}): Promise<Api> {
   const { config, logger } = manager.app;
   const authenticator = new Authenticator(config);
@@ -74,11 +82,12 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
   app.use(
     helmet({
       contentSecurityPolicy: { directives: { 'upgrade-insecure-requests': null, 'img-src': ["'self'", 'data:'] } },
-      // Whether a name is to be asked by HTTPS alone, for a year, is for those to say who have the name.
+      // HSTS forces HTTPS on the whole domain for a year, so leave that decision to the domain's owner.
       strictTransportSecurity: false,
     }),
   );
-  // What is answered is for who asked, and may be something else the next time.
+  // Responses are specific to the caller and can change at any time, so they must not be shared or reused without
+  // revalidation.
   app.use((_request: Request, response: Response, next: NextFunction) => {
     response.set('Cache-Control', 'private, no-cache');
     next();
@@ -89,9 +98,10 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
   const document = openApiDocument();
   const open = Router();
   const health = healthRoutes(context);
-  // Probes are never told to come later: they would take us for ill.
+  // Mount the health checks before the rate limiter, because a probe would treat a 429 response as unhealthy.
   open.use('/', health).use('/api/v1', health);
-  // What nobody needs to prove anything for is counted where it is answered, so that it takes nothing from the others.
+  // Limit public routes by IP address in this router only, so that they do not use up the quota of authenticated
+  // callers.
   open.use(perAddress);
   for (const base of ['/', '/api/v1']) {
     open.use(base, pageRoutes());
@@ -100,7 +110,7 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
       .get((_request: Request, response: Response) => void response.json(document))
       .all(notAllowed('GET'));
   }
-  // Looked at once: all others need not be compared with each of these routes.
+  // Test the path once, so that other requests are not matched against each public route.
   app.use((request, response, next) => (OPEN.test(request.path) ? open(request, response, next) : next()));
   app.use(consoleRoutes());
   const authenticate = async (request: Request, response: Response, next: NextFunction): Promise<void> => {
@@ -109,7 +119,8 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
       setPrincipal(request, await authenticator.authenticate(headers));
     } catch (error) {
       if (!(error instanceof UnauthenticatedError)) throw error;
-      // Failed proofs count by address, and only they: who has a key is not locked out by a neighbour who guesses.
+      // Only failed authentication counts against the IP address. A client that guesses keys therefore cannot lock out
+      // a valid user at the same address.
       perAddress(request, response, () => next(error));
       return;
     }
@@ -149,7 +160,10 @@ function lifeOf({ manager, hasJobs, system, sockets, streams }: ApiContext): Omi
   };
 }
 
-/** Jobs live beside results in Redis. Without any backend, `parts` says so and nothing starts. */
+/**
+ * Returns false if the result backend is not Redis, because jobs are stored in the same Redis as results. Returns true
+ * if there is no backend at all, so that `manager.parts()` throws an explanatory error and startup fails.
+ */
 async function keepsJobs(manager: JobManager): Promise<boolean> {
   const { isEnabled, redis } = await manager.app.backend();
   return !isEnabled || redis !== null;
@@ -160,7 +174,10 @@ function noJobRoutes(): Router {
   return Router().use('/jobs', (_request: Request, response: Response) => sendProblem(response, problem(501, detail)));
 }
 
-/** @throws ConfigError */
+/**
+ * Configures the `trust proxy` setting of Express.
+ * @throws ConfigError if Express rejects one of the addresses.
+ */
 function trustProxies(app: express.Express, proxies: readonly string[]): void {
   try {
     app.set('trust proxy', [...proxies]);
@@ -175,7 +192,7 @@ function measure(metrics: ApiMetrics) {
     const startedAt = performance.now();
     response.on('finish', () => {
       const route = request.route as { path?: unknown } | undefined;
-      // Of what matches nothing the path is not kept: anybody could make up any number of them.
+      // Do not use unmatched paths as metric labels, because clients could create an unlimited number of them.
       const name = typeof route?.path === 'string' ? route.path : 'none';
       metrics.observe(request.method, name, response.statusCode, (performance.now() - startedAt) / 1000);
     });
@@ -183,7 +200,10 @@ function measure(metrics: ApiMetrics) {
   };
 }
 
-/** Who was answered already may send the rest of a small body; one that goes on and on ends with its connection. */
+/**
+ * Time that a client gets to finish sending its request body after the response was sent. The connection is then
+ * closed.
+ */
 const REST_MS = 500;
 
 function endUnread(request: Request, response: Response, next: NextFunction): void {

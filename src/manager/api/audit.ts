@@ -1,6 +1,6 @@
 /**
- * Who changed what, when, and with what outcome: an entry in a Redis stream and a line in the log for each request that
- * changes something, refused ones too. Neither holds arguments or keys.
+ * Audit log that records who changed what, when, and with what outcome. Each mutating request, even a rejected one,
+ * produces a Redis stream entry and a log line. Neither contains task arguments or API keys.
  */
 import type { Logger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
@@ -11,11 +11,11 @@ const KEPT = 100_000;
 
 export interface AuditEntry {
   readonly principal: Principal;
-  /** `create`, `pause`, ... */
+  /** Name of the action, such as `create` or `pause`. */
   readonly action: string;
-  /** Null where it came to none. */
+  /** Id of the affected job, or null if no job was involved or created. */
   readonly jobId: string | null;
-  /** `done`, or the status of the refusal. */
+  /** `done` on success, otherwise the HTTP status code of the error. */
   readonly outcome: string;
   readonly detail?: string;
   readonly address: string;
@@ -30,7 +30,9 @@ export class Audit {
     this.#logger = logger;
   }
 
-  /** Never fails a request: what it did is done. */
+  /**
+   * Writes the entry to the log and to the Redis stream. Never throws, because the audited change has already happened.
+   */
   async note(entry: AuditEntry): Promise<void> {
     const at = new Date().toISOString();
     this.log(entry, at);
@@ -43,7 +45,7 @@ export class Audit {
     }
   }
 
-  /** The line alone, where Redis cannot take the entry. */
+  /** Writes the entry to the log only. Call it directly when Redis is unavailable. */
   log(entry: AuditEntry, at = new Date().toISOString()): void {
     this.#logger.info(`audit: ${inWords(entry)}`, { audit: { at, ...fieldsOf(entry) } });
   }

@@ -1,11 +1,16 @@
-/** Wraps each route that changes something: it refuses viewers, and leaves an audit entry whatever the outcome is. */
+/**
+ * Auditing for mutating routes. Requests from viewers are rejected, and every request is audited, whatever its outcome.
+ */
 import type { Request } from 'express';
 import { pathId, principalOf, type ApiContext } from './context.ts';
 import { mustNotBeViewer } from './principal.ts';
 import { problemOf } from './problem.ts';
 import type { Change, Handle } from './reply.ts';
 
-/** @param isOfJob - whether the id in the path is a job's. */
+/**
+ * Wraps a mutating route handler with the viewer check and the audit entry.
+ * @param isOfJob - true if the `id` path parameter is a job id.
+ */
 export function audited(
   { audit, pulse }: ApiContext,
   action: string,
@@ -27,7 +32,8 @@ export function audited(
       const id = pathId(request).slice(0, 255);
       const detail = `${isOfJob ? '' : id} ${refusal?.code ?? ''}`.trim();
       const entry = { ...base, jobId: (isOfJob && id) || null, outcome: String(refusal?.status ?? 500), detail };
-      // Entries of what was refused since Redis is away would pile up until it is back.
+      // If Redis was unavailable from the start, only log the entry. Otherwise stream writes would pile up until Redis
+      // is back.
       if (isBegun) await audit.note(entry);
       else audit.log(entry);
       throw error;

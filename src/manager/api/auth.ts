@@ -1,6 +1,7 @@
 /**
- * Proves who asks: by an API key (`X-API-Key`, or as a bearer token) or a JSON Web Token. Keys are compared as digests in
- * constant time; a token's algorithm must be of the kind its key is for, so that no public key is taken for a secret.
+ * Authenticates requests by API key (in `X-API-Key` or as a bearer token) or by JSON Web Token. API keys are compared
+ * as digests in constant time. A token's algorithm must match the type of the verification key, so that a public key is
+ * never used as an HMAC secret.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -26,11 +27,14 @@ const PUBLIC_ALGORITHMS = [
   'EdDSA',
   'Ed25519',
 ];
-/** Clocks differ. Seconds. */
+/** Allowed clock skew, in seconds, when the time claims of a JWT are validated. */
 const TOLERANCE = 30;
-/** A token by a key that is not in the set has it read again, so that keys can be rotated, but no more often than this. */
+/**
+ * Minimum interval between fetches of the JWKS. A token signed with an unknown key triggers a fetch, which allows key
+ * rotation.
+ */
 const KEY_SET_REST_MS = 2000;
-/** A key that could be guessed is none. */
+/** Minimum length of an API key or JWT secret. Shorter ones are too easy to guess. */
 const SHORTEST_KEY = 16;
 const AUDIENCE = 'celeriac_manager_jwt_audience';
 
@@ -46,7 +50,7 @@ export class Authenticator {
   readonly #keySet: JWTVerifyGetKey | null;
   readonly #isOpen: boolean;
 
-  /** @throws ConfigError when nobody could be let in, or a key is unsound. */
+  /** @throws ConfigError if no authentication method is configured, or if a configured key is invalid. */
   constructor(config: Config) {
     this.#config = config;
     this.#keys = Object.entries(config.celeriacManagerApiKeys).map(([name, key]) => readKey(name, key));
@@ -66,12 +70,15 @@ export class Authenticator {
     }
   }
 
-  /** Whether whoever reaches us is let in. */
+  /** True if open access is enabled, meaning that requests without credentials are accepted. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
 
-  /** Says at the start which tokens will be refused. Those of an identity provider nearly always name an audience. */
+  /**
+   * Logs at startup that tokens with an `aud` claim will be rejected if no audience is configured. With a JWKS this is
+   * a warning, because tokens from an identity provider almost always have that claim.
+   */
   announce(logger: Logger): void {
     if (this.#config.celeriacManagerJwtAudience !== null) return;
     const line = `${AUDIENCE} is not set, so tokens that name an audience ("aud") are refused. Set it to the audience of this manager's tokens`;
@@ -79,7 +86,10 @@ export class Authenticator {
     else if (this.#secret !== null) logger.info(line);
   }
 
-  /** @throws UnauthenticatedError; the message never holds what was presented. */
+  /**
+   * Returns the caller identified by the credentials in the headers.
+   * @throws UnauthenticatedError if they are missing or invalid. The error message never contains the credentials.
+   */
   async authenticate(headers: IncomingHttpHeaders): Promise<Principal> {
     const presented = presentedIn(headers);
     if (presented === null) {
@@ -87,7 +97,7 @@ export class Authenticator {
       throw new UnauthenticatedError('an API key or a token is needed');
     }
     const digest = digestOf(presented);
-    // All are compared, so that the time tells nothing.
+    // Compare against every key without stopping early, to prevent timing attacks.
     let found: Principal | null = null;
     for (const key of this.#keys) if (timingSafeEqual(key.digest, digest)) found = key.principal;
     if (found !== null) return found;
@@ -115,7 +125,8 @@ export class Authenticator {
         status: 503,
       });
     }
-    // RFC 7519, 4.1.3: a token that names audiences is for those alone, also if we have no name.
+    // RFC 7519, 4.1.3: a token with an `aud` claim is valid only for those audiences, so reject it if we have none
+    // configured.
     if (audience === null && payload.aud !== undefined)
       throw invalidToken(`it names an audience ("aud"), and ${AUDIENCE} is not set`);
     if (audience !== null && ![payload.aud].flat().includes(audience))
@@ -138,24 +149,30 @@ function invalidToken(why: string, cause?: unknown): UnauthenticatedError {
   return new UnauthenticatedError(`the token is not valid: ${why}`, { cause });
 }
 
-/** Nothing was said of the token itself: the key set did not answer, or not with keys. */
+/**
+ * True if verification failed because the JWKS endpoint was unreachable or returned no key set, not because of the
+ * token.
+ */
 function isKeySetAway(cause: unknown): boolean {
   if (cause instanceof errors.JWKSTimeout || cause instanceof errors.JWKSInvalid) return true;
-  // Of an answer that is not 200 jose says so by its most general error; a connection that fails is not its error at all.
+  // jose throws its base error class for a non-200 response. A connection failure is not a `JOSEError` at all.
   return !(cause instanceof errors.JOSEError) || cause.code === errors.JOSEError.code;
 }
 
 function presentedIn({ authorization, 'x-api-key': key }: IncomingHttpHeaders): string | null {
   const given = textOrNull(key);
   if (authorization === undefined) return given;
-  // Two proofs of which one may be wrong prove nothing.
+  // Reject requests with two credentials as ambiguous, since one of them may be invalid.
   if (given !== null) throw new UnauthenticatedError('give an API key or a token, not both');
   const [, token] = /^Bearer +(\S+)$/iu.exec(authorization) ?? [];
   if (token === undefined) throw new UnauthenticatedError('the header Authorization must be "Bearer" and a token');
   return token;
 }
 
-/** Applications have numbers for users, too; a job's owner is the same as a text. */
+/**
+ * Returns a user id as a string, or null if it is invalid. Integer ids are converted, because job owners are stored as
+ * strings.
+ */
 function userOf(value: unknown): string | null {
   return typeof value === 'number' && Number.isSafeInteger(value) ? String(value) : textOrNull(value);
 }

@@ -1,6 +1,7 @@
 /**
- * Reads the JSON of a request as a worker will read it, so that what was sent is what runs: whole numbers of any size, and
- * no number that JSON has none for. Who sends too much is told so at once, not when he has come to an end.
+ * Parses JSON request bodies with the same parser as the worker, so a task runs with exactly the values that were sent.
+ * Integers of any size are preserved, and NaN and Infinity are rejected. An oversized body is rejected as soon as it
+ * exceeds the limit, without waiting for the rest of the upload.
  */
 import type { Readable } from 'node:stream';
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib';
@@ -12,7 +13,10 @@ import { loads } from '../../protocol/serializers/json.ts';
 
 const DECODERS = { gzip: createGunzip, deflate: createInflate, br: createBrotliDecompress } as const;
 
-/** @param limit - bytes, as they are when nothing is compressed any more. */
+/**
+ * Returns middleware that parses a JSON body into `request.body`.
+ * @param limit - maximum body size in bytes, measured after decompression.
+ */
 export function jsonBody(limit: number): RequestHandler {
   return async (request, _response, next) => {
     const { 'transfer-encoding': encoding, 'content-length': length = '0' } = request.headers;
@@ -54,7 +58,7 @@ async function readAll(request: Request, source: Readable, limit: number): Promi
         request.unpipe();
         source.destroy();
       }
-      // What still comes is let go of, until the connection ends.
+      // Discard the rest of the body until the connection closes.
       request.resume();
       reject(error);
     };
@@ -71,7 +75,7 @@ async function readAll(request: Request, source: Readable, limit: number): Promi
   });
 }
 
-/** Characters in which a wrong body is searched for what people mistype. */
+/** Number of characters at the start of an invalid JSON body that are checked for common typos. */
 const LOOKED_AT = 10_000;
 
 function parse(bytes: Buffer): unknown {
@@ -96,7 +100,10 @@ function parse(bytes: Buffer): unknown {
   return value;
 }
 
-/** Where a number is infinite or none: Python reads `1e999` so, and no JSON of others has a word for it. */
+/**
+ * Returns the path of the first NaN or infinite number in `value`, or null if there is none. Python parses `1e999` as
+ * infinity, which standard JSON cannot represent.
+ */
 function unfinite(value: unknown): string[] | null {
   if (typeof value === 'number') return Number.isFinite(value) ? null : [];
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return null;

@@ -1,10 +1,15 @@
-/** Queues that somebody has bound, remembered: looking for them is a walk through all keys. */
+/**
+ * Caches the names of the queues that are bound to an exchange, because finding them requires a scan of all Redis keys.
+ */
 import { boundQueues } from '../../broker/admin/bound-queues.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Config } from '../../config/config.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 
-/** The walk rests at least so long, and so many times as long as it took. */
+/**
+ * A scan result is cached for at least this long, or for `CACHE_FACTOR` times the duration of the scan if that is
+ * longer.
+ */
 const REST_MS = 5000;
 const SHARE = 50;
 
@@ -19,7 +24,7 @@ export class BoundQueues {
     this.#config = config;
   }
 
-  /** As they were a moment ago. */
+  /** Returns the names of the bound queues, from the cache unless it has expired. */
   names(): Promise<readonly string[]> {
     if (this.#found === undefined || performance.now() > this.#freshUntil) {
       this.#freshUntil = Infinity;

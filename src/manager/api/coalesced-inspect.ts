@@ -1,9 +1,15 @@
-/** Questions to all workers: each costs all of them a look, so they are asked together, and never waited for in vain. */
+/**
+ * Helpers for requests that are broadcast to all workers. Each broadcast causes work on every worker, so concurrent
+ * requests are coalesced, and waiting for the replies has a timeout.
+ */
 import { setTimeout } from '../../util/async/timers.ts';
 
 const KNOWN_FOR_MS = 2000;
 
-/** Whoever asks while, or just after, somebody else did gets the same answer. */
+/**
+ * Wraps an async function so that all calls within `CACHE_MS` share one invocation and its result. Failures are not
+ * cached.
+ */
 export function knownForAMoment<T>(ask: () => Promise<T>): () => Promise<T> {
   let asked: Promise<T> | undefined;
   let askedAt = -Infinity;

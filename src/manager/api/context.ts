@@ -1,4 +1,4 @@
-/** What the routes share. */
+/** Dependencies and request helpers shared by all routes. */
 import type { Request } from 'express';
 import type { JobManager } from '../manager.ts';
 import type { Audit } from './audit.ts';
@@ -11,7 +11,9 @@ import type { JobSockets } from './websocket.ts';
 
 export interface ApiContext {
   readonly manager: JobManager;
-  /** False where results are not in Redis: then only the routes of the system work. */
+  /**
+   * False if the result backend is not Redis. The `/jobs` routes are then unavailable, but the other routes still work.
+   */
   readonly hasJobs: boolean;
   readonly audit: Audit;
   readonly system: System;
@@ -38,13 +40,16 @@ export function maybePrincipal(request: Request): Principal | null {
   return principals.get(request) ?? null;
 }
 
-/** The one value of a path parameter. */
+/** Returns the `id` path parameter, or an empty string if the route has none. */
 export function pathId(request: Request): string {
   const { id } = request.params;
   return typeof id === 'string' ? id : '';
 }
 
-/** Where a job is found, below /api/v1. Its id may have blanks, slashes, and letters that no header can have. */
+/**
+ * Returns the path of a job relative to /api/v1. The id is URL-encoded, because it may contain spaces, slashes, or
+ * characters that are not allowed in the `Location` header.
+ */
 export function locationOf(jobId: string): string {
   return `/jobs/${encodeURIComponent(jobId)}`;
 }

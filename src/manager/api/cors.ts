@@ -1,4 +1,4 @@
-/** Lets pages of other origins ask, where the settings name them: the headers that browsers look for (the Fetch standard). */
+/** CORS middleware. Sends the headers defined by the Fetch standard to the origins that the settings allow. */
 import type { RequestHandler } from 'express';
 
 const ALLOWED = {
@@ -8,7 +8,10 @@ const ALLOWED = {
 const HEADERS = 'Authorization, Content-Type, Idempotency-Key, If-None-Match, Last-Event-ID, X-API-Key';
 const READABLE = 'ETag, Idempotent-Replayed, Location, RateLimit, RateLimit-Policy, Retry-After';
 
-/** @param origins - `celeriac_manager_cors_origins`. There are no cookies here, so that `*` gives nobody's rights away. */
+/**
+ * Returns middleware that allows cross-origin requests.
+ * @param origins - the setting `celeriac_manager_cors_origins`. Allowing `*` is safe, because the API uses no cookies.
+ */
 export function cors(origins: readonly string[]): RequestHandler {
   const isAny = origins.includes('*');
   return (request, response, next) => {
@@ -23,12 +26,14 @@ export function cors(origins: readonly string[]): RequestHandler {
       return;
     }
     response.set({ 'Access-Control-Allow-Origin': origin, 'Access-Control-Expose-Headers': READABLE });
-    // Asked before the request itself, without any proof.
+    // Only preflight requests are handled below. Browsers send them without credentials, so they must skip
+    // authentication.
     if (request.method !== 'OPTIONS' || wanted === undefined) {
       next();
       return;
     }
-    // Tools that trace requests add headers of their own to each, and those are nobody's secret.
+    // Also allow any header that the browser asks for, because tracing tools add their own harmless headers to every
+    // request.
     const headers = further === undefined ? HEADERS : `${HEADERS}, ${further}`;
     response
       .set({ ...ALLOWED, 'Access-Control-Allow-Headers': headers })

@@ -1,4 +1,7 @@
-/** `POST /jobs`: what a caller may have made, and whose it is. What could never run is refused here, before anything is kept. */
+/**
+ * Handles `POST /jobs`: checks that the caller may create the job and determines its owner. A job that could never run
+ * is rejected before anything is stored.
+ */
 import type { Request } from 'express';
 import type { z } from 'zod';
 import { ForbiddenError, InputError, JobConflictError } from '../../errors.ts';
@@ -16,7 +19,7 @@ import { refuseReserved } from './reserved.ts';
 import { CreateJob, toJson } from './schemas.ts';
 
 type Given = z.output<typeof CreateJob>;
-/** Without what is null. */
+/** The request body with its null fields removed. */
 type Body = { readonly [Name in keyof Given]: Exclude<Given[Name], null> };
 
 export async function create(context: ApiContext, request: Request): Promise<Change> {
@@ -26,17 +29,20 @@ export async function create(context: ApiContext, request: Request): Promise<Cha
   const body = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== null)) as Body;
   const key = request.get('idempotency-key');
   const { store } = await manager.parts();
-  // First of all: what was made stays made, although its time or its workers may be gone by now.
+  // Check for a repeated request before validating, so that it returns the existing job even if that job has since
+  // expired or its workers have stopped.
   const earlier = key === undefined ? null : await jobOfKey(store, { principal, key, body: given });
   if (earlier !== null && (await manager.findJob(earlier.jobId)) !== null)
     return repeated(context, earlier.jobId, body);
-  // A message of its id may still wait, which would be taken for this one's.
+  // The earlier job was deleted, so release the key to get a new job id. The old job's message may still be queued and
+  // would be mistaken for the new job's.
   if (earlier !== null && (await store.readOne(earlier.jobId)).meta?.forgotten === true)
     await releaseKey(store, earlier);
   const options = optionsOf(body, principal);
   refuseReserved(body);
   refuseHopeless(body);
-  // A queue is a key in Redis: one that nobody has made could be anything else there.
+  // A queue name is used as a Redis key, so an unknown name could point at unrelated data. Only admins may use unknown
+  // queues.
   if (principal.role !== 'admin' && body.queue !== undefined && !(await system.isQueue(body.queue))) {
     throw new ForbiddenError(`no worker takes from the queue ${body.queue}`);
   }
@@ -49,16 +55,19 @@ export async function create(context: ApiContext, request: Request): Promise<Cha
   try {
     await manager.createJob(body.task_name, { ...options, jobId: claim.jobId });
   } catch (error) {
-    // Somebody sent the same at the same time.
+    // A concurrent request with the same idempotency key created the job first.
     if (error instanceof JobConflictError) return repeated(context, claim.jobId, body);
-    // Who mends what was refused may send it under the same key.
+    // Release the idempotency key after a 4xx error, so that the client can correct the request and reuse the key.
     if (!claim.isRepeated && (problemOf(error)?.status ?? 500) < 500) await releaseKey(store, claim);
     throw error;
   }
   return created(context, claim.jobId, warnings, claim.isRepeated ? REPLAYED : {});
 }
 
-/** The job that the same request has made before; whoever made it may have died before it was sent. */
+/**
+ * Responds to a repeated request with the job that the first request created. Also sends the job's message if the
+ * manager that handled the first request crashed before sending it.
+ */
 async function repeated(context: ApiContext, jobId: string, body: Body): Promise<Change> {
   await context.manager.ensureSent(jobId);
   return created(context, jobId, await warningsFor(context, body), REPLAYED);
@@ -79,10 +88,13 @@ async function created(
   return { jobId, reply: { status: 201, headers, location: locationOf(jobId), body } };
 }
 
-/** @throws InputError for what every worker would refuse, or nobody would start. */
+/**
+ * Rejects a job that could never run.
+ * @throws InputError if every worker would reject its metadata, or if it would expire before it can start.
+ */
 function refuseHopeless({ metadata, countdown = 0, eta, expires }: Body): void {
   try {
-    // It travels in the headers, which Python must be able to give back to the queue.
+    // The metadata is sent in the message headers, so kombu must be able to parse it when it requeues the message.
     const properties = { delivery_info: {}, delivery_tag: '' };
     assertRestorable(dumps({ headers: { [METADATA_HEADER]: metadata ?? {} }, properties }));
   } catch (cause) {
@@ -122,7 +134,11 @@ function optionsOf(body: Body, principal: Principal): CreateJobOptions {
   };
 }
 
-/** As it was named: applications have numbers for users too, and null for nobody in particular. @throws ForbiddenError */
+/**
+ * Returns the owner of the new job with the type that the request used, since user ids may be numbers. If the request
+ * names no owner, or null, the caller is the owner.
+ * @throws ForbiddenError if a caller other than an admin names another user.
+ */
 function ownerOf({ user_id: asked, metadata }: Body, { role, user }: Principal): string | number | bigint {
   const named = asked ?? metadata?.['user_id'] ?? user;
   if (typeof named !== 'string' && typeof named !== 'number' && typeof named !== 'bigint') {

@@ -1,4 +1,4 @@
-/** Health, metrics, and what there is besides jobs. */
+/** Routes for health checks, metrics, and the lists of tasks, queues and workers. */
 import { Router, type Response } from 'express';
 import { Gauge, Histogram, Registry } from 'prom-client';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
@@ -11,8 +11,8 @@ import { reading, type Handle } from './reply.ts';
 const MASK = '***';
 
 /**
- * Without authentication: for probes. They tell no more than whether it works. The fields that say where and who are there
- * for those who read them, masked: anybody may ask.
+ * Returns the health check routes. They need no authentication, so they reveal only whether the service works. The
+ * fields for URLs and worker names exist for clients that expect them, but their values are masked.
  */
 export function healthRoutes({ system, pulse }: ApiContext): Router {
   const router = Router();
@@ -42,7 +42,10 @@ function unwell(response: Response, detail: string): void {
   sendProblem(response, problem(503, detail));
 }
 
-/** Counts requests, and jobs by the index when it is asked. */
+/**
+ * Prometheus metrics of the API. Request durations are recorded continuously. Job counts and queue lengths are read on
+ * each scrape.
+ */
 export class ApiMetrics {
   readonly #registry = new Registry();
   readonly #requests: Histogram<'method' | 'route' | 'status'>;

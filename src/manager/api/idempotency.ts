@@ -1,7 +1,7 @@
 /**
- * Idempotency keys: a creation that is sent again, since its answer was lost, makes no second job. The key is bound to who
- * sent it and to what was sent, and it names the job's id before the job is made, so that a process that dies in between
- * leaves nothing behind that the next try would not finish.
+ * Implements the `Idempotency-Key` header, so that retrying a request after a lost response does not create a second
+ * job. A key is bound to the caller and the request body. The job id is stored under the key before the job is created.
+ * If the process crashes between the two steps, the retry completes the creation with the same id.
  */
 import { createHash, randomUUID } from 'node:crypto';
 import { InputError } from '../../errors.ts';
@@ -11,21 +11,21 @@ import type { Principal } from './principal.ts';
 
 const KEPT_SECONDS = 86_400;
 
-/** Says that the answer is that of an earlier request. */
+/** Response header that marks the result as a replay of an earlier request. */
 export const REPLAYED = { 'Idempotent-Replayed': 'true' } as const;
 
-/** The header's length, as anybody would make one. */
+/** Maximum length of the `Idempotency-Key` header. */
 const LONGEST = 255;
 
 export interface KeyedRequest {
   readonly principal: Principal;
   readonly key: string;
   readonly body: unknown;
-  /** What else the key belongs to: in another scope the same key is another one. */
+  /** Namespace of the key, such as the action and the job id. Equal keys in different scopes are independent. */
   readonly scope?: string;
 }
 
-/** Where the job of a key is kept, and what the request was. */
+/** The Redis key that stores the job id for an idempotency key, and the hash of the request body. */
 interface Place {
   readonly place: string;
   readonly request: string;
@@ -34,11 +34,14 @@ interface Place {
 export interface Claim {
   readonly place: string;
   readonly jobId: string;
-  /** The same request came before. */
+  /** True if an earlier, identical request had already claimed the key. */
   readonly isRepeated: boolean;
 }
 
-/** What an earlier request with this key has claimed; null: there was none. @throws InputError when it was another request */
+/**
+ * Returns the claim of an earlier request with this idempotency key, or null if the key is unused.
+ * @throws InputError if the key was used with a different request body.
+ */
 export async function jobOfKey(store: JobStore, keyed: KeyedRequest): Promise<Claim | null> {
   const at = placeOf(store, keyed);
   const jobId = await jobAt(store, at);
@@ -55,13 +58,15 @@ export async function claimKey(store: JobStore, keyed: KeyedRequest): Promise<Cl
   return { place, jobId: earlier ?? jobId, isRepeated: earlier !== null };
 }
 
-/** Keeps the job that a request has made, whose id was not known before. */
+/**
+ * Stores a job id under the idempotency key. Used for resume and restart, where the new id is known only afterwards.
+ */
 export async function keepKey(store: JobStore, keyed: KeyedRequest, jobId: string): Promise<void> {
   const { place, request } = placeOf(store, keyed);
   await store.redis.command('SET', place, JSON.stringify({ job_id: jobId, request }), 'EX', KEPT_SECONDS);
 }
 
-/** Nothing came of the request, or nothing is left of it: its key is free again. */
+/** Deletes the idempotency key so that it can be reused. Called if the request failed or its job was deleted. */
 export async function releaseKey(store: JobStore, { place }: Claim): Promise<void> {
   await store.redis.command('DEL', place);
 }

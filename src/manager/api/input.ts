@@ -1,4 +1,6 @@
-/** Reads requests: what does not fit its schema is an InputError that names the place of each fault. */
+/**
+ * Validates request input against a Zod schema. Invalid input causes an InputError that lists the path of each problem.
+ */
 import type { z } from 'zod';
 import { InputError } from '../../errors.ts';
 import { nearestName } from '../../util/values/nearest.ts';
@@ -20,7 +22,7 @@ export function read<Schema extends z.ZodType>(schema: Schema, value: unknown, w
   );
 }
 
-/** For `taskName`, `task`, `type` and `task_nmae`. */
+/** Returns a "did you mean" hint for an unknown field, such as `taskName`, `task`, `type` or `task_nmae`. */
 function hintFor([key = '']: readonly string[], schema: z.ZodType): string {
   const known = 'shape' in schema ? Object.keys(schema.shape as object) : [];
   const name = snakeCase(key);

@@ -1,4 +1,7 @@
-/** `/jobs`: each route reads its input, asks the manager for one verb, and maps the result. No rules of its own. */
+/**
+ * The `/jobs` routes. Each route parses its input, calls one `JobManager` method and formats the result. The business
+ * rules are in the manager.
+ */
 import { createHash } from 'node:crypto';
 import { Router, type Request, type RequestHandler } from 'express';
 import { ForbiddenError } from '../../errors.ts';
@@ -57,7 +60,10 @@ export function notAllowed(allow: string): RequestHandler {
   };
 }
 
-/** @throws JobNotFoundError, ForbiddenError */
+/**
+ * Returns the job named in the request path, if the caller may access it.
+ * @throws JobNotFoundError, ForbiddenError
+ */
 async function ownJob({ manager }: ApiContext, request: Request): Promise<Job> {
   const job = await manager.getJob(pathId(request));
   mayTouch(principalOf(request), job);
@@ -68,7 +74,8 @@ async function show(context: ApiContext, request: Request): Promise<Reply> {
   const text = JSON.stringify(toJson(await ownJob(context, request)), jsonReplacer);
   const tag = `"${createHash('sha256').update(text).digest('base64url').slice(0, 27)}"`;
   const headers = { ETag: tag };
-  // By ourselves: express would send all of it to clients that say no-cache, as Node's own fetch does.
+  // Check `If-None-Match` manually, because Express never responds with 304 to clients that send `Cache-Control:
+  // no-cache`, as Node's `fetch` does.
   const known = request.get('if-none-match') ?? '';
   const isKnown = known === '*' || known.split(',').some((item) => item.trim().replace(/^W\//u, '') === tag);
   return isKnown ? { status: 304, headers } : { headers, body: text };
@@ -106,7 +113,10 @@ async function list({ manager }: ApiContext, request: Request): Promise<Reply> {
   return { body: { jobs: page.jobs.map(toJson), count, total: count, next_cursor: page.nextCursor } };
 }
 
-/** The plus of a time such as 2026-12-31T23:59:00+01:00, where it was not escaped, has come as a blank. */
+/**
+ * Restores the `+` in `since` and `until`. In a time such as 2026-12-31T23:59:00+01:00, an unescaped `+` is decoded as
+ * a space.
+ */
 function withOffsets(query: Record<string, unknown>): Record<string, unknown> {
   const mended = (name: string): object => {
     const text = query[name];
@@ -119,7 +129,8 @@ async function act(context: ApiContext, verb: Verb, request: Request): Promise<C
   const { manager } = context;
   const job = await ownJob(context, request);
   const { jobId } = job;
-  // A paused job goes on with what it was let begin; what has ended begins anew.
+  // Restarting a job or resuming a failed one starts new work, so check the task permission again. A paused job only
+  // continues work that was already allowed.
   if (verb === 'restart' || (verb === 'resume' && job.status === 'failed')) {
     const { store } = await manager.parts();
     const taskName = (await store.messageIfSound(jobId))?.task ?? job.taskName;
@@ -141,7 +152,10 @@ async function act(context: ApiContext, verb: Verb, request: Request): Promise<C
   }
 }
 
-/** The new job that `work` makes, or that the same request with this idempotency key has made before. */
+/**
+ * Runs `work`, which creates a job, and returns the new job's id. If an earlier request used the same idempotency key,
+ * returns that request's job instead.
+ */
 async function once(
   { manager }: ApiContext,
   request: Request,
@@ -160,12 +174,15 @@ async function once(
   return { id, headers: {} };
 }
 
-/** @throws InputError */
+/**
+ * True if the query has `forget=true`, which deletes the job instead of canceling it.
+ * @throws InputError if the query is invalid.
+ */
 function isToForget(request: Request): boolean {
   return read(DeleteQuery, queryOf(request), 'the query').forget === 'true';
 }
 
-/** Answers with the job as it was. */
+/** Deletes a finished job and responds with its last state. */
 async function forget(context: ApiContext, request: Request): Promise<Change> {
   const job = await ownJob(context, request);
   await context.manager.forgetJob(job.jobId);

@@ -1,16 +1,21 @@
-/** How often anybody may ask. What is refused for want of a proof counts by address, everything else by user. */
+/**
+ * Rate limiting of the HTTP API. Requests that fail authentication are counted per IP address, and all others per user.
+ */
 import { ipKeyGenerator, rateLimit } from 'express-rate-limit';
 import type { Request, RequestHandler } from 'express';
 import { maybePrincipal } from './context.ts';
 import { problem, sendProblem } from './problem.ts';
 
 export interface Limits {
-  /** One user is one caller, by whichever of his keys and tokens he asks. */
+  /** Limits requests per user. All API keys and tokens of a user share one quota. */
   readonly perCaller: RequestHandler;
   readonly perAddress: RequestHandler;
 }
 
-/** @param limit - requests a minute; 0: as many as they like. */
+/**
+ * Creates the rate limiting middleware.
+ * @param limit - maximum number of requests per minute, or 0 for no limit.
+ */
 export function limits(limit: number): Limits {
   if (limit === 0) return { perCaller: pass, perAddress: pass };
   return { perCaller: limiter(limit, callerOf), perAddress: limiter(limit, addressOf) };
@@ -23,7 +28,10 @@ function callerOf(request: Request): string {
   return principal === null ? addressOf(request) : `user:${principal.user}`;
 }
 
-/** Whoever has one IPv6 address has a whole network of them. */
+/**
+ * Returns the rate limit key for the client's IP address. IPv6 addresses are grouped by subnet, because one client
+ * usually controls a whole subnet.
+ */
 function addressOf({ ip }: Request): string {
   return `ip:${ip === undefined ? '' : ipKeyGenerator(ip)}`;
 }

@@ -1,4 +1,7 @@
-/** Open access is for this machine, and not for every page that its browser shows. */
+/**
+ * Restricts open access (no authentication) to local clients, and blocks remote websites that are open in a local
+ * browser.
+ */
 import type { IncomingHttpHeaders } from 'node:http';
 
 const NAMES: ReadonlySet<string> = new Set(['localhost', '[::1]']);
@@ -8,8 +11,9 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Whether a request was made for a loopback address by its name (a name elsewhere may have been made to mean this
- * address), and by no page from elsewhere: a browser asks nobody before it opens a WebSocket or sends a plain POST.
+ * True if the `Host` header and the `Origin` header, if present, both name a loopback address. The `Host` check
+ * prevents DNS rebinding. The `Origin` check blocks other websites, because browsers send no CORS preflight before they
+ * open a WebSocket or send a simple POST.
  */
 export function isOfThisMachine({ host, origin }: IncomingHttpHeaders): boolean {
   return [host === undefined ? '' : `http://${host}`, origin].every((url) => url === undefined || isLoopbackUrl(url));

@@ -1,4 +1,4 @@
-/** The OpenAPI 3.1 document, made of the schemas that requests and responses are checked with. */
+/** Generates the OpenAPI 3.1 document from the same Zod schemas that define the requests and responses. */
 import { OpenAPIRegistry, OpenApiGeneratorV31, type RouteConfig } from '@asteasolutions/zod-to-openapi';
 import { z } from 'zod';
 import { packageVersion } from '../../util/system/package-version.ts';

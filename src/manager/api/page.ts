@@ -1,4 +1,4 @@
-/** The page to try the API on: Swagger UI, whose files lie beside the build (scripts/build/main.mjs). */
+/** Serves Swagger UI at `/docs`. The build copies its files next to this module (scripts/build/main.mjs). */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import express, { Router, type Request, type Response } from 'express';
@@ -17,7 +17,7 @@ const START = `SwaggerUIBundle({ url: 'openapi.json', dom_id: '#page', validator
 export function pageRoutes(): Router {
   const router = Router();
   router.get('/docs', (request: Request, response: Response) => {
-    // The page names its files beside its own path.
+    // Remove the trailing slash, because the page's relative asset URLs only resolve from `/docs`.
     if (request.path.endsWith('/')) response.redirect(308, `${request.baseUrl}/docs`);
     else if (existsSync(FILES)) response.type('html').send(HTML);
     else

@@ -1,4 +1,4 @@
-/** Who asks, and what that allows. The one place where rights are decided; finer ones come here. */
+/** The authenticated caller and the role-based permission checks. All authorization rules belong in this file. */
 import { ForbiddenError } from '../../errors.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import type { Job } from '../job.ts';
@@ -6,46 +6,55 @@ import type { Job } from '../job.ts';
 export type Role = 'admin' | 'viewer' | 'user';
 
 export interface Principal {
-  /** As it stands in a job's user_id. */
+  /** The user id, in the form that is stored in a job's `user_id`. */
   readonly user: string;
   readonly role: Role;
-  /** How it was proved, for the audit: `key:ci`, `jwt`, `open`. */
+  /** The authentication method, for the audit log: `key:<name>`, `jwt` or `open`. */
   readonly via: string;
 }
 
-/** Admins and viewers see all jobs and tasks; users see their own jobs. */
+/** True for admins and viewers, who can see all jobs and tasks. The `user` role can see only its own jobs. */
 export function seesAll({ role }: Principal): boolean {
   return role !== 'user';
 }
 
-/** @throws ForbiddenError */
+/** @throws ForbiddenError unless the caller is an admin or a viewer. */
 export function mustSeeAll(principal: Principal, what: string): void {
   if (!seesAll(principal)) throw new ForbiddenError(`${what} is for admins and viewers`);
 }
 
-/** Each request that changes something passes here first. @throws ForbiddenError */
+/**
+ * First check of every mutating request.
+ * @throws ForbiddenError if the caller is a viewer.
+ */
 export function mustNotBeViewer({ role }: Principal): void {
   if (role === 'viewer') throw new ForbiddenError('a viewer changes nothing');
 }
 
-/** @throws ForbiddenError unless the caller owns the job or sees all */
+/** @throws ForbiddenError unless the caller owns the job or is an admin or a viewer. */
 export function mayTouch(principal: Principal, job: Job): void {
   if (seesAll(principal) || job.userId === principal.user) return;
   throw new ForbiddenError(`job ${job.jobId} is not yours`);
 }
 
-/** @throws ForbiddenError */
+/** @throws ForbiddenError unless the caller is an admin. */
 export function mustBeAdmin(principal: Principal, what: string): void {
   if (principal.role !== 'admin') throw new ForbiddenError(`${what} is for admins`);
 }
 
-/** @throws ForbiddenError when he may not have jobs made of this task. */
+/** Permission check that throws ForbiddenError if the caller may not create jobs for this task. */
 export type TaskRule = (principal: Principal, taskName: string) => void;
 
-/** Celery's own tasks run whatever their arguments name, so users get them only by a pattern that says so. */
+/**
+ * Name prefix of Celery's built-in tasks. They can run any task named in their arguments, so non-admins may use them
+ * only through a pattern that starts with this prefix.
+ */
 const BUILT_IN = 'celery.';
 
-/** @param names - `celeriac_manager_tasks`. */
+/**
+ * Creates the permission check for task names.
+ * @param names - glob patterns of the allowed tasks, from the setting `celeriac_manager_tasks`.
+ */
 export function taskRule(names: readonly string[]): TaskRule {
   const patterns = names.map((name) => ({ isOfBuiltIns: name.startsWith(BUILT_IN), regExp: globToRegExp(name) }));
   return ({ role }, taskName) => {

@@ -1,4 +1,4 @@
-/** Errors as RFC 9457 problem documents: one table from our errors to HTTP, and the last handler of each request. */
+/** Maps errors to HTTP status codes and RFC 9457 problem documents, and provides the final Express error handler. */
 import type { ErrorRequestHandler, Response } from 'express';
 import {
   BackendError,
@@ -21,11 +21,11 @@ export interface Problem {
   readonly title: string;
   readonly status: number;
   readonly detail?: string;
-  /** Ours: docs/reference/errors.md. */
+  /** The celeriac error code, as listed in docs/reference/errors.md. */
   readonly code?: string;
-  /** What is wrong where in the request. */
+  /** Validation errors, each with the path of the invalid field in the request. */
   readonly errors?: readonly { readonly path: string; readonly message: string }[];
-  /** The job's status, where it does not go with what was asked. */
+  /** The job's current status, if that status does not allow the requested action. */
   readonly job_status?: string;
 }
 
@@ -63,11 +63,11 @@ export function sendProblem(response: Response, document: Problem): void {
 
 export interface ProblemOptions {
   readonly logger: Logger;
-  /** `celeriac_manager_legacy_conflicts`. */
+  /** If true, conflicts are reported as 400 instead of 409. Set by `celeriac_manager_legacy_conflicts`. */
   readonly conflictsAs400: boolean;
 }
 
-/** Null: none that the caller could do anything about. */
+/** Converts an error to a problem document. Returns null for an internal error that the client cannot act on. */
 export function problemOf(error: unknown, conflictsAs400 = false): Problem | null {
   if (error instanceof JobConflictError) {
     return problem(conflictsAs400 ? 400 : 409, error.message, { code: error.code, job_status: error.status });
@@ -86,12 +86,12 @@ export function problemOf(error: unknown, conflictsAs400 = false): Problem | nul
             : error instanceof ConfigError || error instanceof EncodeError || error instanceof DecodeError
               ? 400
               : null;
-  // Addresses of servers are nobody's business out there.
+  // Replace the message of connection errors, so that server addresses are not exposed to clients.
   const detail = status === 503 ? 'Redis cannot be reached now' : error.message;
   return status === null ? null : problem(status, detail, { code: error.code });
 }
 
-/** What express, the body's reader and the proof of tokens throw. */
+/** Converts errors that have an HTTP `status` property, as thrown by Express, the body parser and JWT verification. */
 function ofExpress(error: unknown): Problem | null {
   if (!isObjectNotArray(error) && !(error instanceof Error)) return null;
   const { status, message } = error as { status?: unknown; message?: unknown };

@@ -1,22 +1,27 @@
 /**
- * Whether Redis answers, so that nobody who asks over HTTP waits long for one that is away. Nothing is begun while it is;
- * what was begun when it went goes on when it is back, to its end, although its caller was told not to wait.
+ * Tracks whether Redis is reachable, so that HTTP requests fail fast during an outage. No new work starts while Redis
+ * is down. Work that is already in progress completes when Redis is back, even though its client has received an error.
  */
 import { BackendError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
-/** Without a connection. */
+/** Time to wait for a PING reply before Redis counts as unavailable, if the connection is down. */
 const AWAY_MS = 800;
-/** A connection that is there may be silent for longer: Redis is at something slow, or the machine is busy. */
+/**
+ * Time to wait for a PING reply if the connection is up. It is longer because Redis or this machine may just be busy.
+ */
 const SILENT_MS = 3000;
-/** Over a slower one no connection can be made; and a PING may have waited for one. */
+/**
+ * Upper bound for the measured round-trip time. A slower link could not connect at all, so a higher measurement means
+ * that the PING was waiting for a reconnect.
+ */
 const SLOWEST_LINE_MS = 4000;
-/** Requests that take longer than this have Redis asked whether it is still there. */
+/** Interval at which Redis is pinged while a request is still in progress. */
 const LOOK_MS = 200;
 
-/** How often the time that a PING waits is looked at. */
+/** Interval at which the waiting time of a pending PING is updated and checked. */
 const STEP_MS = 20;
 
 interface Beat {
@@ -24,24 +29,30 @@ interface Beat {
   hasEnded: boolean;
   isAnswered: boolean;
   /**
-   * How long this process was free to read the answer. While it is at something else answers lie there unread, and Redis
-   * cannot be blamed for that.
+   * Time spent waiting for the reply. It excludes periods in which the event loop was blocked, because Redis may have
+   * replied without this process reading the reply.
    */
   waitedMs: number;
 }
 
 export class Pulse {
   readonly #ports: readonly RedisPort[];
-  /** What the way to Redis and back took last: a slow line is no silence. */
+  /**
+   * Round-trip time of the last successful PING. It is added to the timeout, so that a slow link is not taken for an
+   * outage.
+   */
   #lineMs = 0;
-  /** The PINGs without an answer: they wait for a connection, so one of each is enough. */
+  /**
+   * The PING in flight, shared by all callers. During an outage it waits for the reconnect, so one per connection is
+   * enough.
+   */
   #beat: Beat | undefined;
 
   constructor(ports: readonly RedisPort[]) {
     this.#ports = ports;
   }
 
-  /** False, within a moment, when Redis is away. */
+  /** Pings Redis. Returns false after a short timeout if Redis is unavailable. */
   async beats(): Promise<boolean> {
     const beat = (this.#beat ??= this.#send());
     return (
@@ -49,13 +60,19 @@ export class Pulse {
     );
   }
 
-  /** To be called before anything is begun. @throws BackendError when Redis is away. */
+  /**
+   * Checks that Redis is available. Call this before starting any work.
+   * @throws BackendError if Redis is unavailable.
+   */
   async require(): Promise<void> {
     const isSure = this.#isConnected && this.#beat === undefined;
     if (!isSure && !(await this.beats())) throw new BackendError('Redis does not answer');
   }
 
-  /** What comes of the work, or BackendError when Redis goes away meanwhile; the work goes on. */
+  /**
+   * Returns the result of `work`, or rejects early with BackendError if Redis becomes unavailable. `work` is not
+   * canceled.
+   */
   during<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       let timer: NodeJS.Timeout | undefined;
@@ -107,7 +124,7 @@ export class Pulse {
   }
 }
 
-/** Whether it is answered before it has waited so long. */
+/** Returns true if the PING gets a reply before its total waiting time reaches `ms`. */
 async function isAnswered(beat: Beat, ms: number): Promise<boolean> {
   const patience = new AbortController();
   while (!beat.hasEnded && beat.waitedMs < ms) await Promise.race([beat.ended, sleep(STEP_MS, patience.signal)]);

@@ -1,33 +1,45 @@
-/** What a route answers, as a value: it is sent when all that belongs to it is done, unless nobody waits for it any more. */
+/**
+ * Route handlers return their response as a `Reply` object. It is sent after all work for the request has finished,
+ * unless the request has already failed because of a Redis outage.
+ */
 import type { Request, RequestHandler, Response } from 'express';
 import type { Pulse } from './redis-health.ts';
 
 export interface Reply {
-  /** @defaultValue 200 */
+  /** HTTP status code. @defaultValue 200 */
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
-  /** The header Location, as a path below /api/v1. The API may be mounted under a prefix. */
+  /**
+   * Value of the `Location` header, relative to /api/v1. The prefix under which the API is mounted is added
+   * automatically.
+   */
   readonly location?: string;
-  /** Sent as JSON; a text as it is, JSON too unless the headers say otherwise. */
+  /**
+   * Response body, serialized as JSON. A string is sent unchanged, with the JSON content type unless `headers` sets
+   * another.
+   */
   readonly body?: unknown;
 }
 
-/** What a change answers, and the job it was done to. */
+/** Result of a mutating route: the response, and the id of the affected job for the audit log. */
 export interface Change {
   readonly jobId: string | null;
-  /** For the audit: what was changed, if it was no job. */
+  /** Description of the change for the audit log, if it did not affect a job. */
   readonly detail?: string;
   readonly reply: Reply;
 }
 
 export type Handle = (request: Request) => Promise<Reply>;
 
-/** A route that changes nothing, or sees to what it changes itself. */
+/**
+ * Converts a handler to Express middleware that sends its reply, or fails early if Redis becomes unavailable. It does
+ * not check Redis beforehand, so the handler must do that itself.
+ */
 export function answering(pulse: Pulse, handle: Handle): RequestHandler {
   return async (request, response) => send(response, await pulse.during(handle(request)));
 }
 
-/** A route that reads. */
+/** Converts a read-only handler to Express middleware that first checks that Redis is available. */
 export function reading(pulse: Pulse, handle: Handle): RequestHandler {
   return answering(pulse, async (request) => {
     await pulse.require();

@@ -1,6 +1,7 @@
 /**
- * What of a job's message only the job layer writes: by these names workers and managers know what a job goes on with, and
- * from where. A caller who could write them would speak for another's job; `resume` and `restart` write them for him.
+ * Rejects reserved keyword arguments and metadata fields. Workers and managers use these fields to find which job a new
+ * job continues, and from which checkpoint. A client that could set them could take over another user's job, so only
+ * `resume` and `restart` write them.
  */
 import { ForbiddenError } from '../../errors.ts';
 import { CHECKPOINT_KEYWORDS, METADATA_KEYWORD, ORIGINAL_KEYWORD } from '../../jobs/message.ts';
@@ -10,7 +11,7 @@ type Fields = Readonly<Record<string, unknown>>;
 const KEYWORDS: readonly string[] = [METADATA_KEYWORD, ORIGINAL_KEYWORD, ...CHECKPOINT_KEYWORDS];
 const IN_METADATA: readonly string[] = [ORIGINAL_KEYWORD, 'resumed_from', 'resumed_at', 'resumed_as', 'restarted_from'];
 
-/** @throws ForbiddenError that names the place. */
+/** @throws ForbiddenError with the path of the field if the request body sets a reserved field. */
 export function refuseReserved(body: {
   readonly kwargs?: Fields | undefined;
   readonly parameters?: Fields | undefined;

@@ -1,4 +1,7 @@
-/** What goes over the wire, once: requests and responses are checked with it, and the OpenAPI document is made of it. */
+/**
+ * Zod schemas of the API's requests and responses. They are used both for validation and to generate the OpenAPI
+ * document.
+ */
 import { z } from 'zod';
 import { PLACES } from '../../broker/places/place.ts';
 import { TASK_PLACES } from '../../client/operations/task-location.ts';
@@ -10,21 +13,21 @@ const time = z.iso.datetime({
   offset: true,
   error: 'must be a time in ISO 8601 with its time zone, such as 2026-12-31T23:59:00+01:00',
 });
-/** Of any size: applications in Python number their users as they like. */
+/** An integer of any size, because Python applications can have user ids beyond JavaScript's safe integer range. */
 const wholeNumber = z
   .custom<number | bigint>((value) => typeof value === 'bigint' || Number.isSafeInteger(value))
   .meta({ type: 'integer' });
 const anyObject = z.record(z.string(), z.unknown());
 
 /**
- * Of a task, a queue or a kind of job, as people type it: blanks around it do not count. A pattern in an OpenAPI document has
- * no flags, so it has none here.
+ * Name of a task, queue or job type. Surrounding whitespace is trimmed. The regex has no flags, because OpenAPI
+ * patterns do not support them.
  */
 const name = z.string().min(1, { abort: true }).max(255).regex(/\S/, 'must not be blank').trim();
 
 export const JobId = z.string().min(1);
 
-/** Null is as good as left out: many programs write all fields of an object. */
+/** Body of `POST /jobs`. A null field is treated as omitted, because many clients serialize unset fields as null. */
 export const CreateJob = z
   .strictObject({
     task_name: name.describe('Name of the task, in any language'),
@@ -135,7 +138,7 @@ export const CheckpointDocument = z
   })
   .meta({ id: 'JobCheckpoint' });
 
-/** As many lines as a log may be set to have. */
+/** Query of `GET /jobs/{id}/logs`. The maximum of `tail` equals the largest log length that can be configured. */
 export const LogQuery = z.strictObject({ tail: z.coerce.number().int().min(1).max(100_000).default(100) });
 
 export const LogDocument = z
@@ -239,7 +242,9 @@ export function toJson(job: Job): JobJson {
   };
 }
 
-/** Values that JSON has none of: whole numbers beyond doubles are told as texts. */
+/**
+ * `JSON.stringify` replacer for bigints. Writes them as numbers if they are safe integers, and as strings otherwise.
+ */
 export function jsonReplacer(_key: string, value: unknown): unknown {
   if (typeof value !== 'bigint') return value;
   return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);

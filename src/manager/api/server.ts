@@ -1,4 +1,4 @@
-/** Serves the API: listens, keeps the index true meanwhile, and stops in order. */
+/** Runs the HTTP server of the API, starts the manager's background work, and shuts both down gracefully. */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { isIP } from 'node:net';
@@ -10,9 +10,9 @@ import { isLoopback } from './loopback.ts';
 import { serveUpgrades } from './upgrade.ts';
 
 export interface ServeOptions extends ApiOptions {
-  /** @defaultValue 127.0.0.1 */
+  /** Address to listen on. @defaultValue 127.0.0.1 */
   readonly host?: string;
-  /** 0: any that is free. @defaultValue 8000 */
+  /** Port to listen on, or 0 for any free port. @defaultValue 8000 */
   readonly port?: number;
 }
 
@@ -20,26 +20,35 @@ export interface RunningServer {
   readonly host: string;
   readonly port: number;
   readonly url: string;
-  /** Answers what was asked, then closes. Idempotent. */
+  /** Finishes the requests in progress and closes the server. Idempotent. */
   stop(): Promise<void>;
 }
 
-/** How long a stop waits for answers. */
+/** Maximum time that shutdown waits for requests in progress. */
 const STOP_MS = 5000;
 const IDLE_LOOK_MS = 50;
 
 const CONNECTIONS = {
-  /** A load balancer keeps idle connections for 60 s; who closes first must not be we, or a request may meet the end. */
+  /**
+   * Longer than the 60 s idle timeout of load balancers. If we closed first, a request could be sent on a closing
+   * connection.
+   */
   keepAliveTimeout: 75_000,
   headersTimeout: 30_000,
-  /** For a whole request: a body need not be large to never end. */
+  /**
+   * Timeout for receiving a whole request. The size limit does not stop a client that sends a small body very slowly.
+   */
   requestTimeout: 60_000,
   connectionsCheckingInterval: 5000,
 };
-/** An answer of which nothing is taken for so long is dropped, with its connection. */
+/** Socket inactivity timeout. It closes the connection of a client that stops reading its response. */
 const IDLE_MS = 120_000;
 
-/** @throws ConfigError for settings that let nobody in, or anybody from anywhere; what the system says of the address. */
+/**
+ * Starts the API server.
+ * @throws ConfigError if no authentication method is configured, or if open access is enabled on a non-loopback
+ * address. Errors from `listen`, such as EADDRINUSE, are passed through.
+ */
 export async function serve(
   manager: JobManager,
   { host = '127.0.0.1', port = 8000, ...options }: ServeOptions = {},
@@ -77,11 +86,14 @@ async function listen(server: Server, host: string, port: number): Promise<void>
   });
 }
 
-/** @param hangUp - ends what would go on for as long as a job does. */
+/**
+ * Closes the server gracefully, and forcibly after `STOP_MS`.
+ * @param hangUp - closes the event streams and WebSockets, which otherwise stay open until their job finishes.
+ */
 async function stop(server: Server, hangUp: () => void): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));
   hangUp();
-  // A connection is kept after its last answer, too.
+  // Keep-alive connections stay open after their last response, so close them as they become idle.
   const looking = setInterval(() => server.closeIdleConnections(), IDLE_LOOK_MS);
   const timer = setTimeout(() => server.closeAllConnections(), STOP_MS);
   await closed;

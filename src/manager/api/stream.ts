@@ -1,4 +1,7 @@
-/** A job's changes as server-sent events: an event `job` for each, with the job as its data; the stream ends with the job. */
+/**
+ * Streams a job's changes as server-sent events. Each change is a `job` event with the job as its data. The stream
+ * closes when the job finishes.
+ */
 import type { Request, Response } from 'express';
 import { FINAL_STATUSES } from '../../jobs/status.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
@@ -6,11 +9,14 @@ import type { Job } from '../job.ts';
 import type { JobManager } from '../manager.ts';
 import { jsonReplacer, toJson } from './schemas.ts';
 
-/** So that no proxy takes the connection for dead. */
+/** Interval of the keep-alive comments that stop proxies from closing an idle stream. */
 const COMMENT_MS = 15_000;
-/** Who takes nothing for so long is let go: what waits for him is kept in memory. */
+/** A client that reads nothing for this long is disconnected, because its unsent events are buffered in memory. */
 const PATIENCE_MS = 30_000;
-/** In the id of the last event: an EventSource connects again after the end of a stream, and names the last id it had. */
+/**
+ * Suffix of the final event's id. An `EventSource` reconnects when a stream closes and sends this id in
+ * `Last-Event-ID`, which shows that it has already received the final state.
+ */
 const ENDED = '-ended';
 
 export class JobStreams {
@@ -21,14 +27,14 @@ export class JobStreams {
     this.#manager = manager;
   }
 
-  /** Ends them all: who still wants to know connects again, to whoever serves then. */
+  /** Closes all streams. Clients can then reconnect to another manager, or to this one after its restart. */
   close(): void {
     for (const gone of this.#open) gone.abort();
   }
 
   async tell(job: Job, request: Request, response: Response): Promise<void> {
     if (FINAL_STATUSES.has(job.status) && request.get('last-event-id')?.endsWith(ENDED) === true) {
-      // The one answer after which it does not come again.
+      // Status 204 tells an `EventSource` to stop reconnecting.
       response.status(204).end();
       return;
     }
@@ -68,7 +74,10 @@ export class JobStreams {
   }
 }
 
-/** Settles when the client has taken what was written, or is gone; it is sent away when it takes too long. */
+/**
+ * Resolves when the response has drained or the client has disconnected. Destroys the connection if that takes too
+ * long.
+ */
 async function drained(response: Response, gone: AbortSignal): Promise<void> {
   if (gone.aborted) return;
   await new Promise<void>((resolve) => {

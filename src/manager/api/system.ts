@@ -1,4 +1,7 @@
-/** What runs besides jobs: workers, queues, Redis. Answers of workers are asked for together and known for a moment. */
+/**
+ * Provides the API with information about workers, queues and registered tasks. Replies from workers are shared between
+ * concurrent requests and cached briefly.
+ */
 import { brokerSettings } from '../../broker/base/settings.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { Celeriac } from '../../client/app.ts';
@@ -29,26 +32,31 @@ export class System {
     this.#bound = new BoundQueues(broker, app.config);
   }
 
-  /** Whether the settings have this queue, or a worker takes from it; that somebody has sent to it makes it none. */
+  /**
+   * True if the queue is configured or a worker consumes it. A queue that has only received messages does not count.
+   */
   async isQueue(name: string): Promise<boolean> {
     if (this.#configured.has(name) || (await this.workers.queues()).has(name)) return true;
-    // One that has only just started, nobody has asked yet.
+    // The cached replies do not include a worker that has just started, so also check the workers' records in Redis.
     return (await this.#ofMembers()).includes(name);
   }
 
-  /** Tasks that are registered here, or with a worker. Celery's own are left out. */
+  /** Returns the names of the tasks registered in this app or on any worker, except Celery's built-in tasks. */
   async tasks(): Promise<readonly string[]> {
     const names = new Set([...this.#app.registry.names(), ...(await this.workers.tasks())]);
     return [...names].filter((name) => name !== '' && !name.startsWith('celery.')).sort();
   }
 
-  /** Queues of the settings, those that workers take from, Python's too, and any other in which something waits. */
+  /**
+   * Returns the message counts of all configured queues, all queues consumed by a celeriac or Python worker, and any
+   * other queue that is not empty.
+   */
   async queues(): Promise<QueueState[]> {
     const [members, consumed, bound] = await Promise.all([
       this.#ofMembers(),
-      // A worker that answers too late, or with something odd, hides no queue of the others.
+      // A late or malformed reply from one worker must not prevent the other queues from being listed.
       this.workers.latelyKnownQueues().catch(() => []),
-      // Not each user of Redis may walk through all keys.
+      // The Redis user may lack the ACL permission to scan keys.
       this.#bound.names().catch(() => []),
     ]);
     const served = new Set([
@@ -69,7 +77,7 @@ export class System {
     }));
   }
 
-  /** The queues that celeriac's workers consume now. */
+  /** Returns the queues that celeriac workers currently consume, according to their records in Redis. */
   async #ofMembers(): Promise<readonly string[]> {
     return (await this.#places.members()).flatMap(({ queues }) => queues);
   }

@@ -1,6 +1,6 @@
 /**
- * WebSockets go the way of every other request, through the same proofs, limits and rules: what asks for an upgrade is
- * given to the application as a request, and the route that serves sockets takes the connection over.
+ * Passes WebSocket upgrade requests through the Express app, so that they get the same authentication, rate limits and
+ * permission checks as other requests. The WebSocket route then takes over the connection.
  */
 import { ServerResponse, type IncomingMessage, type Server } from 'node:http';
 import { Socket } from 'node:net';
@@ -9,7 +9,7 @@ import type { Express, Request, Response } from 'express';
 
 export interface Upgrade {
   readonly socket: Socket;
-  /** What came with the request already. */
+  /** The first bytes of the upgraded stream, received together with the request. */
   readonly head: Buffer;
 }
 
@@ -18,13 +18,13 @@ const upgrades = new WeakMap<IncomingMessage, Upgrade>();
 export function serveUpgrades(server: Server, app: Express): void {
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     socket.on('error', () => socket.destroy());
-    // Never anything else, for a server that listens to a port.
+    // A server that listens on a port always passes a `net.Socket`, so this check only narrows the type.
     if (!(socket instanceof Socket)) throw new TypeError('an upgrade came over no socket');
     upgrades.set(request, { socket, head });
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
     response.assignSocket(socket);
-    // Only where it was refused: else the socket was taken over.
+    // The response only finishes if the upgrade was rejected. Otherwise the WebSocket route has detached the socket.
     response.on('finish', () => socket.end());
     app(request, response);
   });
@@ -34,7 +34,10 @@ export function isUpgrade(request: Request): boolean {
   return upgrades.has(request);
 }
 
-/** The connection of a request for an upgrade, which is the caller's from now on; undefined for any other request. */
+/**
+ * Detaches the socket of an upgrade request from its response and hands it to the caller. Returns undefined for other
+ * requests.
+ */
 export function takeOver(request: Request, response: Response): Upgrade | undefined {
   const upgrade = upgrades.get(request);
   if (upgrade !== undefined) response.detachSocket(upgrade.socket);

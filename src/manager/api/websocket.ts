@@ -1,6 +1,6 @@
 /**
- * The same changes over WebSocket, at the same path: one message for each. Browsers can send no header with it, so a token
- * may come as the second of two sub-protocols, `bearer` and the token.
+ * Streams a job's changes over a WebSocket, one message per change, at the same path as the server-sent events.
+ * Browsers cannot set headers on a WebSocket, so a client may pass its token as the subprotocols `['bearer', token]`.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Request } from 'express';
@@ -10,17 +10,17 @@ import { jsonReplacer, toJson } from './schemas.ts';
 import type { Upgrade } from './upgrade.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
-/** So that no proxy takes the connection for dead, and we learn when the other end is. */
+/** Interval of the pings that keep proxies from closing an idle connection and that detect dead clients. */
 const PING_MS = 25_000;
-/** Who takes nothing for so long is let go: what waits for him is kept in memory. */
+/** A client that reads nothing for this long is disconnected, because its unsent messages are buffered in memory. */
 const PATIENCE_MS = 30_000;
 
-/** RFC 6455, 7.4.1. */
+/** WebSocket close code for a server that shuts down (RFC 6455, 7.4.1). */
 const GOING_AWAY = 1001;
-/** For the other end to say goodbye. */
+/** Time that a client gets to complete the closing handshake before its connection is terminated. */
 const CLOSING_MS = 1000;
 
-/** The headers, with the token that came as a sub-protocol where they name no other. */
+/** Returns the headers with `Authorization` set to the bearer token from `Sec-WebSocket-Protocol`, if there is one. */
 export function withSubProtocol(headers: IncomingHttpHeaders): IncomingHttpHeaders {
   const [scheme, token] = (headers['sec-websocket-protocol'] ?? '').split(',').map((text) => text.trim());
   return scheme === 'bearer' && token !== undefined ? { ...headers, authorization: `Bearer ${token}` } : headers;
@@ -28,7 +28,7 @@ export function withSubProtocol(headers: IncomingHttpHeaders): IncomingHttpHeade
 
 export class JobSockets {
   readonly #manager: JobManager;
-  // Nothing that a client sends is of interest.
+  // Messages from clients are ignored, so a small `maxPayload` is enough.
   readonly #server = new WebSocketServer({
     noServer: true,
     maxPayload: 1024,
@@ -43,7 +43,7 @@ export class JobSockets {
     this.#server.handleUpgrade(request, socket, head, (client) => void this.#tell(id, client));
   }
 
-  /** Ends them all, and says that this is no end of their jobs. */
+  /** Closes all WebSockets with the code "going away", so that clients do not assume that their job has finished. */
   close(): void {
     for (const client of this.#server.clients) {
       client.close(GOING_AWAY);
@@ -83,7 +83,9 @@ function pinging(client: WebSocket): NodeJS.Timeout {
   }, PING_MS);
 }
 
-/** Settles when the connection has taken the text, so that never more than one waits. */
+/**
+ * Sends a message and resolves once it is written to the socket, so that at most one message is buffered per client.
+ */
 async function sent(client: WebSocket, text: string): Promise<void> {
   const timer = setTimeout(() => client.terminate(), PATIENCE_MS);
   try {

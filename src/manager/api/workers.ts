@@ -1,7 +1,7 @@
 /**
- * Who works, which tasks they know, and from which queues they take. Celeriac's workers are there by their leases, Python's
- * by their heartbeats: both are kept up while a worker is too busy to answer a question. What they know they are asked, and
- * it is remembered.
+ * Tracks the live workers, their registered tasks and their queues. celeriac workers are detected by their leases in
+ * Redis and Python workers by their heartbeats, both of which continue while a worker is too busy to reply to remote
+ * control. Tasks and queues are fetched with `inspect` and cached.
  */
 import { backlogOwner } from '../../broker/base/keys.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
@@ -12,12 +12,18 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { knownForAMoment, within } from './coalesced-inspect.ts';
 
-/** A worker that has told nothing for so long is gone. Python's solo pool is silent while it runs a task. */
+/**
+ * A worker with no heartbeat for this long counts as offline. It is generous because Python's solo pool sends none
+ * during a task.
+ */
 const SILENT_SECONDS = 60;
 const ASK_SECONDS = 0.8;
-/** On a slow line a question to all workers takes ten ways to Redis and back. */
+/**
+ * Overall timeout of a broadcast to all workers. It is long because a broadcast takes ten Redis round trips, possibly
+ * on a slow link.
+ */
 const PATIENCE_MS = 30_000;
-/** What workers know is asked anew after so long, while somebody wants to know. */
+/** Age at which the cached tasks and queues are refreshed the next time they are needed. */
 const FRESH_MS = 10_000;
 
 interface Learned {
@@ -29,13 +35,13 @@ export class Workers {
   readonly #app: Celeriac;
   readonly #broker: RedisPort;
   #receiver: EventReceiver | undefined;
-  /** When each node was last heard of, Unix seconds. */
+  /** Time of the last heartbeat by node name, in Unix seconds. */
   readonly #heard = new Map<string, number>();
-  /** By node. */
+  /** Registered tasks and consumed queues by node name. */
   readonly #learned = new Map<string, Learned>();
   #askedAt = -Infinity;
   #isStopping = false;
-  /** Names of the nodes that are there, Python's too. */
+  /** Returns the node names of all live workers, including Python workers. */
   readonly names: () => Promise<readonly string[]>;
   readonly #ask: () => Promise<void>;
 
@@ -46,12 +52,12 @@ export class Workers {
     this.#ask = knownForAMoment(() => this.#learn());
   }
 
-  /** Listens to heartbeats, until `stop`. */
+  /** Listens for worker heartbeats until `stop` is called. */
   start(): void {
     const hear = ({ hostname, local_received: at }: { readonly hostname: string; readonly local_received: number }) =>
       void this.#heard.set(hostname, at);
     const renew = (event: Parameters<typeof hear>[0]) => {
-      // One that started anew under its old name may know other tasks.
+      // A worker that restarted under the same name may have different tasks, so drop its cache entry.
       this.#learned.delete(event.hostname);
       hear(event);
     };
@@ -64,7 +70,7 @@ export class Workers {
       { routingKey: 'worker.#' },
     );
     this.#receiver.start().catch((error: unknown) => {
-      // A stop may come before Redis has answered.
+      // `stop` may be called before Redis has replied, and the resulting error is expected.
       if (!this.#isStopping) this.#app.logger.warn('Heartbeats of workers cannot be heard', { error });
     });
   }
@@ -74,19 +80,22 @@ export class Workers {
     await this.#receiver?.stop();
   }
 
-  /** Tasks that workers know. */
+  /** Returns the names of the tasks that are registered on any worker. */
   async tasks(): Promise<readonly string[]> {
     await this.#ask();
     return [...new Set([...this.#learned.values()].flatMap(({ tasks }) => [...tasks]))];
   }
 
-  /** Queues that workers take from, Python's too. */
+  /** Returns the queues that any celeriac or Python worker consumes. */
   async queues(): Promise<ReadonlySet<string>> {
     await this.#ask();
     return this.#learnedQueues();
   }
 
-  /** The same, at once where all that are there have told before: they are asked anew for the next time. */
+  /**
+   * Like `queues`, but if every live worker is already cached, returns the cached queues and refreshes them in the
+   * background.
+   */
   async latelyKnownQueues(): Promise<ReadonlySet<string>> {
     const asked = this.#ask();
     asked.catch(() => undefined);
@@ -99,7 +108,10 @@ export class Workers {
     return new Set([...this.#learned.values()].flatMap(({ queues }) => [...queues]));
   }
 
-  /** What is wrong with a job of this task; null where a living worker knows the task, or is too busy to tell. */
+  /**
+   * Returns a warning if no live worker can run this task. Returns null if a worker has registered the task, or if some
+   * worker has not replied and might have it.
+   */
   async doubtsOf(task: string): Promise<string | null> {
     const isKnown = (): boolean => [...this.#learned.values()].some(({ tasks }) => tasks.has(task));
     if (isKnown()) {
@@ -108,7 +120,7 @@ export class Workers {
     }
     await this.#ask();
     if (isKnown()) return null;
-    // As they are now: what one knows that has only just started, nobody has asked yet.
+    // Read the live workers again without the cache, because a worker that has just started has not been inspected yet.
     const there = await this.#there();
     const living = there.length > 0 ? there : await this.names();
     if (living.length === 0) return `no worker is there to run ${task}`;
@@ -126,7 +138,8 @@ export class Workers {
   async #find(): Promise<readonly string[]> {
     const found = await this.#there();
     if (found.length > 0) return found;
-    // One that sends no heartbeats, or has not yet since we listen.
+    // Fall back to a ping, which finds workers that have heartbeats disabled or have not sent one since we started
+    // listening.
     const answers = await within(PATIENCE_MS, this.#app.control.ping({ timeout: ASK_SECONDS }));
     return answers.flatMap((answer) => (isObjectNotArray(answer) ? Object.keys(answer) : [])).sort();
   }
@@ -146,7 +159,7 @@ export class Workers {
     const [[registered, consumed], living] = await Promise.all([within(PATIENCE_MS, asked), this.names()]);
     for (const [node, list] of Object.entries(registered ?? {})) {
       if (!Array.isArray(list)) continue;
-      // With a rate limit after the name, where there is one.
+      // `inspect registered` may append a rate limit to a task name, after a space. Keep only the name.
       const tasks = new Set(list.map((name) => name.split(' ')[0] ?? ''));
       const names = consumed?.[node]?.map(({ name }) => name).filter((name) => backlogOwner(name) === null);
       this.#learned.set(node, { tasks, queues: new Set(names ?? this.#learned.get(node)?.queues) });

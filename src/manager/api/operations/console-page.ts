@@ -1,10 +1,13 @@
-/** Serves the console (src/console), which the build puts beside this module. The page has no data, so it needs no login. */
+/**
+ * Serves the static files of the web console (src/console), which the build places next to this module. The files
+ * contain no data, so they need no authentication.
+ */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { Router, type Request, type Response } from 'express';
 
-/** From source, as in tests, the files are those of the last build. */
+/** Directory of the console's files. When running from source, as tests do, it points to the last build in `dist`. */
 const FOLDER = join(
   import.meta.dirname.replace(/([\\/])src(?=[\\/]manager[\\/]api[\\/]operations$)/u, '$1dist'),
   'console',
@@ -29,7 +32,8 @@ export function consoleRoutes(): Router {
     let content: ReturnType<typeof withCompressed> | undefined;
     router.get(path, async (request: Request, response: Response) => {
       const [asked = ''] = request.originalUrl.split('?');
-      // The page names its files and the API relative to its own path, so that it works under any prefix.
+      // Add the trailing slash. The page uses relative URLs for its assets and the API, so that it works under any path
+      // prefix.
       if (path === '/' && !asked.endsWith('/')) {
         response.redirect(308, `./${asked.slice(asked.lastIndexOf('/') + 1)}/`);
         return;

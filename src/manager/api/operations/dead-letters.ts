@@ -1,4 +1,4 @@
-/** `/dead-letters`: messages that could not run. */
+/** The `/dead-letters` routes, which list, requeue and discard messages that could not be processed. */
 import { z } from 'zod';
 import type { DeadLetter } from '../../../broker/admin/dead-letters.ts';
 import { readMessage } from '../../../broker/places/place.ts';
@@ -37,7 +37,7 @@ export const DEAD_LETTER_OPERATIONS = [
     output: z.object({ dead_letters: z.array(Letter), next_cursor: textOrNone }),
     async handle({ app, input }) {
       const letters: z.output<typeof Letter>[] = [];
-      // One at a time, since many are dead letters because they are too large.
+      // Load the messages one at a time to limit memory use, since many were dead-lettered for being too large.
       for await (const letter of app.deadLetters.each({ ...input, limit: input.limit + 1 }))
         letters.push(documentOf(letter, app.config));
       const page = letters.slice(0, input.limit);
@@ -56,7 +56,8 @@ export const DEAD_LETTER_OPERATIONS = [
       for (const id of input.ids) {
         const letter = await deadLetters.get(id);
         if (letter === null) continue;
-        // A message without a readable name may be any task.
+        // A message without a readable task name could be any task, so the empty name requires permission for all
+        // tasks.
         maySend(letter.taskName ?? '');
         ids.push(letter.id);
       }
@@ -87,7 +88,10 @@ function documentOf(
   };
 }
 
-/** Never the body: its secrets would be in base64, where they cannot be hidden. */
+/**
+ * Returns a preview of a message: its `argsrepr` and `kwargsrepr` headers, or else the start of the raw message. The
+ * body is never included, because secrets in base64 cannot be masked.
+ */
 function shownOf(raw: string): string {
   const { argsrepr, kwargsrepr } = readMessage(raw)?.envelope.headers ?? {};
   if (typeof argsrepr === 'string' && typeof kwargsrepr === 'string') return `${argsrepr} ${kwargsrepr}`;

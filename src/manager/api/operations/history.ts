@@ -1,4 +1,4 @@
-/** `/history`: past tasks of all workers, and what an admin does with them. */
+/** The `/history` routes, which query the recorded tasks of all workers and let admins rerun or revoke them. */
 import { z } from 'zod';
 import type { Celeriac } from '../../../client/app.ts';
 import { taskDocument } from '../../../client/history/task-document.ts';
@@ -10,7 +10,7 @@ import { READY_STATES } from '../../../protocol/states.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
 import { counted, Done, isoTime, Nothing, operation, textOrNone } from './operation.ts';
 
-/** A request changes at most so many tasks, so that it ends before a proxy's time-out. */
+/** Maximum number of tasks that one request can rerun or revoke, so that it finishes before a proxy times out. */
 const MOST_CHANGED = 5000;
 
 const text = z.string().min(1).max(1000).optional();
@@ -163,7 +163,7 @@ export const HISTORY_OPERATIONS = [
       if ((args ?? kwargs) !== undefined && choice.ids?.length !== 1)
         throw new InputError('args and kwargs go with one id');
       const ids = await chosen(app, choice, (taskState) => taskState === 'FAILURE');
-      // Of several tasks, one that may not be sent does not stop the others.
+      // In a bulk rerun, a forbidden task is reported as rejected and does not fail the whole request.
       const check = (name: string): void => {
         try {
           maySend(name);
@@ -194,7 +194,10 @@ export const HISTORY_OPERATIONS = [
   }),
 ];
 
-/** @param isMeant - which of the tasks that match a filter the request is about. @returns the oldest first */
+/**
+ * Returns the ids of the tasks that the request selects. Tasks selected by a filter are sorted oldest first.
+ * @param isMeant - returns true for the task states that the operation applies to. Only used with a filter.
+ */
 async function chosen(
   { history }: Celeriac,
   { ids, filter }: z.output<typeof Choice>,
@@ -219,7 +222,7 @@ function filterOf({ since, until, ...rest }: z.output<typeof Filter>): TaskFilte
 function momentOf(path: string, given: string | undefined): Date | undefined {
   if (given === undefined) return undefined;
   const age = quantityIn(given, 'seconds');
-  // The plus of an offset that was not escaped arrives as a blank.
+  // An unescaped `+` in the UTC offset is decoded as a space in a query string, so restore it.
   const atMs =
     age === undefined ? parseIso8601(given.replace(/ (?=\d\d:\d\d$)/u, '+'))?.epochMs : Date.now() - age * 1000;
   if (atMs !== undefined) return new Date(atMs);

@@ -1,6 +1,6 @@
 /**
- * A route for operators, declared once. The router, the check of rights, the audit entry and the OpenAPI document all come
- * from this declaration: GET is for admins and viewers, POST for admins.
+ * Declarative definition of an operator route. The router, the permission check, the audit entry and the OpenAPI
+ * document are all derived from it. GET routes are for admins and viewers, and POST routes are for admins only.
  */
 import { z } from 'zod';
 import type { Celeriac } from '../../../client/app.ts';
@@ -12,25 +12,25 @@ export interface Finding {
 
 export interface Call<Input> {
   readonly app: Celeriac;
-  /** The path's `{id}`; empty if it has none. */
+  /** The `{id}` path parameter, or an empty string if the path has none. */
   readonly id: string;
-  /** The query of a GET, or the body of a POST. */
+  /** The validated query of a GET request, or the validated body of a POST request. */
   readonly input: Input;
-  /** Throws unless `celeriac_manager_tasks` lets the caller send this task. */
+  /** Throws unless the setting `celeriac_manager_tasks` allows the caller to send this task. */
   readonly maySend: (taskName: string) => void;
-  /** The checks of `celeriac doctor`, which belongs to a higher layer. */
+  /** Runs the checks of `celeriac doctor`. It is injected because the manager must not import the CLI. */
   readonly examine: () => Promise<readonly Finding[]>;
 }
 
 export interface Operation<Input extends z.ZodObject = z.ZodObject, Output extends z.ZodType = z.ZodType> {
   readonly id: string;
   readonly method: 'get' | 'post';
-  /** Below /api/v1, as OpenAPI writes it. */
+  /** Path relative to /api/v1, in OpenAPI syntax, such as `/history/tasks/{id}`. */
   readonly path: string;
   readonly summary: string;
   readonly input: Input;
   readonly output: Output;
-  /** Null: there is nothing of this id. */
+  /** Returns the response body, or null to respond with 404 because the id was not found. */
   handle(call: Call<z.output<Input>>): Promise<Immutable<z.output<Output>> | null>;
 }
 

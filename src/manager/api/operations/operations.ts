@@ -1,4 +1,4 @@
-/** All routes for operators. */
+/** The list of all operator routes: history, queues and workers, dead letters, and schedules. */
 import { CLUSTER_OPERATIONS } from './queues-and-workers.ts';
 import { DEAD_LETTER_OPERATIONS } from './dead-letters.ts';
 import { HISTORY_OPERATIONS } from './history.ts';

@@ -1,4 +1,7 @@
-/** `/cluster`: queues, limits and workers of both languages, and the warnings of `celeriac doctor`. */
+/**
+ * The `/cluster` routes, which manage queues, limits and workers (celeriac and Python), and list the warnings of
+ * `celeriac doctor`.
+ */
 import { z } from 'zod';
 import { backlogOwner } from '../../../broker/base/keys.ts';
 import type { Celeriac } from '../../../client/app.ts';
@@ -9,7 +12,7 @@ import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import { counted, Done, Nothing, operation, textOrNone } from './operation.ts';
 
-/** Seconds that workers have to answer a question, and to confirm a change. */
+/** Timeouts in seconds for workers to reply to an inspect command and, below, to confirm a change. */
 const ASK = 1;
 const CONFIRM = 5;
 
@@ -90,7 +93,7 @@ export const CLUSTER_OPERATIONS = [
     input: Nothing,
     output: Done,
     async handle({ app, id }) {
-      // The name becomes a key, so it must be that of a queue.
+      // The name is used as a Redis key, so check that it is a known queue before deleting anything.
       if (!(await app.control.listQueues({ timeout: ASK })).some(({ name }) => name === id)) return null;
       const count = await app.control.purge({ queues: [id] });
       return { message: `${counted(count, 'message')} deleted from ${id}.` };
@@ -134,7 +137,7 @@ export const CLUSTER_OPERATIONS = [
       const answers = [...(await ask(app, 'limit', { name: id, ...input })).values()].filter(isObjectNotArray);
       const done = answers.map(({ ok }) => textOrNull(ok)).find((ok) => ok !== null);
       if (done !== undefined) return { message: `Changed ${done}.` };
-      // Python workers do not know the command.
+      // Ignore replies from Python workers, which do not know the `limit` command and report a KeyError.
       const reason = answers.map(({ error }) => String(error)).find((error) => !error.includes('KeyError'));
       throw new InputError(reason ?? 'no celeriac worker has answered, and only a worker can change a limit');
     },
@@ -193,7 +196,10 @@ export const CLUSTER_OPERATIONS = [
   }),
 ];
 
-/** The answers by node. They come from any program, so each reader checks their shape. */
+/**
+ * Broadcasts a remote control command and returns the replies by node name. Any program can reply, so callers must
+ * validate them.
+ */
 async function ask(app: Celeriac, command: string, args: Record<string, unknown> = {}): Promise<Map<string, unknown>> {
   const replies = await app.control.broadcast(command, args, { reply: true, timeout: ASK });
   return new Map(replies.flatMap((reply) => Object.entries(reply)));
@@ -213,7 +219,10 @@ function isLimit(entry: [string, unknown]): entry is [string, LimitFigures] {
   return isObjectNotArray(figures) && isObjectNotArray(figures['running']) && isObjectNotArray(figures['waiting']);
 }
 
-/** Workers of the same queues report the same waiting tasks, so the largest report counts. */
+/**
+ * Merges the workers' reports about one limit. Workers on the same queues report the same waiting tasks, so this takes
+ * the maximum for each key instead of the sum.
+ */
 function limitOf(name: string, reports: readonly LimitFigures[]): z.output<typeof Limit> {
   const keys = [
     ...new Set(reports.flatMap(({ running, waiting }) => [...Object.keys(running), ...Object.keys(waiting)])),

@@ -1,4 +1,4 @@
-/** Serves the declared operations. */
+/** Builds the Express router for `/me` and for the routes declared in `OPERATIONS`. */
 import { Router, type Request } from 'express';
 import { cutText } from '../../../util/values/cut-text.ts';
 import { pathId, principalOf, queryOf, type ApiContext } from '../context.ts';
@@ -43,7 +43,7 @@ async function change(context: ApiContext, operation: Operation, request: Reques
   mustBeAdmin(principalOf(request), 'this change');
   const input = read(operation.input, request.body ?? {}, 'the body');
   const body = await perform(context, operation, request, input);
-  // The audit has no arguments of tasks.
+  // Keep task arguments out of the audit log.
   const { args: _args, kwargs: _kwargs, ...told } = input;
   const detail = `${pathId(request)} ${JSON.stringify(told)} ${String((body as { message?: unknown }).message)}`;
   return { jobId: null, detail: cutText(detail.trim(), 2000), reply: { body } };

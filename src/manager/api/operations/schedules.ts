@@ -1,4 +1,7 @@
-/** `/schedules`: periodic tasks, from redbeat's Redis or from the app's settings. */
+/**
+ * The `/schedules` routes for periodic tasks, which are read from RedBeat's entries in Redis or from the app's
+ * settings.
+ */
 import { z } from 'zod';
 import { listEntries, runEntryNow, setEntryEnabled } from '../../../beat/overview.ts';
 import { Done, isoTime, Nothing, operation, textOrNone } from './operation.ts';
