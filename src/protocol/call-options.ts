@@ -1,4 +1,4 @@
-/** What the options of a call must be, wherever they stand: in a call, in a signature, in an entry of the beat. */
+/** Validates the options of a task call, whether they come from a direct call, a signature or a beat schedule entry. */
 import { numberIn, quantityIn } from '../config/env-values.ts';
 import { EncodeError } from '../errors.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
@@ -19,7 +19,7 @@ const NUMBER: Kind = { expected: 'a number', fits: isNumber };
 const SECONDS: Kind = { expected: 'a number of seconds', fits: isNumber };
 const TEXT: Kind = { expected: 'a text', fits: (value) => typeof value === 'string' };
 
-/** Others are checked by what reads them. */
+/** Expected type of each option that is validated here. All other options are validated by the code that uses them. */
 const KINDS = {
   countdown: SECONDS,
   eta: { expected: 'a Date, or a time in ISO 8601', fits: isMoment },
@@ -41,9 +41,10 @@ export type CheckedOption = keyof typeof KINDS;
 const CHECKED = Object.keys(KINDS) as CheckedOption[];
 
 /**
- * The options, with numbers for texts that are numbers, which Python's workers could not count with.
+ * Validates the options and returns them with numeric strings converted to numbers, because Python workers cannot do
+ * arithmetic on strings.
  *
- * @throws EncodeError for a value that no worker could read.
+ * @throws EncodeError if an option has a value that no worker could read.
  */
 export function checkedOptions<Options extends object>(options: Options): Options {
   let checked = options;

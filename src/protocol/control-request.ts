@@ -1,4 +1,4 @@
-/** A command for workers' mailboxes, as kombu sends one: kombu/pidbox.py Mailbox._publish, 5.6. */
+/** Encodes a remote control command for the workers' pidbox. Counterpart: Mailbox._publish in kombu/pidbox.py, 5.6. */
 import { randomUUID } from 'node:crypto';
 import type { Envelope } from './envelope.ts';
 import { encodePayload, type EncodedPayload } from './serializers/serializers.ts';
@@ -9,12 +9,15 @@ export interface ControlRequest {
   readonly destination: readonly string[] | null;
   readonly pattern: string | null;
   readonly matcher: string | null;
-  /** Both where an answer is wanted. */
+  /** `ticket` and `reply_to` are set only if the caller wants a reply. */
   readonly ticket?: string;
   readonly reply_to?: { readonly exchange: string; readonly routing_key: string };
 }
 
-/** @param timeoutSeconds - after which nobody waits for an answer any more; 0: never. */
+/**
+ * Builds the message for a remote control command. `timeoutSeconds` is how long the sender waits for replies. It
+ * determines the `expires` header, and 0 means that the command never expires.
+ */
 export function encodeControlRequest(
   request: ControlRequest,
   options: {
@@ -41,7 +44,10 @@ export function encodeControlRequest(
   };
 }
 
-/** As the setting says, or as JSON where it names a serializer that the app has not registered: all workers read JSON. */
+/**
+ * Serializes the request with the configured serializer. Falls back to JSON, which all workers accept, if that fails,
+ * for example because the app has not registered the serializer.
+ */
 function encoded(request: ControlRequest, serializer: string): EncodedPayload {
   try {
     return encodePayload(request, serializer);

@@ -1,6 +1,7 @@
 /**
- * What a message tells of processes that died with its task, so that a task that kills them is found out. It stands in
- * `properties.delivery_info`: every restore keeps what is there, and no retry copies it. Celery and kombu do not read it.
+ * Records in a message how often a process died while holding it, so that a task that crashes workers can be
+ * identified. The record is stored in `properties.delivery_info`, because a redelivery preserves that field and a retry
+ * does not copy it. Celery and kombu ignore the record.
  *
  *   "celeriac_crashes": {"among": 1, "suspects": 40, "alone": ["0190..."]}
  */
@@ -10,20 +11,22 @@ import { isObjectAt, lastMember, scanMembers } from './serializers/json-scan.ts'
 import { markRedelivered } from './redelivery.ts';
 
 export interface Crashes {
-  /** How many processes died that held this message among others. */
+  /** Number of processes that died while holding this message together with other messages. */
   readonly among: number;
-  /** How many messages the last death may have been due to. */
+  /** Number of messages that could have caused the most recent crash. */
   readonly suspects: number;
-  /** The processes that died while this task was all that ran there: a worker's instance, or the pid of a pool's process. */
+  /**
+   * The processes that died while running only this task. Each is a worker's instance id or the pid of a pool process.
+   */
   readonly alone: readonly string[];
 }
 
-/** Null: it is suspected of nothing, and nothing stands in the message. */
+/** Computes a message's new crash record from its current one. Null means that the message has no crash record. */
 export type ChangeCrashes = (before: Crashes | null) => Crashes | null;
 
 const FIELD = 'celeriac_crashes';
 
-/** @param properties - of an envelope. @returns null where it tells of no crash, or of none that can be read. */
+/** Returns the crash record in a message's `properties`, or null if it is missing or malformed. */
 export function readCrashes(properties: Readonly<Record<string, unknown>>): Crashes | null {
   const info = properties['delivery_info'] as Readonly<Record<string, unknown>> | null | undefined;
   const told = info?.[FIELD];
@@ -31,8 +34,9 @@ export function readCrashes(properties: Readonly<Record<string, unknown>>): Cras
 }
 
 /**
- * Changes what the text of a message tells. Every other character stays.
- * @param raw JSON text of an envelope with `delivery_info`, as markRedelivered leaves one; or its bytes read as latin1
+ * Updates the crash record in a serialized message and leaves all other characters unchanged.
+ * @param raw the envelope's JSON (or its bytes read as latin1). It must have `delivery_info`, which `markRedelivered`
+ * ensures.
  */
 export function changeCrashes(raw: string, change: ChangeCrashes): string {
   const properties = objectIn(raw, 0, 'properties');
@@ -47,19 +51,24 @@ export function changeCrashes(raw: string, change: ChangeCrashes): string {
   return apply(raw, { start: told.valueStart, end: told.valueEnd, text });
 }
 
-/** One more process has died with the message, which was one of so many that may have killed it. */
+/**
+ * Returns the crash record with one more crash added. `suspects` is the number of messages that could have caused it.
+ */
 export function diedWith(before: Crashes | null, process: string, suspects: number): Crashes {
   const { among, alone } = before ?? { among: 0, alone: [] };
   return suspects === 1 ? { among, suspects, alone: [...alone, process] } : { among: among + 1, suspects, alone };
 }
 
-/** As markRedelivered. @param crashes - what the message is to tell from now on. @defaultValue what it tells already */
+/**
+ * Marks a message as redelivered, like `markRedelivered`, and optionally updates its crash record.
+ * @param crashes - the new crash record. @defaultValue the existing record
+ */
 export function markReturned(raw: string, crashes?: Crashes): string {
   const marked = markRedelivered(raw);
   return crashes === undefined ? marked : changeCrashes(marked, () => crashes);
 }
 
-/** Where an object begins that is a member of the one at `start`. */
+/** Returns the offset of the object-valued member `name` in the JSON object that begins at `start`, or undefined. */
 function objectIn(raw: string, start: number, name: string): number | undefined {
   const member = lastMember(raw, scanMembers(raw, start).members, name);
   return member !== undefined && isObjectAt(raw, member.valueStart) ? member.valueStart : undefined;
@@ -69,7 +78,7 @@ function parse(json: string): Crashes | null {
   try {
     return crashesOf(JSON.parse(json));
   } catch {
-    // Python's NaN, where somebody else wrote this.
+    // Another program may have written a value that is not standard JSON, such as Python's NaN.
     return null;
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Kombu's Redis JSON: one text a message, its body encoded inside. The body stays as it came until somebody asks.
+ * Reads and writes the envelope, which is kombu's JSON format for a message in Redis. The body is embedded as an
+ * encoded string and is decoded only on demand.
  * Counterpart: kombu/transport/virtual/base.py (Message, prepare_message, decode_body), 5.6.2.
- * `headers` and `properties` are the parsed objects themselves, not copies: whoever changes them changes the envelope.
+ * `headers` and `properties` are the parsed objects, not copies, so mutating them changes the envelope.
  */
 import { DecodeError } from '../errors.ts';
 import { decodeBase64 } from './values/bytes.ts';
@@ -11,9 +12,9 @@ import { decodePayload } from './serializers/serializers.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 
 export interface Envelope {
-  /** The payload, encoded as `properties.body_encoding` says. */
+  /** The payload, in the encoding named by `properties.body_encoding`. */
   body: string;
-  /** MIME type of the payload; null is taken for raw bytes. */
+  /** MIME type of the payload. Null means raw bytes. */
   contentType: string | null;
   /** Character set of the payload, or `binary`. */
   contentEncoding: string | null;
@@ -24,13 +25,13 @@ export interface Envelope {
 export interface ReadBodyOptions {
   /** Content types that may be decoded. */
   accept: ReadonlySet<string>;
-  /** Longest body to decompress to, in bytes. */
+  /** Maximum size of the body after decompression, in bytes. */
   maxBytes: number;
 }
 
 /**
- * Reads the text of a message. Missing headers are read as none, as kombu reads them.
- * @throws DecodeError when it is no JSON, or no envelope that names its body, its properties and its delivery tag
+ * Parses a serialized message. Missing headers are treated as empty, as in kombu.
+ * @throws DecodeError if the input is not JSON, or lacks a body, properties or a delivery tag.
  */
 export function decodeEnvelope(raw: string): Envelope {
   const message = loads(raw);
@@ -59,8 +60,8 @@ export function decodeEnvelope(raw: string): Envelope {
 }
 
 /**
- * The text Python would publish, byte for byte: its key order, ASCII only.
- * @throws EncodeError when a header or property is no data
+ * Serializes an envelope byte for byte as Python would, with the same key order and only ASCII characters.
+ * @throws EncodeError if a header or property cannot be serialized.
  */
 export function encodeEnvelope(envelope: Envelope): string {
   return dumps({
@@ -73,8 +74,8 @@ export function encodeEnvelope(envelope: Envelope): string {
 }
 
 /**
- * The payload as bytes: what was serialised, perhaps compressed.
- * @throws DecodeError when the encoding is unknown or the body is not in it
+ * Returns the body as bytes, still serialized and possibly compressed.
+ * @throws DecodeError if the body encoding is unknown or the body is not valid in that encoding.
  */
 export function bodyBytes(envelope: Envelope): Buffer {
   const encoding = envelope.properties['body_encoding'];
@@ -84,9 +85,9 @@ export function bodyBytes(envelope: Envelope): Buffer {
 }
 
 /**
- * The payload as a value: decoded, decompressed, deserialised. A promise only where the decompressor needs one.
- * @throws DecodeError when one of the three fails (rejects with it, where a promise is returned)
- * @throws ContentDisallowedError when the content type is not to be decoded
+ * Decodes, decompresses and deserializes the body. Returns a promise only if the decompressor is asynchronous.
+ * @throws DecodeError if any of these steps fails. If a promise is returned, it rejects instead.
+ * @throws ContentDisallowedError if the content type is not in `options.accept`.
  */
 export function readBody(envelope: Envelope, options: ReadBodyOptions): unknown {
   const { contentType, contentEncoding } = envelope;
@@ -98,12 +99,15 @@ export function readBody(envelope: Envelope, options: ReadBodyOptions): unknown 
   return Buffer.isBuffer(data) ? decode(data) : data.then(decode);
 }
 
-/** Whether the body is the payload itself. */
+/** True if the body is plain text that needs no base64 decoding. */
 function isText(encoding: unknown): boolean {
   return !encoding || (typeof encoding === 'string' && encoding.toLowerCase() === 'utf-8');
 }
 
-/** Node skips what is no base64 and takes `-_` for `+/`; Python does not. The exact length tells that nothing was. */
+/**
+ * Decodes base64 like Python. Unlike Python, Node.js skips invalid characters and accepts `-_` for `+/`. Its result is
+ * therefore used only if it has exactly the expected length and the input contains neither `-` nor `_`.
+ */
 function base64Bytes(body: string): Buffer {
   const bytes = Buffer.from(body, 'base64');
   const padding = body.endsWith('==') ? 2 : body.endsWith('=') ? 1 : 0;

@@ -1,7 +1,8 @@
 /**
- * Exceptions between JavaScript and the three fields Celery stores: {exc_type, exc_message, exc_module}.
+ * Converts between JavaScript errors and the three fields in which Celery stores an exception: `exc_type`,
+ * `exc_message` and `exc_module`.
  * Counterpart: prepare_exception and exception_to_python in celery/backends/base.py, 5.6.3.
- * Differs from Celery: reading never imports or calls what a message names; only registered classes are constructed.
+ * Differs from Celery: a class named in a message is never imported or called. Only registered classes are constructed.
  */
 import { DecodeError } from '../errors.ts';
 import { identifyError, isErrorLike, moduleOfPythonClass } from './values/error-identity.ts';
@@ -9,22 +10,28 @@ import { dumps } from './serializers/json.ts';
 import { callRepr, pyRepr, Tuple } from './values/python-repr.ts';
 import { oneForAllCopies } from '../util/values/global-singleton.ts';
 
-/** An exception on the wire. Without `exc_type` Python's reader fails. */
+/**
+ * An exception in Celery's serialized format. `exc_type` is required, because Python cannot read the exception without
+ * it.
+ */
 export interface WireException {
-  /** Qualified class name: `ValueError`, `Outer.InnerError`. */
+  /** Qualified class name, such as `ValueError` or `Outer.InnerError`. */
   exc_type: string;
-  /** The constructor's arguments. */
+  /** Arguments of the exception's constructor. */
   exc_message: readonly unknown[];
   exc_module: string | null;
 }
 
-/** Thrown by task code to choose what Python sees: class, arguments and module. */
+/** Throw this from a task to control the exception that Python clients see: its class, arguments and module. */
 export class PythonError extends Error {
   readonly excType: string;
   readonly excArgs: readonly unknown[];
   readonly excModule: string | null;
 
-  /** @param options.module where Python finds the class. @defaultValue `builtins` for Python's built-in exceptions */
+  /**
+   * @param options.module the Python module that defines the class. @defaultValue `builtins` for Python's built-in
+   * exceptions
+   */
   constructor(
     excType: string,
     args: readonly unknown[] = [],
@@ -40,15 +47,24 @@ export class PythonError extends Error {
 
 const IS_TASK_ERROR = Symbol.for('celeriac.taskError');
 
-/** Errors made of a registered class instead of TaskError; `instanceof TaskError` is true of them too. */
+/**
+ * Task errors that were restored as a registered class. They are tracked so that `instanceof TaskError` is true for
+ * them too.
+ */
 const restored = oneForAllCopies('restoredErrors', () => new WeakSet<object>());
 
-/** A task failed elsewhere. Thrown again by a task, it is stored under the same three fields. */
+/**
+ * The error of a task that failed on a worker. If another task rethrows it, the original type, arguments and module are
+ * stored.
+ */
 export class TaskError extends Error {
   readonly excType: string;
   readonly excMessage: readonly unknown[];
   readonly excModule: string | null;
-  /** Python's traceback, or what another worker made of its own; free text. */
+  /**
+   * The traceback from the worker that ran the task, as free-form text. It can be a Python traceback or a JavaScript
+   * stack.
+   */
   readonly traceback: string | null;
 
   constructor(exception: WireException, traceback: string | null = null) {
@@ -65,7 +81,7 @@ export class TaskError extends Error {
     return this.excMessage;
   }
 
-  /** By which other copies of the package in this process know it. */
+  /** Brand that lets other copies of this package in the same process recognize a `TaskError`. */
   get [IS_TASK_ERROR](): true {
     return true;
   }
@@ -80,24 +96,32 @@ export class TaskError extends Error {
 
 export type ErrorClass = abstract new (...args: never[]) => Error;
 
-/** Which JavaScript class stands for which Python class, so that `instanceof` tells remote failures apart. */
+/**
+ * Maps Python exception classes to JavaScript error classes, so that callers can distinguish task failures with
+ * `instanceof`.
+ */
 export class ErrorRegistry {
   readonly #classes = new Map<string, ErrorClass>();
   readonly #showsTracebacks: () => boolean;
 
-  /** @param showsTracebacks whether errors carry the remote traceback in their stack, beside `traceback`. */
+  /** @param showsTracebacks returns true if the remote traceback should also be appended to each error's `stack`. */
   constructor(showsTracebacks: () => boolean = () => false) {
     this.#showsTracebacks = showsTracebacks;
   }
 
-  /** @param path module and qualified name, `proj.errors.NotFound`; the bare name where the module is null */
+  /**
+   * Registers the JavaScript class to use for a Python exception class.
+   * @param path module and qualified name, such as `proj.errors.NotFound`. Use the name alone if the exception has no
+   * module.
+   */
   register(path: string, errorClass: ErrorClass): void {
     this.#classes.set(path, errorClass);
   }
 
   /**
-   * The error to throw for a stored exception: of the registered class, constructed with the stored arguments, or a
-   * plain TaskError where none is registered or its constructor throws. Either way it has TaskError's four fields.
+   * Converts a stored exception to an error. Constructs the registered class with the stored arguments, or a plain
+   * `TaskError` if no class is registered or its constructor throws. In both cases the error has the fields of
+   * `TaskError`.
    */
   restore(exception: WireException, traceback: string | null = null): TaskError {
     const error = this.#restore(exception, traceback);
@@ -125,7 +149,7 @@ export class ErrorRegistry {
         restored.add(error);
         return error as TaskError;
       } catch {
-        // A constructor that does not take these arguments: as Celery does, fall back to the general error.
+        // The constructor rejected these arguments. Fall back to the generic error, as Celery does.
       }
     }
     return new TaskError(exception, traceback);
@@ -133,9 +157,9 @@ export class ErrorRegistry {
 }
 
 /**
- * What to store for whatever a task threw. Arguments that cannot be serialised are replaced by their repr, one by one;
- * an error among them always is.
- * @param encode tries to serialise one argument, throws where it cannot. @defaultValue kombu's JSON
+ * Converts any value that a task threw to Celery's exception format. Each argument that is an error or cannot be
+ * serialized is replaced by its Python repr.
+ * @param encode serializes one argument, and throws if it cannot. @defaultValue kombu's JSON
  */
 export function toWireException(thrown: unknown, encode: (value: unknown) => unknown = dumps): WireException {
   const { excType, excModule, excArgs } = identifyError(thrown);
@@ -146,7 +170,7 @@ export function toWireException(thrown: unknown, encode: (value: unknown) => unk
   };
 }
 
-/** The argument, or its repr where it cannot be serialised. */
+/** Returns an exception argument unchanged, or its Python repr if it is an error or cannot be serialized. */
 export function storable(arg: unknown, encode: (value: unknown) => unknown): unknown {
   if (isErrorLike(arg)) return pyRepr(arg);
   try {
@@ -158,9 +182,10 @@ export function storable(arg: unknown, encode: (value: unknown) => unknown): unk
 }
 
 /**
- * Reads a stored exception. A message that is no array, as old writers stored it, becomes the only argument.
- * @returns null for null and the empty object, which Celery reads as None (RETRY without an exception)
- * @throws DecodeError when it is something else than an exception
+ * Parses a stored exception. If `exc_message` is not an array, as written by old versions, it becomes the only
+ * argument.
+ * @returns null for null and the empty object, which Celery reads as None (a RETRY without an exception).
+ * @throws DecodeError if the value is not an exception.
  */
 export function readWireException(stored: unknown): WireException | null {
   if (stored === null || stored === undefined) return null;
@@ -176,12 +201,12 @@ export function readWireException(stored: unknown): WireException | null {
   };
 }
 
-/** As Python's repr prints the exception: `ValueError('a', 1)`. For events and chord errors. */
+/** Formats an exception like Python's `repr`, such as `ValueError('a', 1)`. Used in events and chord errors. */
 export function exceptionRepr(exception: WireException): string {
   return callRepr(exception.exc_type.slice(exception.exc_type.lastIndexOf('.') + 1), exception.exc_message);
 }
 
-/** As Python's str prints an exception with these arguments. */
+/** Returns what Python's `str()` returns for an exception with these arguments. */
 export function pyStr(args: readonly unknown[]): string {
   const [only] = args;
   if (args.length === 0) return '';

@@ -1,48 +1,55 @@
 /**
- * Names of workers and clients: `celery@host`, and the %-abbreviations of -n, --logfile and --pidfile.
- * Counterpart: celery/utils/nodenames.py, 5.6.3. Host name and pid come in as arguments: this layer asks nobody.
+ * Node names of workers and clients, such as `celery@host`, and the `%` placeholders in -n, --logfile and --pidfile.
+ * Counterpart: celery/utils/nodenames.py, 5.6.3. The host name and pid are parameters, because the protocol layer does
+ * no I/O.
  */
 import { ConfigError } from '../errors.ts';
 
 const NODENAME_SEPARATOR = '@';
 const DEFAULT_NODENAME = 'celery';
 
-/** `nodename('w1', 'h.example.com')` is `w1@h.example.com`. */
+/** Joins a name and a host. For example, `nodename('w1', 'h.example.com')` returns `w1@h.example.com`. */
 export function nodename(name: string, host: string): string {
   return `${name}${NODENAME_SEPARATOR}${host}`;
 }
 
-/** Name of a process that is no worker, as in the `origin` header: `gen<pid>@<host>`. */
+/** Returns `gen<pid>@<host>`, the node name of a process that is not a worker. It is used in the `origin` header. */
 export function anonNodename(pid: number, host: string, prefix = 'gen'): string {
   return nodename(`${prefix}${String(pid)}`, host);
 }
 
-/** Splits at the first `@`; without one the whole is the host and the name is null. */
+/** Splits a node name at the first `@`. If there is no `@`, the whole string is the host and the name is null. */
 export function nodesplit(node: string): { name: string | null; host: string } {
   const at = node.indexOf(NODENAME_SEPARATOR);
   return at < 0 ? { name: null, host: node } : { name: node.slice(0, at), host: node.slice(at + 1) };
 }
 
-/** Fills what is missing of a node name: `''` and `@` give `celery@<host>`, `w1@` gives `w1@<host>`, `h` gives `celery@h`. */
+/**
+ * Fills in the missing parts of a node name. `''` and `@` become `celery@<host>`, `w1@` becomes `w1@<host>`, and `h`
+ * becomes `celery@h`.
+ */
 export function defaultNodename(node: string | null | undefined, host: string, name = DEFAULT_NODENAME): string {
   const given = nodesplit(node ?? '');
   return nodename(given.name || name, given.host || host);
 }
 
 export interface HostFormat {
-  /** Full host name: `%h`; what stands behind its first dot is `%d`. */
+  /** Full host name, substituted for `%h`. The part after the first dot is substituted for `%d`. */
   host: string;
-  /** `%n`; the host's first label when absent. */
+  /** Substituted for `%n`. Defaults to the part of the host name before the first dot. */
   name?: string;
-  /** `%p`, the full node name; unknown where absent. */
+  /** Full node name, substituted for `%p`. If it is absent, `%p` is an error. */
   node?: string;
-  /** Index of the pool process: `%i`, and `%I` with a dash before it. 0 or absent in the main process. */
+  /**
+   * Index of the pool process, substituted for `%i`, and with a leading dash for `%I`. It is 0 or absent in the main
+   * process.
+   */
   processIndex?: number;
 }
 
 /**
- * Expands `%h %n %d %i %I %p`. `%%` is left as it is, as Celery leaves it.
- * @throws ConfigError for any other letter, as Celery does.
+ * Expands the placeholders `%h %n %d %i %I %p`. `%%` is left unchanged, as in Celery.
+ * @throws ConfigError for any other placeholder, which Celery also rejects.
  */
 export function hostFormat(template: string, format: HostFormat): string {
   const dot = format.host.indexOf('.');
@@ -64,13 +71,16 @@ export function hostFormat(template: string, format: HostFormat): string {
   });
 }
 
-/** Expands a template for a worker: `nodeFormat('%n%I.log', 'w1@host', 2)` is `w1-2.log`. */
+/** Expands the placeholders for a worker. For example, `nodeFormat('%n%I.log', 'w1@host', 2)` returns `w1-2.log`. */
 export function nodeFormat(template: string, node: string, processIndex = 0): string {
   const { name, host } = nodesplit(node);
   return hostFormat(template, { host, name: name || DEFAULT_NODENAME, node, processIndex });
 }
 
-/** The node name a worker, or a beat, takes from its -n option: defaults filled in, then abbreviations expanded. */
+/**
+ * Returns the node name of a worker or beat for its -n option. Fills in the defaults first and then expands the
+ * placeholders.
+ */
 export function workerNodename(option: string | null | undefined, host: string, defaultName?: string): string {
   return hostFormat(defaultNodename(option, host, defaultName), { host });
 }

@@ -1,15 +1,17 @@
 /**
- * Sends a message on to another broker: a delivery tag of its own there, and names as they are called there. All other text
- * stays as its producer wrote it. Counterpart: celery/contrib/migrate.py republish, 5.6.3, which decodes and encodes anew.
+ * Rewrites a message for migration to another broker, with a new delivery tag and the exchange and routing key used
+ * there. The rest of the JSON stays exactly as the producer wrote it. Counterpart: republish in
+ * celery/contrib/migrate.py, 5.6.3, which decodes and re-encodes the message.
  */
 import { DecodeError } from '../errors.ts';
 import { isObjectAt, isStringAt, lastMember, scanMembers, type MemberSpan } from './serializers/json-scan.ts';
 import { asciiString, parseLatin1String } from './redelivery.ts';
 
 /**
- * @param raw JSON text of an envelope, as its bytes read as latin1
- * @param renamed what exchanges and routing keys are called from now on; those it lacks keep their names
- * @throws DecodeError where there are no properties
+ * Returns the message with its delivery tag replaced and its exchange and routing key renamed.
+ * @param raw the bytes of the envelope's JSON, read as latin1.
+ * @param renamed maps old exchange names and routing keys to new ones. Names that are not in the map stay unchanged.
+ * @throws DecodeError if `properties` or `properties.delivery_info` is not an object.
  */
 export function readdress(raw: string, tag: string, renamed: ReadonlyMap<string, string>): string {
   const properties = membersOf(raw, scanMembers(raw, 0).members, 'properties');
@@ -22,7 +24,7 @@ export function readdress(raw: string, tag: string, renamed: ReadonlyMap<string,
     }),
   ];
   let text = raw;
-  // The last one first, so that the positions of the others stay true.
+  // Apply the edits from last to first, so that the offsets of the remaining edits stay valid.
   for (const [member, value] of edits.toSorted(([a], [b]) => (b?.valueStart ?? 0) - (a?.valueStart ?? 0))) {
     if (member === undefined || value === undefined) continue;
     text = text.slice(0, member.valueStart) + asciiString(value) + text.slice(member.valueEnd);

@@ -1,8 +1,8 @@
 /**
- * What may stand in kombu's `unacked` hash, and how a message is put there and marked on its way back, byte by byte:
- * nothing here decodes and encodes again, so numbers, key order and foreign escapes survive.
- * Counterpart: restore_by_tag and _do_restore_message in kombu/transport/redis.py, 5.6.2, which any Python worker,
- * `inspect` or Flower runs over our entries. One bad entry makes it exit, or lose the message in silence.
+ * Validates and formats the entries of kombu's `unacked` hash, and marks messages as redelivered. The JSON is edited in
+ * place and never re-encoded, so numbers, key order and escapes are preserved.
+ * Counterpart: restore_by_tag and _do_restore_message in kombu/transport/redis.py, 5.6.2. Any Python worker, `inspect`
+ * call or Flower runs that code on our entries, and one invalid entry can make it exit or silently lose the message.
  */
 import { TextDecoder } from 'node:util';
 import { DecodeError } from '../errors.ts';
@@ -20,24 +20,30 @@ import { loads } from './serializers/json.ts';
 import { MAX_INT_DIGITS } from './values/python-number.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 
-/** Python's own parser gives up somewhere below 1,000; nothing sane comes near a tenth of it. */
+/**
+ * Maximum JSON nesting depth. Python's parser fails at somewhat less than 1,000 levels, and real messages stay far
+ * below 100.
+ */
 const MAX_DEPTH = 100;
 
-/** What an entry of `unacked` holds. */
+/** A parsed entry of kombu's `unacked` hash. */
 export interface UnackedEntry {
-  /** Text of the envelope, exactly as it stands in the entry. */
+  /** The envelope's JSON, exactly as it appears in the entry. */
   raw: string;
   exchange: string;
   routingKey: string;
 }
 
 /**
- * Lets only those envelopes pass which Python's kombu could take out of `unacked` and restore without harm: JSON it
- * accepts, at most 100 levels deep, no integer over 4,300 digits, extended types that decode, `headers` and
- * `properties.delivery_info` objects (or absent: Python then skips the flags), `properties.delivery_tag` a string.
- * @param raw the envelope as Redis has it. Text that was decoded from invalid UTF-8 cannot be told from text that
- * really has a U+FFFD in it, and is refused; given the bytes, only those that are not UTF-8 are.
- * @throws DecodeError with the reason
+ * Checks that kombu could safely restore this envelope from `unacked` to its queue. The requirements are:
+ * - It is JSON that Python accepts, at most 100 levels deep, with no integer longer than 4,300 digits.
+ * - Its extended types (`__type__`) can be decoded.
+ * - `headers` and `properties.delivery_info` are objects, or are absent, in which case Python does not set
+ *   `redelivered`.
+ * - `properties.delivery_tag` is a string.
+ * @param raw the envelope as stored in Redis. A string that contains U+FFFD is rejected, because it may have been
+ * decoded from invalid UTF-8. Bytes are rejected only if they really are invalid UTF-8.
+ * @throws DecodeError with the reason.
  */
 export function assertRestorable(raw: string | Uint8Array): void {
   const text = typeof raw === 'string' ? raw : decodeUtf8(raw);
@@ -55,16 +61,18 @@ export function assertRestorable(raw: string | Uint8Array): void {
   expectTag(text, lastMember(text, properties, 'delivery_tag'));
   expectPriority(text, lastMember(text, properties, 'priority'));
 
-  // A key may spell __type__ with escapes, so any escape of an ASCII character is reason enough for the slow look.
+  // A key could spell `__type__` with Unicode escapes, so any escaped ASCII character also triggers the slow, full
+  // decode.
   if (text.includes('__type__') || text.includes('\\u00')) expectExtendedTypesDecode(text);
 }
 
 /**
- * Sets `headers.redelivered` and `properties.delivery_info.redelivered` to true, as a restore does, and leaves every
- * other character as it is. What is repeated is set where parsers look: in the last one. Missing `headers` and
- * `delivery_info` are added.
- * @param raw JSON text, or its bytes read as latin1
- * @throws DecodeError when this is no JSON object, has no properties, or one of the objects to write in is none
+ * Sets `headers.redelivered` and `properties.delivery_info.redelivered` to true, as kombu does when it restores a
+ * message. All other characters stay unchanged. If a key is duplicated, the last one is edited, because that is the one
+ * parsers use. `headers` and `delivery_info` are added if they are missing.
+ * @param raw the envelope's JSON, or its bytes read as latin1.
+ * @throws DecodeError if `raw` is not a JSON object, has no `properties`, or one of the fields to edit is not an
+ * object.
  */
 export function markRedelivered(raw: string): string {
   const { members, end } = scanMembers(raw, 0);
@@ -85,16 +93,16 @@ export function markRedelivered(raw: string): string {
       ? insertMember(properties.members, properties.end, '"delivery_info": {"redelivered": true}')
       : setFlag(raw, deliveryInfo, 'properties.delivery_info');
 
-  // The later one first, so that the positions of the other stay true.
+  // Apply the later edit first, so that the offsets of the other edit stay valid.
   return headersEdit.start > propertiesEdit.start
     ? apply(apply(raw, headersEdit), propertiesEdit)
     : apply(apply(raw, propertiesEdit), headersEdit);
 }
 
 /**
- * Gives an envelope without `headers`, or with `headers: null`, the empty object that every consumer reads there: a
- * restore by Python would lose a message with null. All other text stays.
- * @throws DecodeError when this is no JSON object
+ * Sets `headers` to an empty object if it is missing or null, which is how consumers interpret it anyway. Python would
+ * lose a message with `headers: null` when restoring it. The rest of the JSON stays unchanged.
+ * @throws DecodeError if `raw` is not a JSON object.
  */
 export function normalizeHeaders(raw: string): string {
   const { members, end } = scanMembers(raw, 0);
@@ -106,16 +114,18 @@ export function normalizeHeaders(raw: string): string {
 }
 
 /**
- * The value for `unacked`: the envelope as it is, no exchange, and the queue it was popped from. A named exchange
- * would send the restored message to every queue bound to it, or to none.
+ * Builds the value to store in `unacked`: `[envelope, "", queue]`, where `queue` is the queue that the message was
+ * popped from. The exchange is empty, because a named exchange would route the restored message to all its bound
+ * queues, or to none.
  */
 export function entryText(raw: string, queue: string): string {
   return `[${raw}, "", ${asciiString(queue)}]`;
 }
 
 /**
- * The envelope in an entry of a queue. One that ends as `entryText` ends it is not looked through for that.
- * @throws DecodeError as parseEntry
+ * Extracts the envelope from an `unacked` entry. If the entry has the format that `entryText` writes for this queue,
+ * the envelope is sliced out without parsing.
+ * @throws DecodeError if the entry is malformed.
  */
 export function envelopeIn(entry: string, queue: string): string {
   const end = `, "", ${asciiString(queue)}]`;
@@ -123,9 +133,10 @@ export function envelopeIn(entry: string, queue: string): string {
 }
 
 /**
- * Takes an entry of `unacked` apart without decoding the envelope.
- * @param isLatin1 whether `text` is the entry's bytes read as latin1; then `raw` is too, and the names are not
- * @throws DecodeError when it is no `[envelope object, string, string]`
+ * Splits an `unacked` entry into envelope, exchange and routing key, without decoding the envelope.
+ * @param isLatin1 true if `text` is the entry's bytes read as latin1. The returned `raw` is then latin1 too, but the
+ * exchange and routing key are decoded as UTF-8.
+ * @throws DecodeError if the entry is not `[envelope object, string, string]`.
  */
 export function parseEntry(text: string, isLatin1 = false): UnackedEntry {
   const { elements, end } = scanElements(text, 0);
@@ -146,12 +157,15 @@ export function parseEntry(text: string, isLatin1 = false): UnackedEntry {
   };
 }
 
-/** Reads a JSON string whose bytes were read as latin1. They are characters again before its escapes are read, which stand for characters. */
+/**
+ * Parses a JSON string whose UTF-8 bytes were read as latin1. The bytes are decoded first, because JSON escapes denote
+ * characters, not bytes.
+ */
 export function parseLatin1String(json: string): string {
   return JSON.parse(Buffer.from(json, 'latin1').toString()) as string;
 }
 
-/** Keeps a byte order mark, which Python's json refuses too. */
+/** Keeps a byte order mark in the output so that it is rejected later, as Python's `json` module does. */
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 function decodeUtf8(bytes: Uint8Array): string {
@@ -181,7 +195,10 @@ function expectTag(text: string, member: MemberSpan | undefined): void {
   if (!tag.isWellFormed()) throw new DecodeError('envelope has a delivery tag that is no valid Unicode');
 }
 
-/** Python's int() of an infinite number raises what the restore does not expect, and it loses the message. */
+/**
+ * Rejects a priority that is infinite or an object. On infinity, `int()` raises an error that kombu does not expect
+ * while restoring the message, and the message is lost.
+ */
 function expectPriority(text: string, member: MemberSpan | undefined): void {
   if (member === undefined) return;
   const value = text.slice(member.valueStart, member.valueEnd);
@@ -208,7 +225,10 @@ function setFlag(raw: string, member: MemberSpan, name: string): Edit {
   return { start: flag.valueStart, end: flag.valueEnd, text: 'true' };
 }
 
-/** A JSON string in ASCII, so that it may stand in text and in bytes read as latin1 alike. */
+/**
+ * Encodes a JSON string using only ASCII, so that it can be inserted both into normal strings and into bytes read as
+ * latin1.
+ */
 export function asciiString(text: string): string {
   return JSON.stringify(text).replace(
     /[^ -~]/g,

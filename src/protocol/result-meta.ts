@@ -1,7 +1,8 @@
 /**
- * The value of `celery-task-meta-<id>`: a state of a task, written key for key as Python writes it.
+ * Encodes and decodes the task meta: the state and result stored in `celery-task-meta-<id>`, with the same keys as in
+ * Python.
  * Counterparts: celery/backends/base.py (_get_result_meta), celery/result.py (as_tuple), 5.6.3.
- * Results of the exception states are the wire exceptions of exceptions.ts, both ways.
+ * In the exception states, `result` is a `WireException` (exceptions.ts), both when reading and when writing.
  */
 import { DecodeError } from '../errors.ts';
 import { decodeUtf8 } from './values/bytes.ts';
@@ -15,48 +16,54 @@ import { EXCEPTION_STATES, READY_STATES } from './states.ts';
 import { idText, idToWrite } from './typed-ids.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
-/** `[[id, parent or null], children or null]`: how a result of a task or a group stands in JSON. */
+/** Celery's serialized form of a task or group result: `[[id, parent or null], children or null]`. */
 export type ResultTuple = [[string, ResultTuple | null], ResultTuple[] | null];
 
-/** What `result_extended` adds. */
+/** Additional fields that are stored with a result if `result_extended` is enabled. */
 export interface ExtendedMeta {
   /** Name of the task. */
   name: string | null;
   args: unknown;
   kwargs: unknown;
-  /** Node name. */
+  /** Node name of the worker that ran the task. */
   worker: string | null;
   retries: number | null;
-  /** Routing key the message came by. */
+  /** Routing key with which the message was delivered. */
   queue: string | null;
-  /** What Django's table has in place of the arguments, and the name that django-celery-beat gave. */
+  /**
+   * Fields for Django's result table: the reprs that it stores instead of the arguments, and the name of the
+   * django-celery-beat task.
+   */
   argsrepr?: string | null;
   kwargsrepr?: string | null;
   periodicTaskName?: string | null;
-  /** Names and values of stamps; written only where there are any. */
+  /** Names of the stamps, whose values are in `stamps`. Both are written only if there is at least one stamp. */
   stampedHeaders?: readonly string[] | null;
   stamps?: Readonly<Record<string, unknown>>;
-  /** Read from the backend, so a process without `result_extended` does not drop it either. */
+  /**
+   * True if these fields were read from the backend. They are then written back even if `result_extended` is disabled
+   * here.
+   */
   wasStored?: boolean;
 }
 
-/** A state to be stored. */
+/** A task state and result to write to the result backend. */
 export interface ResultRecord {
   taskId: string;
   state: string;
-  /** A plain value, or a WireException (or null) in the exception states. */
+  /** The task's return value. In the exception states (FAILURE, RETRY, REVOKED), a `WireException` or null. */
   result: unknown;
   traceback?: string | null;
-  /** Results of the tasks this one sent; null where the state is written outside of a task. @defaultValue [] */
+  /** Results of the tasks that this task sent, or null if the state is written from outside a task. @defaultValue [] */
   children?: readonly unknown[] | null;
-  /** @defaultValue the time of writing in a ready state, else null */
+  /** Completion time. @defaultValue the current time for a ready state (SUCCESS, FAILURE, REVOKED), otherwise null */
   dateDone?: string | null;
   groupId?: string | null;
   parentId?: string | null;
   extended?: ExtendedMeta;
 }
 
-/** A state as it was stored. */
+/** A task's state and result, as read from the result backend. */
 export interface TaskMeta {
   taskId: string | null;
   status: string;
@@ -66,7 +73,10 @@ export interface TaskMeta {
   dateDone: string | null;
   groupId: string | null;
   parentId: string | null;
-  /** Everything else in the meta under its wire name: `name`, `args`, `worker`, stamps ... Empty without result_extended. */
+  /**
+   * All other stored fields under their Celery names, such as `name`, `args`, `worker` and stamps. Empty without
+   * `result_extended`.
+   */
   extra: Record<string, unknown>;
 }
 
@@ -82,10 +92,10 @@ const META_KEYS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The bytes or text to store and publish.
- * @param serializer `result_serializer`. @defaultValue json
- * @param nowMs milliseconds since 1970, for `date_done`. @defaultValue now
- * @throws EncodeError when the result cannot be serialised
+ * Serializes a task state to the string or bytes that the backend stores and publishes.
+ * @param serializer the setting `result_serializer`. @defaultValue json
+ * @param nowMs the current time in Unix milliseconds, used for `date_done`. @defaultValue now
+ * @throws EncodeError if the result cannot be serialized.
  */
 export function encodeMeta(record: ResultRecord, serializer = 'json', nowMs = Date.now()): string | Buffer {
   const { state, groupId, parentId, extended } = record;
@@ -101,12 +111,15 @@ export function encodeMeta(record: ResultRecord, serializer = 'json', nowMs = Da
   if (groupId) meta['group_id'] = groupId;
   if (parentId) meta['parent_id'] = parentId;
   if (extended !== undefined) addExtended(meta, extended);
-  // Other serializers have no type for it.
+  // A task id that arrived as a Python UUID is written back as one only in JSON. Other serializers have no UUID type.
   meta['task_id'] = serializer === 'json' ? idToWrite(record.taskId) : record.taskId;
   return encodePayload(meta, serializer).data;
 }
 
-/** msgpack has no dates and no decimals: such an argument of an exception is stored as its repr, as in Celery. */
+/**
+ * Returns the result in a form that the serializer supports. As in Celery, an exception argument that it cannot encode,
+ * such as a date or decimal in msgpack, is replaced by its repr.
+ */
 export function storableResult({ state, result }: ResultRecord, serializer: string): unknown {
   if (serializer === 'json' || !EXCEPTION_STATES.has(state) || !isObjectNotArray(result)) return result ?? null;
   const { exc_message: args } = result;
@@ -114,7 +127,7 @@ export function storableResult({ state, result }: ResultRecord, serializer: stri
   return { ...result, exc_message: args.map((arg) => storable(arg, (value) => encodePayload(value, serializer))) };
 }
 
-/** The hot path: the same text as for the object below, put together from its parts. */
+/** Fast path for JSON without extended fields. Builds the same output as `encodeMeta` by string concatenation. */
 function encodeJsonMeta(record: ResultRecord, nowMs: number): string {
   const { state, groupId, parentId, traceback, children, dateDone } = record;
   const done = dateDone === undefined ? (READY_STATES.has(state) ? isoformat(nowMs) : null) : dateDone;
@@ -129,7 +142,10 @@ function encodeJsonMeta(record: ResultRecord, nowMs: number): string {
   );
 }
 
-/** As Python's dict.update: a stamp named like a field replaces its value and keeps its place. */
+/**
+ * Adds the `result_extended` fields. As with Python's `dict.update`, a stamp with the name of an existing field
+ * overwrites that field's value without changing the key order.
+ */
 function addExtended(meta: Record<string, unknown>, extended: ExtendedMeta): void {
   const { name, args, kwargs, worker, retries, queue, stampedHeaders, stamps = {} } = extended;
   Object.assign(meta, { name, args, kwargs, worker, retries, queue });
@@ -139,15 +155,19 @@ function addExtended(meta: Record<string, unknown>, extended: ExtendedMeta): voi
 }
 
 export interface DecodeMetaOptions {
-  /** `result_serializer` of who wrote it: nothing in the value tells. @defaultValue json */
+  /**
+   * The `result_serializer` that the result was written with. It cannot be detected from the stored
+   * value. @defaultValue json
+   */
   serializer?: string;
-  /** `result_accept_content` as content types. @defaultValue only that of the serializer */
+  /** Accepted content types, from `result_accept_content`. @defaultValue only the serializer's content type */
   accept?: ReadonlySet<string>;
 }
 
 /**
- * Reads a stored meta. Keys that other versions leave out are read as null.
- * @throws DecodeError when it is no meta; ContentDisallowedError when its type is not accepted
+ * Parses a stored task result. Fields that other Celery versions omit are returned as null.
+ * @throws DecodeError if the data is not a task result.
+ * @throws ContentDisallowedError if its content type is not accepted.
  */
 export function decodeMeta(data: string | Buffer, options: DecodeMetaOptions = {}): TaskMeta {
   const { serializer = 'json' } = options;
@@ -155,7 +175,10 @@ export function decodeMeta(data: string | Buffer, options: DecodeMetaOptions = {
   return metaOf(decodePayload(data, contentType, null, options.accept ?? new Set([contentType])));
 }
 
-/** Reads a meta in JSON whose values may have types that nobody registered here: they stay as they are written. */
+/**
+ * Parses a JSON task result without decoding its `__type__` values, because their types may not be registered in this
+ * process.
+ */
 export function decodeUntypedMeta(data: Buffer): TaskMeta {
   return metaOf(parseUntypedJson(decodeUtf8(data)));
 }
@@ -177,7 +200,7 @@ function metaOf(fields: unknown): TaskMeta {
   };
 }
 
-/** The tuple of a task's result, or with `children` (even none) that of a group's. */
+/** Builds the result tuple of a task, or of a group if `children` is given (even as an empty array). */
 export function resultTuple(
   id: string,
   parent: ResultTuple | null = null,

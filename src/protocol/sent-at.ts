@@ -1,9 +1,15 @@
-/** The header of a unique task that says when a client sent it: Unix seconds by Redis' clock, as text. */
+/**
+ * Header that records when a client sent a unique task. Its value is a string with Unix seconds from the Redis server's
+ * clock.
+ */
 export const SENT_AT = 'celeriac_sent_at';
 
 const STAMP = new RegExp(`("${SENT_AT}": ?)"[\\d.]+"`, 'u');
 
-/** Clears the header, so that the message counts as sent when a worker receives it. All other bytes stay. */
+/**
+ * Sets the `celeriac_sent_at` header to null, so that the time at which a worker receives the message counts as its
+ * send time. All other bytes stay unchanged.
+ */
 export function withoutSentAt(message: Buffer): Buffer {
   if (!message.includes(SENT_AT)) return message;
   return Buffer.from(message.toString('latin1').replace(STAMP, '$1null'), 'latin1');

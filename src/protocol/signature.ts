@@ -1,36 +1,44 @@
 /**
- * The signature as it travels: `{task, args, kwargs, options, subtask_type, immutable}`, read with tolerance for what is
- * missing and none for what is of another type. Counterpart: Signature as a dict, celery/canvas.py, 5.6.3; what Python
- * answers with a KeyError or AttributeError somewhere later is an InvalidSignatureError here, which names the part.
+ * Parses serialized signatures: `{task, args, kwargs, options, subtask_type, immutable}`. Missing optional fields get
+ * defaults, but fields of the wrong type are rejected. Counterpart: Signature as a dict, celery/canvas.py, 5.6.3.
+ * Python fails on such input later, with a KeyError or AttributeError. This code throws an InvalidSignatureError that
+ * names the field.
  */
 import { InvalidSignatureError } from '../errors.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { receivedId } from './typed-ids.ts';
 
-/** Signatures nest at most so deep: what the serializers can write (512 levels of JSON) ends not far above. */
+/**
+ * Maximum nesting depth of signatures. The serializers could not write much deeper ones, since JSON is limited to 512
+ * levels.
+ */
 export const MAX_SIGNATURE_DEPTH = 200;
 
-/** The parts of a signature; null where the wire has none. */
+/** The validated fields of a serialized signature. */
 export interface SignatureParts {
   readonly task: string;
   readonly args: readonly unknown[];
   readonly kwargs: Readonly<Record<string, unknown>>;
   readonly options: Readonly<Record<string, unknown>>;
-  /** chain, group, chord, xmap, xstarmap, chunks; null for a task. */
+  /** One of `chain`, `group`, `chord`, `xmap`, `xstarmap` and `chunks`, or null for a single task. */
   readonly subtaskType: string | null;
   readonly immutable: boolean;
-  /** What else stands in it: `chord_size` of older producers. */
+  /** Any other fields of the signature, such as `chord_size` from older producers. */
   readonly extra: Readonly<Record<string, unknown>>;
 }
 
 const NAMES: ReadonlySet<string> = new Set(['task', 'args', 'kwargs', 'options', 'subtask_type', 'immutable']);
 
-/** On signatures: by it other copies of the package in this process know them, and read them as their JSON. */
+/**
+ * Brand that lets other copies of this package in the same process recognize a signature and read it through
+ * `toJSON()`.
+ */
 export const IS_SIGNATURE = Symbol.for('celeriac.signature');
 
 /**
- * @param where - what the signature is, for messages: `chord body`.
- * @throws InvalidSignatureError
+ * Validates a serialized signature and returns its fields.
+ * @param where - label of the signature in error messages, such as `chord body`.
+ * @throws InvalidSignatureError if the task name is missing or a field has the wrong type.
  */
 export function readSignatureParts(given: unknown, where = 'signature'): SignatureParts {
   const data = isOfOtherCopy(given) ? given.toJSON() : given;
@@ -55,7 +63,10 @@ export function readSignatureParts(given: unknown, where = 'signature'): Signatu
   };
 }
 
-/** The name of a task alone, as Python's `link='tasks.next'`, means a call of it without options. */
+/**
+ * Returns a signature without arguments or options. Used if only a task name is given, as in Python's
+ * `link='tasks.next'`.
+ */
 export function signatureNamed(task: string): Readonly<Record<string, unknown>> {
   return { task, args: [], kwargs: {}, options: {}, subtask_type: null, immutable: false };
 }
@@ -76,7 +87,7 @@ function readRecord(task: string, name: string, value: unknown): Readonly<Record
   throw wrong(task, name, 'an object or null', value);
 }
 
-/** Python's `signature.set(task_id=order.uuid)`. */
+/** Converts a `task_id` option that is a UUID to a string. Python sends one for `signature.set(task_id=order.uuid)`. */
 function withTextId(options: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const id = receivedId(options['task_id']);
   return id === options['task_id'] ? options : { ...options, task_id: id };
@@ -86,7 +97,7 @@ function wrong(task: string, name: string, expected: string, value: unknown): In
   return new InvalidSignatureError(`signature of "${task}": ${name} must be ${expected}, found ${nameOf(value)}`);
 }
 
-/** What a value is, in a word or two, for messages. */
+/** Returns a short description of a value for error messages. */
 export function nameOf(value: unknown): string {
   if (value === undefined) return 'nothing';
   if (value === null || typeof value === 'boolean' || typeof value === 'number') return String(value);

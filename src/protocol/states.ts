@@ -1,5 +1,6 @@
 /**
- * Task states as data. Counterpart: celery/states.py, 5.6.3. Any other string is a custom state: valid, never ready.
+ * Celery's task states. Counterpart: celery/states.py, 5.6.3. Any other string is a valid custom state, which never
+ * counts as ready.
  */
 
 export const PENDING = 'PENDING';
@@ -12,13 +13,16 @@ export const REJECTED = 'REJECTED';
 export const RETRY = 'RETRY';
 export const IGNORED = 'IGNORED';
 
-/** The task will not change any more; its meta carries `date_done`. */
+/** Final states. A result in one of these states no longer changes and has a `date_done`. */
 export const READY_STATES: ReadonlySet<string> = new Set([SUCCESS, FAILURE, REVOKED]);
-/** `result` of the meta is an exception (RETRY may carry null instead). */
+/** States in which the stored `result` is an exception. For RETRY it can also be null. */
 export const EXCEPTION_STATES: ReadonlySet<string> = new Set([RETRY, FAILURE, REVOKED]);
-/** Nobody runs the task: a revoke still takes it back. Celery: _revoke of worker/control.py, 5.7.0. */
+/**
+ * States in which no worker is running the task, so a revoke can still prevent it. Celery: _revoke of
+ * worker/control.py, 5.7.0.
+ */
 export const WAITING_STATES: ReadonlySet<string> = new Set([PENDING, RECEIVED, RETRY, REJECTED]);
-/** `get()` throws. */
+/** States for which `get()` throws the task's error. */
 export const PROPAGATE_STATES: ReadonlySet<string> = new Set([FAILURE, REVOKED]);
 
 const PRECEDENCE: ReadonlyMap<string, number> = new Map([
@@ -32,10 +36,13 @@ const PRECEDENCE: ReadonlyMap<string, number> = new Map([
   [PENDING, 8],
 ]);
 
-/** A custom state ranks behind FAILURE and before REVOKED. */
+/** Custom states rank after FAILURE and before REVOKED. */
 const CUSTOM_STATE_PRECEDENCE = 2;
 
-/** Rank of a state; the lower number is the further advanced state and wins when two reports contradict each other. */
+/**
+ * Returns the rank of a state. A lower number means a more advanced state, which wins if two reports about a task
+ * conflict.
+ */
 export function precedence(state: string): number {
   return PRECEDENCE.get(state) ?? CUSTOM_STATE_PRECEDENCE;
 }

@@ -1,8 +1,9 @@
 /**
- * Reads task messages: protocol 2 headers and body as they are, protocol 1 and hybrids lifted to 2 at the door.
+ * Parses task messages. Protocol 2 is read directly. Protocol 1 and hybrid messages are converted to protocol 2 on
+ * arrival.
  * Counterparts: celery/worker/strategy.py (proto1_to_proto2, hybrid_to_proto2), worker/request.py, 5.6.3.
- * Differs from Celery: what has the wrong shape is an InvalidTaskError, where a Python worker ends with a KeyError or
- * runs the task half. Only `task` and `id` are required.
+ * Differs from Celery: a malformed message causes an InvalidTaskError, whereas a Python worker exits with a KeyError or
+ * runs the task only partly. Only `task` and `id` are required.
  */
 import { InvalidTaskError } from '../errors.ts';
 import type { Envelope } from './envelope.ts';
@@ -16,41 +17,44 @@ export interface TaskHeaders {
   lang: string | null;
   task: string;
   id: string;
-  /** A property of the message: whose answer it belongs to. */
+  /** The message's `correlation_id` property, which matches a reply to its request. */
   correlationId: string | null;
-  /** Shown instead of `task` in events and logs. */
+  /** Name to show instead of `task` in events and logs. */
   shadow: string | null;
-  /** ISO 8601. */
+  /** Earliest time at which the task may start, in ISO 8601. */
   eta: string | null;
-  /** ISO 8601, or a number where a foreign producer sent one. */
+  /** Expiration time in ISO 8601, or a number if a third-party producer sent one. */
   expires: string | number | null;
   group: string | null;
   groupIndex: number | null;
   retries: number;
-  /** Seconds; null: the task type's own. */
+  /** Time limits in seconds. Null means that the limit in the task's definition applies. */
   timelimit: { hard: number | null; soft: number | null };
   rootId: string | null;
   parentId: string | null;
-  /** `''` where the header is missing, null where it is null: events tell the two apart. */
+  /**
+   * Display form of the arguments. It is `''` if the header is missing and null if it is null, because events preserve
+   * that difference.
+   */
   argsrepr: string | null;
   kwargsrepr: string | null;
   origin: string | null;
-  /** undefined: the task type decides. */
+  /** Whether to skip storing the result. If undefined, the option in the task's definition applies. */
   ignoreResult: boolean | undefined;
   replacedTaskNesting: number;
   stampedHeaders: string[] | null;
   stamps: Record<string, unknown>;
-  /** Headers that are none of Celery's, as the task sees them in `request.headers`. */
+  /** Custom headers that Celery does not define. The task sees them in `request.headers`. */
   custom: Record<string, unknown>;
 }
 
-/** A signature as it stands in the message; canvas gives it a meaning. */
+/** A signature as it appears in a message, not yet validated. The code in src/canvas interprets it. */
 export type WireSignature = Record<string, unknown>;
 
 export interface TaskEmbed {
   callbacks: WireSignature[] | null;
   errbacks: WireSignature[] | null;
-  /** What follows, in reverse: the next task is the last element. */
+  /** The remaining tasks of the chain in reverse order, so the next task is the last element. */
   chain: WireSignature[] | null;
   chord: WireSignature | null;
 }
@@ -64,11 +68,14 @@ export interface TaskBody {
 export interface LiftedTask {
   headers: TaskHeaders;
   body: TaskBody;
-  /** Whether naive times are UTC (always so in protocol 2); if not, they are in the worker's own zone. */
+  /**
+   * True if times without an offset are in UTC, as they always are in protocol 2. If false, they are in the worker's
+   * time zone.
+   */
   utc: boolean;
 }
 
-/** Most messages have none of their own. */
+/** Shared empty object that saves an allocation, since most messages have no custom headers. */
 const NO_HEADERS: Record<string, unknown> = Object.freeze({});
 
 const KNOWN_HEADERS: ReadonlySet<string> = new Set([
@@ -95,7 +102,10 @@ const KNOWN_HEADERS: ReadonlySet<string> = new Set([
   'redelivered',
 ]);
 
-/** Body keys of protocol 1 that become headers; `group_index` is ours, Celery loses it and with it the chord's order. */
+/**
+ * Body fields of protocol 1 that are converted to headers. Unlike Celery, we include `group_index`, without which the
+ * order of a chord's results is lost.
+ */
 const LIFTED_KEYS = [
   'lang',
   'task',
@@ -114,28 +124,34 @@ const LIFTED_KEYS = [
   'origin',
 ];
 
-/** Whether the headers alone say that this is a task; if not, its body may still be one of protocol 1. */
+/**
+ * True if the message has a `task` header. A message without one can still be a protocol 1 task, which names the task
+ * in its body.
+ */
 export function isTaskMessage(envelope: Envelope): boolean {
   return Object.hasOwn(envelope.headers, 'task');
 }
 
-/** Whether a decoded body is a task of protocol 1, or a hybrid's: headers of protocol 2 over a body of protocol 1. */
+/**
+ * True if the decoded body has the protocol 1 format. This includes hybrid messages, which combine it with protocol 2
+ * headers.
+ */
 export function isProtocol1Body(decoded: unknown, envelope?: Envelope): decoded is Record<string, unknown> {
   if (!isPlainObject(decoded)) return false;
   return Object.hasOwn(decoded, envelope !== undefined && isTaskMessage(envelope) ? 'args' : 'task');
 }
 
 /**
- * Headers of protocol 2, checked and named as the rest of celeriac names them.
- * @throws InvalidTaskError naming the header and its value
+ * Validates the protocol 2 headers and returns them with camelCase names.
+ * @throws InvalidTaskError with the name and value of an invalid header.
  */
 export function readHeaders(envelope: Envelope): TaskHeaders {
   return parseHeaders(envelope.headers, envelope);
 }
 
 /**
- * The body of protocol 2, `[args, kwargs, embed]`; embed may be null or lack any of its keys.
- * @throws InvalidTaskError when it has another shape
+ * Parses a protocol 2 body, `[args, kwargs, embed]`. `embed` may be null, and all its keys are optional.
+ * @throws InvalidTaskError if the body has a different shape.
  */
 export function readTaskBody(decoded: unknown): TaskBody {
   if (!Array.isArray(decoded) || decoded.length !== 3) {
@@ -147,16 +163,17 @@ export function readTaskBody(decoded: unknown): TaskBody {
 }
 
 /**
- * A task of protocol 1, or a hybrid, as if it had been sent with protocol 2. Real headers win over body keys.
- * @param decodedBody one for which isProtocol1Body is true
- * @throws InvalidTaskError naming what is wrong. A task without id is refused; Celery runs it and drops its result
+ * Converts a protocol 1 or hybrid message to protocol 2. Message headers take precedence over body fields.
+ * @param decodedBody a body for which `isProtocol1Body` returns true.
+ * @throws InvalidTaskError if the message is malformed. A task without an id is rejected, whereas Celery runs it and
+ * drops its result.
  */
 export function liftProtocol1(envelope: Envelope, decodedBody: unknown): LiftedTask {
   if (!isPlainObject(decodedBody))
     throw new InvalidTaskError(`task body must be an object, found ${nameOf(decodedBody)}`);
   const headers: Record<string, unknown> = {};
   for (const key of LIFTED_KEYS) headers[key] = decodedBody[key] ?? null;
-  // Celery before 4.0 knew only this name for it.
+  // Celery versions before 4.0 call the group id `taskset`.
   headers['group'] ??= decodedBody['taskset'] ?? null;
   const { callbacks, errbacks, chord, utc } = decodedBody;
   return {
@@ -198,24 +215,25 @@ function parseHeaders(headers: Record<string, unknown>, { properties }: Envelope
   };
 }
 
-/** Headers that are none of Celery's. */
+/** Returns the headers that Celery does not define. */
 export function customHeaders(headers: Record<string, unknown>): Record<string, unknown> {
   let custom: Record<string, unknown> | undefined;
   for (const name in headers) {
     if (KNOWN_HEADERS.has(name) || !Object.hasOwn(headers, name)) continue;
     custom ??= {};
-    // Defined, not assigned, so that even a header named __proto__ is only data.
+    // Define the property instead of assigning it, so that a header named `__proto__` cannot change the prototype.
     setOwn(custom, name, headers[name]);
   }
   return custom ?? NO_HEADERS;
 }
 
 /**
- * Some senders (Sentry, Datadog) put their headers, and at times the program's own, into one that is itself called `headers`.
- * Celery shows only that one as `request.headers` then, and the others as attributes of the request; here all are together.
- * One that was also set outside is the newer: OpenTelemetry and retries write there.
+ * Flattens a nested `headers` header into the other custom headers. Some senders (Sentry, Datadog) put their headers
+ * there, and sometimes the application's too. Celery then exposes only the nested ones as `request.headers`, and the
+ * rest as attributes of the request. On a conflict the top-level header wins, because OpenTelemetry and retries write
+ * newer values there.
  *
- * @param custom - as `customHeaders` gives them
+ * @param custom - the result of `customHeaders`.
  */
 export function joinedHeaders(custom: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   if (!isPlainObject(custom['headers'])) return custom;
@@ -239,7 +257,10 @@ function optionalString(headers: Record<string, unknown>, name: string, read = a
   throw invalid(name, value, 'a string or null');
 }
 
-/** Python's isoformat of an extended datetime; what is empty or false is no time, as in Celery. */
+/**
+ * Reads a time header as an ISO 8601 string. A decoded datetime is formatted like Python's `isoformat`. As in Celery, a
+ * falsy value means that no time is set.
+ */
 function optionalTime(headers: Record<string, unknown>, name: string): string | null {
   const value = headers[name] ?? null;
   if (value === null || value === '' || value === 0 || value === false) return null;
@@ -255,7 +276,10 @@ function optionalNumber(headers: Record<string, unknown>, name: string): number 
   throw invalid(name, value, 'a number or null');
 }
 
-/** What a program read from a variable is a text or a number: true for Python where it is not empty or 0. */
+/**
+ * Reads a boolean header. Strings and numbers, which a producer may have taken from an environment variable, follow
+ * Python's truthiness: only `''` and 0 are false.
+ */
 function optionalBoolean(headers: Record<string, unknown>, name: string): boolean | undefined {
   const value = headers[name] ?? undefined;
   if (value === undefined || typeof value === 'boolean') return value;
@@ -277,7 +301,10 @@ function readTimelimit(value: unknown): { hard: number | null; soft: number | nu
   return { hard, soft };
 }
 
-/** A program that read its limit from a variable sends a text. */
+/**
+ * Parses one time limit, or returns undefined if it is invalid. Numeric strings are accepted, because a producer may
+ * have taken the limit from an environment variable.
+ */
 function readLimit(value: unknown): number | null | undefined {
   if (value === null || value === '') return null;
   const limit = typeof value === 'string' ? Number(value) : value;
@@ -306,7 +333,10 @@ function readEmbed(embed: unknown): TaskEmbed {
   };
 }
 
-/** One signature stands for a list of it, as Celery's maybe_list takes it, and a task's name for its signature. */
+/**
+ * Reads a list of signatures from `embed`. Except for `chain`, a single signature is wrapped in a list, like Celery's
+ * `maybe_list` does. A task name is converted to a signature.
+ */
 function signatures(embed: Record<string, unknown>, name: string): WireSignature[] | null {
   const value = embed[name] ?? null;
   if (value === null) return null;

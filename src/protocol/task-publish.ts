@@ -1,5 +1,5 @@
 /**
- * Builds task messages of protocol 2, header for header as Celery's own producers do.
+ * Builds protocol 2 task messages with exactly the headers that Celery's own producers send.
  * Counterparts: as_task_v2 in celery/app/amqp.py and the expiration of send_task in celery/app/base.py, 5.6.3.
  */
 import { EncodeError } from '../errors.ts';
@@ -15,77 +15,87 @@ export interface TaskMessageInput {
   id: string;
   task: string;
   args?: readonly unknown[];
-  /** Print args in argsrepr as Python's list rather than its tuple; on the wire both are arrays. @defaultValue false */
+  /**
+   * If true, `argsrepr` shows the arguments as a Python list instead of a tuple. The body is the same. @defaultValue
+   * false
+   */
   argsAsList?: boolean;
   kwargs?: Readonly<Record<string, unknown>>;
-  /** Seconds from `nowMs`; wins over `eta`, 0 means none. */
+  /** Delay in seconds from `nowMs`. It takes precedence over `eta`, and 0 means no countdown. */
   countdown?: number | null;
-  /** A text in ISO 8601 is sent as it is. */
+  /** Earliest start time. An ISO 8601 string is sent unchanged. */
   eta?: Date | string | null;
-  /** Seconds from `nowMs`, an instant, or a text that is sent as it is. */
+  /** Expiration time, as seconds from `nowMs`, a `Date`, or an ISO 8601 string that is sent unchanged. */
   expires?: number | Date | string | null;
   groupId?: string | null;
   groupIndex?: number | null;
-  /** @defaultValue 0 */
+  /** Number of times that the task has been retried so far. @defaultValue 0 */
   retries?: number;
-  /** Seconds. */
+  /** Hard and soft time limits, in seconds. */
   timeLimit?: number | null;
   softTimeLimit?: number | null;
-  /** @defaultValue the task's own id */
+  /** Id of the first task in the workflow. @defaultValue the task's own id */
   rootId?: string | null;
   parentId?: string | null;
   shadow?: string | null;
-  /** Given, they replace what would be printed of the arguments. */
+  /** If set, `argsrepr` and `kwargsrepr` replace the generated display form of the arguments in logs and events. */
   argsrepr?: string | null;
   kwargsrepr?: string | null;
-  /** How deep arguments are printed; null or 0: whole. @defaultValue 3 */
+  /** Maximum nesting depth shown in `argsrepr` and `kwargsrepr`. Null or 0 means no limit. @defaultValue 3 */
   reprLevels?: number | null;
-  /** Node name of this process; see anonNodename. */
+  /** Node name of the sending process. See `anonNodename`. */
   origin: string;
-  /** Null: as the task's own options say, where it runs. @defaultValue false */
+  /** Whether to skip storing the result. If null, the task's own option on the worker applies. @defaultValue false */
   ignoreResult?: boolean | null;
-  /** @defaultValue 0 */
+  /** Number of times that the original task has been replaced with `replace()`. @defaultValue 0 */
   replacedTaskNesting?: number;
-  /** Names of the stamps, or null. */
+  /** Names of the message's stamps, or null if it has none. */
   stampedHeaders?: readonly string[] | null;
-  /** Their values; one for each name. */
+  /** Values of the stamps, one for each name in `stampedHeaders`. */
   stamps?: Readonly<Record<string, unknown>>;
   callbacks?: readonly unknown[] | null;
   errbacks?: readonly unknown[] | null;
-  /** In reverse: the next task is the last element. */
+  /** The remaining tasks of the chain in reverse order, so the next task is the last element. */
   chain?: readonly unknown[] | null;
   chord?: unknown;
-  /** The caller's own headers; they go over the standard ones of the same name. */
+  /** Custom headers. They override standard headers of the same name. */
   headers?: Readonly<Record<string, unknown>>;
-  /** @defaultValue '' */
+  /** Value of the `reply_to` message property. @defaultValue '' */
   replyTo?: string;
-  /** Further properties: app_id, message_id, origin of a retry ... */
+  /** Additional message properties, such as `app_id`, `message_id` or the origin of a retry. */
   properties?: Readonly<Record<string, unknown>>;
-  /** 2 persistent, 1 transient; Redis knows no difference. @defaultValue 2 */
+  /** AMQP delivery mode: 2 is persistent and 1 is transient. It has no effect on Redis. @defaultValue 2 */
   deliveryMode?: number;
-  /** Milliseconds since 1970. @defaultValue now */
+  /** The current time in Unix milliseconds. @defaultValue now */
   nowMs?: number;
 }
 
 export interface TaskMessage {
   headers: Record<string, unknown>;
-  /** `[args, kwargs, embed]`, not serialised yet. */
+  /** The body `[args, kwargs, embed]`, not yet serialized. */
   body: unknown[];
-  /** Without delivery_info, priority, body_encoding and delivery_tag, which the producer adds in this order. */
+  /**
+   * Message properties. The producer later adds `delivery_info`, `priority`, `body_encoding` and `delivery_tag`, in
+   * that order.
+   */
   properties: Record<string, unknown>;
 }
 
-/** @throws TypeError when arguments are none, EncodeError for an option that no worker could read */
+/**
+ * Builds the headers, body and properties of a task message.
+ * @throws TypeError if `id`, `args` or `kwargs` has the wrong type.
+ * @throws EncodeError if an option has a value that no worker could read.
+ */
 export function buildTaskMessage(given: TaskMessageInput): TaskMessage {
   const input = checkedOptions(given);
   const { id, stampedHeaders = null, nowMs = Date.now() } = input;
   const args = input.args ?? [];
   const kwargs = input.kwargs ?? {};
   if (typeof (id as unknown) !== 'string') throw new TypeError(`a task id must be a text, not ${saferepr(id)}`);
-  // Celery's words.
+  // These two error messages are the same as Celery's.
   if (!Array.isArray(args)) throw new TypeError('task args must be a list or tuple');
   if (!isObjectNotArray(kwargs)) throw new TypeError('task keyword arguments must be a mapping');
-  // Celery takes a falsy list for "no arguments" and prints those as a tuple.
+  // Celery treats an empty list as "no arguments" and shows it as an empty tuple.
   const argsShown = input.argsAsList === true && args.length > 0 ? args : new Tuple(args);
   const countdown = input.countdown ?? 0;
   const eta = countdown === 0 ? timeText(input.eta) : after(nowMs, countdown, 'countdown');
@@ -144,7 +154,10 @@ function timeText(time: Date | string | null | undefined): string | null {
   return time instanceof Date ? dateIsoformat(time) : (time ?? null);
 }
 
-/** Whole milliseconds from now, as text; what has passed is 0. A naive time is UTC. */
+/**
+ * Returns the `expiration` property: the whole milliseconds until the task expires, as a string, or "0" if it already
+ * has. A time without an offset is read as UTC.
+ */
 function expirationOf(given: TaskMessageInput['expires'], expires: string | null, nowMs: number): string | null {
   if (typeof given === 'number') return wholeMs(given * 1000);
   const instant = expires === null ? null : parseIso8601(expires);

@@ -1,11 +1,11 @@
-/** Reads the id of a trace from the headers of W3C Trace Context or of Sentry. */
+/** Extracts the trace id from W3C Trace Context or Sentry headers. */
 
 const FORMATS = [
   ['traceparent', /^[\da-f]{2}-([\da-f]{32})-/u],
   ['sentry-trace', /^([\da-f]{32})-/u],
 ] as const;
 
-/** Undefined if the headers name no trace. */
+/** Returns the trace id, or undefined if the headers contain none. */
 export function traceIdOf(headers: Readonly<Record<string, unknown>>): string | undefined {
   for (const [name, format] of FORMATS) {
     const value = headers[name];

@@ -1,21 +1,24 @@
 /**
- * Ids of tasks that a sender gave as Python's UUID: `apply_async(task_id=order.uuid)`. Here an id is a text. But the client that
- * waits for the result compares the id in it with its own, and to Python a UUID differs from its text. So what is written of
- * such a task has the id as it came.
+ * Tracks task ids that a Python client sent as UUID objects, as in `apply_async(task_id=order.uuid)`. celeriac uses
+ * string ids internally. However, the waiting client compares the id in the result with its own, and in Python a UUID
+ * never equals its string. Such ids are therefore written back as UUIDs.
  */
 import { Uuid } from './values/typed-values.ts';
 
-/** A bit more than what runs or waits in a process; the oldest are forgotten first, which only such a waiting client notices. */
+/**
+ * Maximum number of UUID ids to remember, somewhat more than a process has running or waiting. The oldest are evicted
+ * first, which only affects a Python client that is still waiting for that result.
+ */
 const MOST = 100_000;
 
 const typed = new Set<string>();
 
-/** The id as a text; a value of another type as it is, for the caller to refuse. */
+/** Converts a UUID id to a string. Any other value is returned unchanged for the caller to validate. */
 export function idText(value: unknown): unknown {
   return value instanceof Uuid ? value.toString() : value;
 }
 
-/** As `idText`, for the id of a task that this process has to do with. */
+/** Converts a UUID id to a string like `idText`, and remembers it so that `idToWrite` can restore its type. */
 export function receivedId(value: unknown): unknown {
   if (!(value instanceof Uuid)) return value;
   const id = value.toString();
@@ -25,7 +28,7 @@ export function receivedId(value: unknown): unknown {
   return id;
 }
 
-/** What to write for this id. */
+/** Returns the id as a `Uuid` if it was received as one, and as a string otherwise. */
 export function idToWrite(id: string): string | Uuid {
   return typed.size > 0 && typed.has(id) ? new Uuid(id) : id;
 }

@@ -1,4 +1,7 @@
-/** Collects what a decoder gives out, up to a limit; memory grows with what came, never by what was promised. */
+/**
+ * Collects a decompressor's output up to a size limit. The buffer grows with the actual output, never with a declared
+ * size.
+ */
 import { DecodeError } from '../../errors.ts';
 
 const FIRST_SIZE = 16 * 1024;
@@ -13,14 +16,14 @@ export class BoundedOutput {
     this.#buffer = Buffer.allocUnsafe(Math.min(FIRST_SIZE, maxBytes));
   }
 
-  /** @throws DecodeError beyond the limit */
+  /** Appends one byte. @throws DecodeError if the output would exceed `maxBytes`. */
   writeByte(byte: number): void {
     if (this.#length === this.#buffer.length) this.#grow(1);
     this.#buffer[this.#length] = byte;
     this.#length += 1;
   }
 
-  /** @throws DecodeError beyond the limit */
+  /** Appends a chunk. @throws DecodeError if the output would exceed `maxBytes`. */
   write(bytes: Uint8Array): void {
     if (this.#length + bytes.length > this.#buffer.length) this.#grow(bytes.length);
     this.#buffer.set(bytes, this.#length);

@@ -1,7 +1,7 @@
 /**
- * Reads bzip2 as Python's bz2.decompress: streams may follow each other, what follows the last is ignored.
- * The decoder is pure JavaScript (some MB a second) and asks for one byte at a time, so its output can be stopped at the
- * limit; besides it holds one block of at most 900,000 symbols, 3.6 MB.
+ * Decompresses bzip2 like Python's `bz2.decompress`: concatenated streams are supported and trailing data is ignored.
+ * The decoder is pure JavaScript (a few MB per second) and works byte by byte, so it can be stopped at the size limit.
+ * Apart from the output, it keeps one block of at most 900,000 symbols (3.6 MB) in memory.
  */
 import Bunzip from 'seek-bzip';
 import { DecodeError } from '../../errors.ts';
@@ -16,7 +16,7 @@ class Input extends Bunzip.Stream {
     this.#data = data;
   }
 
-  /** Throws at the end, where the decoder would go on with zeros. */
+  /** Throws at the end of the input, because the decoder would otherwise continue with zeros. */
   override readByte(): number {
     const byte = this.#data[this.at];
     if (byte === undefined) throw new DecodeError('bzip2 content ends too early');
@@ -38,7 +38,10 @@ class Output extends Bunzip.Stream {
   }
 }
 
-/** @throws DecodeError, or the decoder's own error on corrupt data */
+/**
+ * @throws DecodeError if the data is truncated or the output exceeds `maxBytes`, or the decoder's own error on corrupt
+ * data.
+ */
 export function bzip2Decompress(data: Buffer, maxBytes: number): Buffer {
   const input = new Input(data);
   const output = new BoundedOutput(maxBytes);

@@ -1,11 +1,11 @@
 /**
- * Reads xz as Python's lzma writes it. The decoder is WebAssembly and streams in blocks of 64 KB, so its output can be
- * stopped at the limit; it refuses by itself what asks for an oversized dictionary.
+ * Decompresses xz data as written by Python's `lzma` module. The WebAssembly decoder streams its output in 64 KB
+ * blocks, so it can be stopped at the size limit. It also rejects input that requests an oversized dictionary.
  */
 import xz from 'xz-decompress';
 import { BoundedOutput } from './bounded-output.ts';
 
-/** Rejects with DecodeError beyond the limit, or with the decoder's own error on corrupt data. */
+/** Rejects with DecodeError if the output exceeds `maxBytes`, or with the decoder's own error on corrupt data. */
 export async function xzDecompress(data: Buffer, maxBytes: number): Promise<Buffer> {
   const source = new ReadableStream<Uint8Array>({
     start(controller) {
@@ -24,7 +24,7 @@ export async function xzDecompress(data: Buffer, maxBytes: number): Promise<Buff
       output.write(chunk.value);
     }
   } finally {
-    // The decoder serves one stream at a time: an abandoned one would make all later ones wait.
+    // The decoder handles one stream at a time, so an abandoned stream would block all later ones.
     if (!isDone) await reader.cancel().catch(() => undefined);
   }
 }

@@ -1,6 +1,7 @@
 /**
- * zstd, by node:zlib where Node has it (from 22.15), else by WebAssembly. The frame must declare the size of its
- * content, as Python's zstandard writes it and kombu needs it to read: it is checked before a byte is decoded.
+ * zstd compression, using `node:zlib` on Node.js 22.15 and later, and WebAssembly otherwise. A frame must declare its
+ * content size, which Python's `zstandard` writes and kombu requires. That size is checked against the limit before
+ * decoding.
  */
 import zlib from 'node:zlib';
 import { DecodeError } from '../../errors.ts';
@@ -21,7 +22,7 @@ function nativeCodec(): Codec | null {
   const { zstdCompressSync, zstdDecompressSync } = zlib as unknown as Partial<NativeZstd>;
   if (zstdCompressSync === undefined || zstdDecompressSync === undefined) return null;
   return {
-    // Without the pledge Node leaves the size out of the frame, and Python cannot read it.
+    // Without `pledgedSrcSize`, Node.js omits the content size from the frame, and Python cannot read it.
     compress: (data) => zstdCompressSync(data, { pledgedSrcSize: data.length }),
     decompress: (data, size) => zstdDecompressSync(data, { maxOutputLength: Math.max(size, 1) }),
   };
@@ -35,7 +36,7 @@ async function wasmCodec(): Promise<Codec> {
 
 let codec: Promise<Codec> | undefined;
 
-/** One codec for the process; a failed start is tried again next time. */
+/** Loads the codec once per process. If loading fails, the next call tries again. */
 function loadCodec(): Promise<Codec> {
   codec ??= Promise.resolve(nativeCodec() ?? wasmCodec()).catch((error: unknown) => {
     codec = undefined;
@@ -44,7 +45,7 @@ function loadCodec(): Promise<Codec> {
   return codec;
 }
 
-/** The content size that the first frame declares (RFC 8878, 3.1.1.1). */
+/** Returns the content size declared in the header of the first frame (RFC 8878, 3.1.1.1). */
 function declaredSizeOf(data: Buffer): number {
   if (data.length < 6 || data.readUInt32LE(0) !== MAGIC) throw new DecodeError('the content is no zstd frame');
   const descriptor = data[4] ?? 0;
@@ -63,12 +64,12 @@ export async function zstdCompressor(): Promise<(data: Buffer) => Buffer> {
   return (data) => asBuffer(ready.compress(data));
 }
 
-/** Rejects with DecodeError beyond the limit, or with the codec's own error on corrupt data. */
+/** Rejects with DecodeError if the content exceeds `maxBytes`, or with the codec's own error on corrupt data. */
 export async function zstdDecompress(data: Buffer, maxBytes: number): Promise<Buffer> {
   const size = declaredSizeOf(data);
   if (size > maxBytes) throw new DecodeError(`zstd content decompresses to more than ${maxBytes} bytes`);
   const content = (await loadCodec()).decompress(data, size);
-  // Node gives what it has of a frame cut short, without an error.
+  // For a truncated frame, Node.js returns partial output instead of throwing.
   if (content.length !== size) throw new DecodeError('zstd content is not of the size that its frame declares');
   return asBuffer(content);
 }

@@ -1,8 +1,9 @@
 /**
- * Message compression by name or mime type. Counterpart: kombu/compression.py, 5.6.2.
- * zlib and brotli answer at once, so that the usual paths stay synchronous; the rest loads its decoder on first use.
- * No decoder gives out more than `maxBytes`, nor allocates far beyond it: zlib and brotli stop by themselves
- * (maxOutputLength), bzip2 and xz are stopped while they stream, zstd by the size its frame declares.
+ * Message compression, selected by name or MIME type. Counterpart: kombu/compression.py, 5.6.2.
+ * zlib and brotli are synchronous, so the common cases need no promise. The other codecs are loaded on first use.
+ * No decoder outputs more than `maxBytes` or allocates much more than that. zlib and brotli enforce it with
+ * `maxOutputLength`, bzip2 and xz are stopped while streaming, and zstd is checked against the size declared in its
+ * frame.
  */
 import { brotliCompressSync, brotliDecompressSync, deflateSync, inflateSync } from 'node:zlib';
 import { DecodeError, EncodeError } from '../../errors.ts';
@@ -10,17 +11,17 @@ import { saferepr } from '../values/saferepr.ts';
 
 export interface Compressed {
   readonly data: Buffer;
-  /** What goes into headers.compression. */
+  /** MIME type to send in the message's `compression` header. */
   readonly contentType: string;
 }
 
-/** Answers at once, so that what is compressed one after the other stays in order. */
+/** Compresses data synchronously, so that consecutive messages stay in order. */
 export type Compressor = (data: Buffer | string) => Compressed;
 
 interface Method {
   readonly contentType: string;
   readonly aliases: readonly string[];
-  /** Absent: it is read, not written. */
+  /** Loads the compression function. Absent for formats that can only be decompressed. */
   compressor?(): Compress | Promise<Compress>;
   decompress(data: Buffer, maxBytes: number): Buffer | Promise<Buffer>;
 }
@@ -29,7 +30,7 @@ type Compress = (data: Buffer) => Buffer;
 
 const METHODS: readonly Method[] = [
   {
-    // Neither gzip nor its header: kombu's gzip is Python's zlib, an RFC 1950 stream.
+    // Despite the name, kombu's "gzip" is Python's zlib format (RFC 1950), which has no gzip header.
     contentType: 'application/x-gzip',
     aliases: ['gzip', 'zlib'],
     compressor: () => (data) => deflateSync(data),
@@ -65,14 +66,18 @@ const BY_NAME = new Map(
 
 const known = (): string => METHODS.flatMap((method) => [...method.aliases, method.contentType]).join(', ');
 
-/** A signature from the wire may hold anything. */
+/**
+ * Formats a compression name for an error message. The name may come from a received signature, so it can have any
+ * type.
+ */
 function shown(name: unknown): string {
   return typeof name === 'string' ? `"${name.slice(0, 80)}"` : saferepr(name, 80);
 }
 
 /**
- * Makes a compressor ready, by a name (`gzip`, `zlib`, `brotli`, `zstd`, `zstandard`) or mime type.
- * @throws EncodeError on an unknown name and on bzip2 and lzma, which can only be read
+ * Returns the compressor for a name (`gzip`, `zlib`, `brotli`, `zstd`, `zstandard`) or MIME type, loading it if
+ * necessary.
+ * @throws EncodeError for an unknown name, and for bzip2 and lzma, which can only be decompressed.
  */
 export function compressorOf(name: string): Compressor | Promise<Compressor> {
   const method = BY_NAME.get(name);
@@ -87,19 +92,20 @@ export function compressorOf(name: string): Compressor | Promise<Compressor> {
   return made instanceof Promise ? made.then(ready) : ready(made);
 }
 
-/** Compresses a payload. @throws EncodeError as `compressorOf` */
+/** Compresses a payload. @throws EncodeError if the format is unknown or can only be decompressed. */
 export function compress(data: Buffer | string, name: string): Compressed | Promise<Compressed> {
   const compressor = compressorOf(name);
   return compressor instanceof Promise ? compressor.then((ready) => ready(data)) : compressor(data);
 }
 
-/** Whether the name or mime type is one that can be read. */
+/** True if the name or MIME type denotes a format that can be decompressed. */
 export const isCompression = (name: string): boolean => BY_NAME.has(name);
 
 /**
- * The bytes back. The name may be a mime type, as headers.compression has it, or an alias.
- * @param maxBytes more output than this is refused: a small message must not fill the memory
- * @throws DecodeError (or rejects with it) on an unknown name, on corrupt or truncated data, and beyond the limit
+ * Decompresses data. `name` is a MIME type, as found in the `compression` header, or an alias such as `gzip`.
+ * @param maxBytes maximum output size, so that a small message cannot exhaust the memory.
+ * @throws DecodeError (or rejects with it) if the name is unknown, the data is corrupt or truncated, or the output is
+ * too large.
  */
 export function decompress(data: Buffer, name: string, maxBytes: number): Buffer | Promise<Buffer> {
   const method = BY_NAME.get(name);

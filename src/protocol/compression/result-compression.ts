@@ -1,6 +1,7 @@
 /**
- * Stored results that are compressed: `\0celery-compressed\0`, the content type, `\0`, the compressed bytes. The mark tells
- * them from all others, so they are read whatever the reader's own setting is.
+ * Compression of stored results. The format is `\0celery-compressed\0`, the content type, `\0`, and the compressed
+ * bytes. The prefix identifies a compressed result, so it can be read regardless of the reader's own compression
+ * setting.
  * Counterpart: compress_payload and decompress_payload of celery/backends/base.py, 5.7.0.
  */
 import { DecodeError } from '../../errors.ts';
@@ -9,10 +10,10 @@ import { compressorOf, decompress } from './compression.ts';
 const MARK = Buffer.from('\0celery-compressed\0');
 const END = Buffer.from([0]);
 
-/** Compresses a payload that is to be stored. */
+/** Compresses a serialized result and adds the prefix that marks it as compressed. */
 export type ResultCompressor = (payload: Buffer | string) => Buffer;
 
-/** @throws EncodeError on an unknown name and on one that can only be read */
+/** @throws EncodeError if the format is unknown or can only be decompressed. */
 export async function resultCompressor(name: string): Promise<ResultCompressor> {
   const compress = await compressorOf(name);
   return (payload) => {
@@ -22,14 +23,14 @@ export async function resultCompressor(name: string): Promise<ResultCompressor> 
 }
 
 export function isCompressed(payload: Buffer): boolean {
-  // The first byte alone tells almost all of them.
+  // Fast path: checking the first byte rules out almost all uncompressed results.
   return payload[0] === 0 && payload.subarray(0, MARK.length).equals(MARK);
 }
 
 /**
- * The payload as it was before it was compressed.
- * @param maxBytes more output than this is refused
- * @throws DecodeError
+ * Returns the original payload of a compressed result.
+ * @param maxBytes maximum size of the decompressed payload.
+ * @throws DecodeError if the result is corrupt or too large.
  */
 export async function decompressResult(payload: Buffer, maxBytes: number): Promise<Buffer> {
   const end = payload.indexOf(0, MARK.length);

@@ -1,6 +1,7 @@
 /**
- * The fixed list of Python classes that a pickle may name, each with the value that stands for it here. A name only selects
- * a row of this table. Counterpart: the `__reduce__` methods of these classes in CPython 3.11, pytz, dateutil and Celery 5.7.
+ * Allowlist of the Python classes that a pickle may reference, each with a function that builds its JavaScript
+ * equivalent. A class name is only used to look up an entry in this table. Counterpart: the `__reduce__` methods of
+ * these classes in CPython 3.11, pytz, dateutil and Celery 5.7.
  */
 import { DecodeError } from '../../errors.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
@@ -9,9 +10,12 @@ import { formatIsoDate, formatIsoTime, toInstant, type IsoDate, type IsoDateTime
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../values/typed-values.ts';
 import { instantsOf } from '../values/wall-clock.ts';
 
-/** The parts of one object. Each is read only when a row asks for it, so an unused part may name any class. */
+/**
+ * Lazy accessors for the parts of a pickled object. A part is decoded only on access, so unused parts may contain any
+ * class.
+ */
 export interface Parts {
-  /** undefined if the argument is absent. */
+  /** Returns the constructor argument at `index`, or undefined if there is none. */
   arg(index: number): unknown;
   state(): unknown;
   items(): unknown[];
@@ -32,7 +36,7 @@ export const CLASSES: ReadonlyMap<string, Row> = new Map<string, Row>([
   ['builtins.frozenset', set],
   ['builtins.bytes', byteString],
   ['builtins.bytearray', byteString],
-  // Protocol 2 writes bytes as Latin-1 text.
+  // Pickle protocol 2 writes bytes as a Latin-1 string.
   ['_codecs.encode', (parts) => (parts.arg(1) === 'latin1' ? Buffer.from(text(parts.arg(0)), 'latin1') : wrong())],
   ['collections.OrderedDict', dict],
   ['collections.defaultdict', dict],
@@ -50,19 +54,22 @@ export const CLASSES: ReadonlyMap<string, Row> = new Map<string, Row>([
   ['zoneinfo.ZoneInfo._unpickle', namedZone],
   ['pytz._UTC', utc],
   ['pytz.FixedOffset', (parts) => new TimeZone(integer(parts.arg(0)) * 60)],
-  // A zone of pytz that belongs to a datetime brings that datetime's offset.
+  // A pytz zone that is attached to a datetime has that datetime's UTC offset as its second argument.
   ['pytz._p', (parts) => (parts.arg(1) === undefined ? namedZone(parts) : new TimeZone(integer(parts.arg(1))))],
   ['dateutil.tz.tz.tzutc', utc],
   ['dateutil.tz.tz.tzoffset', (parts) => fixedZone(field(parts.state(), '_offset'))],
 
-  // Signatures and results become what they are in JSON.
+  // Celery signatures and results are converted to the same structures that they have in JSON.
   ['celery.canvas.signature', firstArgument],
   ['celery.result.result_from_tuple', (parts) => list(parts.arg(0))],
   ['celery.result.AsyncResult', (parts) => [[text(parts.arg(0)), parts.arg(4) ?? null], null]],
   ['celery.result.GroupResult', (parts) => [[text(parts.arg(0)), null], list(parts.arg(1))]],
 ]);
 
-/** Python writes the integer as the object's state; write.ts passes the text as an argument. */
+/**
+ * Python pickles a UUID as an integer in the object's state, while write.ts passes the hex string as a constructor
+ * argument.
+ */
 function readUuid(parts: Parts): Uuid {
   const given = parts.arg(0);
   return given === undefined ? Uuid.fromInt(wideInteger(field(parts.state(), 'int'))) : new Uuid(text(given));
@@ -70,7 +77,7 @@ function readUuid(parts: Parts): Uuid {
 
 function readTime(parts: Parts): PlainTime {
   const packed = bytes(parts.arg(0), 6);
-  // As in Python, a time without a date has no offset in a named zone.
+  // As in Python, a time in a named zone has no UTC offset, because the offset depends on the date.
   const seconds = zoneOf(parts)?.offsetSeconds ?? null;
   const offsetMicroseconds = seconds === null ? null : Math.round(seconds * 1e6);
   return new PlainTime(formatIsoTime({ ...readClock(packed), offsetMicroseconds }));
@@ -85,7 +92,10 @@ function readDateTime(parts: Parts): DateTime {
   return new DateTime(`${formatIsoDate(fields)}T${formatIsoTime(fields)}`);
 }
 
-/** @param fold - Python's mark on the second occurrence of a time when the clocks are set back */
+/**
+ * Returns the UTC offset, in microseconds, of a local time in the given zone.
+ * @param fold - Python's flag for the second occurrence of a local time that repeats when the clocks are set back.
+ */
 function offsetAt(naive: IsoDateTime, zone: TimeZone, fold: boolean): number {
   if (zone.name === null) return Math.round((zone.offsetSeconds ?? 0) * 1e6);
   const wallTime = toInstant(naive).epochMs;
@@ -93,7 +103,8 @@ function offsetAt(naive: IsoDateTime, zone: TimeZone, fold: boolean): number {
   return Math.round((wallTime - (fold ? second : first)) * 1000);
 }
 
-// The high bits of the month and of the hour are the fold.
+// Python stores the `fold` flag in the high bit of the month (datetime) or of the hour (time), so that bit is masked
+// out.
 function readDate(packed: Buffer): IsoDate {
   return { year: packed.readUInt16BE(0), month: packed.readUInt8(2) & 0x7f, day: packed.readUInt8(3) };
 }

@@ -1,4 +1,6 @@
-/** The opcodes of pickle's protocols 2 to 5 that describe data. Counterpart: pickletools.py of CPython 3.11. */
+/**
+ * The opcodes of pickle protocols 2 to 5 that are needed for plain data. Counterpart: pickletools.py of CPython 3.11.
+ */
 export const Op = {
   MARK: 0x28,
   EMPTY_TUPLE: 0x29,

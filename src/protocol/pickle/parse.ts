@@ -1,6 +1,7 @@
 /**
- * The first step of reading a pickle: its opcodes become a graph that describes the value. Where Python would import a name
- * and call it, the graph only records the name and the arguments. read.ts decides what they mean.
+ * First step of reading a pickle: parses the opcodes into a graph that describes the value. Python would import and
+ * call the classes that a pickle names. This parser only records their names and arguments, which read.ts then
+ * interprets.
  */
 import { DecodeError } from '../../errors.ts';
 import { decodeUtf8 } from '../values/bytes.ts';
@@ -8,21 +9,25 @@ import { isTooLongInt, narrowInt } from '../values/python-number.ts';
 import { Op } from './opcodes.ts';
 import { decodeLong, decodeText } from './scalars.ts';
 
-/** Bounds the memory of the graph, since a single byte can make a container. */
+/**
+ * Maximum number of opcodes. It limits the memory used by the graph, since a one-byte opcode can allocate a container.
+ */
 export const MAX_OPCODES = 10_000_000;
 
-/** Enough for the 4,300 decimal digits that Python converts. */
+/** Maximum size of an integer in bytes. It is enough for Python's limit of 4,300 decimal digits. */
 const MAX_INT_BYTES = 1800;
 
-/** A list or a tuple is an array. The graph may share nodes and contain cycles. */
+/**
+ * A node of the parsed graph. Lists and tuples are both arrays. Nodes can be shared, and the graph can contain cycles.
+ */
 export type Node = null | boolean | number | bigint | string | Buffer | Node[] | Dict | Members | Name | Call;
 
 export class Dict {
-  /** Keys and values in turn. */
+  /** Alternating keys and values. */
   readonly entries: Node[] = [];
 }
 
-/** A set or a frozenset. */
+/** A Python `set` or `frozenset`. */
 export class Members {
   readonly items: Node[];
 
@@ -31,19 +36,22 @@ export class Members {
   }
 }
 
-/** A class or function that Python would import. */
+/** Reference to a class or function that Python would import. */
 export class Name {
   readonly module: string;
   readonly name: string;
 
   constructor(module: string, name: string) {
-    // Protocol 2 uses the modules of Python 2.
+    // Pickle protocol 2 uses the module names of Python 2.
     this.module = module === '__builtin__' || module === 'exceptions' ? 'builtins' : module;
     this.name = name;
   }
 }
 
-/** An object that Python would construct, with what later opcodes add to it. */
+/**
+ * An object that Python would construct by calling `callee`, plus the state, items and entries that later opcodes add
+ * to it.
+ */
 export class Call {
   readonly callee: Node;
   readonly args: readonly Node[];
@@ -57,7 +65,7 @@ export class Call {
   }
 }
 
-/** @throws DecodeError */
+/** Parses a pickle into a graph. @throws DecodeError if the pickle is invalid or too large. */
 export function parsePickle(data: Buffer): Node {
   return new Parser(data).parse();
 }
@@ -66,7 +74,7 @@ class Parser {
   readonly #data: Buffer;
   #at = 0;
   #stack: Node[] = [];
-  /** The stacks that MARK has put by. */
+  /** Outer stacks saved by the MARK opcode, which starts a new stack. */
   readonly #marked: Node[][] = [];
   readonly #memo = new Map<number, Node>();
 
@@ -86,7 +94,7 @@ class Parser {
     return this.#fail(`it has more than ${MAX_OPCODES} opcodes`);
   }
 
-  /** @returns the node that the opcode pushes, if any */
+  /** Executes one opcode. Returns the node to push onto the stack, if any. */
   #execute(opcode: number): Node | undefined {
     switch (opcode) {
       case Op.NONE:
@@ -158,7 +166,7 @@ class Parser {
     }
   }
 
-  /** The opcodes that push nothing. */
+  /** Executes an opcode that pushes nothing onto the stack. */
   #change(opcode: number): void {
     switch (opcode) {
       case Op.FRAME:
@@ -270,7 +278,7 @@ class Parser {
     return this.#data.subarray(this.#skip(size), this.#at);
   }
 
-  /** Moves past `size` bytes and returns where they began. */
+  /** Advances by `size` bytes and returns the previous offset. */
   #skip(size: number): number {
     if (size > this.#data.length - this.#at) this.#fail('it ends too early');
     this.#at += size;

@@ -1,6 +1,7 @@
 /**
- * The second step of reading a pickle: the graph of parse.ts becomes a value. Nothing is imported or called, and a class that
- * classes.ts does not list is refused. A shared node is copied for each reference, within a budget.
+ * Second step of reading a pickle: converts the graph from parse.ts to a JavaScript value. Nothing is imported or
+ * called, and any class not listed in classes.ts is rejected. A shared node is copied for each reference, up to a total
+ * size budget.
  */
 import { DecodeError } from '../../errors.ts';
 import { toBuffer } from '../values/bytes.ts';
@@ -9,28 +10,31 @@ import { setOwn } from '../values/own-property.ts';
 import { CLASSES, type Parts } from './classes.ts';
 import { Call, Dict, Members, Name, parsePickle, type Node } from './parse.ts';
 
-/** A pickle may expand to a million values, and to one more for each of its bytes. */
+/** Size budget against pickle bombs. A pickle may expand to this many values, plus one for each byte of input. */
 const BASE_BUDGET = 1_000_000;
 
-/** Text, bytes and integers count as one more value for each time they have this size. */
+/** Strings, bytes and big integers cost one additional value from the budget for every 64 bytes. */
 const BYTES_PER_VALUE = 64;
 
-/** The states whose result is an exception. */
+/** Task states whose result is an exception. */
 const EXCEPTION_STATES: ReadonlySet<Node | undefined> = new Set(['FAILURE', 'RETRY', 'REVOKED']);
 
-/** Celery stores this in place of an exception that cannot be pickled: module, class, arguments, text. */
+/**
+ * Wrapper that Celery stores instead of an exception that cannot be pickled. Its arguments are the exception's module,
+ * class name, arguments and text.
+ */
 const UNPICKLEABLE = 'celery.utils.serialization.UnpickleableExceptionWrapper';
 
 export interface LoadPickleOptions {
-  /** The pickle is a stored exception and nothing else, as in a column of a database. @defaultValue false */
+  /** Set to true if the whole pickle is a stored exception, as in a database column. @defaultValue false */
   readonly isException?: boolean;
 }
 
 /**
- * Reads a pickle of protocol 2 to 5 as data. In a stored result that has failed, an exception of any class is read as
- * `{ exc_type, exc_message, exc_module }`, as JSON stores it.
+ * Deserializes a pickle of protocol 2 to 5 as plain data. If the pickle is the result of a failed task, its exception
+ * can be of any class and is returned as `{ exc_type, exc_message, exc_module }`, as with the JSON serializer.
  *
- * @throws DecodeError if the pickle is damaged, is too large, or contains an object of a class that is not data
+ * @throws DecodeError if the pickle is corrupt, is too large, or contains an object of an unsupported class.
  */
 export function loadPickle(data: Uint8Array, options: LoadPickleOptions = {}): unknown {
   const root = parsePickle(toBuffer(data));
@@ -38,7 +42,10 @@ export function loadPickle(data: Uint8Array, options: LoadPickleOptions = {}): u
   return new Reader(BASE_BUDGET + data.length, exception).read(root, 1);
 }
 
-/** Celery stores exceptions in two places: in a task's meta, and in a chord's part `[1, id, state, result]`. */
+/**
+ * Returns the node that holds a task's exception, if any. Celery stores exceptions in the `result` field of a task
+ * result, and in the chord entry `[1, id, state, result]`.
+ */
 function exceptionIn(root: Node): Node | undefined {
   if (Array.isArray(root))
     return root.length === 4 && root[0] === 1 && EXCEPTION_STATES.has(root[2]) ? root[3] : undefined;
@@ -51,7 +58,10 @@ function exceptionIn(root: Node): Node | undefined {
 class Reader {
   #budget: number;
   readonly #exception: Node | undefined;
-  /** Among the arguments of an exception, an object of an unknown class becomes its name. */
+  /**
+   * True while reading an exception's arguments. An object of an unknown class then becomes a placeholder string, not
+   * an error.
+   */
   #isInException = false;
 
   constructor(budget: number, exception: Node | undefined) {
@@ -62,7 +72,7 @@ class Reader {
   read(node: Node, depth: number): unknown {
     this.#spend(node);
     if (typeof node !== 'object' || node === null) return node;
-    // A copy, so that the value does not keep the whole message in memory.
+    // Copy the bytes, because a slice would keep the whole message in memory.
     if (Buffer.isBuffer(node)) return Buffer.from(node);
     if (depth > MAX_DEPTH) {
       throw new DecodeError(`the pickle contains itself, or is nested more than ${MAX_DEPTH} levels deep`);
@@ -93,7 +103,7 @@ class Reader {
     return nodes.map((node) => this.read(node, depth + 1));
   }
 
-  /** An object if all keys are text, otherwise a Map. */
+  /** Converts a dict to a plain object if all its keys are strings, and to a Map otherwise. */
   #dict(entries: readonly Node[], depth: number): unknown {
     const values = this.#items(entries, depth);
     if (values.every((key, at) => at % 2 === 1 || typeof key === 'string')) {
@@ -134,7 +144,10 @@ class Reader {
   }
 }
 
-/** Each Celery app has its own subclasses of the result classes, which are pickled as a name and the arguments. */
+/**
+ * Unwraps Celery's `_unpickle_appattr(name, args)` to a call of `celery.result.<name>`. Each Celery app has its own
+ * subclasses of the result classes and pickles them this way.
+ */
 function withoutApp(call: Call): Call {
   const [name, args] = call.args;
   const isOfApp =
@@ -142,10 +155,10 @@ function withoutApp(call: Call): Call {
   return isOfApp ? new Call(new Name('celery.result', name), args) : call;
 }
 
-/** `module.Name`, cut to a length that suits a message. */
+/** Returns the qualified name `module.Name` of a callee, truncated so that it can be used in an error message. */
 function pathOf(callee: Node): string {
   if (callee instanceof Name) return `${callee.module.slice(0, 200)}.${callee.name.slice(0, 200)}`;
-  // A method of a class is pickled as getattr(class, name).
+  // A class method is pickled as `getattr(class, name)`.
   if (callee instanceof Call && callee.callee instanceof Name && pathOf(callee.callee) === 'builtins.getattr') {
     const [owner, method] = callee.args;
     if (owner instanceof Name && typeof method === 'string') return `${pathOf(owner)}.${method.slice(0, 200)}`;

@@ -1,8 +1,10 @@
-/** Pickle's two encodings that Node.js lacks: integers of any size, and UTF-8 that may contain lone surrogates. */
+/**
+ * Two pickle encodings that Node.js does not provide: integers of any size, and UTF-8 that may contain lone surrogates.
+ */
 import { isUtf8 } from 'node:buffer';
 import { decodeUtf8 } from '../values/bytes.ts';
 
-/** Little-endian two's complement. */
+/** Decodes a little-endian two's complement integer. */
 export function decodeLong(bytes: Buffer): bigint {
   if (bytes.length === 0) return 0n;
   return BigInt.asIntN(bytes.length * 8, BigInt(`0x${Buffer.from(bytes).reverse().toString('hex')}`));
@@ -14,7 +16,7 @@ export function encodeLong(value: bigint): Buffer {
   return Buffer.from(digits.padStart(size * 2, '0'), 'hex').reverse();
 }
 
-/** As Python's `decode('utf-8', 'surrogatepass')`. @throws DecodeError */
+/** Equivalent of Python's `decode('utf-8', 'surrogatepass')`. @throws DecodeError if the bytes are invalid. */
 export function decodeText(bytes: Buffer): string {
   if (isUtf8(bytes)) return bytes.toString('utf8');
   let text = '';
@@ -30,7 +32,7 @@ export function decodeText(bytes: Buffer): string {
   return text + decodeUtf8(bytes.subarray(start));
 }
 
-/** As Python's `encode('utf-8', 'surrogatepass')`. */
+/** Equivalent of Python's `encode('utf-8', 'surrogatepass')`. */
 export function encodeText(text: string): Buffer {
   if (text.isWellFormed()) return Buffer.from(text);
   return Buffer.concat(

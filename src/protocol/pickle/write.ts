@@ -1,6 +1,6 @@
 /**
- * Values as pickles that Python 3.4 and later read. The only classes that a pickle of ours names are the literals in this
- * file, so no value can make Python import or call anything else. Equal values give equal bytes.
+ * Serializes values as pickles that Python 3.4 and later can read. The output references only the classes hard-coded in
+ * this file, so no value can make Python import or call anything else. Equal values produce identical bytes.
  */
 import { types } from 'node:util';
 import { toBuffer } from '../values/bytes.ts';
@@ -13,10 +13,13 @@ import { dateIsoformat, Decimal, PlainDate, PlainTime, Uuid } from '../values/ty
 import { Op } from './opcodes.ts';
 import { encodeLong, encodeText } from './scalars.ts';
 
-/** Kombu's default. */
+/** The pickle protocol version that kombu uses by default. */
 const PROTOCOL = 4;
 
-/** An array ends with APPENDS and STOP. What precedes them begins the pickle of any longer array with the same first items. */
+/**
+ * Size of the APPENDS and STOP opcodes that end a pickled array. Without them, the pickle is a prefix of the pickle of
+ * any longer array that starts with the same items.
+ */
 export const ARRAY_END_BYTES = 2;
 
 type KnownClass =
@@ -30,7 +33,7 @@ type KnownClass =
   | 'uuid\nUUID'
   | 'celery.result\nresult_from_tuple';
 
-/** Python unpickles it as an AsyncResult or a GroupResult of its current app. */
+/** Wraps a result tuple so that Python unpickles it as an `AsyncResult` or `GroupResult` of its current app. */
 export class PickledResult {
   readonly tuple: readonly unknown[];
 
@@ -40,8 +43,9 @@ export class PickledResult {
 }
 
 /**
- * Writes a value as a pickle. `undefined` and `toJSON()` are treated as in JSON; a Set is a set, and a Map keeps its keys.
- * @throws EncodeError on values that are not data, with their path
+ * Serializes a value as a pickle. `undefined` and `toJSON()` are handled as in JSON. A Set becomes a Python set, and a
+ * Map becomes a dict whose keys keep their types.
+ * @throws EncodeError if a value cannot be serialized. The message includes the path of that value.
  */
 export function dumpPickle(value: unknown): Buffer {
   const ancestors: object[] = [];
@@ -69,7 +73,9 @@ class Writer {
     return this.#out.subarray(0, this.#size);
   }
 
-  /** @param isKey - a key of a dict or a member of a set, which Python must be able to hash */
+  /**
+   * @param isKey - true if the value is a dict key or a set member, so it must be written as a hashable Python type.
+   */
   #value(value: unknown, isKey: boolean): void {
     if (value === null || value === undefined) this.#byte(Op.NONE);
     else if (typeof value === 'boolean') this.#byte(value ? Op.NEWTRUE : Op.NEWFALSE);
@@ -104,7 +110,10 @@ class Writer {
     this.#sized(Op.LONG1, Op.LONG4, encodeLong(value));
   }
 
-  /** @returns false if the value is of none of Python's types */
+  /**
+   * Writes bytes, dates, decimals and other values that map to a specific Python type. Returns false for any other
+   * value.
+   */
   #typed(value: object): boolean {
     if (types.isUint8Array(value)) this.#sized(Op.SHORT_BINBYTES, Op.BINBYTES, toBuffer(value));
     else if (types.isDate(value)) this.#dateTime(value);
