@@ -18,7 +18,7 @@ export function idText(value: unknown): unknown {
   return value instanceof Uuid ? value.toString() : value;
 }
 
-/** Converts a UUID id to a string like `idText`, and remembers it so that `idToWrite` can restore its type. */
+/** Converts a UUID id to a string like `idString`, and remembers it so that `idToWrite` can restore its type. */
 export function receivedId(value: unknown): unknown {
   if (!(value instanceof Uuid)) return value;
   const id = value.toString();

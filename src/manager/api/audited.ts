@@ -9,7 +9,7 @@ import type { Change, Handle } from './reply.ts';
 
 /**
  * Wraps a mutating route handler with the viewer check and the audit entry.
- * @param isOfJob - true if the `id` path parameter is a job id.
+ * @param isJobRoute - true if the `id` path parameter is a job id.
  */
 export function audited(
   { audit, pulse }: ApiContext,

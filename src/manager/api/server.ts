@@ -88,7 +88,7 @@ async function listen(server: Server, host: string, port: number): Promise<void>
 
 /**
  * Closes the server gracefully, and forcibly after `STOP_MS`.
- * @param hangUp - closes the event streams and WebSockets, which otherwise stay open until their job finishes.
+ * @param closeStreams - closes the event streams and WebSockets, which otherwise stay open until their job finishes.
  */
 async function stop(server: Server, hangUp: () => void): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));

@@ -196,7 +196,7 @@ export const HISTORY_OPERATIONS = [
 
 /**
  * Returns the ids of the tasks that the request selects. Tasks selected by a filter are sorted oldest first.
- * @param isMeant - returns true for the task states that the operation applies to. Only used with a filter.
+ * @param isEligible - returns true for the task states that the operation applies to. Only used with a filter.
  */
 async function chosen(
   { history }: Celeriac,
