@@ -67,7 +67,7 @@ async function request<T>(method: string, route: string, body?: string): Promise
   // If the manager is down, a reverse proxy may still respond, but its error page is not JSON.
   if (response === null || answer === undefined) {
     outage.set('manager');
-    throw new ApiError(0, 'The manager does not answer.');
+    throw new ApiError(0, 'The manager is not responding.');
   }
   if (route !== 'me' || outage.value === 'manager') outage.set(response.status === 503 ? 'redis' : null);
   if (response.ok) return answer as T;

@@ -36,8 +36,8 @@ const VIEWS: readonly View[] = [
 ];
 
 const OUTAGES = {
-  manager: 'The manager does not answer. This page keeps trying; what it shows may be out of date.',
-  redis: 'The manager cannot reach Redis. This page keeps trying; what it shows may be out of date.',
+  manager: 'The manager is not responding. This page keeps retrying, and its data may be out of date.',
+  redis: 'The manager cannot reach Redis. This page keeps retrying, and its data may be out of date.',
 };
 
 function Console() {

@@ -184,12 +184,12 @@ function readLine(text: string): Line {
   try {
     line = JSON.parse(text);
   } catch {
-    throw notALine('it is no JSON');
+    throw notALine('it is not JSON');
   }
-  if (!isObjectNotArray(line)) throw notALine('it is no object');
+  if (!isObjectNotArray(line)) throw notALine('it is not an object');
   const { job_id: id, created, values } = line;
   if (!isJobId(id)) throw notALine('it has no job_id');
-  if (typeof created !== 'number') throw notALine(`job ${id} has no moment of creation`);
+  if (typeof created !== 'number') throw notALine(`job ${id} has no creation time`);
   if (!isObjectNotArray(values)) throw notALine(`job ${id} has no values`);
   for (const [name, value] of Object.entries(values)) {
     if (!isValue(value)) throw notALine(`the value "${name}" of job ${id} is damaged`);

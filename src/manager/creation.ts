@@ -44,7 +44,10 @@ export async function createJob(
   if (typeof taskName !== 'string' || taskName === '') {
     throw new InputError('a job needs the name of its task', [{ path: 'task_name', message: 'must be a name' }]);
   }
-  if (!isJobId(id)) throw new InputError('the id of a job is a text', [{ path: 'job_id', message: 'must be a text' }]);
+  if (!isJobId(id))
+    throw new InputError('the job id must be a non-empty string', [
+      { path: 'job_id', message: 'must be a non-empty string' },
+    ]);
   const definition = app.registry.find(taskName);
   await checkArguments(definition, given.args ?? [], given.kwargs ?? {});
   const priority = given.priority ?? priorityIn(metadata);
@@ -68,7 +71,7 @@ export async function createJob(
     user_id: userOf(userId ?? metadata['user_id']),
   };
   if (!(await store.create(id, meta, messageOf(taskName, sent), etaMs))) {
-    throw new JobConflictError(`there is a job ${id} already`, 'pending');
+    throw new JobConflictError(`job ${id} already exists`, 'pending');
   }
   const entry = indexEntry(id, meta, status);
   await store.index.put([entry]);

@@ -76,5 +76,5 @@ export class JobEndings {
 function expiredOutcome(status: JobStatus): Pick<ResultRecord, 'state' | 'result' | 'traceback'> {
   if (status === 'completed') return { state: SUCCESS, result: null, traceback: null };
   if (status === 'cancelled') return { state: CANCELLED.state, result: CANCELLED.exception, traceback: null };
-  return { state: FAILURE, result: toWireException(new Error('what it failed with is not known')), traceback: null };
+  return { state: FAILURE, result: toWireException(new Error('the cause of the failure is unknown')), traceback: null };
 }

@@ -28,7 +28,7 @@ export class JobSender {
   async send(id: string, send: () => Promise<unknown>): Promise<void> {
     const sending = send().then(async () => {
       await this.#store.setRecord(id, { isSent: '1' }).catch((error: unknown) => {
-        this.#app.logger.warn(`Job ${id} is sent, but that could not be noted`, { error });
+        this.#app.logger.warn(`Job ${id} was sent, but could not be marked as sent`, { error });
       });
     });
     this.#sending.set(id, sending);

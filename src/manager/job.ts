@@ -176,7 +176,9 @@ function errorOf(status: JobStatus, task: TaskMeta | null): JobError | null {
   if (status !== 'failed' && status !== 'cancelled') return null;
   const exception = exceptionOf(task);
   if (exception === null) {
-    return status === 'failed' ? { type: 'Error', message: 'what it failed with is not known', traceback: null } : null;
+    return status === 'failed'
+      ? { type: 'Error', message: 'the cause of the failure is unknown', traceback: null }
+      : null;
   }
   const message = pyStr(exception.exc_message);
   return {

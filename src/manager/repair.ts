@@ -77,7 +77,7 @@ export class Repair {
       } catch (error) {
         // Log only the first of consecutive errors, and none during shutdown, when the connection is closed on purpose.
         if (!trouble.isTold && this.#stopping !== undefined)
-          this.#logger.warn('the index of jobs could not be looked after', { error });
+          this.#logger.warn('maintenance of the job index failed', { error });
         trouble.isTold = true;
       }
       await sleep(restMs, signal);

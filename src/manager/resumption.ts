@@ -129,7 +129,7 @@ export class Resumption {
       const message = await knownMessage(store, backend, id);
       if (message === null) {
         const way =
-          'Python workers keep them with result_extended, and what no worker could run is among the dead letters';
+          'Python workers store them only with result_extended. If no worker could run the job, check the dead letters';
         throw new JobConflictError(`job ${id} cannot be restarted: its arguments are not known. ${way}`, job.status);
       }
       return this.#goOn({ ...seen, rerun }, message, 'restarted', undefined);
@@ -289,7 +289,7 @@ function canRunOn({ isFlagged, meta, record }: StoredJob): boolean {
 }
 
 export function conflict(job: Job, word: string): JobConflictError {
-  const goes = FINAL_STATUSES.has(job.status) ? 'went' : 'goes';
-  const where = job.resumedAs !== null && job.status !== 'cancelled' ? ` (it ${goes} on as ${job.resumedAs})` : '';
+  const verb = FINAL_STATUSES.has(job.status) ? 'continued' : 'continues';
+  const where = job.resumedAs !== null && job.status !== 'cancelled' ? ` (it ${verb} as ${job.resumedAs})` : '';
   return new JobConflictError(`job ${job.jobId} is ${job.status}${where} and cannot be ${word}`, job.status);
 }

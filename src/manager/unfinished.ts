@@ -82,7 +82,7 @@ export class Unfinished {
         [...there.filter(({ isResumeMissed }) => isResumeMissed), ...(await this.#afterResumed(there))],
         // A conflict means that another manager has already resumed or canceled the job.
         (id) => goOn(id).catch(ignoreConflict),
-        'it was resumed, and cannot go on here',
+        'it was resumed, but this manager cannot send the new job',
       );
       const open: Job[] = [];
       for (const job of there) if (job.status !== status && !(await this.#close(job))) open.push(job);

@@ -17,7 +17,7 @@ const isMoment = (value: unknown): boolean =>
 
 const NUMBER: Kind = { expected: 'a number', fits: isNumber };
 const SECONDS: Kind = { expected: 'a number of seconds', fits: isNumber };
-const TEXT: Kind = { expected: 'a text', fits: (value) => typeof value === 'string' };
+const TEXT: Kind = { expected: 'a string', fits: (value) => typeof value === 'string' };
 
 /** Expected type of each option that is validated here. All other options are validated by the code that uses them. */
 const KINDS = {

@@ -189,7 +189,7 @@ export function storable(arg: unknown, encode: (value: unknown) => unknown): unk
  */
 export function readWireException(stored: unknown): WireException | null {
   if (stored === null || stored === undefined) return null;
-  if (typeof stored !== 'object' || Array.isArray(stored)) throw new DecodeError('stored exception is no object');
+  if (typeof stored !== 'object' || Array.isArray(stored)) throw new DecodeError('stored exception is not an object');
   const fields = stored as Record<string, unknown>;
   if (Object.keys(fields).length === 0) return null;
   const { exc_type: type, exc_message: message, exc_module: module } = fields;

@@ -184,7 +184,7 @@ export function decodeUntypedMeta(data: Buffer): TaskMeta {
 }
 
 function metaOf(fields: unknown): TaskMeta {
-  if (!isObjectNotArray(fields)) throw new DecodeError('stored result is no object');
+  if (!isObjectNotArray(fields)) throw new DecodeError('stored result is not an object');
   const { status, children } = fields;
   if (typeof status !== 'string') throw new DecodeError('stored result has no status');
   return {

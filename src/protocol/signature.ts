@@ -48,7 +48,7 @@ export function readSignatureParts(given: unknown, where = 'signature'): Signatu
     throw new InvalidSignatureError(`${where} must name its task, found ${nameOf(task)}`);
   }
   if (subtaskType !== null && typeof subtaskType !== 'string') {
-    throw wrong(task, 'subtask_type', 'a text or null', subtaskType);
+    throw wrong(task, 'subtask_type', 'a string or null', subtaskType);
   }
   let extra: Record<string, unknown> | undefined;
   for (const name of Object.keys(data)) if (!NAMES.has(name) && name !== '__proto__') (extra ??= {})[name] = data[name];

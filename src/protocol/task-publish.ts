@@ -91,7 +91,7 @@ export function buildTaskMessage(given: TaskMessageInput): TaskMessage {
   const { id, stampedHeaders = null, nowMs = Date.now() } = input;
   const args = input.args ?? [];
   const kwargs = input.kwargs ?? {};
-  if (typeof (id as unknown) !== 'string') throw new TypeError(`a task id must be a text, not ${saferepr(id)}`);
+  if (typeof (id as unknown) !== 'string') throw new TypeError(`a task id must be a string, not ${saferepr(id)}`);
   // These two error messages are the same as Celery's.
   if (!Array.isArray(args)) throw new TypeError('task args must be a list or tuple');
   if (!isObjectNotArray(kwargs)) throw new TypeError('task keyword arguments must be a mapping');

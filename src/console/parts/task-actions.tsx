@@ -54,7 +54,7 @@ export function Revoke({ choice, on, label = 'Revoke' }: { choice: Choice; on: s
       run={({ terminate }) => post('history/revoke', { ...choice, terminate: terminate !== undefined })}
     >
       <label class="check">
-        <input type="checkbox" name="terminate" /> Also end tasks that are running
+        <input type="checkbox" name="terminate" /> Also terminate running tasks
       </label>
     </Action>
   );

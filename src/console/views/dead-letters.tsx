@@ -21,7 +21,7 @@ export function DeadLetters({ params: { queue, cursor } }: Route) {
             {letters.length === 0 && (
               <div class="card">
                 <Empty>
-                  There is no dead letter: workers could read every message. For tasks that ran and failed, see{' '}
+                  There are no dead letters. For tasks that ran and failed, see{' '}
                   <a href={link('tasks', { state: 'FAILURE' })}>failures</a>.
                 </Empty>
               </div>

@@ -30,7 +30,7 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
                 keyOf={({ job_id }) => job_id}
                 empty={
                   <>
-                    No job is here. Give a task the option <code>job: true</code>, or create a job with{' '}
+                    No jobs found. Give a task the option <code>job: true</code>, or create a job with{' '}
                     <a href="docs">the API</a>.
                   </>
                 }
@@ -81,7 +81,7 @@ export function JobView({ id }: Route) {
                   Owner: job.user_id,
                   Worker: job.worker,
                   Created: job.created_at && absolute(job.created_at),
-                  'Goes on as': job.resumed_as && <a href={link('jobs', job.resumed_as)}>{job.resumed_as}</a>,
+                  'Resumed as': job.resumed_as && <a href={link('jobs', job.resumed_as)}>{job.resumed_as}</a>,
                   Result: job.result === null ? null : <code>{asText(job.result)}</code>,
                   Error: job.error && <code class="bad">{`${job.error.type}: ${job.error.message}`}</code>,
                 }}
@@ -108,7 +108,7 @@ export function JobView({ id }: Route) {
           {({ logs }) =>
             logs.length === 0 ? (
               <Empty>
-                The job has logged nothing. What it writes to <code>task.logger</code> appears here.
+                The job has logged nothing. Lines written with <code>task.log</code> appear here.
               </Empty>
             ) : (
               <Code>
@@ -150,7 +150,7 @@ function Steering({ job: { job_id: id, task_name, status } }: { job: Job }) {
     <>
       {isActive && <Action {...common} label="Pause" run={steer('pause', 'The job stops at its next pause point.')} />}
       {status === 'paused' && (
-        <Action {...common} label="Resume" run={steer('resume', 'The job goes on from its checkpoint.')} />
+        <Action {...common} label="Resume" run={steer('resume', 'The job resumes from its checkpoint.')} />
       )}
       {!isActive && status !== 'resumed' && (
         <Action

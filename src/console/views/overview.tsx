@@ -12,8 +12,8 @@ const SPANS = [
   ['1440', '24 hours'],
 ] as const;
 const GAPS = {
-  'no-recorder': 'no manager ran',
-  disconnected: 'the manager had lost Redis',
+  'no-recorder': 'no manager was running',
+  disconnected: 'the manager was disconnected from Redis',
   'fell-behind': 'the manager fell behind',
 };
 
@@ -41,7 +41,7 @@ export function Overview({ params }: Route) {
                 keyOf={({ name }) => name}
                 empty={
                   <>
-                    No worker answers. Start one with <code>celeriac worker -E</code>.
+                    No workers are responding. Start one with <code>celeriac worker -E</code>.
                   </>
                 }
                 columns={[
@@ -108,12 +108,12 @@ function Throughput({
       </div>
       {!is_recording && (
         <p class="hint">
-          No manager records events now. Check <code>celeriac_history_max_bytes</code> and the manager's log.
+          No manager is recording events. Check <code>celeriac_history_max_bytes</code> and the manager's log.
         </p>
       )}
       {is_recording && succeeded + failed + retried === 0 && (
         <p class="hint">
-          No task has ended in this time, or no worker sends events. Start workers with <code>-E</code>.
+          No task has finished in this period, or no worker sends events. Start workers with <code>-E</code>.
         </p>
       )}
       {gaps.slice(-3).map(({ from, to, reason }) => (

@@ -63,7 +63,7 @@ export function Queues() {
           ) : (
             <Card title="Limits">
               <Empty>
-                No running worker has a limit. The task option <code>limits</code> sets one over all workers.
+                No running worker has a limit. The task option <code>limits</code> sets one across all workers.
               </Empty>
             </Card>
           )
@@ -94,7 +94,12 @@ function LimitCard({ limit: { name, concurrency, rate, keys } }: { limit: Limit 
   const aside = (
     <>
       <span class="quiet">{[concurrency !== null && `${concurrency} at once`, rate].filter(Boolean).join(' · ')}</span>
-      <Action label="Change" on={name} asks="The change holds for all workers, also after their restart." run={change}>
+      <Action
+        label="Change"
+        on={name}
+        asks="The change applies to all workers and persists across restarts."
+        run={change}
+      >
         <label>
           What
           <select name="what">

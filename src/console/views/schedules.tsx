@@ -17,8 +17,8 @@ export function Schedules() {
               keyOf={({ name }) => name}
               empty={
                 <>
-                  No task is periodic. Add entries to <code>beat_schedule</code>, and give the manager the same settings
-                  as the beat.
+                  There are no periodic tasks. Add entries to <code>beat_schedule</code>, and give the manager the same
+                  settings as the beat.
                 </>
               }
               columns={[

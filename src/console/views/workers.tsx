@@ -16,7 +16,8 @@ export function Workers() {
           workers.length === 0 ? (
             <div class="card">
               <Empty>
-                No worker answers. Start one with <code>celeriac worker -E</code> or <code>celery worker -E</code>.
+                No workers are responding. Start one with <code>celeriac worker -E</code> or{' '}
+                <code>celery worker -E</code>.
               </Empty>
             </div>
           ) : (
@@ -56,7 +57,7 @@ function WorkerCard({ worker: { name, pool, concurrency, uptime, accepted, queue
         label="Shut down"
         on={name}
         isDangerous
-        asks="The worker ends after its running tasks. The console cannot start it again."
+        asks="The worker exits after finishing its running tasks. The console cannot start it again."
         run={() => post(path`cluster/workers/${name}/shutdown`)}
       />
     </>

@@ -170,7 +170,7 @@ async function keepsJobs(manager: JobManager): Promise<boolean> {
 }
 
 function noJobRoutes(): Router {
-  const detail = 'jobs need results in Redis, and these are kept elsewhere: set result_backend to a redis:// URL';
+  const detail = 'jobs require a Redis result backend: set result_backend to a redis:// URL';
   return Router().use('/jobs', (_request: Request, response: Response) => sendProblem(response, problem(501, detail)));
 }
 
@@ -218,5 +218,5 @@ function endUnread(request: Request, response: Response, next: NextFunction): vo
 
 function loopbackOnly(request: Request, response: Response, next: NextFunction): void {
   if (isOfThisMachine(request.headers)) next();
-  else sendProblem(response, problem(403, 'open access is for this machine only'));
+  else sendProblem(response, problem(403, 'open access only allows requests from this machine'));
 }

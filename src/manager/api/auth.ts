@@ -64,8 +64,8 @@ export class Authenticator {
     this.#isOpen = config.celeriacManagerOpenAccess;
     if (this.#keys.length === 0 && this.#secret === null && this.#keySet === null && !this.#isOpen) {
       throw new ConfigError(
-        'the job manager has nobody to let in: set celeriac_manager_api_keys, celeriac_manager_jwt_secret or ' +
-          'celeriac_manager_jwks_url; for development on this machine celeriac_manager_open_access (manager --open-access)',
+        'the job manager has no authentication configured: set celeriac_manager_api_keys, celeriac_manager_jwt_secret or ' +
+          'celeriac_manager_jwks_url; for local development, set celeriac_manager_open_access (manager --open-access)',
       );
     }
   }
@@ -108,7 +108,7 @@ export class Authenticator {
   async #byToken(token: string): Promise<Principal> {
     const { celeriacManagerJwtIssuer: issuer, celeriacManagerJwtAudience: audience } = this.#config;
     const [secret, keySet] = [this.#secret, this.#keySet];
-    if (secret === null && keySet === null) throw invalidToken('tokens are not taken here');
+    if (secret === null && keySet === null) throw invalidToken('token authentication is not configured');
     const keyFor: JWTVerifyGetKey = (header, input) =>
       keySet === null || SECRET_ALGORITHMS.includes(header.alg) ? (secret as Uint8Array) : keySet(header, input);
     let payload: JWTPayload;
@@ -121,7 +121,7 @@ export class Authenticator {
       }));
     } catch (cause) {
       if (!isKeySetAway(cause)) throw invalidToken((cause as Error).message, cause);
-      throw Object.assign(new Error('the keys that tokens are proved by cannot be read now', { cause }), {
+      throw Object.assign(new Error('the keys for verifying tokens (JWKS) cannot be fetched right now', { cause }), {
         status: 503,
       });
     }
@@ -190,7 +190,7 @@ function readKey(name: string, given: unknown): ApiKey {
   }
   if (sha256 !== undefined) throw new ConfigError(`${setting}: sha256 must be 64 hexadecimal digits`);
   if (typeof key !== 'string' || key.length < SHORTEST_KEY) {
-    throw new ConfigError(`${setting}: its key must be a text of ${SHORTEST_KEY} characters or more`);
+    throw new ConfigError(`${setting}: its key must be a string of ${SHORTEST_KEY} characters or more`);
   }
   return { digest: digestOf(key), principal };
 }
@@ -199,7 +199,7 @@ function urlOf(text: string): URL {
   try {
     return new URL(text);
   } catch (cause) {
-    throw new ConfigError('celeriac_manager_jwks_url is no URL', { cause });
+    throw new ConfigError('celeriac_manager_jwks_url is not a valid URL', { cause });
   }
 }
 

@@ -71,7 +71,7 @@ async function readAll(request: Request, source: Readable, limit: number): Promi
     source.on('error', (cause) =>
       stop(Object.assign(new Error('the body cannot be read', { cause }), { status: 400 })),
     );
-    request.on('close', () => stop(httpError(400, 'the body did not come to its end')));
+    request.on('close', () => stop(httpError(400, 'the connection closed before the body was complete')));
   });
 }
 
@@ -94,7 +94,7 @@ function parse(bytes: Buffer): unknown {
   const path = unfinite(value);
   if (path !== null) {
     throw new InputError('the body contains an invalid number', [
-      { path: path.join('.'), message: 'must be a number that fits into a double, or a whole one' },
+      { path: path.join('.'), message: 'must be an integer or a finite number that fits into a double' },
     ]);
   }
   return value;

@@ -44,7 +44,7 @@ export async function create(context: ApiContext, request: Request): Promise<Cha
   // A queue name is used as a Redis key, so an unknown name could point at unrelated data. Only admins may use unknown
   // queues.
   if (principal.role !== 'admin' && body.queue !== undefined && !(await system.isQueue(body.queue))) {
-    throw new ForbiddenError(`no worker takes from the queue ${body.queue}`);
+    throw new ForbiddenError(`no worker consumes the queue ${body.queue}`);
   }
   mayRun(principal, body.task_name);
   const warnings = await warningsFor(context, body);
@@ -99,7 +99,7 @@ function refuseHopeless({ metadata, countdown = 0, eta, expires }: Body): void {
     assertRestorable(dumps({ headers: { [METADATA_HEADER]: metadata ?? {} }, properties }));
   } catch (cause) {
     const message = cause instanceof Error ? cause.message : String(cause);
-    throw new InputError('the metadata cannot travel with a task', [{ path: 'metadata', message }]);
+    throw new InputError('the metadata cannot be sent in a task message', [{ path: 'metadata', message }]);
   }
   if (expires === undefined) return;
   const now = Date.now();
@@ -107,7 +107,7 @@ function refuseHopeless({ metadata, countdown = 0, eta, expires }: Body): void {
   const endMs = typeof expires === 'number' ? now + expires * 1000 : Date.parse(expires);
   if (endMs > startMs) return;
   throw new InputError('the job would expire before it may start', [
-    { path: 'expires', message: 'must be after the moment at which it may start' },
+    { path: 'expires', message: "must be after the job's earliest start time" },
   ]);
 }
 
@@ -143,9 +143,10 @@ function ownerOf({ user_id: asked, metadata }: Body, { role, user }: Principal):
   const named = asked ?? metadata?.['user_id'] ?? user;
   if (typeof named !== 'string' && typeof named !== 'number' && typeof named !== 'bigint') {
     throw new InputError('the user id is invalid', [
-      { path: 'metadata.user_id', message: 'must be a text or a whole number' },
+      { path: 'metadata.user_id', message: 'must be a string or an integer' },
     ]);
   }
-  if (role !== 'admin' && String(named) !== user) throw new ForbiddenError('jobs of others are for admins to create');
+  if (role !== 'admin' && String(named) !== user)
+    throw new ForbiddenError('only admins can create jobs for other users');
   return named;
 }

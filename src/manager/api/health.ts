@@ -20,7 +20,7 @@ export function healthRoutes({ system, pulse }: ApiContext): Router {
     .route('/health-check/celery')
     .get(async (_request, response) => {
       const workers = (await pulse.beats()) ? await system.workers.names().catch(() => null) : null;
-      if (workers === null) unwell(response, 'the broker does not answer');
+      if (workers === null) unwell(response, 'the broker is not responding');
       else if (workers.length === 0) unwell(response, 'no Celery workers available');
       else response.json({ status: 'healthy', workers: workers.map(() => MASK), timestamp: new Date().toISOString() });
     })
@@ -29,7 +29,7 @@ export function healthRoutes({ system, pulse }: ApiContext): Router {
     .route('/health-check/redis')
     .get(async (_request, response) => {
       if (!(await pulse.beats())) {
-        unwell(response, 'Redis does not answer');
+        unwell(response, 'Redis is not responding');
         return;
       }
       response.json({ status: 'healthy', redis_url: MASK, result_backend: MASK, timestamp: new Date().toISOString() });
@@ -97,13 +97,13 @@ export function systemRoutes({ manager, system, pulse }: ApiContext, metrics: Ap
   const routes: Readonly<Record<string, Handle>> = {
     '/tasks': async () => ({ body: { tasks: await system.tasks() } }),
     '/tasks/:id/why': async (request) => {
-      mustSeeAll(principalOf(request), 'the search for a task');
+      mustSeeAll(principalOf(request), 'searching for a task');
       return { body: snakeCaseKeys(await manager.app.why(pathId(request))) };
     },
     '/queues': async () => ({ body: { queues: await system.queues() } }),
     '/workers': async () => ({ body: { workers: await system.workers.names() } }),
     '/metrics': async (request) => {
-      mustBeAdmin(principalOf(request), 'what is measured');
+      mustBeAdmin(principalOf(request), 'reading metrics');
       return { headers: { 'Content-Type': metrics.contentType }, body: await metrics.text() };
     },
   };

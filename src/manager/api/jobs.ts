@@ -56,7 +56,7 @@ export function jobRoutes(context: ApiContext): Router {
 export function notAllowed(allow: string): RequestHandler {
   return (_request, response): void => {
     response.setHeader('Allow', allow);
-    throw Object.assign(new Error('this path is not for that method'), { status: 405 });
+    throw Object.assign(new Error('this method is not allowed for this path'), { status: 405 });
   };
 }
 
@@ -95,7 +95,7 @@ async function list({ manager }: ApiContext, request: Request): Promise<Reply> {
     cursor,
   } = read(ListQuery, withOffsets(queryOf(request)), 'the query');
   if (asked !== undefined && asked !== principal.user && !seesAll(principal)) {
-    throw new ForbiddenError('you see your own jobs only');
+    throw new ForbiddenError('you can only list your own jobs');
   }
   const userId = seesAll(principal) ? asked : principal.user;
   const page = await manager.listJobs({

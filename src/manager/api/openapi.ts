@@ -26,7 +26,7 @@ export function openApiDocument(): object {
     401: refusal('No valid API key or token'),
     429: refusal('Too many requests'),
     500: refusal('An internal error'),
-    503: refusal('Redis is away'),
+    503: refusal('Redis is unavailable'),
   };
   const ofJob: Responses = {
     ...common,
@@ -110,10 +110,14 @@ export function openApiDocument(): object {
     method: 'delete',
     path: '/api/v1/jobs/{id}',
     operationId: 'deleteJob',
-    summary: `${verbs.cancel}. With forget=true: delete everything that is stored about an ended job`,
+    summary: `${verbs.cancel}. With forget=true: delete everything that is stored about a finished job`,
     security,
     request: { params, query: schemas.DeleteQuery },
-    responses: { ...ofJob, 200: json(job, 'The job'), 409: refusal('The job has not ended, so it cannot be deleted') },
+    responses: {
+      ...ofJob,
+      200: json(job, 'The job'),
+      409: refusal('The job has not finished, so it cannot be deleted'),
+    },
   });
   registry.registerPath({
     method: 'get',
@@ -141,19 +145,22 @@ export function openApiDocument(): object {
     method: 'get',
     path: '/api/v1/jobs/{id}/events',
     operationId: 'streamJob',
-    summary: 'Follow a job until it ends, as server-sent events, or over a WebSocket at the same path',
+    summary: 'Follow a job until it finishes, as server-sent events, or over a WebSocket at the same path',
     security,
     request: { params },
     responses: {
       ...ofJob,
-      204: { description: 'The job has ended, and the client knows it. An EventSource does not reconnect' },
+      204: {
+        description:
+          'The job has finished, and the client already has its final state. An EventSource does not reconnect',
+      },
       200: { description: 'Events named job', content: { 'text/event-stream': { schema: z.string() } } },
     },
   });
   const lists = [
     ['tasks', 'List the tasks that workers run', schemas.TasksDocument],
     ['queues', 'List queues, with the number of waiting messages', schemas.QueuesDocument],
-    ['workers', 'List the workers that answer', schemas.WorkersDocument],
+    ['workers', 'List the workers that are online', schemas.WorkersDocument],
   ] as const;
   for (const [name, summary, schema] of lists) {
     registry.registerPath({
@@ -169,12 +176,12 @@ export function openApiDocument(): object {
     method: 'get',
     path: '/api/v1/tasks/{id}/why',
     operationId: 'explainTask',
-    summary: 'Tell where a task is and what it waits for. For admins and viewers',
+    summary: 'Explain where a task is and what it waits for. For admins and viewers',
     security,
     request: { params: z.object({ id: schemas.JobId.meta({ description: 'The id of a task or job' }) }) },
     responses: {
       ...common,
-      200: json(schemas.WhereaboutsDocument, 'The answer, also for a task that was not found'),
+      200: json(schemas.WhereaboutsDocument, 'The explanation, even if the task was not found'),
       403: refusal('For admins and viewers'),
     },
   });
@@ -182,7 +189,7 @@ export function openApiDocument(): object {
     method: 'get',
     path: '/api/v1/me',
     operationId: 'getCaller',
-    summary: 'Tell who the caller is',
+    summary: "Get the caller's user and role",
     security,
     responses: {
       ...common,
@@ -206,7 +213,7 @@ export function openApiDocument(): object {
         ...common,
         200: json(output, summary),
         403: refusal(callers),
-        ...(path.includes('{id}') && { 404: refusal('There is nothing of this id') }),
+        ...(path.includes('{id}') && { 404: refusal('Nothing with this id was found') }),
         ...(method === 'post' && { 413: refusal('The body is too large'), 415: refusal('The body must be JSON') }),
       },
     });
@@ -231,7 +238,7 @@ export function openApiDocument(): object {
       method: 'get',
       path: `/api/v1/health-check/${path}`,
       operationId,
-      summary: path === 'celery' ? 'Check whether workers answer' : 'Check whether Redis answers',
+      summary: path === 'celery' ? 'Check whether workers are online' : 'Check whether Redis is reachable',
       responses: {
         200: json(schemas.HealthDocument, 'Healthy'),
         429: refusal('Not sent: health checks are not limited'),

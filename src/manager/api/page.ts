@@ -21,7 +21,9 @@ export function pageRoutes(): Router {
     if (request.path.endsWith('/')) response.redirect(308, `${request.baseUrl}/docs`);
     else if (existsSync(FILES)) response.type('html').send(HTML);
     else
-      response.type('text').send('The page is made by the build (npm run build); the document is at openapi.json.\n');
+      response
+        .type('text')
+        .send('This page requires a build (npm run build). The OpenAPI document is at openapi.json.\n');
   });
   router.get('/docs/start.js', (_request: Request, response: Response) => void response.type('js').send(START));
   router.use('/docs', express.static(FILES, { index: false, fallthrough: true }));

@@ -28,7 +28,7 @@ export function mustSeeAll(principal: Principal, what: string): void {
  * @throws ForbiddenError if the caller is a viewer.
  */
 export function mustNotBeViewer({ role }: Principal): void {
-  if (role === 'viewer') throw new ForbiddenError('a viewer changes nothing');
+  if (role === 'viewer') throw new ForbiddenError('viewers cannot make changes');
 }
 
 /** @throws ForbiddenError unless the caller owns the job or is an admin or a viewer. */
@@ -60,6 +60,6 @@ export function taskRule(names: readonly string[]): TaskRule {
   return ({ role }, taskName) => {
     const needsName = role !== 'admin' && taskName.startsWith(BUILT_IN);
     if (patterns.some(({ isOfBuiltIns, regExp }) => (isOfBuiltIns || !needsName) && regExp.test(taskName))) return;
-    throw new ForbiddenError(`no jobs may be made of the task ${taskName} here`);
+    throw new ForbiddenError(`the task ${taskName} is not allowed by celeriac_manager_tasks`);
   };
 }

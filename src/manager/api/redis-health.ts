@@ -66,7 +66,7 @@ export class Pulse {
    */
   async require(): Promise<void> {
     const isSure = this.#isConnected && this.#beat === undefined;
-    if (!isSure && !(await this.beats())) throw new BackendError('Redis does not answer');
+    if (!isSure && !(await this.beats())) throw new BackendError('Redis is not responding');
   }
 
   /**
@@ -80,7 +80,7 @@ export class Pulse {
         const isThere = await this.beats();
         if (timer === undefined) return;
         if (isThere) timer = setTimeout(() => void look(), LOOK_MS);
-        else reject(new BackendError('Redis does not answer; this may still be done'));
+        else reject(new BackendError('Redis is not responding; the operation may still complete'));
       };
       timer = setTimeout(() => void look(), LOOK_MS);
       const end = (): void => {

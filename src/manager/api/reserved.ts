@@ -27,7 +27,7 @@ export function refuseReserved(body: {
     const name = given === undefined ? undefined : names.find((each) => Object.hasOwn(given, each));
     if (name === undefined) continue;
     throw new ForbiddenError(
-      `${place}.${name} is written by the job manager alone; POST /jobs/{id}/resume or restart goes on with a job`,
+      `${place}.${name} is reserved for the job manager; to continue a job, use POST /jobs/{id}/resume or restart`,
     );
   }
 }

@@ -52,7 +52,7 @@ export const CreateJob = z
     strict: z
       .boolean()
       .nullish()
-      .describe('Refuse a task that no running worker knows. Otherwise the answer has a warning'),
+      .describe('Reject a task that no running worker has registered. Otherwise the response has a warning'),
     time_limit: z.number().positive().max(31_536_000).nullish(),
     soft_time_limit: z
       .number()
@@ -90,7 +90,7 @@ export const JobDocument = z
     resumed_from: z.string().nullable(),
     resumed_at: z.string().nullable(),
     resumed_as: z.string().nullable(),
-    restarted_as: z.string().nullable().describe('The last job that ran this one again, after it had ended'),
+    restarted_as: z.string().nullable().describe('The last job that ran this one again, after it had finished'),
     new_job_id: z.string().optional().describe('After resume and restart: the id of this new job'),
     warnings: z.array(z.string()).optional().describe('After creating a job: why it may never run'),
     pause_requested: z.boolean(),
@@ -105,7 +105,7 @@ export const JobListDocument = z
   .object({
     jobs: z.array(JobDocument),
     count: z.int().describe('How many jobs this page has'),
-    total: z.int().describe('The same: use count').meta({ deprecated: true }),
+    total: z.int().describe('Same as count; use count instead').meta({ deprecated: true }),
     next_cursor: z.string().nullable(),
   })
   .meta({ id: 'JobList' });
@@ -114,7 +114,7 @@ export const ListQuery = z.strictObject({
   status: z.enum(JOB_STATUSES).optional(),
   job_type: name.optional(),
   task_name: name.optional().describe('The full name of a task'),
-  restarted: z.enum(['true', 'false']).optional().describe('false: without ended jobs that were run again'),
+  restarted: z.enum(['true', 'false']).optional().describe('If false, excludes finished jobs that were restarted'),
   user_id: z.string().min(1).max(255).optional().describe('Only for admins. Others see their own jobs'),
   since: time.optional().describe('Created at this time or later'),
   until: time.optional().describe('Created before this time'),
@@ -127,7 +127,7 @@ export const ListQuery = z.strictObject({
 });
 
 export const DeleteQuery = z.object({
-  forget: z.enum(['true', 'false']).optional().describe('Delete everything that is stored about an ended job'),
+  forget: z.enum(['true', 'false']).optional().describe('Delete everything that is stored about a finished job'),
 });
 
 export const CheckpointDocument = z
@@ -194,7 +194,7 @@ export const WhereaboutsDocument = z
     advice: z.string().nullable().describe('What you can do'),
     state: z.string().nullable().describe("Celery's state of the task"),
     queue: z.string().nullable(),
-    ahead: z.int().nullable().describe('Messages before it in its queue, or in the line of its limit'),
+    ahead: z.int().nullable().describe('Messages before it in its queue, or in the wait list of its limit'),
     consumers: z.array(z.string()).nullable().describe('The workers that consume its queue'),
     worker: z.object({ name: z.string(), is_alive: z.boolean().nullable() }).nullable(),
     waits_for: WaitsFor.nullable(),

@@ -54,7 +54,7 @@ export async function serve(
   { host = '127.0.0.1', port = 8000, ...options }: ServeOptions = {},
 ): Promise<RunningServer> {
   if (manager.app.config.celeriacManagerOpenAccess && !isLoopback(host)) {
-    throw new ConfigError(`celeriac_manager_open_access is for a loopback address, not for ${host}`);
+    throw new ConfigError(`celeriac_manager_open_access requires a loopback address, not ${host}`);
   }
   const api = await createApi(manager, options);
   const { app } = api;

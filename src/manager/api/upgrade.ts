@@ -19,7 +19,7 @@ export function serveUpgrades(server: Server, app: Express): void {
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     socket.on('error', () => socket.destroy());
     // A server that listens on a port always passes a `net.Socket`, so this check only narrows the type.
-    if (!(socket instanceof Socket)) throw new TypeError('an upgrade came over no socket');
+    if (!(socket instanceof Socket)) throw new TypeError('the connection of an upgrade request is not a net.Socket');
     upgrades.set(request, { socket, head });
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;

@@ -71,7 +71,7 @@ export class Workers {
     );
     this.#receiver.start().catch((error: unknown) => {
       // `stop` may be called before Redis has replied, and the resulting error is expected.
-      if (!this.#isStopping) this.#app.logger.warn('Heartbeats of workers cannot be heard', { error });
+      if (!this.#isStopping) this.#app.logger.warn('Cannot subscribe to worker heartbeats', { error });
     });
   }
 
@@ -123,10 +123,10 @@ export class Workers {
     // Read the live workers again without the cache, because a worker that has just started has not been inspected yet.
     const there = await this.#there();
     const living = there.length > 0 ? there : await this.names();
-    if (living.length === 0) return `no worker is there to run ${task}`;
+    if (living.length === 0) return `no worker is online to run ${task}`;
     if (living.some((name) => !this.#learned.has(name))) return null;
     const nearest = nearestName(task, await this.tasks());
-    return `no living worker knows the task ${task}${nearest === null ? '' : `; did you mean ${nearest}?`}`;
+    return `no running worker knows the task ${task}${nearest === null ? '' : `; did you mean ${nearest}?`}`;
   }
 
   async #there(): Promise<readonly string[]> {

@@ -82,7 +82,7 @@ class Writer {
     else if (typeof value === 'string') this.#sized(Op.SHORT_BINUNICODE, Op.BINUNICODE, encodeText(value));
     else if (typeof value === 'number') this.#number(value);
     else if (typeof value === 'bigint') this.#long(value);
-    else if (typeof value !== 'object') throw new Refusal(`${describe(value)} is no data`, value);
+    else if (typeof value !== 'object') throw new Refusal(`${describe(value)} is not serializable`, value);
     else if (!this.#typed(value)) {
       enterObject(value, this.#ancestors);
       this.#container(value, isKey);

@@ -463,7 +463,7 @@ test('the document describes each path, and is OpenAPI 3.1', async () => {
 test('without anybody to let in it does not start, and openly on a loopback address only', async () => {
   const url = redis.freshDb();
   const closed = new Celeriac('closed', { brokerUrl: url, resultBackend: url });
-  await expect(serve(new JobManager(closed), { port: 0 })).rejects.toThrow('nobody to let in');
+  await expect(serve(new JobManager(closed), { port: 0 })).rejects.toThrow('no authentication configured');
   const open = new Celeriac('open', { brokerUrl: url, resultBackend: url, celeriacManagerOpenAccess: true });
   await expect(serve(new JobManager(open), { host: '0.0.0.0', port: 0 })).rejects.toThrow('loopback');
   await Promise.all([closed.close(), open.close()]);

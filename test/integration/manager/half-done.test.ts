@@ -85,11 +85,11 @@ test('a paused job is resumed by two people, or restarted by two: each gets the 
   const resumed = await pausedJob({ last: 3 });
   const next = await manager.resumeJob(resumed);
   expect(await other.resumeJob(resumed)).toBe(next);
-  await expect(other.restartJob(resumed)).rejects.toThrow(`goes on as ${next}`);
+  await expect(other.restartJob(resumed)).rejects.toThrow(`continues as ${next}`);
   const restarted = await pausedJob({ last: 3 });
   const anew = await manager.restartJob(restarted);
   expect(await other.restartJob(restarted)).toBe(anew);
-  await expect(other.resumeJob(restarted)).rejects.toThrow(`goes on as ${anew}`);
+  await expect(other.resumeJob(restarted)).rejects.toThrow(`continues as ${anew}`);
   // A quick one has ended before a proxy asks again.
   const end = { status: 'completed', startedAt: null, completedAt: new Date().toISOString() } as const;
   for (const id of [anew, restarted]) {

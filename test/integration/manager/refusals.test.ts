@@ -70,7 +70,7 @@ test('full when the message of a job has been sent: whoever created it has its i
   await port.command('CONFIG', 'SET', 'maxmemory', '1');
   held.pass();
   const id = await creating;
-  expect(lines).toEqual([`WARNING Job ${id} is sent, but that could not be noted`]);
+  expect(lines).toEqual([`WARNING Job ${id} was sent, but could not be marked as sent`]);
   await port.command('CONFIG', 'SET', 'maxmemory', '0');
   expect(await app.asyncResult(id).get({ timeout: 60 })).toBe(42);
   await creator.close();

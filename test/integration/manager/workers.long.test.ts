@@ -27,13 +27,13 @@ afterAll(async () => {
 test('a job for a task that no living worker knows is created with a warning, or refused where it is to be', async () => {
   const create = async (task_name: string, strict?: boolean, queue?: string) =>
     api.ask(alice, 'POST', '/jobs', { task_name, strict, queue });
-  expect((await create('tasks.add')).body['warnings']).toEqual(['no worker is there to run tasks.add']);
+  expect((await create('tasks.add')).body['warnings']).toEqual(['no worker is online to run tasks.add']);
   expect((await create('tasks.add', true)).status).toBe(400);
   expect((await api.ask({}, 'GET', '/health-check/celery')).status).toBe(503);
   const worker = await startWorker({ broker: url });
   // It has only just started, and nobody has asked it yet.
   expect((await create('tasks.add', true)).status).toBe(201);
-  const warning = 'no living worker knows the task tasks.ad; did you mean tasks.add?';
+  const warning = 'no running worker knows the task tasks.ad; did you mean tasks.add?';
   await until('its tasks to be known', async () => String((await create('tasks.ad')).body['warnings']) === warning);
   expect((await create('tasks.add')).body['warnings']).toEqual([]);
   expect(await create('tasks.ad', true)).toMatchObject({ status: 400, body: { detail: warning } });

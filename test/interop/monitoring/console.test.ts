@@ -267,7 +267,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   test('pauses, resumes, cancels and restarts a job', async () => {
     await open(`jobs/${ids.job}`);
     await act('Pause', 'next pause point');
-    await act('Resume', 'goes on from its checkpoint');
+    await act('Resume', 'resumes from its checkpoint');
     const resumed = (await jobs.getJob(ids.job)).resumedAs ?? '';
     expect(page.url()).toContain(resumed);
     await act('Cancel', 'is cancelled', yes);
@@ -321,14 +321,14 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   test('says when the manager or Redis is away, and recovers', async () => {
     await open('tasks');
     await stopListening();
-    await sees('The manager does not answer. This page keeps trying');
+    await sees('The manager is not responding. This page keeps retrying');
     await listen();
-    await page.getByText('keeps trying').waitFor({ state: 'hidden' });
+    await page.getByText('keeps retrying').waitFor({ state: 'hidden' });
     proxy.refuse(true);
     proxy.cutAll();
     await sees('The manager cannot reach Redis');
     proxy.refuse(false);
-    await page.getByText('keeps trying').waitFor({ state: 'hidden' });
+    await page.getByText('keeps retrying').waitFor({ state: 'hidden' });
     await until('the gap to be noted', async () => (await app.history.coverage()).gaps.length > 0);
   });
 

@@ -55,7 +55,7 @@ test.each([
   ],
   [{ task: 't', schedule: 1, options: { eta: 'tomorrow' } }, 'option eta must be a Date, or a time in ISO 8601'],
   [{ task: 't', schedule: 1, options: { priority: 'high' } }, 'option priority must be a number, not "high"'],
-  [{ task: 't', schedule: 1, options: { routing_key: 5 } }, 'option routingKey must be a text, not 5'],
+  [{ task: 't', schedule: 1, options: { routing_key: 5 } }, 'option routingKey must be a string, not 5'],
   [10, 'it must be a dict'],
 ])('%j is refused, by the name of the entry', (fields, message) => {
   const read = (): unknown => readEntry('nightly', fields);

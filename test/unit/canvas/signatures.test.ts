@@ -218,7 +218,7 @@ describe('signatures from the wire', () => {
     ['args that are a text', wire({ args: 'ab' }), 'signature of "t": args must be an array or null, found "ab"'],
     ['kwargs that are a list', wire({ kwargs: [] }), 'kwargs must be an object or null, found an array'],
     ['options that are a number', wire({ options: 7 }), 'options must be an object or null, found 7'],
-    ['a subtask type that is a number', wire({ subtask_type: 7 }), 'subtask_type must be a text or null, found 7'],
+    ['a subtask type that is a number', wire({ subtask_type: 7 }), 'subtask_type must be a string or null, found 7'],
     [
       'an unknown subtask type',
       wire({ subtask_type: 'tree' }),

@@ -64,7 +64,7 @@ test.each([
   [{ countdown: '1x' }, 'countdown must be a number of seconds, not "1x"'],
   [{ timeLimit: [] }, 'timeLimit must be a number of seconds, not []'],
   [{ priority: 'high' }, 'priority must be a number, not "high"'],
-  [{ queue: 5 }, 'queue must be a text, not 5'],
+  [{ queue: 5 }, 'queue must be a string, not 5'],
   [{ headers: 'x' }, 'headers must be an object, not "x"'],
 ])('an option that no worker could read is refused: %j', (changes, message) => {
   expect(() => build(changes)).toThrow(EncodeError);
@@ -78,7 +78,7 @@ test('a number in a text is sent as a number', () => {
 });
 
 test('arguments and ids that are none are refused', () => {
-  expect(() => build({ id: 5 })).toThrow('a task id must be a text, not 5');
+  expect(() => build({ id: 5 })).toThrow('a task id must be a string, not 5');
   expect(() => build({ args: 'ab' })).toThrow('task args must be a list or tuple');
   expect(() => build({ kwargs: [1] })).toThrow('task keyword arguments must be a mapping');
 });

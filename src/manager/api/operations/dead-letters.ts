@@ -20,7 +20,7 @@ const Letter = z.object({
 });
 
 const Ids = z.strictObject({
-  ids: z.array(z.string().min(1)).min(1).max(1000).describe('Of dead letters or of their tasks'),
+  ids: z.array(z.string().min(1)).min(1).max(1000).describe('Ids of dead letters or of their tasks'),
 });
 
 export const DEAD_LETTER_OPERATIONS = [

@@ -20,8 +20,8 @@ const Filter = z.strictObject({
   queue: text,
   worker: text,
   since: text.describe('A time in ISO 8601, or an age such as 1h'),
-  until: text.describe('As since'),
-  search: text.describe('A text in the id, name, arguments, result or error'),
+  until: text.describe('Same format as since'),
+  search: text.describe('Text to find in the id, name, arguments, result or error'),
   error: text.describe('The error of a group from /history/errors'),
 });
 const Choice = z.strictObject({
@@ -107,7 +107,7 @@ export const HISTORY_OPERATIONS = [
     id: 'countPastTasks',
     method: 'get',
     path: '/history/counts',
-    summary: 'Count tasks by the minute, and tell when nothing was recorded',
+    summary: 'Count tasks by the minute, and list the gaps in the recording',
     input: z.strictObject({ minutes: z.coerce.number().int().min(1).max(1440).default(60) }),
     output: z.object({
       minutes: z.array(
@@ -161,7 +161,7 @@ export const HISTORY_OPERATIONS = [
     }),
     async handle({ app, input: { args, kwargs, ...choice }, maySend }) {
       if ((args ?? kwargs) !== undefined && choice.ids?.length !== 1)
-        throw new InputError('args and kwargs go with one id');
+        throw new InputError('args and kwargs require exactly one id');
       const ids = await chosen(app, choice, (taskState) => taskState === 'FAILURE');
       // In a bulk rerun, a forbidden task is reported as rejected and does not fail the whole request.
       const check = (name: string): void => {
@@ -183,8 +183,8 @@ export const HISTORY_OPERATIONS = [
     id: 'revokeTasks',
     method: 'post',
     path: '/history/revoke',
-    summary: 'Revoke tasks that have not ended',
-    input: Choice.extend({ terminate: z.boolean().default(false).describe('Also end tasks that are running') }),
+    summary: 'Revoke tasks that have not finished',
+    input: Choice.extend({ terminate: z.boolean().default(false).describe('Also terminate running tasks') }),
     output: Done,
     async handle({ app, input: { terminate, ...choice } }) {
       const ids = await chosen(app, choice, (taskState) => !READY_STATES.has(taskState));

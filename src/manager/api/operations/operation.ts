@@ -43,7 +43,7 @@ export function operation<Input extends z.ZodObject, Output extends z.ZodType>(
 }
 
 export const Nothing = z.strictObject({});
-export const Done = z.object({ message: z.string().describe('What has happened, for people') });
+export const Done = z.object({ message: z.string().describe('Human-readable description of the outcome') });
 export const textOrNone = z.string().nullable();
 
 export const isoTime = (atMs: number): string => new Date(atMs).toISOString();

@@ -40,7 +40,7 @@ const Worker = z.object({
   pool: textOrNone,
   concurrency: z.number().nullable(),
   uptime: z.number().nullable(),
-  accepted: z.number().describe('Tasks since its start'),
+  accepted: z.number().describe('Tasks accepted since the worker started'),
   queues: z.array(z.string()),
   active: z.array(
     z.object({ id: z.string(), name: z.string(), started: z.number().nullable().describe('Unix seconds') }),
@@ -52,7 +52,7 @@ export const CLUSTER_OPERATIONS = [
     id: 'describeQueues',
     method: 'get',
     path: '/cluster/queues',
-    summary: 'List queues, with what waits in each place',
+    summary: 'List queues, with their message counts by state',
     input: Nothing,
     output: z.object({ queues: z.array(Queue) }),
     async handle({ app }) {
@@ -103,7 +103,7 @@ export const CLUSTER_OPERATIONS = [
     id: 'listLimits',
     method: 'get',
     path: '/cluster/limits',
-    summary: 'List the limits over all workers, with what runs and waits by key',
+    summary: 'List the limits across all workers, with the running and waiting tasks per key',
     input: Nothing,
     output: z.object({ limits: z.array(Limit) }),
     async handle({ app }) {
@@ -124,7 +124,7 @@ export const CLUSTER_OPERATIONS = [
     id: 'changeLimit',
     method: 'post',
     path: '/cluster/limits/{id}',
-    summary: 'Change a limit over all workers, or reset it to what the code says',
+    summary: 'Change a limit across all workers, or reset it to the value in the code',
     input: z.strictObject({
       what: z.enum(['concurrency', 'rate', 'reset']),
       value: z
@@ -139,14 +139,14 @@ export const CLUSTER_OPERATIONS = [
       if (done !== undefined) return { message: `Changed ${done}.` };
       // Ignore replies from Python workers, which do not know the `limit` command and report a KeyError.
       const reason = answers.map(({ error }) => String(error)).find((error) => !error.includes('KeyError'));
-      throw new InputError(reason ?? 'no celeriac worker has answered, and only a worker can change a limit');
+      throw new InputError(reason ?? 'no celeriac worker replied, and only a worker can change a limit');
     },
   }),
   operation({
     id: 'describeWorkers',
     method: 'get',
     path: '/cluster/workers',
-    summary: 'List the workers that answer, with their pools, queues and running tasks',
+    summary: 'List the workers that reply, with their pools, queues and running tasks',
     input: Nothing,
     output: z.object({ workers: z.array(Worker) }),
     async handle({ app }) {
