@@ -1,4 +1,4 @@
-/** What signatures need of an app: somebody who sends, and who makes results. The client implements it. */
+/** The operations that signatures need from an app: sending tasks and creating results. The client implements it. */
 import type { Config } from '../config/config.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 import type { AsyncResult } from '../results/async-result.ts';
@@ -9,15 +9,15 @@ export interface CanvasPort {
   readonly config: () => Pick<Config, 'taskAlwaysEager' | 'taskAllowErrorCbOnChordHeader'>;
   readonly results: ResultPorts;
   /**
-   * Sends one task as its definition here, if there is one, and these options say; settles when Redis has the message.
-   * Under `task_always_eager` a task that is registered here runs in place.
+   * Sends one task, using the call's options and the task's local definition, if any. Resolves when Redis has the
+   * message. With `task_always_eager`, a locally registered task runs in this process instead.
    */
   send(call: TaskCall): Promise<AsyncResult>;
-  /** Runs a task that is registered here in place. */
+  /** Runs a locally registered task in this process, without sending a message. */
   applyEagerly(call: TaskCall): Promise<AsyncResult>;
-  /** How a task that is registered here asks to be sent; nothing for any other. */
+  /** Returns the default send options of a locally registered task, or an empty object for any other task. */
   ownOptionsOf?(task: string): WireOptions;
-  /** Notes a result among the children of the task that runs here, if one does. */
+  /** Adds a result to the children of the currently running task, if there is one. */
   addTrail(result: ResultTuple): void;
 }
 
@@ -26,11 +26,11 @@ export interface TaskCall {
   readonly args: readonly unknown[];
   readonly kwargs: Readonly<Record<string, unknown>>;
   readonly options: WireOptions;
-  /** The arguments came as a list from the wire, and are shown as one. */
+  /** True if the arguments were read from JSON as a list, so they are displayed as a Python list instead of a tuple. */
   readonly argsAsList: boolean;
 }
 
-/** An app, as signatures know it. */
+/** The part of an app that signatures use. */
 export interface CanvasApp {
   readonly canvas: CanvasPort;
 }

@@ -1,6 +1,7 @@
 /**
- * Making signatures: `signature`, and the constructs chain, group, chord, chunks, xmap and xstarmap.
- * Counterpart: celery/canvas.py, 5.7.0. Whoever uses canvas imports this file, which knows all constructs.
+ * Factory functions for signatures: `signature`, `chain`, `group`, `chord`, `chunks`, `xmap` and `xstarmap`. Import
+ * this file to use the canvas, because it registers all signature types.
+ * Counterpart: celery/canvas.py, 5.7.0.
  */
 import { InvalidSignatureError } from '../errors.ts';
 import { toWireOptions, type SendOptions } from '../tasks/options/send-options.ts';
@@ -37,13 +38,16 @@ import type {
 
 defineConstructs({ pipe, read: readSignature });
 
-/** What a signature is made of, beside the task: options of the call, and whether earlier results are kept from it. */
+/**
+ * Options of `signature()`: the send options, plus `immutable`, which makes the task ignore the previous task's result.
+ */
 export interface SignatureOptions extends SendOptions {
   readonly immutable?: boolean;
 }
 
 /**
- * A signature of a task by its name, or what JSON, from here or from Python, has of any signature. Of a signature a copy.
+ * Creates a signature from a task name, or from a signature serialized by celeriac or Python. Given an existing
+ * signature, it returns a copy.
  *
  * @throws InvalidSignatureError
  */
@@ -65,7 +69,7 @@ export function signature(task: string | SignatureLike, options: SignatureOption
 }
 
 /**
- * The signature given, bound to the app, or the one that JSON describes; null for null.
+ * Converts a signature or its serialized form to a signature bound to the app. Returns null for null or undefined.
  *
  * @throws InvalidSignatureError
  */
@@ -81,7 +85,10 @@ export function maybeSignature(
   return found;
 }
 
-/** Tasks one after the other, each with the result of the one before: `chain(a, b, c)` is `a.pipe(b).pipe(c)`. */
+/**
+ * Creates a chain: the tasks run in sequence, and each receives the previous result. `chain(a, b, c)` is
+ * `a.pipe(b).pipe(c)`.
+ */
 export function chain<const Tasks extends readonly AnySignature[]>(
   ...tasks: Linked<Tasks>
 ): EndingAs<LastOf<Tasks>, AcceptsOf<FirstOf<Tasks>>>;
@@ -90,12 +97,12 @@ export function chain<const Tasks extends readonly Given[]>(...tasks: LinkedSign
 export function chain(...tasks: readonly unknown[]): unknown {
   const list = listed(tasks);
   const [only] = list;
-  // One task alone is taken as it is, a list of one is not; so in Celery.
+  // As in Celery, `chain(a)` wraps `a` unchanged, while `chain([a])` applies the rules of `pipe`.
   if (tasks.length === 1 && only !== undefined && tasks[0] === only) return new Chain([only]);
   return pipeAll(list);
 }
 
-/** Tasks side by side. */
+/** Creates a group of tasks that run in parallel. */
 export function group<const Tasks extends readonly AnySignature[]>(
   ...tasks: Tasks
 ): Group<AcceptedByAll<Tasks>, ResultsOf<Tasks>>;
@@ -108,7 +115,7 @@ export function group(...tasks: readonly unknown[]): Group {
   return new Group(only instanceof Group ? (only as Group).tasks : [only.clone()]);
 }
 
-/** Tasks side by side, and one that runs with the list of their results. */
+/** Creates a chord: the header tasks run in parallel, then the body runs with the list of their results. */
 export function chord<Accepts extends readonly unknown[], Results, Body extends AnySignature>(
   header: Group<Accepts, Results & readonly unknown[]>,
   body: Body & TakesResult<Results, Body>,
@@ -125,12 +132,12 @@ export function chord(header: unknown, body: unknown): unknown {
   return new Chord(isList(header) ? [...header] : header, asSignature(body));
 }
 
-/** Calls a task once for each item, in one task; each item is the only argument. */
+/** Creates a single task that calls `task` once per item, passing the item as the only argument. */
 export function xmap<Of extends AnySignature>(task: Of, items: Iterable<unknown>): ItemMap<ResultOf<Of>[]> {
   return new ItemMap('xmap', task, [...items]);
 }
 
-/** Calls a task once for each item, in one task; each item is a list of arguments. */
+/** Creates a single task that calls `task` once per item. Each item is a list of arguments. */
 export function xstarmap<Of extends AnySignature>(
   task: Of,
   items: Iterable<readonly unknown[]>,
@@ -138,7 +145,9 @@ export function xstarmap<Of extends AnySignature>(
   return new ItemMap('xstarmap', task, [...items]);
 }
 
-/** Calls a task once for each list of arguments, so many in one task. */
+/**
+ * Splits `items` (lists of arguments) into chunks of `size`. Each chunk is one message that calls `task` once per item.
+ */
 export function chunks<Of extends AnySignature>(
   task: Of,
   items: Iterable<readonly unknown[]>,

@@ -1,6 +1,6 @@
 /**
- * A chain: tasks that run one after the other, each with the result of the one before.
- * Counterpart: celery/canvas.py _chain, 5.7.0. Protocol 1 (`use_link`) is not sent.
+ * A chain runs tasks in sequence and passes each result to the next task.
+ * Counterpart: celery/canvas.py _chain, 5.7.0. Chains are never sent in protocol 1 (`use_link`).
  */
 import { BackendError } from '../errors.ts';
 import type { ResultBase } from '../results/result-base.ts';
@@ -18,7 +18,7 @@ import { listOf } from '../util/values/objects.ts';
 type Args = readonly unknown[];
 type Kwargs = Readonly<Record<string, unknown>>;
 
-/** What a chain is made of when it is sent: the tasks and their results, both in reverse. */
+/** The tasks of a chain and their results, ready for sending. Both lists are in reverse order. */
 interface Steps {
   readonly tasks: Signature[];
   readonly results: ResultBase[];
@@ -28,11 +28,11 @@ interface PrepareOptions extends FreezeOptions {
   readonly args: Args;
   readonly kwargs: Kwargs;
   readonly linkError: unknown;
-  /** False: the tasks themselves get their ids, not copies. */
+  /** If true, ids are assigned to copies of the tasks. If false, the original tasks are modified. */
   readonly clone: boolean;
 }
 
-/** Options that a chain uses up itself; the others go to its first task. */
+/** Options that apply to the chain itself. All other options are passed to its first task. */
 const OF_A_CHAIN: ReadonlySet<string> = new Set([
   'chord',
   'group_id',
@@ -45,7 +45,7 @@ const OF_A_CHAIN: ReadonlySet<string> = new Set([
 ]);
 
 export class Chain<in Accepts extends Args = Args, out Result = unknown> extends Signature<Accepts, Result> {
-  /** @param tasks - kept as it is. */
+  /** @param tasks - the steps of the chain. The array is not copied. */
   constructor(tasks: Signature[], options: WireOptions = {}, app?: CanvasApp) {
     super({ task: 'celery.chain', args: [], kwargs: { tasks }, options, subtaskType: 'chain' }, app);
   }
@@ -92,17 +92,19 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     });
     const last = tasks[0];
     const first = tasks.pop();
-    // Of an empty chain nothing is sent, and nothing comes. Celery gives None.
+    // An empty chain sends nothing and returns an empty result. Celery returns None.
     if (last === undefined || first === undefined) return new Group([], {}, this.app).freeze();
-    // Of a chord that is sent later the body has them: workers before Celery 5.7 refuse them anywhere else.
+    // If the last step is a chord, attach the callbacks to its body. Workers before Celery 5.7 reject callbacks
+    // anywhere else on a chord.
     if (last instanceof Chord && last.body !== null) (last as Chord).body = withCallbacks(last.body, { link });
     else if (listOf(link).length > 0) last.options['link'] = [...listOf(last.options['link']), ...listOf(link)];
     if (tasks.some((task) => task instanceof Chord)) await this.#assertChordsAllowed();
     const more = options['chain'];
     const chain = Array.isArray(more) ? [...(more as unknown[]), ...tasks] : tasks;
-    // Its parent is the task it is sent from, whatever is given: the body of a chord keeps the parent of the chord.
+    // `parent_id` is deliberately not passed on: the first step's parent is always the task that sends it. The body of
+    // a chord keeps the chord's parent.
     const sent = await first.dispatch([], {}, { ...options, chain });
-    // A single task's own result is the real one: that of a group knows its members.
+    // With a single step, return the result of sending it: for a group, that result has the members that were sent.
     return tasks.length === 0 ? sent : (results[0] as ResultBase);
   }
 
@@ -132,7 +134,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     return results[0] ?? new Group([], {}, this.app).freeze();
   }
 
-  /** The last part that counts at all. @internal */
+  /** Returns the chord size of the last step whose size is not zero. @internal */
   override chordSize(): number {
     return nested(() => {
       for (const task of this.tasks.toReversed()) {
@@ -179,7 +181,9 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     });
   }
 
-  /** Copies of its tasks, with its callbacks on the last one and its errbacks on all. @internal */
+  /**
+   * Returns copies of the steps, with the chain's callbacks on the last step and its errbacks on every step. @internal
+   */
   unchained(): Signature[] {
     const tasks = this.tasks.map((task) => task.clone());
     for (const callback of listOf(this.options['link'])) tasks.at(-1)?.link(callback as Signature<never>);
@@ -199,13 +203,19 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     return new Chain(tasks, options, super.app);
   }
 
-  /** What follows would be sent by a worker, and fail where nobody sees it. Celery: ensure_chords_allowed. */
+  /**
+   * Throws if there is no result backend. A later chord is sent by a worker, where the caller would not see the error.
+   * Celery: ensure_chords_allowed.
+   */
   async #assertChordsAllowed(): Promise<void> {
     const backend = await this.port().results.backend();
     if (!backend.isEnabled) throw new BackendError('a chord needs a result backend: set result_backend');
   }
 
-  /** Takes chains within apart, makes chords of groups with a task behind, and settles all ids. Celery: prepare_steps. */
+  /**
+   * Flattens nested chains, converts each group followed by a task into a chord, and assigns all ids. Celery:
+   * prepare_steps.
+   */
   #prepare(given: PrepareOptions): Steps {
     return nested(() => {
       const { args, kwargs, linkError, clone, ...ids } = given;
@@ -217,7 +227,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
         const isFirst = steps.length === 0;
         let task = unrollSingle(step);
         if (isEmptyGroup(task) && !(isFirst && next === null)) continue;
-        // Ids are settled in place, so what is only frozen stays as it was written.
+        // `freeze()` (`clone` is false) assigns ids to the original tasks, so it must not restructure the chord.
         const tail = clone && task instanceof Chord ? withTail(task as Chord) : null;
         if (tail !== null) {
           steps.push(...tail);
@@ -233,7 +243,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
         if (task instanceof Group && next !== null) {
           tasks.pop();
           const bodyResult = results.pop() as ResultBase;
-          // Of a group's result Celery knows no task id.
+          // As in Celery, a group result provides no task id for the chord.
           const own = next.result.memberTuples === undefined ? { task_id: next.result.id } : {};
           task = new Chord(task, next.task, { ...own, root_id: ids.rootId ?? null }, this.app);
           next = nextAfter(tasks.at(-1), results.at(-1), bodyResult, next.result);
@@ -255,13 +265,13 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
   }
 }
 
-/** What runs after the step that is looked at, and the result that has this step's as its parent. */
+/** The step that runs after the current one, and the result whose parent is the current step's result. */
 interface Next {
   readonly task: Signature;
   readonly result: ResultBase;
 }
 
-/** What follows a new chord: its body, which followed so far, has become a part of it. */
+/** Returns the step that follows a newly created chord. The previous next step has become the chord's body. */
 function nextAfter(
   task: Signature | undefined,
   result: ResultBase | undefined,
@@ -271,14 +281,14 @@ function nextAfter(
   if (task === undefined) return null;
   let node: ResultBase | null = result ?? null;
   while (node !== null && node.parent !== bodyResult) node = node.parent;
-  // Else the body would be in the tree of results twice.
+  // Detach the body's result, or it would appear twice in the result tree.
   if (node !== null) node.parent = null;
   return { task, result: node ?? known };
 }
 
 /**
- * The steps, the first of them one that runs: it gets the arguments that are given to the chain. Chains in front are taken
- * apart, empty groups left out, unless there is nothing else.
+ * Returns the steps with leading nested chains flattened and leading empty groups removed. The first step receives the
+ * chain's arguments, so it must be a step that runs. An empty group stays only if there is no other step.
  */
 function leadByTask(tasks: readonly Signature[], clone: boolean): Signature[] {
   const steps = [...tasks];
@@ -296,9 +306,11 @@ function leadByTask(tasks: readonly Signature[], clone: boolean): Signature[] {
 }
 
 /**
- * A chord whose body is a chain, as the chord with the first task of that chain, and the others behind it: each task of the
- * header has a copy of the body, and the rest of the chain in it otherwise. Null for other chords, and where a group comes
- * first, which would run the others once for each of its tasks. Celery: _unroll_body.
+ * Rewrites `chord(header, a | b | c)` as the steps `chord(header, a)`, `b`, `c`. Every header task carries a copy of
+ * the body, so this keeps the rest of the chain out of those copies.
+ *
+ * Returns null if the body is not a chain, or if it starts with a group, which would run the remaining steps once per
+ * member. Celery: _unroll_body.
  */
 function withTail(chord: Chord): Signature[] | null {
   const { body } = chord;

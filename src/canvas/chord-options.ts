@@ -1,5 +1,5 @@
 /**
- * What options of a chord are for: some hold back its header, callbacks go to its body, all others to both.
+ * Splits the options of a chord: delays apply to the header, callbacks to the body, and all other options to both.
  * Counterpart: chord.apply_async and _add_body_callbacks of celery/canvas.py, 5.7.0.
  */
 import type { WireOptions } from '../tasks/options/send-options.ts';
@@ -9,9 +9,9 @@ import { asSignature, type Signature, type SignatureLike } from './signature.ts'
 import { listOf } from '../util/values/objects.ts';
 
 interface Sorted {
-  /** `countdown` and `eta`: of the header. */
+  /** `countdown` and `eta`, which apply to the header. */
   readonly delay: WireOptions;
-  /** `link` and `link_error`: of the body. */
+  /** `link` and `link_error`, which apply to the body. */
   readonly callbacks: WireOptions;
   readonly options: WireOptions;
 }
@@ -27,12 +27,15 @@ export function sorted(given: WireOptions): Sorted {
   return sorted;
 }
 
-/** Those for the body, whose parent is the task of the header that sends it. */
+/**
+ * Returns the options for a chord's body. Drops `parent_id`, because the body's parent is the header task that sends
+ * it.
+ */
 export function bodyOptions({ parent_id: _, ...options }: WireOptions): WireOptions {
   return options;
 }
 
-/** The body with the callbacks and errbacks among the options; a copy, if there are any. */
+/** Returns a copy of the body with the given `link` and `link_error` attached, or the body itself if there are none. */
 export function withCallbacks(body: Signature, { link, link_error: linkError }: WireOptions): Signature {
   const callbacks = listOf(link);
   const errbacks = listOf(linkError);
@@ -46,7 +49,7 @@ export function withCallbacks(body: Signature, { link, link_error: linkError }: 
   return copy;
 }
 
-/** A copy shares the tasks of a group, and linking changes them. */
+/** Copies a signature and its group members. `clone()` shares the members, and linking would modify them. */
 function copyWithMembers(signature: Signature): Signature {
   return nested(() => {
     const copy = signature.clone();
@@ -57,8 +60,8 @@ function copyWithMembers(signature: Signature): Signature {
 }
 
 /**
- * Each task that a body ends in is told of by itself. A group with errbacks of its own, which stand in for those of its
- * tasks when it runs, gets it there.
+ * Attaches an errback to each final task of a chord's body, so that each failure is reported separately. If a group has
+ * its own errbacks, they override those of its members when it runs, so the errback is added to the group instead.
  */
 function linkErrorWithin(signature: Signature, errback: Signature, runsAsGroup: boolean): void {
   nested(() => {
@@ -72,7 +75,7 @@ function linkErrorWithin(signature: Signature, errback: Signature, runsAsGroup: 
   });
 }
 
-/** The body of a chord; null of any other signature. */
+/** Returns the body of a chord, or null for any other signature. */
 function bodyOf({ subtaskType, kwargs }: Signature): Signature | null {
   return subtaskType === 'chord' ? ((kwargs['body'] as Signature | null) ?? null) : null;
 }

@@ -1,5 +1,5 @@
 /**
- * A chord: a header of tasks side by side, and a body that runs with the list of their results.
+ * A chord consists of a header, whose tasks run in parallel, and a body, which runs with the list of their results.
  * Counterpart: celery/canvas.py _chord, 5.7.0.
  */
 import { randomUUID } from 'node:crypto';
@@ -26,17 +26,17 @@ import { textOrNull } from '../util/values/text-or-null.ts';
 type Args = readonly unknown[];
 type Kwargs = Readonly<Record<string, unknown>>;
 
-/** Parameters of Celery's `chord.run`, which it does not hand on to the header. */
+/** Parameters that Celery's `chord.run` consumes instead of passing them to the header. */
 const RUN_PARAMETERS: ReadonlySet<string> = new Set(['app', 'interval', 'max_retries', 'eager', 'task_id']);
 
-/** What a chord is sent with. */
+/** The arguments and options for sending a chord. */
 interface Run {
   readonly args: Args;
   readonly kwargs: Kwargs;
-  /** The body's. */
+  /** The task id of the chord's body. */
   readonly taskId: string | null;
   readonly options: WireOptions;
-  /** `countdown` and `eta`, which hold back the header. */
+  /** `countdown` and `eta`, which delay the header. */
   readonly delay: WireOptions;
 }
 
@@ -54,7 +54,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     super({ task, args, kwargs: parts, options, subtaskType: 'chord', immutable }, app);
   }
 
-  /** A group once it is frozen, before that a list. */
+  /** The header: a list of tasks before the chord is frozen, and a group afterwards. */
   get header(): Group | Signature[] {
     return this.kwargs['header'] as Group | Signature[];
   }
@@ -117,7 +117,10 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     return this.#runEagerly(args, kwargs, this.#bodyOrThrow());
   }
 
-  /** The header's ids, then the body's; the body's result has the header's as its (first) parent. */
+  /**
+   * Assigns ids to the header and then to the body. Returns the body's result, whose first ancestor is the header's
+   * result.
+   */
   override freeze(options: FreezeOptions = {}): ResultBase {
     return nested(() => {
       const { taskId, groupId, groupIndex, chord, rootId, parentId } = options;
@@ -134,13 +137,13 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     });
   }
 
-  /** To the body only, as in Celery. */
+  /** Adds the callback to the body only, as in Celery. */
   override link<Callback extends SignatureLike>(callback: Callback): Callback {
     this.#bodyOrThrow().link(callback);
     return callback;
   }
 
-  /** Of the header only, as in Celery. */
+  /** Sets `immutable` on the header tasks only, as in Celery. */
   override setImmutable(immutable: boolean): void {
     nested(() => this.tasks.forEach((task) => task.setImmutable(immutable)));
   }
@@ -199,12 +202,12 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     const { header } = this;
     const { taskAllowErrorCbOnChordHeader } = isCanvasApp(this.app) ? this.app.canvas.config() : NO_SETTINGS;
     if (taskAllowErrorCbOnChordHeader) {
-      // Celery's clone(immutable=True) makes an option of it, not the flag.
+      // Celery's clone(immutable=True) sets an option named `immutable`, not the signature's flag. This does the same.
       for (const task of header instanceof Group ? [header as Signature] : header) {
         task.linkError(asSignature(errback, this.app).clone([], {}, { immutable: true }));
       }
     }
-    // A chord in the header does it itself, for its header and body.
+    // A chord nested in the header attaches the errback to its own header and body.
     if (!(header instanceof Group)) for (const task of header) if (task instanceof Chord) task.linkError(errback);
     this.#bodyOrThrow().linkError(errback);
   }
@@ -223,7 +226,8 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     body.splitBodies();
     const bodyResult = body.freeze({ taskId: taskId ?? randomUUID(), groupId, rootId });
     body.slim();
-    // The rest of a chain follows the body; the header's tasks wait for their own body, not for one further out.
+    // Header tasks must not inherit these options: the rest of a chain follows the body, and the header tasks belong to
+    // this chord, not to an enclosing one.
     delete headerOptions['chain'];
     delete headerOptions['chord'];
     header.options['task_id'] = groupId;
@@ -240,7 +244,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     } else if (chords.begin !== undefined) {
       await chords.begin(groupId, headerResult.asTuple());
     } else if (headerResult.results.some((result) => result.memberTuples !== undefined)) {
-      // Where results are groups again, the header's structure is wanted when they are put together.
+      // The header contains nested groups. Save its structure, which is needed to assemble the results for the body.
       await groups.save(headerResult.id, headerResult.asTuple(), { isHeader: true });
     }
     bodyResult.parent = await header.dispatch(args, kwargs, { task_id: groupId, ...headerOptions, ...delay });
@@ -278,7 +282,10 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
 
 const NO_SETTINGS = { taskAllowErrorCbOnChordHeader: false } as const;
 
-/** A group's or chain's tasks, one task as a list of it, others one by one. Celery: _maybe_group. */
+/**
+ * Converts a header to a list: the tasks of a group or chain, a single task, or the items of an array. Celery:
+ * _maybe_group.
+ */
 function headerTasks(header: unknown, app: CanvasApp | undefined): Signature[] {
   const list = Array.isArray(header) ? (header as unknown[]) : null;
   if (list === null) {
@@ -289,12 +296,15 @@ function headerTasks(header: unknown, app: CanvasApp | undefined): Signature[] {
   return list.map((task) => (task instanceof Signature ? (task as Signature).clone() : asSignature(task, app)));
 }
 
-/** The body, as the header's tasks have it: for a group of nothing, nobody need count them. */
+/**
+ * Returns the value of the header tasks' `chord` option: the body, or null if the body is an empty group and the header
+ * need not be counted.
+ */
 function awaiting(body: Signature | null): Signature | null {
   return body === null || isEmptyGroup(body) ? null : body;
 }
 
-/** The result that ran first. */
+/** Follows the `parent` links and returns the earliest result. */
 export function firstOf(result: ResultBase): ResultBase {
   const seen = new Set<ResultBase>();
   let node = result;

@@ -1,4 +1,4 @@
-/** A canvas for people: what runs after what, as DOT, or how it is put together, as an indented tree. */
+/** Visualizes a canvas, either as a DOT graph of the execution order or as an indented tree of its structure. */
 import { Graph, type TreeNode } from '../util/values/graph.ts';
 import { Chain } from './chain.ts';
 import { Chord } from './chord.ts';
@@ -7,13 +7,13 @@ import { nested } from './nesting.ts';
 import { asSignature, type Signature, type AnySignature } from './signature.ts';
 import { listOf } from '../util/values/objects.ts';
 
-/** The nodes that something begins and ends with. */
+/** The entry and exit nodes of a part of the graph. */
 interface Span {
   readonly first: readonly string[];
   readonly last: readonly string[];
 }
 
-/** What runs after what. Callbacks and errbacks are joined by dashed arrows. */
+/** Returns a graph of the execution order of a canvas. Callbacks and errbacks are connected by dashed arrows. */
 export function canvasGraph(signature: AnySignature): Graph {
   const graph = new Graph();
   let count = 0;
@@ -44,7 +44,7 @@ export function canvasGraph(signature: AnySignature): Graph {
     return { first: [id], last: [id] };
   };
   const inLine = (spans: readonly Span[]): Span => {
-    // An empty group among them is passed over.
+    // Skip empty groups, which have no nodes to connect.
     const full = spans.filter(({ first }) => first.length > 0);
     for (const [index, span] of full.entries()) join(full[index - 1]?.last ?? [], span.first);
     return { first: full[0]?.first ?? [], last: full.at(-1)?.last ?? [] };
@@ -62,7 +62,7 @@ export function canvasGraph(signature: AnySignature): Graph {
   return graph;
 }
 
-/** How it is put together. */
+/** Returns the structure of a canvas as a tree. */
 export function canvasTree(signature: AnySignature, prefix = ''): TreeNode {
   return nested(() => {
     const given = signature as unknown as Signature;

@@ -1,7 +1,7 @@
 /**
- * A group: tasks that run side by side, under one id. Counterpart: celery/canvas.py group, 5.7.0.
+ * A group is a set of tasks that run in parallel and share a group id. Counterpart: celery/canvas.py group, 5.7.0.
  *
- * Differs from Celery: its tasks are published in batches, and a chord's size is stored before the first of them.
+ * Differs from Celery: the tasks are published in batches, and a chord's size is stored before the first task is sent.
  */
 import { randomUUID } from 'node:crypto';
 import { GroupResult } from '../results/group-result.ts';
@@ -24,7 +24,10 @@ import { listOf } from '../util/values/objects.ts';
 type Args = readonly unknown[];
 type Kwargs = Readonly<Record<string, unknown>>;
 
-/** So many tasks are on their way to Redis at once. More at once are slower: V8 then copies them about while it collects. */
+/**
+ * Number of tasks published concurrently. Larger batches are slower, because V8's garbage collector has to copy the
+ * pending messages.
+ */
 const BATCH = 200;
 
 interface Prepared {
@@ -36,7 +39,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   Accepts,
   Results
 > {
-  /** @param tasks - kept as it is: freezing the group freezes what stands in this very list. */
+  /** @param tasks - the members. The array is not copied, and freezing the group modifies it in place. */
   constructor(tasks: Signature[], options: WireOptions = {}, app?: CanvasApp) {
     super({ task: 'celery.group', args: [], kwargs: { tasks }, options, subtaskType: 'group' }, app);
   }
@@ -123,7 +126,10 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     nested(() => this.tasks.forEach((task) => task.setImmutable(immutable)));
   }
 
-  /** Links to the first task only, which cannot hand on what the others return. Celery: group.link. */
+  /**
+   * Links an immutable copy of the callback to the first task only. The callback does not receive the results. Celery:
+   * group.link.
+   */
   override link<Callback extends SignatureLike>(callback: Callback): Callback {
     this.tasks[0]?.link(asSignature(callback, this.app).clone().set({ immutable: true }));
     return callback;
@@ -140,9 +146,10 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   }
 
   /**
-   * The group, or where a chain goes on behind it, a chord of it and the next task, which is taken out of these options.
+   * Returns this group or, if `options.chain` has more tasks, a chord with this group as header and the next task as
+   * body. That task is removed from `options.chain`.
    *
-   * Differs from Celery: there each task of the group is followed by the rest of the chain, which runs as many times.
+   * Differs from Celery, which runs the rest of the chain once for each task of the group.
    */
   joined(options: WireOptions): Signature {
     const chain = listOf(options['chain']);
@@ -154,7 +161,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
       {},
       this.app,
     );
-    // They count for this chord, and no more for the one whose body they were.
+    // The tasks now count toward the new chord, not toward the chord whose body they were.
     header.forget(['chord', 'group_id', 'group_index']);
     return header.pipe(asSignature(next, this.app) as never);
   }
@@ -192,7 +199,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     return new GroupResult(id, results, this.resultPorts());
   }
 
-  /** The id given becomes that of the group; its tasks have their own. Celery: _freeze_gid. */
+  /** Uses the `task_id` option as the group id, because the members have their own task ids. Celery: _freeze_gid. */
   #settleId(given: WireOptions): { options: WireOptions; groupId: string } {
     const options: WireOptions = { ...this.options };
     for (const [name, value] of Object.entries(given)) {
@@ -213,7 +220,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   ): Promise<void> {
     const { chord = null, group_index: _, ...options } = given;
     const body = chord ?? prepared.at(-1)?.signature.options['chord'] ?? null;
-    // Before the first task, where Celery says it before the last one: the count is the same, and known earlier.
+    // Store the chord size before sending the first task. Celery stores the same number, but only before the last task.
     if (body !== null && !this.#endsChainOfHeader()) {
       const size = prepared.reduce((sum, { signature }) => sum + signature.chordSize(), 0);
       const backend = await this.port().results.backend();
@@ -234,22 +241,25 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   }
 
   /**
-   * Whoever sent the header has counted its tasks, under the same id. Celery sets the size again, to this group's alone,
-   * and the chord ends too early or never.
+   * Returns true if this group is the last step of a chain in a chord's header. The sender of the header already stored
+   * the chord size under the same id. Celery overwrites it with this group's size, so the chord completes too early or
+   * never.
    */
   #endsChainOfHeader(): boolean {
     const { task_id: id, group_id: groupId, group_index: index = null } = this.options;
     return index !== null && id === groupId;
   }
 
-  /** A group of one chain that ends in a group is that group. */
+  /**
+   * Returns the group's result. If the only member is a chain that ends in a group, returns that inner group's result.
+   */
   #resultOf(id: string, results: readonly ResultBase[]): GroupResult {
     const [only] = results;
     return results.length === 1 && only instanceof GroupResult ? (only as GroupResult) : this.groupResult(id, results);
   }
 }
 
-/** The tasks, those of groups within among them, each with its id. Celery: group._prepared. */
+/** Flattens nested groups and returns a frozen copy of each task with its result. Celery: group._prepared. */
 function prepare(tasks: readonly Signature[], groupId: string, rootId: string | null): Prepared[] {
   return nested(() =>
     tasks.flatMap((given, groupIndex): Prepared[] => {
@@ -261,7 +271,10 @@ function prepare(tasks: readonly Signature[], groupId: string, rootId: string | 
   );
 }
 
-/** Copies of the tasks with groups within taken apart, whose tasks come out in reverse. Celery: group._freeze_unroll. */
+/**
+ * Returns copies of the tasks with nested groups flattened. The tasks of a nested group come out in reverse order.
+ * Celery: group._freeze_unroll.
+ */
 function unrolled(tasks: readonly Signature[]): Signature[] {
   const stack = [...tasks].reverse();
   const flat: Signature[] = [];
@@ -273,7 +286,7 @@ function unrolled(tasks: readonly Signature[]): Signature[] {
   return flat;
 }
 
-/** A group of one task is that task. Celery: maybe_unroll_group. */
+/** Returns the only task of a one-task group, or else the signature unchanged. Celery: maybe_unroll_group. */
 export function unrollSingle(signature: Signature): Signature {
   if (!(signature instanceof Group)) return signature;
   const { tasks } = signature as Group;
@@ -281,12 +294,12 @@ export function unrollSingle(signature: Signature): Signature {
   return tasks.length === 1 && only !== undefined ? only : (signature as Signature);
 }
 
-/** A step of a chain that is passed over. Celery: _is_empty_group. */
+/** Returns true for a group without tasks, which a chain skips. Celery: _is_empty_group. */
 export function isEmptyGroup(signature: Signature): boolean {
   return signature instanceof Group && (signature as Group).tasks.length === 0;
 }
 
-/** A member of a group that is left out: it has no result to wait for. */
+/** Returns true for a chain without tasks. A group omits such a member, because it has no result to wait for. */
 function isEmptyChain({ subtaskType, kwargs }: Signature): boolean {
   return subtaskType === 'chain' && (kwargs['tasks'] as readonly unknown[]).length === 0;
 }

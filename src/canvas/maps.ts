@@ -1,7 +1,9 @@
 /**
- * One task over many arguments: in one go (`xmap`, `xstarmap`), or in parts of so many (`chunks`). Always immutable.
- * Counterpart: celery/canvas.py _basemap, xmap, xstarmap and chunks, 5.7.0. As there, a copy, which is what becomes part of
- * another construct, is a plain signature of celery.map, celery.starmap or celery.chunks: a worker does the rest.
+ * Signatures that call one task for many items, either in one message (`xmap`, `xstarmap`) or in batches (`chunks`).
+ * They are always immutable.
+ * Counterpart: celery/canvas.py _basemap, xmap, xstarmap and chunks, 5.7.0. As in Celery, a copy (which is what a
+ * chain, group or chord contains) is a plain signature of celery.map, celery.starmap or celery.chunks, which a worker
+ * expands.
  */
 import { InvalidSignatureError } from '../errors.ts';
 import { nameOf } from '../protocol/signature.ts';
@@ -16,7 +18,7 @@ type Kwargs = Readonly<Record<string, unknown>>;
 
 const TASKS = { xmap: 'celery.map', xstarmap: 'celery.starmap' } as const;
 
-/** Runs as one task, which calls another one for each item. */
+/** The signature of `xmap` and `xstarmap`: a single task that calls another task for each item. */
 export class ItemMap<out Result = unknown> extends Signature<Args, Result> {
   constructor(
     kind: keyof typeof TASKS,
@@ -29,14 +31,14 @@ export class ItemMap<out Result = unknown> extends Signature<Args, Result> {
     super({ task: TASKS[kind], args: [], kwargs, options, immutable: true }, app ?? task.app);
   }
 
-  /** Its own arguments only; where it goes is decided by the name of the task that it calls. @internal */
+  /** Ignores additional arguments, and routes the message by the name of the mapped task. @internal */
   override dispatch(_args: Args, _kwargs: Kwargs, given: WireOptions): Promise<ResultBase> {
     const { task } = this.kwargs['task'] as AnySignature;
     return super.dispatch([], {}, { route_name: task, ...given });
   }
 }
 
-/** Sent as a group of `xstarmap`s, each over `size` items. */
+/** The signature of `chunks`. It is sent as a group of `xstarmap` tasks with up to `size` items each. */
 export class Chunks<out Result = unknown> extends Signature<Args, Result> {
   constructor(task: AnySignature, items: readonly unknown[], size: number, options: WireOptions = {}, app?: CanvasApp) {
     if (!Number.isSafeInteger(size) || size < 1) {

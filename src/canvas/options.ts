@@ -1,11 +1,13 @@
-/** Options of a signature, under the wire's names, as a later call meets them. */
+/** Merges a signature's options with the options of a later call. Both use the wire names (snake_case). */
 import type { WireOptions } from '../tasks/options/send-options.ts';
 import { listOf } from '../util/values/objects.ts';
 
-/** A later call does not change these: doing so would keep what waits for the task from hearing of it. */
+/** Options that a later call cannot override, because the task's group or chord would then miss its result. */
 const FIXED: readonly string[] = ['group_id', 'stamped_headers'];
 
-/** The options with those of a call over them; what is fixed, and stamps, stay. Celery: Signature._merge, 5.6.3. */
+/**
+ * Returns `own` overridden by `given`, except for existing fixed options and stamps. Celery: Signature._merge, 5.6.3.
+ */
 export function mergeOptions(own: WireOptions, given: WireOptions): WireOptions {
   const names = Object.keys(given);
   if (names.length === 0) return own;

@@ -1,6 +1,6 @@
 /**
- * What `a | b` makes of two signatures: chains are taken apart, a group before a task becomes the header of a chord, what
- * follows a chord goes to its body. Counterpart: the methods __or__ in celery/canvas.py, 5.7.0.
+ * Implements Celery's `a | b` operator: chains are flattened, a group followed by a task becomes a chord, and a task
+ * after a chord is appended to the chord's body. Counterpart: the methods __or__ in celery/canvas.py, 5.7.0.
  */
 import { Chain } from './chain.ts';
 import { Chord } from './chord.ts';
@@ -19,11 +19,11 @@ export function pipe(left: Signature, right: Signature): Signature {
   });
 }
 
-/** `first | second | ...`, without a copy of all that went before at each step. */
+/** Computes `first | second | ...` without copying the whole chain at each step. */
 export function pipeAll(tasks: readonly Signature[]): Signature {
   let whole: Signature = new Chain([]);
   for (const task of tasks) {
-    // Of a chain made here nobody else knows, so it may grow in place.
+    // This function created the chain and has not shared it, so it is safe to modify in place.
     if (whole instanceof Chain && isPlainStep(whole as Chain, task)) (whole as Chain).tasks.push(task.clone());
     else whole = pipe(whole, task);
   }
@@ -66,7 +66,7 @@ function pipeChain(left: Chain, right: Signature): Signature {
     const { tasks } = copy;
     const chord = new Chord(tasks.pop(), next, {}, left.app);
     const before = tasks.at(-1);
-    // Two chords in a row: the second one goes into the body of the first.
+    // With two consecutive chords, the second is appended to the body of the first.
     if (before instanceof Chord) intoBody(before as Chord, chord);
     else tasks.push(chord);
     return copy;
@@ -79,7 +79,7 @@ function pipeChain(left: Chain, right: Signature): Signature {
   return chainOf([...left.unchained(), next], left);
 }
 
-/** The chord, its body followed by a task. */
+/** Appends a signature to the chord's body and returns the chord. */
 function intoBody(chord: Chord, next: Signature): Signature {
   chord.body = chord.body === null ? next : pipe(chord.body, next);
   return chord;

@@ -1,6 +1,6 @@
 /**
- * Signatures of JSON's objects, all the way down. Counterparts: signature, maybe_signature and the methods from_dict of
- * celery/canvas.py, 5.7.0. What nests too deep, or has parts of a wrong type, is an InvalidSignatureError.
+ * Recursively parses signatures from JSON. Throws InvalidSignatureError if they are nested too deeply or a field has
+ * the wrong type. Counterparts: signature, maybe_signature and the methods from_dict of celery/canvas.py, 5.7.0.
  */
 import { InvalidSignatureError } from '../errors.ts';
 import { IS_SIGNATURE, nameOf, readSignatureParts, type SignatureParts } from '../protocol/signature.ts';
@@ -27,10 +27,10 @@ const KINDS: Readonly<Record<string, Read>> = {
     new Chunks(readTask(parts, app), readItems(parts), parts.kwargs['n'] as number, options, app),
 };
 
-/** @param where - what it is, for messages. @throws InvalidSignatureError */
+/** @param where - names the value in error messages. @throws InvalidSignatureError */
 export function readSignature(data: unknown, given?: CanvasApp, where?: string): Signature {
   refuseMistaken(data, where);
-  // That of another copy of the package is no instance of ours, and has an app all the same.
+  // A signature from another installed copy of celeriac fails `instanceof`, but its app can still be used.
   const app = given ?? (isSignatureOfAnyCopy(data) ? data.app : undefined);
   return nested(() => {
     const parts = readSignatureParts(data, where);

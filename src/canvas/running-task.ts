@@ -1,6 +1,6 @@
 /**
- * What a running task does with canvases: `task.replace()`, and `task.addToChord()`. Counterpart: replace and add_to_chord
- * of celery/app/task.py, 5.6.3.
+ * Implements the canvas methods of a running task: `task.replace()` and `task.addToChord()`.
+ * Counterpart: replace and add_to_chord of celery/app/task.py, 5.6.3.
  */
 import type { Backend } from '../backend/backend.ts';
 import { PythonError } from '../protocol/exceptions.ts';
@@ -31,24 +31,28 @@ export function taskCanvas(ports: RunningTaskPorts): TaskCanvas {
 
 async function replace(context: TaskContext, given: unknown, { app, hooksOf }: RunningTaskPorts): Promise<Ignore> {
   const { request } = context;
-  // A copy: the same signature may replace many tasks.
+  // Copy the signature, because the same one may replace many tasks.
   const replacement = inPlaceOf(request, asSignature(given, app).copy(), app);
   await hooksOf(context.name)?.onReplace?.(context, replacement);
   if (request.isEager) {
     const result = await runAsCurrent(context, () => replacement.runEagerly([], {}, {}));
     return replacedBy(await result.get());
   }
-  // The task's own children are not told of: its result is the replacement's.
+  // The replaced task's children are not reported, because the replacement stores the result under its id.
   await runAsCurrent(context, () => replacement.dispatch([], {}, {}));
   return new Ignore('Replaced by new task');
 }
 
-/** The signature as it takes the request's place: its id, its callbacks, its place in chain, group and chord. */
+/**
+ * Prepares a signature to replace the request. It inherits the request's id, callbacks and position in a chain, group
+ * or chord.
+ */
 function inPlaceOf(request: TaskRequest, given: Signature, app: CanvasApp): Signature {
   if ('chord' in given.options) throw improper('A signature replacing a task must not be part of a chord');
   if (given instanceof Chain && given.tasks.length === 0) throw improper('Cannot replace with an empty chain');
   let replacement = asOne(given, app);
-  // One that ends in a group has as many ends as that: nothing could be linked to it, and a chord would wait for all.
+  // Convert a trailing group to a chord so that the chain has one final task. Otherwise callbacks could not be linked,
+  // and an enclosing chord would wait for every member.
   if (replacement instanceof Chain) {
     const { tasks } = replacement as Chain;
     replacement.kwargs['tasks'] = [...tasks.slice(0, -1), asOne(tasks.at(-1) as Signature, app)];
@@ -56,13 +60,13 @@ function inPlaceOf(request: TaskRequest, given: Signature, app: CanvasApp): Sign
   for (const callback of request.callbacks ?? []) replacement.link(callback);
   for (const errback of request.errbacks ?? []) replacement.linkError(errback);
   if (replacement instanceof Chain) {
-    // More may be appended to it below: its callbacks belong to what is its last task now, and to that alone.
+    // More tasks may be appended below, so move the chain's callbacks to the task that is last now.
     const last = (replacement as Chain).tasks.at(-1);
     const links = listOf(replacement.options['link']);
     if (last !== undefined && links.length > 0) last.options['link'] = [...listOf(last.options['link']), ...links];
     delete replacement.options['link'];
   }
-  // Frozen or sent before, it had an id that nobody waits for here.
+  // Drop any id from an earlier freeze or send, because callers are waiting for the id of the replaced task.
   replacement.forget(['task_id']);
   replacement.freeze({ taskId: request.id });
   const nesting = { replaced_task_nesting: request.replacedTaskNesting + 1 };
@@ -83,7 +87,10 @@ function inPlaceOf(request: TaskRequest, given: Signature, app: CanvasApp): Sign
   return replacement;
 }
 
-/** A group becomes a chord, whose body can have an id, be linked to, and count as one part of a chord. */
+/**
+ * Converts a group to a chord, whose body can take a task id and callbacks, and counts as one part of an enclosing
+ * chord.
+ */
 function asOne(given: Signature, app: CanvasApp): Signature {
   if (!(given instanceof Group)) return given;
   const accumulate = new Signature({ task: 'celery.accumulate', args: [], kwargs: { index: 0 }, options: {} }, app);
@@ -98,18 +105,20 @@ async function addToChord(
 ): Promise<Signature | ResultBase> {
   if (chord === null || group === null)
     throw new PythonError('ValueError', ['Current task is not member of any chord']);
-  // Differs from Celery, where a group that is added counts by itself, and the chord never ends.
+  // A group is converted to a chord below. Differs from Celery, where an added group is counted separately and the
+  // chord never completes.
   const signature = asSignature(given, app);
-  // The same one may be added many times. Who sends it later, as Celery has it, may hold on to the one that was given.
+  // Copy the signature, because it may be added many times. With `lazy`, modify the original as Celery does, because
+  // the caller may send that object later.
   const added = asOne(lazy ? signature : signature.copy(), app);
   Object.assign(added.options, { group_id: group, group_index: groupIndex, chord, root_id: rootId });
   added.freeze();
-  // First, so that the chord can't be complete before it has heard of the task.
+  // Increase the chord size before sending, so that the chord cannot complete without the new task.
   await (await backend()).chords.addToSize(group);
   return lazy ? added : added.dispatch([], {}, {});
 }
 
-/** Celery's ImproperlyConfigured. */
+/** Creates Celery's ImproperlyConfigured error. */
 function improper(message: string): PythonError {
   return new PythonError('ImproperlyConfigured', [message], { module: 'celery.exceptions' });
 }

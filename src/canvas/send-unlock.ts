@@ -1,5 +1,6 @@
 /**
- * Sends `celery.chord_unlock`, which waits for a header and sends the body, for backends that count no parts.
+ * Sends the `celery.chord_unlock` task, which polls a chord's header and then sends the body. Used for result backends
+ * that cannot count header tasks.
  * Counterpart: fallback_chord_unlock of celery/backends/base.py, 5.7.0.
  */
 import type { GroupResult } from '../results/group-result.ts';
@@ -7,10 +8,10 @@ import type { WireOptions } from '../tasks/options/send-options.ts';
 import type { CanvasPort } from './canvas-app.ts';
 import type { Signature } from './signature.ts';
 
-/** It goes the body's way, since that queue has a worker. */
+/** Routing options that the unlock task copies from the body, because the body's queue must have a worker. */
 const ROUTING = ['queue', 'priority', 'exchange', 'routing_key'];
 
-/** @param given - the options that the chord is sent with */
+/** @param given - the send options of the chord. */
 export async function sendUnlock(
   groupId: string,
   header: GroupResult,

@@ -1,9 +1,9 @@
-/** What is given in place of a signature most often, and what to write instead. */
+/** Error hints for values that are commonly passed instead of a signature. */
 import { InvalidSignatureError } from '../errors.ts';
 import { IS_SIGNATURE, nameOf, readSignatureParts, signatureNamed } from '../protocol/signature.ts';
 import { listOf } from '../util/values/objects.ts';
 
-/** @throws InvalidSignatureError for a task, a promise, or the result of a call. */
+/** @throws InvalidSignatureError if the value is a task, a promise or a task result instead of a signature. */
 export function refuseMistaken(value: unknown, where = 'signature'): void {
   if (typeof value !== 'object' || value === null) return;
   const has = (method: string): boolean => typeof Reflect.get(value, method) === 'function';
@@ -19,8 +19,8 @@ export function refuseMistaken(value: unknown, where = 'signature'): void {
 }
 
 /**
- * One of the callbacks or errbacks of a task. Workers discard a task with one that they cannot read, so it is refused here.
- * As in Python, the name of a task alone will do.
+ * Validates a callback or errback before sending, because workers discard a task whose links they cannot parse. As in
+ * Python, a plain task name is accepted.
  *
  * @throws InvalidSignatureError
  */
@@ -34,7 +34,10 @@ export function readLink(value: unknown, option: 'link' | 'linkError'): unknown 
   return value;
 }
 
-/** All of them, or null where there are none. Celery: maybe_list. @throws InvalidSignatureError */
+/**
+ * Validates one link or a list of links. Returns a list, or null if the option is unset. Celery: maybe_list. @throws
+ * InvalidSignatureError
+ */
 export function readLinks(value: unknown, option: 'link' | 'linkError'): readonly unknown[] | null {
   return value === undefined || value === null ? null : listOf(value).map((each) => readLink(each, option));
 }

@@ -1,10 +1,10 @@
 /**
- * A signature: one task with arguments and options, to be sent later, by whoever has it. What it is made of stands under
- * the wire's names, so that its JSON is Python's. The other constructs (chain, group, chord ...) are signatures too.
+ * A signature is a task call with arguments and options that can be passed around and sent later. Its fields use the
+ * wire names, so its JSON matches Python's. Chains, groups and chords are signatures too.
  * Counterpart: celery/canvas.py Signature, 5.7.0.
  *
- * `args` is replaced, never changed in place; `kwargs` and `options` belong to one signature each, but what stands in
- * `options.chord` may be shared: the body of a chord is one object for its whole header, and is frozen once.
+ * `args` is replaced, never modified in place. Each signature owns its `kwargs` and `options`, but `options.chord` may
+ * be shared: all tasks of a header refer to the same body, which is frozen once.
  */
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -25,20 +25,20 @@ import { nested } from './nesting.ts';
 import { mergeOptions, withoutNulls } from './options.ts';
 import { copyStamps, mergedStamps, withOwnStamps, type StampOptions, type Stamps } from './stamps.ts';
 
-/** Any signature, whatever it accepts. */
+/** A signature with any argument and result types. */
 export type AnySignature = Signature<never>;
-/** A signature, or what JSON has of one. */
+/** A signature or its JSON form. */
 export type SignatureLike = AnySignature | Readonly<Record<string, unknown>>;
 
 type Args = readonly unknown[];
 type Kwargs = Readonly<Record<string, unknown>>;
 
-/** What freezing settles; see {@link Signature.freeze}. */
+/** The ids to assign when freezing; see {@link Signature.freeze}. */
 export interface FreezeOptions {
   readonly taskId?: string | null | undefined;
   readonly groupId?: string | null | undefined;
   readonly groupIndex?: number | null | undefined;
-  /** The body that waits for it. */
+  /** The body of the chord that the task belongs to. */
   readonly chord?: SignatureLike | null | undefined;
   readonly rootId?: string | null | undefined;
   readonly parentId?: string | null | undefined;
@@ -51,7 +51,7 @@ export interface StampingVisitor {
   onGroupEnd?(group: AnySignature, stamps: Stamps): void;
   onChainStart?(chain: AnySignature, stamps: Stamps): Stamps | null | undefined;
   onChainEnd?(chain: AnySignature, stamps: Stamps): void;
-  /** @defaultValue what `onGroupStart` says of the header */
+  /** @defaultValue the result of calling `onGroupStart` with the header */
   onChordHeaderStart?(chord: AnySignature, stamps: Stamps): Stamps | null | undefined;
   onChordHeaderEnd?(chord: AnySignature, stamps: Stamps): void;
   onChordBody?(chord: AnySignature, stamps: Stamps): Stamps | null | undefined;
@@ -59,19 +59,19 @@ export interface StampingVisitor {
   onErrback?(errback: AnySignature, stamps: Stamps): Stamps | null | undefined;
 }
 
-/** What a signature needs of the other constructs, which are made of signatures themselves. */
+/** Functions that depend on the subclasses of `Signature`. They are injected to avoid a circular import. */
 interface Constructs {
   pipe(left: Signature, right: Signature): Signature;
   read(data: unknown, app: CanvasApp | undefined): Signature;
 }
 let constructs: Constructs;
 
-/** For canvas.ts, which knows all constructs. */
+/** Registers the `pipe` and `read` implementations. Called once, by canvas.ts. */
 export function defineConstructs(known: Constructs): void {
   constructs = known;
 }
 
-/** The signature itself, or the one that JSON describes. @throws InvalidSignatureError */
+/** Returns a signature unchanged, or parses one from its JSON form. @throws InvalidSignatureError */
 export function asSignature(value: unknown, app?: CanvasApp): Signature {
   return value instanceof Signature ? value : constructs.read(value, app);
 }
@@ -84,20 +84,22 @@ export interface SignatureInit extends Omit<SignatureParts, 'extra' | 'subtaskTy
 }
 
 /**
- * @typeParam Accepts - the arguments that may still come from the task before it in a chain.
- * @typeParam Result - what the task returns.
+ * A task call with arguments and options, which can be sent later or combined into a chain, group or chord.
+ *
+ * @typeParam Accepts - the remaining arguments, which the caller or the previous task in a chain can supply.
+ * @typeParam Result - the return type of the task.
  */
 export class Signature<in Accepts extends Args = Args, out Result = unknown> {
-  /** Types only. */
+  /** Carries the type parameters for the compiler. It does not exist at runtime. */
   declare protected readonly types?: { readonly accepts: (...args: Accepts) => void; readonly result: Result };
 
   readonly task: string;
   args: Args;
   kwargs: Record<string, unknown>;
-  /** Under the wire's names. */
+  /** The send options, with Celery's snake_case names. */
   options: WireOptions;
   readonly subtaskType: string | null;
-  /** Results of what runs before it are not passed to it. */
+  /** If true, the task does not receive the result of the previous task. */
   immutable: boolean;
   readonly #extra: Kwargs;
   #argsAsList: boolean;
@@ -119,7 +121,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return this.task;
   }
 
-  /** The id its task will have; null before it is frozen. */
+  /** The task id, or null until the signature is frozen. */
   get id(): string | null {
     return textOrNull(this.options['task_id']);
   }
@@ -132,18 +134,18 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return textOrNull(this.options['parent_id']);
   }
 
-  /** The app it is sent by; undefined for one that knows none. @internal */
+  /** The app that sends this signature, or undefined if it is not bound to one. @internal */
   get app(): CanvasApp | undefined {
     return this.#app;
   }
 
-  /** Lets an app send it. @internal */
+  /** Sets the app that sends this signature. @internal */
   bind(app: CanvasApp): this {
     this.#app = app;
     return this;
   }
 
-  /** Sends the task; `args` go before its own. */
+  /** Sends the task. `args` are prepended to the signature's arguments. */
   delay(...args: Remaining<Accepts>): Promise<ResultBase<Result>> {
     return this.dispatch(args, {}, {}) as Promise<ResultBase<Result>>;
   }
@@ -151,31 +153,36 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   /**
    * Sends the task.
    *
-   * @param options - `args` go before its own, `kwargs` and all others over them.
-   * @throws InvalidSignatureError without an app; TypeError, ConfigError and EncodeError as `applyAsync` of a task.
+   * @param options - `args` are prepended to the signature's arguments. `kwargs` and all other options override the
+   * signature's.
+   * @throws InvalidSignatureError if the signature has no app. Also TypeError, ConfigError and EncodeError, like a
+   * task's `applyAsync`.
    */
   async applyAsync(options: SendOptions = {}): Promise<ResultBase<Result>> {
     const { args = [], kwargs = {}, ...rest } = options;
     return (await this.dispatch(args, kwargs, toWireOptions(rest))) as ResultBase<Result>;
   }
 
-  /** Runs it here and now, as `apply` of a task does. */
+  /** Runs the task immediately in this process, like a task's `apply`. */
   async apply(options: SendOptions = {}): Promise<ResultBase<Result>> {
     const { args = [], kwargs = {}, ...rest } = options;
     return (await this.runEagerly(args, kwargs, toWireOptions(rest))) as ResultBase<Result>;
   }
 
-  /** `applyAsync` with options under their wire names. @internal */
+  /** Like `applyAsync`, but the options use their wire names. @internal */
   async dispatch(args: Args, kwargs: Kwargs, options: WireOptions): Promise<ResultBase> {
     return this.port().send(this.call(args, kwargs, options));
   }
 
-  /** `apply` with options under their wire names. @internal */
+  /** Like `apply`, but the options use their wire names. @internal */
   async runEagerly(args: Args, kwargs: Kwargs, options: WireOptions): Promise<ResultBase> {
     return this.port().applyEagerly(this.call(args, kwargs, options));
   }
 
-  /** What runs this one's result on: Celery's `|`. A group before a task becomes the header of a chord. */
+  /**
+   * Returns a signature that runs `next` with this task's result, like Celery's `|`. A group followed by a task becomes
+   * a chord.
+   */
   pipe<Own, Next extends AnySignature>(
     this: Signature<Accepts, Own>,
     next: Next & TakesResult<Own, Next>,
@@ -184,7 +191,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return piped as unknown as EndingAs<Next, Accepts>;
   }
 
-  /** A copy, with more arguments before its own, keywords and options over them. Celery: clone, partial. */
+  /** Returns a copy with `args` prepended and with `kwargs` and `options` merged in. Celery: clone, partial. */
   clone(args: Args = [], kwargs: Kwargs = {}, options: WireOptions = {}): this {
     return nested(() => {
       const [ownArgs, ownKwargs, ownOptions] = this.merged(args, kwargs, options);
@@ -192,14 +199,17 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     });
   }
 
-  /** A copy that is shown as it is. That of `clone` has a tuple for arguments, as in Celery. @internal */
+  /**
+   * Like `clone`, but arguments that were a list still display as a list. `clone` makes them a tuple, as in
+   * Celery. @internal
+   */
   copy(): this {
     const copy = this.clone();
     copy.#argsAsList = this.#argsAsList;
     return copy;
   }
 
-  /** A copy with these in place of its own. */
+  /** Returns a copy with the given `args`, `kwargs` or `options` replacing the existing ones. */
   replace(parts: {
     readonly args?: Args;
     readonly kwargs?: Kwargs;
@@ -212,7 +222,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return copy;
   }
 
-  /** Sets options of the call: `add.s(2, 2).set({ queue: 'q', countdown: 10 })`. */
+  /** Sets send options: `add.s(2, 2).set({ queue: 'q', countdown: 10 })`. */
   set(options: Omit<SendOptions, 'args' | 'kwargs'> & { readonly immutable?: boolean }): this {
     const { immutable, ...rest } = options;
     if ('args' in rest || 'kwargs' in rest)
@@ -222,31 +232,31 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return this;
   }
 
-  /** Whether results of what runs before it are kept from it. */
+  /** Sets whether the task ignores the result of the previous task. */
   setImmutable(immutable: boolean): void {
     this.immutable = immutable;
   }
 
-  /** Adds what is to run with the result. @returns the callback, as in Celery. */
+  /** Adds a callback that runs with the task's result. @returns the callback, as in Celery. */
   link<Callback extends SignatureLike>(callback: Callback): Callback {
     return this.addOption('link', callback);
   }
 
-  /** Adds what is to run when it fails. @returns the errback, as in Celery. */
+  /** Adds an errback that runs if the task fails. @returns the errback, as in Celery. */
   linkError<Errback extends SignatureLike>(errback: Errback): Errback {
     this.addErrback(errback);
     return errback;
   }
 
-  /** `linkError` that returns the signature itself. */
+  /** Like `linkError`, but returns this signature for chaining. */
   onError(errback: SignatureLike): this {
     this.addErrback(errback);
     return this;
   }
 
   /**
-   * Settles the ids of the task, so that it can be told of before it is sent; sent again, it has the same ids again. What
-   * is settled already stays.
+   * Assigns the task id and returns the result object, so that you can refer to the task before it is sent. An existing
+   * id is kept, and every send of a frozen signature uses the same ids.
    */
   freeze(options: FreezeOptions = {}): ResultBase {
     const own = this.options;
@@ -263,9 +273,10 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   }
 
   /**
-   * Stamps the task, its callbacks and errbacks: values that travel with it, and by which it can be revoked.
+   * Adds stamps to the task and to its callbacks and errbacks. Stamps are values that are sent with the task and can be
+   * used to revoke it.
    *
-   * @param stamps - what all get, or a visitor who decides for each.
+   * @param stamps - the stamps for all tasks, or a visitor that returns the stamps for each one.
    */
   stamp(stamps: StampingVisitor | Stamps, options: StampOptions = {}): this {
     const given: unknown = stamps;
@@ -276,30 +287,36 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return this;
   }
 
-  /** How many parts it is to a chord in whose header it stands. Celery: `_chord._descend`. @internal */
+  /** Returns how many parts this signature counts as in a chord's header. Celery: `_chord._descend`. @internal */
   chordSize(): number {
     return 1;
   }
 
-  /** Forgets options of the task it ends with: `chord`, `group_id` ... Whoever sends the header says them again. */
+  /**
+   * Removes options such as `chord` and `group_id` from the signature and its final tasks. Sending a chord's header
+   * sets them again.
+   */
   forget(names: readonly string[]): void {
     for (const name of names) Reflect.deleteProperty(this.options, name);
   }
 
   /**
-   * Takes out of chords within it what each task of their headers has of the body: the chord has it already, and a message
-   * would hold it once more for each task, at each level. Of what is about to be sent only.
+   * Removes the `chord` option from the header tasks of nested chords. Each chord already contains its body, and the
+   * message would otherwise repeat it for every task at every level. Call this only on a copy that is about to be sent.
    */
   slim(): void {
-    // A task holds no chord.
+    // A single task contains no chord, so there is nothing to do.
   }
 
-  /** Puts what follows a chord within a chain behind it, and out of its body. Of what is about to be sent only. */
+  /**
+   * In a chain, rewrites `chord(header, a | b)` as `chord(header, a) | b`. Call this only on a copy that is about to be
+   * sent.
+   */
   splitBodies(): void {
-    // A task holds no chord.
+    // A single task contains no chord, so there is nothing to do.
   }
 
-  /** Itself and all that is linked to it, and so on. @internal */
+  /** Returns this signature and all its callbacks, recursively. @internal */
   flattenLinks(): Signature[] {
     return nested(() => [
       this as unknown as Signature,
@@ -307,7 +324,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     ]);
   }
 
-  /** As Python prints the call: `tasks.add(2, 2)`. */
+  /** Formats the call as Python does: `tasks.add(2, 2)`. */
   toString(): string {
     const kwargs = Object.entries(this.kwargs).map(([name, value]) => `${name}=${pyRepr(value)}`);
     const call = callRepr(this.task, this.args);
@@ -324,21 +341,21 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return true;
   }
 
-  /** In Python the arguments are a tuple, unless they came as a list. */
+  /** Returns the signature as Python represents it: `args` is a tuple, unless it was read from JSON as a list. */
   [PYTHON_VIEW](): Record<string, unknown> {
     return { ...this.toJSON(), ...(this.#argsAsList ? {} : { args: new Tuple(this.args) }) };
   }
 
-  // What follows is for the other constructs.
+  // The following methods support the chain, group and chord subclasses.
 
-  /** A signature of its kind with these parts. @internal */
+  /** Creates a signature of the same type with the given arguments and options. @internal */
   protected rebuilt(args: Args, kwargs: Kwargs, options: WireOptions): Signature {
     const { task, subtaskType, immutable } = this;
     return new Signature({ task, args, kwargs, options, subtaskType, immutable }, this.#app);
   }
 
   /**
-   * Own parts with those of a call: arguments before its own, keywords and options over them. Celery: `_merge`.
+   * Merges the signature with a call: `args` are prepended, and `kwargs` and `options` override. Celery: `_merge`.
    * @internal
    */
   merged(args: Args, kwargs: Kwargs, options: WireOptions): [Args, Kwargs, WireOptions] {
@@ -363,7 +380,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     };
   }
 
-  /** @throws InvalidSignatureError @internal */
+  /** Returns the app's sending interface. @throws InvalidSignatureError if there is no app. @internal */
   port(): CanvasPort {
     const app = this.app ?? findCurrentTask()?.app;
     if (isCanvasApp(app)) return app.canvas;
@@ -372,7 +389,10 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     );
   }
 
-  /** Whether its app runs tasks in place. One without an app may still have nothing to send. */
+  /**
+   * Returns true if `task_always_eager` is set. Does not throw without an app, because an empty group or chain needs
+   * none.
+   */
   protected isEager(): boolean {
     const app = this.app ?? findCurrentTask()?.app;
     return isCanvasApp(app) && app.canvas.config().taskAlwaysEager;
@@ -394,7 +414,10 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     this.addOption('link_error', errback);
   }
 
-  /** Adds a callback to an option itself, wherever `link` and `linkError` of this construct would have put it. */
+  /**
+   * Appends to this signature's own `link` or `link_error` option. Unlike `link()` and `linkError()`, it never forwards
+   * to nested tasks.
+   */
   addOption<Item extends SignatureLike>(name: 'link' | 'link_error', item: Item): Item {
     const link = readLink(item, name === 'link' ? 'link' : 'linkError');
     const items = listOf(this.options[name]);
@@ -404,7 +427,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return item;
   }
 
-  /** @param stamps - what all get, with `stamped_headers` where names and values are not the same. @internal */
+  /** @param stamps - the stamps for all tasks. If only some keys are stamps, `stamped_headers` lists them. @internal */
   stampWith(visitor: StampingVisitor | null, stamps: Stamps, append: boolean): void {
     nested(() => {
       this.stampLinks(visitor, stamps, append);
@@ -431,13 +454,13 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     }
   }
 
-  /** Stamps of a visitor, a call and its own in one. @internal */
+  /** Merges the visitor's stamps, the caller's stamps and the signature's existing stamps. @internal */
   protected collectStamps(said: Stamps | null, append: boolean, given: Stamps): Stamps {
     return withOwnStamps(this.options, mergedStamps(given, said, append), append);
   }
 }
 
-/** The app that the first of them knows which knows one. */
+/** Returns the app of the first signature that has one. */
 export function appOf(signatures: readonly (Signature | null)[]): CanvasApp | undefined {
   return nested(() => {
     for (const signature of signatures) if (signature?.app !== undefined) return signature.app;
@@ -445,10 +468,10 @@ export function appOf(signatures: readonly (Signature | null)[]): CanvasApp | un
   });
 }
 
-/** The arguments that may still be given; any, where nobody knows. */
+/** The arguments that can still be passed. Allows any arguments if the type is unknown. */
 type Remaining<Accepts extends Args> = [Accepts] extends [never] ? Args : Accepts;
 
-/** A signature whose result is that of one task. */
+/** A signature that produces the result of a single task, as opposed to a group result. */
 export interface TaskSignature<in Accepts extends Args = Args, out Result = unknown> extends Signature<
   Accepts,
   Result
@@ -461,7 +484,7 @@ export interface TaskSignature<in Accepts extends Args = Args, out Result = unkn
 export type AcceptsOf<Of> = Of extends Signature<infer Accepts> ? Accepts : never;
 export type ResultOf<Of> = Of extends Signature<never, infer Result> ? Result : never;
 
-/** What a task is that takes another one's result; results and tasks of unknown types are taken on trust. */
+/** Causes a type error if the task `Next` does not accept `Result` as its argument. Unknown types are not checked. */
 export type TakesResult<Result, Next> = [AcceptsOf<Next>] extends [never]
   ? unknown
   : IsUnknown<Result> extends true
@@ -478,11 +501,13 @@ type IsUnknown<Result> = unknown extends Result
       : false
     : false;
 
-/** A signature that accepts this, and ends as the other one does. */
+/** A signature that accepts `Accepts` and has the same result type as `Last`. */
 export type EndingAs<Last, Accepts extends Args> =
   Last extends TaskSignature<never> ? TaskSignature<Accepts, ResultOf<Last>> : Signature<Accepts, ResultOf<Last>>;
 
-/** Callbacks become the copy's own; the body of a chord is the same for all its header. */
+/**
+ * Deep-copies options, including callbacks. The `chord` option is not copied, because all header tasks share one body.
+ */
 function copyOptions(options: WireOptions): WireOptions {
   const copy: WireOptions = {};
   for (const name of Object.keys(options)) {
@@ -512,5 +537,8 @@ function plainOf(item: unknown): unknown {
   return item instanceof Signature ? item.toJSON() : item;
 }
 
-/** Of signatures that know no app: frozen all the same, since their ids are all that is wanted. */
+/**
+ * Result ports for signatures without an app. Such a signature can be frozen to get its ids, but reading its result
+ * throws.
+ */
 const NO_RESULTS = noPorts(() => new InvalidSignatureError('the result of a signature without an app asks no backend'));

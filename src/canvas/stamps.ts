@@ -1,19 +1,21 @@
 /**
- * Stamps: values that travel with a task and all that is linked to it, each under a name of its own. `stamped_headers` has
- * the names. Counterparts: `_stamp_headers` and `_merge_dictionaries` of celery/canvas.py, 5.7.0.
+ * Stamps are named values that are sent with a task and its linked tasks. `stamped_headers` lists their names.
+ * Counterparts: `_stamp_headers` and `_merge_dictionaries` of celery/canvas.py, 5.7.0.
  */
 import { isPlainObject, listOf } from '../util/values/objects.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
 
 export interface StampOptions {
-  /** A stamp that is there already becomes a list of both, instead of being replaced. @defaultValue false */
+  /** If true, an existing stamp becomes a list of both values instead of being replaced. @defaultValue false */
   readonly append?: boolean;
 }
 
-/** Values of stamps by name; `stamped_headers` may say which of them are stamps. */
+/** Stamp values by name. The optional `stamped_headers` key lists which keys are stamps. */
 export type Stamps = Record<string, unknown>;
 
-/** What is given, with what a visitor says: null where none was asked. */
+/**
+ * Merges the caller's stamps with those that a visitor returned. The second argument is null if there is no visitor.
+ */
 export function mergedStamps(given: Stamps, said: Stamps | null, append: boolean): Stamps {
   const stamps: Stamps = { ...given };
   if (!('stamped_headers' in stamps)) stamps['stamped_headers'] = Object.keys(stamps);
@@ -23,7 +25,7 @@ export function mergedStamps(given: Stamps, said: Stamps | null, append: boolean
   return stamps;
 }
 
-/** These stamps with those that the options have already. */
+/** Merges the given stamps with the stamps that `options` already contains. */
 export function withOwnStamps(options: WireOptions, given: Stamps, append: boolean): Stamps {
   const names = unique([...listOf(given['stamped_headers']), ...listOf(options['stamped_headers'])]);
   const stamps: Stamps = { ...given, stamped_headers: names };
@@ -33,14 +35,17 @@ export function withOwnStamps(options: WireOptions, given: Stamps, append: boole
   return stamps;
 }
 
-/** What a call's stamps are; lists in them become lists of their own. */
+/** Returns a copy of the stamps in which array values are copied too. */
 export function copyStamps(stamps: Stamps): Stamps {
   return Object.fromEntries(
     Object.entries(stamps).map(([name, value]) => [name, Array.isArray(value) ? [...(value as unknown[])] : value]),
   );
 }
 
-/** Celery: `_merge_dictionaries`, as stamps need it. What is there already wins, unless both are to be kept. */
+/**
+ * Merges `more` into `stamps`. Existing values win, unless `append` keeps both. A subset of Celery's
+ * `_merge_dictionaries`.
+ */
 function mergeStamps(stamps: Stamps, more: Stamps, append: boolean): void {
   for (const name of Object.keys(stamps)) {
     if (!(name in more)) continue;

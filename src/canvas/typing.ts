@@ -1,14 +1,15 @@
 /**
- * How types flow through a canvas: what a signature still accepts, what it returns, and whether the one fits the other.
- * No code runs here; the proofs are in test/types/canvas-typing.ts.
+ * Types that check whether each task in a canvas accepts the previous task's result. This file has no runtime code. Its
+ * tests are in test/types/canvas-typing.ts.
  */
 import type { AcceptsOf, AnySignature, ResultOf, TakesResult } from './signature.ts';
 
 type Args = readonly unknown[];
 
 /**
- * What the last overloads of chain, group and chord take. They accept nothing that those before them refuse: TypeScript shows
- * the error of the last one, and there a task without its `.s()` is refused in words that help.
+ * The parameter type of the last overloads of `chain`, `group` and `chord`. These overloads accept no additional calls.
+ * They exist because TypeScript reports the last overload's error, which gives a helpful message for a task passed
+ * without `.s()`.
  */
 export type Given = AnySignature | TaskItself;
 
@@ -25,7 +26,7 @@ export type Signatures<Tasks extends readonly Given[]> = {
   readonly [Index in keyof Tasks]: Tasks[Index] & IsSignature<Tasks[Index]>;
 };
 
-/** Each task of a list, refused where it does not take the result of the one before. */
+/** The tasks of a chain, with a type error on each task that does not accept the previous task's result. */
 export type Linked<Tasks extends readonly unknown[]> = {
   readonly [Index in keyof Tasks]: Tasks[Index] & TakesBefore<Tasks, Index>;
 };
@@ -43,7 +44,7 @@ type TakesBefore<Tasks extends readonly unknown[], Index> =
         : unknown
     : never;
 
-/** The task before; never for the first one. `['', ...Tasks]` moves all by one place. */
+/** The task before `Index`, or `never` for the first task. `[never, ...Tasks]` shifts every index by one. */
 type Before<Tasks extends readonly unknown[], Index> = Index extends '0'
   ? never
   : Index extends keyof [never, ...Tasks]
@@ -57,14 +58,14 @@ export type LastOf<Tasks extends readonly unknown[]> = Tasks extends readonly [.
   ? Last
   : Tasks[number];
 
-/** What all of them accept. */
+/** The arguments that every task in the list accepts. */
 export type AcceptedByAll<Tasks extends readonly unknown[]> = Tasks extends readonly [infer First, ...infer Rest]
   ? AcceptsOf<First> & AcceptedByAll<Rest>
   : Tasks extends readonly []
     ? Args
     : AcceptsOf<Tasks[number]>;
 
-/** Their results, one by one. */
+/** A tuple of the result types of the tasks. */
 export type ResultsOf<Tasks extends readonly unknown[]> = {
   -readonly [Index in keyof Tasks]: ResultOf<Tasks[Index]>;
 };

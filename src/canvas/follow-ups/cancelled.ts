@@ -1,9 +1,9 @@
 /**
- * What waits for a task that was taken back before it ran, is unknown to its worker, or died with it: its chord counts it,
- * and the rest of its chain fails with it. Errbacks are not told. Counterpart: mark_as_revoked of celery/backends/base.py,
- * 5.6.3.
+ * Updates the canvas of a task that was revoked before it ran, is unknown to its worker, or died with its worker. The
+ * task is counted in its chord, and the rest of its chain is marked as failed. Errbacks are not called.
+ * Counterpart: mark_as_revoked of celery/backends/base.py, 5.6.3.
  *
- * Differs from Celery: the rest of the chain hears of it, where Celery's waits for ever.
+ * Differs from Celery, where the rest of the chain stays pending forever.
  */
 import type { TaskEmbed } from '../../protocol/task-message.ts';
 import type { WireException } from '../../protocol/exceptions.ts';
@@ -13,7 +13,9 @@ import { failRest } from './chain-tail.ts';
 import { countFailed, countPart } from './chord-parts.ts';
 import type { FollowUpPorts } from './ports.ts';
 
-/** What of its message says who waits for it, as it may have been kept. */
+/**
+ * The fields of a task's message that identify its chord and chain. They may come from a stored copy of the message.
+ */
 export interface CancelledTask {
   readonly id: string;
   readonly groupId: string | null;
@@ -22,10 +24,12 @@ export interface CancelledTask {
   readonly chain: TaskEmbed['chain'] | readonly unknown[];
 }
 
-/** What its chord hears of it. */
+/** The state that is recorded in the chord for a canceled task. */
 export type CancelledState = typeof REVOKED | typeof FAILURE;
 
-/** Done twice, it is counted once. */
+/**
+ * Counts a canceled task in its chord and fails the rest of its chain. A repeated call does not count the task twice.
+ */
 export async function followCancelled(
   { id, groupId, groupIndex, chord, chain }: CancelledTask,
   exception: WireException,
@@ -37,7 +41,8 @@ export async function followCancelled(
   }
   const rest = (chain ?? []).filter(isPlainObject);
   if (rest.length === 0 || !ports.backend.isEnabled) return;
-  // It may have been delivered again after it had succeeded: the rest is on its way then.
+  // The message may be a redelivery of a task that already succeeded. In that case the rest of the chain was already
+  // sent.
   if ((await ports.backend.fetch(id)).status === SUCCESS) return;
   await failRest(rest, { exception, traceback: null }, { stores: true, countFailed: countFailed(ports) }, ports);
 }

@@ -1,10 +1,10 @@
 /**
- * A chain ends where one of its tasks fails: what would have run after it has failed with the same error, so that whoever
- * waits for the last one hears of it, and a chord that counts on it does not wait for ever.
+ * When a task in a chain fails, this marks the remaining tasks as failed with the same error. Otherwise, callers that
+ * wait for the last task, and chords that count it, would wait forever.
  * Counterpart: the second half of mark_as_failure, celery/backends/base.py, 5.6.3.
  *
- * Differs from Celery: so do the tasks within the groups and chords of that rest, over which Celery passes; whoever waits
- * for one of those waits for ever there.
+ * Differs from Celery: tasks inside the remaining groups and chords are marked too. Celery skips them, so they stay
+ * pending forever.
  */
 import type { ExtendedMeta } from '../../protocol/result-meta.ts';
 import { type SignatureLike } from '../signature.ts';
@@ -12,18 +12,18 @@ import type { FollowUpPorts, Failed, HeaderTask } from './ports.ts';
 import { unrunTasks, type WireRecord } from './unsent-tasks.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
-/** What takes part in a chord among what will not run. */
+/** Counts a task that will never run as a failed part of its chord. */
 export type CountFailed = (task: HeaderTask, failed: Failed) => Promise<void>;
 
 export interface FailRestOptions {
-  /** Failures are stored at all. */
+  /** Whether to store the failures in the result backend. */
   readonly stores: boolean;
   readonly countFailed: CountFailed;
-  /** Ids whose failure is stored already. */
+  /** Ids of the tasks whose failure is already stored. */
   readonly stored?: ReadonlySet<string>;
 }
 
-/** @param rest - a chain as it travels, in reverse, or any signatures that will not run. */
+/** @param rest - the signatures that will not run, such as a message's `chain` field (which is in reverse order). */
 export async function failRest(
   rest: readonly WireRecord[],
   failed: Failed,
@@ -31,7 +31,7 @@ export async function failRest(
   { backend, app }: FollowUpPorts,
 ): Promise<void> {
   const tasks = rest.flatMap((element) => unrunTasks(element, app));
-  // Together, since they are many where a long chain ends early.
+  // Store the failures concurrently, because a long chain that fails early leaves many tasks.
   await Promise.all(
     tasks.map(async ({ id, signature, options, isPart }) => {
       const groupId = textOrNull(options['group_id']);
@@ -55,7 +55,7 @@ export async function failRest(
   );
 }
 
-/** What `result_extended` tells of a task that nobody ran. */
+/** Returns the `result_extended` metadata for a task that never ran. */
 function describe({ task = null, args = null, kwargs = null }: WireRecord): ExtendedMeta {
   return { name: textOrNull(task), args, kwargs, worker: null, retries: 0, queue: null };
 }

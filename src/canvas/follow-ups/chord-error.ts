@@ -1,8 +1,11 @@
-/** Why the body of a chord does not run. */
+/** The error that explains why the body of a chord does not run. */
 import { exceptionRepr, pyStr, type WireException } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 
-/** An exception as Python prints it: Celery's Reject has words of its own (celery/exceptions.py, 5.7.0, __repr__). */
+/**
+ * Formats an exception like Python's `repr`. Celery's Reject has a custom format (celery/exceptions.py, 5.7.0,
+ * __repr__).
+ */
 export function raisedRepr(exception: WireException): string {
   const { exc_type: type, exc_module: module, exc_message: args } = exception;
   if (type !== 'Reject' || module !== 'celery.exceptions') return exceptionRepr(exception);
@@ -13,7 +16,7 @@ export function raisedRepr(exception: WireException): string {
 /** Celery: celery.exceptions.ChordError. */
 export class ChordError extends Error {
   readonly failure: WireException;
-  /** What a task of the header raised; null where no task is to blame. */
+  /** The exception that a header task raised, or null if no task caused the failure. */
   readonly original: WireException | null;
 
   constructor(message: string, original: WireException | null = null) {
@@ -23,7 +26,7 @@ export class ChordError extends Error {
     this.original = original;
   }
 
-  /** As Python prints it. */
+  /** The error formatted like Python's `repr`. */
   get repr(): string {
     return `ChordError(${pyRepr(this.message)})`;
   }

@@ -1,5 +1,5 @@
 /**
- * The end of a header's task: it is counted, and the last one to end sends the body, or fails it.
+ * Counts the finished tasks of a chord's header. The last task to finish sends the body or marks it as failed.
  * Counterpart: on_chord_part_return of celery/backends/redis.py, 5.6.3.
  */
 import { randomUUID } from 'node:crypto';
@@ -14,13 +14,13 @@ import type { CountFailed } from './chain-tail.ts';
 import { joinHeader, readHeader } from './join.ts';
 import type { FollowUpPorts, HeaderTask } from './ports.ts';
 
-/** Does what is left to do as the task that has ended; most tasks only count, and need not be brought back for that. */
+/** Runs `work` in the context of the finished task. Most header tasks are only counted and never need that context. */
 export type InTask = (work: () => Promise<void>) => Promise<unknown>;
 
 /**
- * Counts a task that has ended, whatever it came to.
+ * Counts a finished header task, whatever its final state, and completes the chord if it was the last one.
  *
- * @throws EncodeError when its result is no data.
+ * @throws EncodeError if the task's result cannot be serialized.
  */
 export async function countPart(
   task: HeaderTask,
@@ -30,7 +30,7 @@ export async function countPart(
   inTask: InTask = (work) => work(),
 ): Promise<void> {
   const { id: taskId, groupId, groupIndex, isRedelivered = false } = task;
-  // Without a group, or a backend, there is nothing to count by. Celery says nothing either.
+  // Counting requires a group id and a result backend. Celery also skips it silently.
   if (groupId === null || groupId === '' || !ports.backend.isEnabled) return;
   const token = randomUUID();
   let answer: PartAnswer;
@@ -38,14 +38,14 @@ export async function countPart(
     answer = await ports.backend.chords.add({ groupId, groupIndex, taskId, state, result, isRedelivered }, token);
   } catch (error) {
     if (!(error instanceof BackendError)) throw error;
-    // Counters that are none: nobody will ever complete this chord.
+    // The chord's counters are corrupt, so the chord can never complete.
     await inTask(() => fail(task, new ChordError(`Join error: ${reprOf(error)}`), ports));
     return endQuietly(groupId, token, ports);
   }
   if (answer === 'complete') await inTask(() => complete(task, groupId, token, ports));
 }
 
-/** All have ended: the body is sent, or fails. */
+/** Sends the chord's body, or marks it as failed. Called when all header tasks have finished. */
 async function complete(task: HeaderTask, groupId: string, token: string, ports: FollowUpPorts): Promise<void> {
   const { chords } = ports.backend;
   let results: unknown;
@@ -57,9 +57,9 @@ async function complete(task: HeaderTask, groupId: string, token: string, ports:
     await fail(task, failure, ports);
     return chords.end(groupId, token, 'failed');
   }
-  // Somebody else counted a task twice; the others are still to come.
+  // Another worker counted a task twice, so some header tasks have not finished yet.
   if (results === undefined) return chords.end(groupId, token, 'released');
-  // The lock may have expired, and another delivery of the last part sends the body.
+  // If the chord's lock has expired, another delivery of the last header task may be sending the body.
   if (!(await chords.hold(groupId, token))) return;
   try {
     await asSignature(task.chord, ports.app).dispatch([results], {}, {});
@@ -69,7 +69,7 @@ async function complete(task: HeaderTask, groupId: string, token: string, ports:
   return chords.end(groupId, token, 'sent');
 }
 
-/** Counts what has failed without a run. */
+/** Returns a function that counts a task that never ran as a failed part of its chord. */
 export function countFailed(ports: FollowUpPorts): CountFailed {
   return (task, { exception }) => countPart(task, 'FAILURE', exception, ports);
 }
@@ -79,7 +79,7 @@ async function fail(task: HeaderTask, error: ChordError, ports: FollowUpPorts): 
   await failChord(task.chord, error, countFailed(ports), ports);
 }
 
-/** The counters are broken, and the chord's end may not be written either. */
+/** Marks the chord as failed and only logs an error, because with corrupt counters this write may fail too. */
 async function endQuietly(groupId: string, token: string, { backend, logger }: FollowUpPorts): Promise<void> {
   try {
     await backend.chords.end(groupId, token, 'failed');
@@ -88,15 +88,20 @@ async function endQuietly(groupId: string, token: string, { backend, logger }: F
   }
 }
 
-/** What the body is given; undefined when tasks are missing. @throws ChordError when one of them failed. */
+/**
+ * Returns the header results for the body, or undefined if some are missing. @throws ChordError if a header task
+ * failed.
+ */
 async function readResults(groupId: string, ports: FollowUpPorts): Promise<unknown> {
   const { backend } = ports;
-  // Kept by who sent the chord where its header holds groups: their structure is more than a list of results.
+  // If the header contains nested groups, the sender saved its structure, because a flat list of results would lose the
+  // nesting.
   const saved = backend.chords.begin === undefined ? await backend.groups.restore(groupId) : null;
   const header = saved === null ? null : readHeader(saved, ports);
   const parts = await backend.chords.read(groupId);
   const size = await backend.chords.size(groupId);
-  // A Python worker sets the size anew where a chain of the header goes on with a group; the structure still knows.
+  // A Python worker overwrites the chord size when a chain in the header continues with a group, so also check the
+  // saved header.
   if (parts.length < Math.max(size ?? 0, header?.taskIds().length ?? 0)) return undefined;
   if (header !== null) return joinHeader(header, ports);
   const failed = parts.find(({ state }) => PROPAGATE_STATES.has(state));

@@ -1,15 +1,16 @@
 /**
- * What follows a success: its callbacks, and the next task of its chain. Sent before the result is stored, so that the
- * result names them as children. Counterpart: _dispatch_callbacks_and_chain of celery/app/trace.py, 5.6.3.
+ * Sends the callbacks and the next chain task after a task succeeds. They are sent before the result is stored, so that
+ * the result lists them as children.
+ * Counterpart: _dispatch_callbacks_and_chain of celery/app/trace.py, 5.6.3.
  */
 import type { CanvasApp } from '../canvas-app.ts';
 import { Group } from '../group.ts';
 import { asSignature, type Signature } from '../signature.ts';
 
-/** What a message, or an eager call, says of what follows. */
+/** The signatures to send after a task succeeds, taken from its message or eager call. */
 export interface Followers {
   readonly callbacks: readonly unknown[] | null;
-  /** The next task is the last one. */
+  /** The remaining tasks of the chain in reverse order: the last element runs next. */
   readonly chain: readonly unknown[] | null;
 }
 
@@ -19,18 +20,22 @@ export interface Finished {
   readonly embed: Followers;
 }
 
-/** Whether a success has anything to send. */
+/** Returns true if there is a callback or a next chain task to send. */
 export function isFollowed({ callbacks, chain }: Followers): boolean {
   return (callbacks !== null && callbacks.length > 0) || (chain !== null && chain.length > 0);
 }
 
-/** @throws InvalidSignatureError, EncodeError ... whatever keeps one from being sent; those before it are sent then. */
+/**
+ * Sends the callbacks, then the next task of the chain.
+ *
+ * @throws InvalidSignatureError, EncodeError or any other send error. Earlier signatures may already have been sent.
+ */
 export async function sendFollowers({ id, rootId, embed }: Finished, value: unknown, app: CanvasApp): Promise<void> {
-  // Recorded: in a composite the priority stands as null, where it is not inherited.
+  // Matches recorded Celery messages: inside a chain, group or chord, a priority that is not inherited is null.
   const lineage = { parent_id: id, root_id: rootId ?? id, priority: null };
   const { callbacks, chain } = embed;
   const next = chain?.at(-1);
-  // Read before the first is sent: a task with a follower that is none fails, and has sent nothing.
+  // Parse all signatures before sending any, so that an invalid one fails the task with nothing sent.
   const following = next === undefined ? null : asSignature(next, app);
   const [first, ...more] = (callbacks ?? []).map((callback) => asSignature(callback, app));
   if (first !== undefined && more.length === 0) await first.dispatch([value], {}, lineage);
@@ -38,7 +43,7 @@ export async function sendFollowers({ id, rootId, embed }: Finished, value: unkn
   if (following !== null) await following.dispatch([value], {}, { chain: chain?.slice(0, -1) ?? [], ...lineage });
 }
 
-/** Groups by themselves, all others as one new group. */
+/** Sends each group callback separately, and all other callbacks together as one new group. */
 async function sendSeveral(
   callbacks: readonly Signature[],
   value: unknown,

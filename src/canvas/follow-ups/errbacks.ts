@@ -1,6 +1,7 @@
 /**
- * What is told of a failure. A task of this app whose function takes more than one argument is called here, with the
- * failed request, the error and its traceback; any other is sent, with the id of what failed.
+ * Calls the errbacks of a failed task. A locally registered errback that takes more than one argument is called
+ * directly with the failed request, the error and the traceback. Any other errback is sent as a message with the failed
+ * task's id.
  * Counterpart: _call_task_errbacks of celery/backends/base.py, 5.7.0.
  */
 import { randomUUID } from 'node:crypto';
@@ -15,7 +16,7 @@ import type { FollowUpPorts, Failed } from './ports.ts';
 
 type ErrbackPorts = Pick<FollowUpPorts, 'app' | 'runtime' | 'logger'>;
 
-/** @throws what keeps those that are sent from being sent. */
+/** @throws the send error if the errbacks that go through the broker cannot be sent. */
 export async function callErrbacks(request: TaskRequest, failed: Failed, ports: ErrbackPorts): Promise<void> {
   const { app } = ports;
   const sent: Signature[] = [];
@@ -29,13 +30,13 @@ export async function callErrbacks(request: TaskRequest, failed: Failed, ports: 
   }
   if (sent.length === 0) return;
   const { id, rootId, isEager } = request;
-  // Recorded: one group of all, of a single one too.
+  // Matches recorded Celery messages: errbacks are always sent as one group, even a single errback.
   const group = new Group(sent, {}, app);
   const lineage = { parent_id: id, root_id: rootId ?? id };
   await (isEager ? group.runEagerly([id], {}, lineage) : group.dispatch([id], {}, lineage));
 }
 
-/** One that is no signature is nobody to tell; the others are. */
+/** Parses an errback. Logs an invalid one and returns null, so that the other errbacks still run. */
 function readErrback(errback: unknown, { id, task }: TaskRequest, { app, logger }: ErrbackPorts): Signature | null {
   try {
     return asSignature(errback, app);
@@ -47,9 +48,11 @@ function readErrback(errback: unknown, { id, task }: TaskRequest, { app, logger 
 }
 
 /**
- * Whether a failure has more than an id to fill in. Arguments that a signature has already are not filled in; those of an
- * immutable one say nothing. Bound tasks are sent, since they may retry; so are methods, of whose parameters Celery knows
- * nothing. Celery: _errback_arity_greater.
+ * Returns true if the errback takes `(request, error, traceback)` instead of only a task id, that is, if it has more
+ * than one unfilled parameter. The arguments of an immutable signature are ignored for this count.
+ *
+ * Returns false for bound tasks, which may retry and so must be sent, and for methods, whose parameters Celery cannot
+ * inspect. Celery: _errback_arity_greater.
  */
 function isNewStyle({ options, kind, parameters, isMethod }: TaskDefinition, signature: Signature): boolean {
   if (options.bind || isMethod || kind === 'schema') return false;
@@ -59,7 +62,7 @@ function isNewStyle({ options, kind, parameters, isMethod }: TaskDefinition, sig
   const isTooMany = args.length > names.length || Object.keys(kwargs).some((name) => !names.includes(name));
   if (immutable || isTooMany) return names.length > 1;
   const open = names.slice(args.length);
-  // From a parameter on that is given by name, no other is filled by its place.
+  // Positional arguments can only fill the parameters before the first one that is passed by keyword.
   const named = open.findIndex((name) => Object.hasOwn(kwargs, name));
   return (named === -1 ? open.length : named) > 1;
 }

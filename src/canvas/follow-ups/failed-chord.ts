@@ -1,11 +1,13 @@
 /**
- * A chord whose body will not run: its errbacks are told, and whoever waits for the body hears of it.
+ * Handles a chord whose body will not run: calls the errbacks and stores the body's failure for callers that wait for
+ * it.
  * Counterpart: chord_error_from_stack of celery/backends/base.py, 5.6.3.
  *
- * Differs from Celery: what comes after the body (the rest of its chain, the tasks of a chain that is the body, a chord
- * that the body is a part of) fails with it, where Celery's hangs; errbacks of that outer chord are not told, since Celery
- * does not tell them. Tasks of a group that is the body are not revoked, since
- * nobody has sent them, and Celery's own revoke may undo the failure it stores.
+ * Differs from Celery:
+ * - Everything that depends on the body fails too, where Celery hangs: the rest of its chain, the steps of a body that
+ *   is a chain, and an enclosing chord. As in Celery, the errbacks of the enclosing chord are not called.
+ * - If the body is a group, its tasks are not revoked. They were never sent, and Celery's revoke may overwrite the
+ *   stored failure.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Chain } from '../chain.ts';
@@ -23,7 +25,7 @@ import type { ChordError } from './chord-error.ts';
 import { callErrbacks } from './errbacks.ts';
 import type { FollowUpPorts, Failed } from './ports.ts';
 
-/** Never rejects for what is wrong with the body: that is logged. */
+/** Marks the body of a chord as failed. An invalid body is logged and does not reject the promise. */
 export async function failChord(
   body: SignatureLike,
   error: ChordError,
@@ -38,7 +40,7 @@ export async function failChord(
   } catch (thrown) {
     const id = isPlainObject(body.options) ? body.options['task_id'] : undefined;
     logger.error(`The body ${String(id)} of a chord could not be failed as it should`, { error: thrown });
-    // A body that is no signature still may have an id somebody waits for.
+    // Even an invalid body may have a task id that a caller is waiting for.
     if (typeof id === 'string' && id !== '') await store(id, failedBy(error), ports);
   }
 }
@@ -57,13 +59,19 @@ async function failBody(
   await failFollowing(body, failed, id === null ? [] : [id], countFailed, ports);
 }
 
-/** None of a chord that fails because one within its header has: those of the inner one are told already. */
+/**
+ * Returns the body's errbacks, or none if the cause is a failed chord nested in the header, whose errbacks were already
+ * called.
+ */
 function errbacksOf(body: Signature, { original }: ChordError): WireSignature[] {
   const isFromWithin = original?.exc_type === 'ChordError' && original.exc_module === 'celery.exceptions';
   return isFromWithin ? [] : listOf(body.options['link_error']);
 }
 
-/** Each of the group's tasks is told of by itself, and fails with what the header's task raised. */
+/**
+ * Fails a body that is a group. Each member fails with the header task's exception and has its errbacks called
+ * separately.
+ */
 async function failGroup(
   body: Group,
   error: ChordError,
@@ -81,7 +89,7 @@ async function failGroup(
     } catch (thrown) {
       ports.logger.error(`The errbacks of task ${id} could not be sent`, { error: thrown });
     }
-    // Celery keeps where the chord failed with each of them, not with the group.
+    // Celery stores the chord error's traceback with each member, but not with the group.
     await store(id, { ...failed, traceback: failedBy(error).traceback }, ports);
   }
   await store(frozen.id, failed, ports);
@@ -89,8 +97,8 @@ async function failGroup(
 }
 
 /**
- * The id a task of the body ends under, and who is to be told of its failure: a chord ends as its body does, a group as all
- * its tasks do. Celery: _result_errbacks.
+ * Returns the id under which a member of the body stores its result, and its errbacks. A chord uses the id and adds the
+ * errbacks of its body. A group adds the errbacks of all its members. Celery: _result_errbacks.
  */
 function errbacksWithin(task: Signature): [string | null, WireSignature[]] {
   return nested(() => {
@@ -104,12 +112,12 @@ function errbacksWithin(task: Signature): [string | null, WireSignature[]] {
   });
 }
 
-/** Each errback once. */
+/** Removes duplicate errbacks. */
 function unique(errbacks: readonly WireSignature[]): WireSignature[] {
   return errbacks.filter((errback, at) => errbacks.findIndex((other) => isDeepStrictEqual(other, errback)) === at);
 }
 
-/** What else would have run with the body and after it, and the chord that the body itself is a part of. */
+/** Fails the tasks inside the body and after it, and counts the failure in any enclosing chord. */
 async function failFollowing(
   body: Signature,
   failed: Failed,
@@ -118,7 +126,7 @@ async function failFollowing(
   ports: FollowUpPorts,
 ): Promise<void> {
   const rest = [body.toJSON(), ...listOf(body.options['chain'])];
-  // Celery: _fail_chain, which knows no traceback.
+  // Like Celery's _fail_chain, this stores no traceback.
   await failRest(rest, { ...failed, traceback: null }, { stores: true, countFailed, stored: new Set(stored) }, ports);
 }
 
@@ -131,13 +139,14 @@ async function tell(
 ): Promise<void> {
   if (errbacks.length === 0) return;
   const { task, args, kwargs } = body;
-  // Celery makes such a request up too: the body has none, since it was never sent.
+  // The body was never sent, so it has no request. Build one for the errbacks, as Celery does.
   const request = createRequest({ id, task, args, kwargs, rootId: null, errbacks });
   await callErrbacks(request, { ...failed, traceback: null }, ports);
 }
 
 async function store(taskId: string, { exception, traceback }: Failed, { backend }: FollowUpPorts): Promise<void> {
-  // Recorded: what the header's task has sent so far, the errbacks among it.
+  // Matches recorded Celery results: the children are the tasks that the header task has sent so far, including
+  // errbacks.
   const children = findCurrentTask()?.request.children ?? [];
   await backend.store({ taskId, state: 'FAILURE', result: exception, traceback, children });
 }

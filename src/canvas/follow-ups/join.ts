@@ -1,6 +1,6 @@
 /**
- * The results of a header that holds groups, in their structure. All tasks have ended, but their results may be a moment
- * late: a part is counted in one store, the result kept in another script.
+ * Collects the results of a chord header that contains nested groups, keeping the nesting. All tasks have finished, but
+ * a result may arrive slightly late, because counting a part and storing its result are separate writes.
  * Counterpart: GroupResult.join_native of celery/result.py, as on_chord_part_return calls it, 5.6.3.
  */
 import { DecodeError, TimeoutError } from '../../errors.ts';
@@ -11,7 +11,7 @@ import type { ResultBase } from '../../results/result-base.ts';
 import { ChordError } from './chord-error.ts';
 import type { FollowUpPorts } from './ports.ts';
 
-/** The results of a header as it was kept. @throws ChordError */
+/** Restores the result set of a chord header from its saved form. @throws ChordError */
 export function readHeader(saved: unknown, { app }: FollowUpPorts): ResultSet {
   try {
     const header: ResultBase = resultFromTuple(saved, app.canvas.results);
@@ -22,7 +22,7 @@ export function readHeader(saved: unknown, { app }: FollowUpPorts): ResultSet {
   }
 }
 
-/** @throws ChordError with the first failure, in the header's order. */
+/** Waits for all header results. @throws ChordError with the first failure in header order. */
 export async function joinHeader(header: ResultSet, { app }: FollowUpPorts): Promise<unknown> {
   try {
     return await header.get({ timeout: app.config.resultChordJoinTimeout });

@@ -1,4 +1,4 @@
-/** What following up on a task needs, and what its parts tell each other. */
+/** Dependencies and shared types of the code that continues a canvas after a task finishes. */
 import type { Backend } from '../../backend/backend.ts';
 import type { CanvasApp } from '../canvas-app.ts';
 import type { SignatureLike } from '../signature.ts';
@@ -8,7 +8,7 @@ import type { ErrorRegistry, WireException } from '../../protocol/exceptions.ts'
 import type { TaskRuntime } from '../../tasks/context/context.ts';
 import type { TaskRegistry } from '../../tasks/registry.ts';
 
-/** An app, with the tasks and errors it knows. */
+/** An app with its registries of tasks and error classes. */
 export interface FollowUpApp extends CanvasApp {
   readonly registry: TaskRegistry;
   readonly errors: ErrorRegistry;
@@ -18,24 +18,24 @@ export interface FollowUpApp extends CanvasApp {
 export interface FollowUpPorts {
   readonly app: FollowUpApp;
   readonly backend: Backend;
-  /** What errbacks get that are called here. */
+  /** The runtime for errbacks that are called directly in this process. */
   readonly runtime: TaskRuntime;
   readonly logger: Logger;
 }
 
-/** How a task, or what waited for it, has failed. */
+/** The exception and traceback of a failed task. */
 export interface Failed {
   readonly exception: WireException;
   readonly traceback: string | null;
 }
 
-/** A task of a chord's header: a request, or what stands for a task that will never run. */
+/** A task in a chord's header: either a real request, or a placeholder for a task that will never run. */
 export interface HeaderTask {
   readonly id: string;
   readonly groupId: string | null;
   readonly groupIndex: number | null;
   /** @defaultValue false */
   readonly isRedelivered?: boolean;
-  /** The body that waits for it. */
+  /** The body of the chord that this task belongs to. */
   readonly chord: SignatureLike;
 }

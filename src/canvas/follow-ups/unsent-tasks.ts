@@ -1,4 +1,4 @@
-/** The tasks that a signature would have become, where it will not be sent: each has an id that somebody may wait for. */
+/** Lists the tasks inside a signature that will never be sent. Each has an id that a caller may be waiting for. */
 import type { CanvasApp } from '../canvas-app.ts';
 import { Chain } from '../chain.ts';
 import { Chord } from '../chord.ts';
@@ -8,15 +8,15 @@ import { asSignature, Signature } from '../signature.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
-/** A signature as JSON has it. */
+/** A signature in its JSON form. */
 export type WireRecord = Readonly<Record<string, unknown>>;
 
-/** A task, or a group, which has an id of its own. */
+/** A task or group that has an id but will never be sent. */
 export interface Unrun {
   readonly id: string;
   readonly signature: WireRecord;
   readonly options: WireRecord;
-  /** A chord counts on it that is not itself among what will not run. */
+  /** True if the task must be counted in a chord. False if that chord is itself never sent. */
   readonly isPart: boolean;
 }
 
@@ -26,24 +26,24 @@ export function unrunTasks(signature: WireRecord, app: CanvasApp): Unrun[] {
   try {
     const tasks = within(asSignature(signature, app), true);
     const [own] = one(signature, false);
-    // Told of as it came, not as we would write it.
+    // Report the outer signature as it was received, not in its re-serialized form.
     return tasks.map((task) => (task.id === own?.id ? { ...task, signature } : task));
   } catch {
-    // Something in it is no signature; its own id may be awaited all the same.
+    // The signature contains an invalid part, but a caller may still be waiting for its own id.
     return one(signature, true);
   }
 }
 
-/** @param counts - a chord that waits for its end is to hear of it. */
+/** @param counts - whether the tasks must be counted in the chord that they belong to. */
 function within(signature: Signature, counts: boolean): Unrun[] {
   const each = (tasks: readonly Signature[], count: boolean): Unrun[] => tasks.flatMap((task) => within(task, count));
   return nested(() => {
     if (signature instanceof Chain) return each((signature as Chain).tasks, counts);
     const own = (isPart: boolean): Unrun[] => one(signature.toJSON(), isPart);
-    // Its tasks count, each by itself.
+    // A chord counts the members of a group individually, not the group itself.
     if (signature instanceof Group) return [...own(false), ...each((signature as Group).tasks, counts)];
     if (!(signature instanceof Chord)) return own(counts);
-    // Nobody counts for its own body, which will not run either.
+    // The header tasks are not counted, because this chord's body will not run either.
     const { tasks, body } = signature as Chord;
     return [...own(false), ...each(tasks, false), ...(body === null ? [] : within(body, counts))];
   });
