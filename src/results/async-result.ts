@@ -1,6 +1,6 @@
 /**
- * The result of a task, now or later. Counterpart: celery/result.py AsyncResult, 5.6.3; what Python reads as an attribute
- * is a method here, since it asks Redis.
+ * A handle to the current or future result of a task. Counterpart: celery/result.py AsyncResult, 5.6.3. Python's
+ * properties are async methods here, because they query Redis.
  */
 import type { ResultTuple, TaskMeta } from '../protocol/result-meta.ts';
 import { FAILURE, PROPAGATE_STATES, READY_STATES, SUCCESS } from '../protocol/states.ts';
@@ -20,13 +20,13 @@ import {
 import { isResultTuple, tupleOf } from './result-tuple.ts';
 import { valueOf } from './value.ts';
 
-/** How long before a time-out it is asked why nothing comes. */
+/** How many seconds before a timeout `get()` starts checking why the task is still pending. */
 const ASK_BEFORE_S = 1.5;
 const ANSWER_PATIENCE_MS = 500;
 
 export class AsyncResult<Result = unknown> implements ResultBase<Result> {
   readonly id: string;
-  /** The result of the task before it in a chain, or of the header of a chord; null if there is none. */
+  /** The result of the previous task in a chain or of a chord's header, or null if there is none. */
   parent: ResultBase | null;
   readonly #ports: ResultPorts;
 
@@ -49,7 +49,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     const backend = await this.#ports.backend();
     const own = async (until: AbortSignal | undefined): Promise<Result> => {
       const waiting = backend.wait(this.id, {
-        // Also without an end: its timer keeps the program alive, which a connection between two waits does not.
+        // Always pass a timeout, even Infinity: its timer keeps the process alive, which an idle connection does not.
         timeoutMs: timeout * 1000,
         ...(until === undefined ? {} : { signal: until }),
         ...(onUpdate === undefined ? {} : { onUpdate }),
@@ -64,13 +64,16 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     return unlessParentFails(this, { backend, signal, own, errorOf });
   }
 
-  /** Lets a time-out say why nothing came. The question takes a second, so it is asked shortly before. */
+  /**
+   * Adds the reason why the task is still pending to a TimeoutError. Finding the reason takes a second, so it starts
+   * shortly before the timeout.
+   */
   async #explained<T>(waiting: Promise<T>, timeout: number): Promise<T> {
     const { whyPending } = this.#ports;
     if (whyPending === undefined || timeout <= ASK_BEFORE_S || timeout === Infinity) return waiting;
     let reason: Promise<string | undefined> | undefined;
     const ask = (): void => {
-      // It may fail before anybody waits for it.
+      // Catch errors now, because the promise may reject before it is awaited.
       reason = whyPending(this).catch(() => undefined);
     };
     const timer = setTimeout(ask, (timeout - ASK_BEFORE_S) * 1000);
@@ -101,7 +104,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     return (await this.state()) === FAILURE;
   }
 
-  /** What is stored so far: the result, the error, or data such as the progress. */
+  /** Returns the stored value without waiting: the result, the error, or state data such as progress. */
   async info(): Promise<unknown> {
     return valueOf(await this.meta(), this.#ports.errors);
   }
@@ -110,33 +113,34 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     return (await this.meta()).traceback;
   }
 
-  /** Results of the tasks that this one has sent; null if nothing is stored. */
+  /** Returns the results of the tasks that this task sent, or null if nothing is stored. */
   async children(): Promise<readonly ResultBase[] | null> {
     const { children } = await this.meta();
     return children === null ? null : children.filter(isResultTuple).map((tuple) => this.#ports.read(tuple));
   }
 
-  /** Everything that is stored about the task. The status is PENDING if nothing is stored. */
+  /** Returns all stored metadata of the task. The status is PENDING if nothing is stored. */
   async meta(): Promise<TaskMeta> {
     return (await this.#ports.backend()).fetch(this.id);
   }
 
-  /** Deletes the stored result, and those of the tasks before it. */
+  /** Deletes the stored result and the results of its parents. */
   async forget(): Promise<void> {
     const backend = await this.#ports.backend();
     const ids = Array.from(lineageOf(this), (each) => each.taskIds()).flat();
     await Promise.all(ids.map((id) => backend.forget(id)));
   }
 
-  /** Cancels the task. With `terminate` also while it runs. */
+  /** Cancels the task. With `terminate`, it also stops a task that is already running. */
   async revoke(options: RevokeOptions = {}): Promise<void> {
     await this.#ports.revoke([this.id], options);
   }
 
   /**
-   * Values as they come, with the results of all that the task sent, and so on down the tree.
+   * Yields `[result, value]` for this task and, recursively, for all tasks that it sent.
    *
-   * @param options.intermediate - false: IncompleteStreamError when one of them has not ended. @defaultValue false
+   * @param options.intermediate - if false, throws IncompleteStreamError when a task has not finished. @defaultValue
+   * false
    */
   async *collect(
     options: GetOptions & { readonly intermediate?: boolean } = {},
@@ -144,7 +148,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     for await (const [, result] of dependencies(this, options.intermediate)) yield [result, await result.get(options)];
   }
 
-  /** A result that a task returns is stored as its tuple. */
+  /** Returns Celery's tuple form, which is stored when a task returns a result object. */
   toJSON(): ResultTuple {
     return this.asTuple();
   }
@@ -153,7 +157,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     return tupleOf(this);
   }
 
-  /** Its id and those of what ran before it. */
+  /** Returns the id of this result, followed by the ids of its parents. */
   asList(): string[] {
     return Array.from(lineageOf(this), ({ id }) => id);
   }

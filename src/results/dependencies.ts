@@ -1,11 +1,15 @@
-/** The tree of what a task sent, breadth first. Counterpart: AsyncResult.iterdeps of celery/result.py, 5.6.3. */
+/**
+ * Traverses the tree of tasks that a task sent, breadth first. Counterpart: AsyncResult.iterdeps of celery/result.py,
+ * 5.6.3.
+ */
 import { IncompleteStreamError } from '../errors.ts';
 import type { ResultBase } from './result-base.ts';
 
 /**
- * Each result with the one whose task sent it; null for the first.
+ * Yields `[sender, result]` pairs. The sender is null for the root.
  *
- * @param intermediate - what has not ended is given as it is, with the children known so far, instead of an error.
+ * @param intermediate - if true, an unfinished task is yielded with the children known so far instead of causing an
+ * error.
  * @throws IncompleteStreamError
  */
 export async function* dependencies(

@@ -1,4 +1,7 @@
-/** The tree of what a task sent, with the state of each. Counterpart: AsyncResult.build_graph of celery/result.py, 5.6.3. */
+/**
+ * The tree of tasks that a task sent, with the state of each. Counterpart: AsyncResult.build_graph of celery/result.py,
+ * 5.6.3.
+ */
 import { Graph, type TreeNode } from '../util/values/graph.ts';
 import { AsyncResult } from './async-result.ts';
 import { dependencies } from './dependencies.ts';
@@ -9,7 +12,10 @@ export interface ResultGraph {
   readonly tree: TreeNode;
 }
 
-/** @param intermediate - also what has not ended yet. @throws IncompleteStreamError without it. */
+/**
+ * @param intermediate - whether to include unfinished tasks. @throws IncompleteStreamError if it is false and a task is
+ * unfinished.
+ */
 export async function resultGraph(root: ResultBase, intermediate = false): Promise<ResultGraph> {
   const graph = new Graph();
   const trees = new Map<string, { readonly label: string; readonly children: TreeNode[] }>();

@@ -19,7 +19,10 @@ export class GroupResult<Results extends readonly unknown[] = readonly unknown[]
     this.parent = parent;
   }
 
-  /** As of any results, unless what ran before the group fails: nobody has sent its tasks then. */
+  /**
+   * Waits for all members and returns their values. Rejects early if a task before the group fails, because the group
+   * is then never sent.
+   */
   override async get(options: GetOptions = {}): Promise<Results> {
     checkGetOptions(options);
     const { propagate = true, followParents = true, signal } = options;
@@ -37,18 +40,21 @@ export class GroupResult<Results extends readonly unknown[] = readonly unknown[]
     return Promise.resolve(this.results);
   }
 
-  /** Keeps the group's structure in the result backend, for `app.restoreGroup(id)`, in Python `GroupResult.restore(id)`. */
+  /**
+   * Saves the group's structure in the result backend. Load it with `app.restoreGroup(id)`, or
+   * `GroupResult.restore(id)` in Python.
+   */
   async save(): Promise<this> {
     await (await this.backend()).groups.save(this.id, this.asTuple());
     return this;
   }
 
-  /** Deletes what `save` kept; the members' results stay. */
+  /** Deletes the structure stored by `save`. The members' results are kept. */
   async delete(): Promise<void> {
     await (await this.backend()).groups.delete(this.id);
   }
 
-  /** A result that a task returns is stored as its tuple. */
+  /** Returns Celery's tuple form, which is stored when a task returns a result object. */
   toJSON(): ResultTuple {
     return this.asTuple();
   }

@@ -1,6 +1,9 @@
 import type { ResultBase } from './result-base.ts';
 
-/** A result, the one before it, and so on to the first. A loop, since a chain may have any length. */
+/**
+ * Yields a result and then each of its ancestors. It uses a loop instead of recursion, because a chain can have any
+ * length.
+ */
 export function* lineageOf(result: ResultBase): Generator<ResultBase, void> {
   for (let node: ResultBase | null = result; node !== null; node = node.parent) yield node;
 }

@@ -1,7 +1,7 @@
 import { ErrorRegistry } from '../protocol/exceptions.ts';
 import type { ResultPorts } from './result-base.ts';
 
-/** For results that no backend has: whatever would ask one fails with this error. */
+/** Returns ports for results without a backend. Every operation that needs a backend fails with the given error. */
 export function noPorts(error: () => Error): ResultPorts {
   const refuse = (): Promise<never> => Promise.reject(error());
   return {

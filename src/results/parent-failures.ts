@@ -1,7 +1,7 @@
 /**
- * What ran before a result: where it fails, nobody may ever run the task whose result is awaited.
- * Counterpart: AsyncResult._maybe_reraise_parent_error of celery/result.py, 5.6.3, which looks at all of them each half a
- * second; here their ends are heard as that of the result itself.
+ * Watches the parents of an awaited result, because if a parent fails, the awaited task may never run.
+ * Counterpart: AsyncResult._maybe_reraise_parent_error of celery/result.py, 5.6.3, which polls all parents every half
+ * second. celeriac subscribes to them instead, as it does for the result itself.
  */
 import type { Backend } from '../backend/backend.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';
@@ -12,13 +12,13 @@ import type { ResultBase } from './result-base.ts';
 export interface WaitAmidParents<Value> {
   readonly backend: Backend;
   readonly signal: AbortSignal | undefined;
-  /** Waits for the result itself, until the signal says that nobody needs it any more. */
+  /** Waits for the result itself. The signal aborts the wait when the result is no longer needed. */
   readonly own: (signal: AbortSignal) => Promise<Value>;
-  /** The error of a parent that has failed. */
+  /** Converts the metadata of a failed parent to an error. */
   readonly errorOf: (meta: TaskMeta) => unknown;
 }
 
-/** Settles as `own` does, unless something before the result fails first, or has. */
+/** Returns the outcome of `own`, but rejects with a parent's error if a parent has failed or fails first. */
 export async function unlessParentFails<Value>(
   result: ResultBase,
   { backend, signal, own, errorOf }: WaitAmidParents<Value>,
@@ -27,7 +27,7 @@ export async function unlessParentFails<Value>(
   const parents = new Parents(result, backend, over.signal);
   const alone = own(signal === undefined ? over.signal : AbortSignal.any([signal, over.signal])).catch(
     async (error: unknown) => {
-      // Of two failures, the earlier is the cause of the other.
+      // If a parent failed too, report the parent's error, because it caused this one.
       const failed = await parents.failedBefore;
       throw failed === undefined ? error : errorOf(failed);
     },
@@ -45,11 +45,11 @@ export async function unlessParentFails<Value>(
 }
 
 class Parents {
-  /** The first that ran, of those that have failed already. */
+  /** The earliest parent that had already failed when the wait began, if any. */
   readonly failedBefore: Promise<TaskMeta | undefined>;
   readonly #backend: Backend;
   readonly #signal: AbortSignal;
-  /** Those that have not ended. */
+  /** Ids of the parents that have not finished. */
   #open: string[] = [];
 
   constructor(result: ResultBase, backend: Backend, signal: AbortSignal) {
@@ -58,7 +58,7 @@ class Parents {
     this.failedBefore = this.#look(idsBefore(result));
   }
 
-  /** Settles when one fails; never, where none does. */
+  /** Resolves when a parent fails. Stays pending if none does. */
   async failed(): Promise<TaskMeta> {
     const failed = await this.failedBefore;
     if (failed !== undefined) return failed;
@@ -76,7 +76,7 @@ class Parents {
     try {
       metas = await this.#backend.fetchMany(ids);
     } catch {
-      // Whoever waits for the result itself hears of that too.
+      // Ignore the backend error here, because the wait for the result itself also reports it.
       return undefined;
     }
     this.#open = ids.filter((_, index) => !READY_STATES.has(statusOf(metas[index])));
@@ -84,7 +84,7 @@ class Parents {
   }
 }
 
-/** What can't be read may still end. */
+/** Treats an unreadable result as PENDING, because the task may still finish. */
 function statusOf(meta: TaskMeta | Error | undefined): string {
   return meta === undefined || meta instanceof Error ? PENDING : meta.status;
 }

@@ -1,4 +1,4 @@
-/** Results of JSON's tuples. Counterpart: result_from_tuple of celery/result.py, 5.6.3. */
+/** Restores result objects from their JSON tuple form. Counterpart: result_from_tuple of celery/result.py, 5.6.3. */
 import { DecodeError } from '../errors.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 import { AsyncResult } from './async-result.ts';
@@ -6,7 +6,7 @@ import { GroupResult } from './group-result.ts';
 import type { ResultBase, ResultPorts } from './result-base.ts';
 import { isResultTuple } from './result-tuple.ts';
 
-/** @throws DecodeError for what is no result's tuple. */
+/** @throws DecodeError if the value is not a result tuple. */
 export function resultFromTuple(tuple: unknown, ports: ResultPorts): ResultBase {
   if (!isResultTuple(tuple)) throw new DecodeError('stored result is none: expected [[id, parent], children]');
   return read(tuple, ports);

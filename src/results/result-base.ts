@@ -1,6 +1,6 @@
 /**
- * What results of tasks and of groups have in common, and what they need of an app. Results form a tree: `parent` is
- * what ran before (the link before in a chain, a chord's header), children are what the task sent.
+ * Types shared by task results and group results, and the operations they need from an app. Results form a tree:
+ * `parent` is the previous task in a chain or a chord's header, and the children are the tasks that the task sent.
  * Counterpart: celery/result.py ResultBase, 5.6.3.
  */
 import type { Backend } from '../backend/backend.ts';
@@ -11,16 +11,21 @@ import { nearestName } from '../util/values/nearest.ts';
 export interface GetOptions {
   /** Seconds to wait before a TimeoutError is thrown. @defaultValue no limit */
   readonly timeout?: number;
-  /** False: return the error of a failed task instead of throwing it. @defaultValue true */
+  /** If false, `get` returns the error of a failed task instead of throwing it. @defaultValue true */
   readonly propagate?: boolean;
   readonly signal?: AbortSignal;
-  /** Called with each state before the end: STARTED, PROGRESS, RETRY ... */
+  /** Called with each intermediate state, such as STARTED, PROGRESS or RETRY. */
   readonly onUpdate?: (meta: TaskMeta) => void;
-  /** With `propagate`: throw as soon as a task before this one fails. @defaultValue true */
+  /**
+   * Whether to throw as soon as an earlier task in the chain or chord fails. Requires `propagate`. @defaultValue true
+   */
   readonly followParents?: boolean;
 }
 
-/** Python's `get(10)` has a timeout; here it would wait for ever, as with a mistyped one. @throws TypeError */
+/**
+ * Validates the options of `get()`. Without this check, Python's `get(10)` or a misspelled `timeout` would wait
+ * forever. @throws TypeError
+ */
 export function checkGetOptions(options: unknown): void {
   if (typeof options !== 'object' || options === null)
     throw new TypeError(`get() takes its options as an object: get({ timeout: ${String(options)} }), in seconds`);
@@ -29,7 +34,7 @@ export function checkGetOptions(options: unknown): void {
     throw new TypeError(`timeout must be a number of seconds, not ${String(timeout)}`);
   for (const name of Object.keys(options)) {
     if (GET_OPTIONS.includes(name)) continue;
-    // Others are Python's, such as `interval`, and have no meaning here.
+    // Reject only likely typos. Other unknown options, such as Python's `interval`, are ignored.
     const meant = /^time.?out/iu.test(name) ? 'timeout' : nearestName(name, GET_OPTIONS);
     if (meant !== null) throw new TypeError(`get() has no option "${name}"; write ${meant}${UNITS[meant] ?? ''}`);
   }
@@ -39,9 +44,9 @@ const GET_OPTIONS = ['timeout', 'propagate', 'signal', 'onUpdate', 'followParent
 const UNITS: Readonly<Record<string, string>> = { timeout: ', in seconds' };
 
 export interface RevokeOptions {
-  /** Also end the task if it runs already. @defaultValue false */
+  /** Whether to also stop the task if it is already running. @defaultValue false */
   readonly terminate?: boolean;
-  /** With `terminate`: the signal. @defaultValue SIGTERM */
+  /** The signal to send when `terminate` is set. @defaultValue SIGTERM */
   readonly signal?: string;
 }
 
@@ -56,21 +61,24 @@ export interface ResultBase<Result = unknown> {
   children(): Promise<readonly ResultBase[] | null>;
   forget(): Promise<void>;
   revoke(options?: RevokeOptions): Promise<void>;
-  /** Its form in JSON. */
+  /** Returns the result in Celery's JSON tuple form. */
   asTuple(): ResultTuple;
-  /** Those of a group's members, with so many levels; absent in the result of a task. */
+  /** Returns the tuples of a group's members, nested at most `depth` levels. Only group results have this method. */
   memberTuples?(depth?: number): ResultTuple[];
-  /** The ids of all tasks in it. */
+  /** Returns the ids of all tasks that this result covers. */
   taskIds(): readonly string[];
 }
 
 export interface ResultPorts {
   readonly backend: () => Promise<Backend>;
   readonly errors: ErrorRegistry;
-  /** Tells all workers not to run these tasks. */
+  /** Broadcasts a revoke command for these tasks to all workers. */
   readonly revoke: (ids: readonly string[], options: RevokeOptions) => Promise<void>;
-  /** Why a task that this app sent does not begin, if that can be told. Takes a second. */
+  /**
+   * Explains why a task sent by this app has not started, or returns undefined if the reason is unknown. Takes about a
+   * second.
+   */
   readonly whyPending?: (result: object) => Promise<string | undefined>;
-  /** A result of the same app. */
+  /** Restores a result object of the same app from its tuple. */
   readonly read: (tuple: ResultTuple) => ResultBase;
 }

@@ -1,4 +1,4 @@
-/** Several results as one. Counterpart: celery/result.py ResultSet, 5.6.3. */
+/** A collection of results that can be awaited together. Counterpart: celery/result.py ResultSet, 5.6.3. */
 import type { Backend } from '../backend/backend.ts';
 import { FAILURE, READY_STATES, SUCCESS } from '../protocol/states.ts';
 import {
@@ -28,12 +28,14 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     return this.results[Symbol.iterator]();
   }
 
-  /** Adds a result, unless it is in already. */
+  /** Adds a result, unless the set already contains one with the same id. */
   add(result: ResultBase): void {
     if (!this.results.some(({ id }) => id === result.id)) this.results.push(result);
   }
 
-  /** Waits for all and gives their values in order; what fails first is thrown at once. See {@link AsyncResult.get}. */
+  /**
+   * Waits for all results and returns their values in order. Rejects as soon as one fails. See {@link AsyncResult.get}.
+   */
   get(options: GetOptions = {}): Promise<Results> {
     return this.join(options);
   }
@@ -46,12 +48,12 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     try {
       return (await Promise.all(this.results.map(wait))) as unknown as Results;
     } finally {
-      // When one has failed, nobody waits for the others any more.
+      // If one result failed, cancel the waits for the others.
       waits.end();
     }
   }
 
-  /** Each result with its value, in the order in which they end. */
+  /** Yields `[result, value]` pairs in the order in which the tasks finish. */
   async *iterate(options: GetOptions = {}): AsyncGenerator<[ResultBase, unknown], void> {
     const { signal, ...rest } = options;
     const waits = new Waits(signal);
@@ -76,27 +78,27 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     }
   }
 
-  /** All have ended, however. */
+  /** Returns true if all tasks have finished, successfully or not. */
   async ready(): Promise<boolean> {
     return (await this.states()).every((state) => READY_STATES.has(state));
   }
 
-  /** All have ended well. */
+  /** Returns true if all tasks have succeeded. */
   async successful(): Promise<boolean> {
     return (await this.states()).every((state) => state === SUCCESS);
   }
 
-  /** One has failed. */
+  /** Returns true if any task has failed. */
   async failed(): Promise<boolean> {
     return (await this.states()).includes(FAILURE);
   }
 
-  /** One has not ended. */
+  /** Returns true if any task has not finished. */
   async waiting(): Promise<boolean> {
     return !(await this.ready());
   }
 
-  /** How many of them have ended well; a group among them counts once all its tasks have. */
+  /** Returns the number of successful results. A nested group counts as one when all its tasks have succeeded. */
   async completedCount(): Promise<number> {
     const states = await this.states();
     let at = 0;
@@ -110,7 +112,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     await Promise.all(this.results.map((result) => result.forget()));
   }
 
-  /** Tells all workers to run none of them. */
+  /** Revokes all tasks in the set. */
   async revoke(options: RevokeOptions = {}): Promise<void> {
     if (this.results.length > 0) await this.ports.revoke(this.taskIds(), options);
   }
@@ -124,7 +126,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     return this.ports.backend();
   }
 
-  /** Of all tasks, those of groups within too. */
+  /** Returns the states of all tasks, including those in nested groups. */
   protected async states(): Promise<string[]> {
     if (this.results.length === 0) return [];
     const metas = await (await this.backend()).fetchMany(this.taskIds());

@@ -1,17 +1,23 @@
-/** Results to and from the tuples of JSON. Counterpart: as_tuple and result_from_tuple of celery/result.py, 5.6.3. */
+/**
+ * Converts results to and from their JSON tuple form. Counterpart: as_tuple and result_from_tuple of celery/result.py,
+ * 5.6.3.
+ */
 import { resultTuple, type ResultTuple } from '../protocol/result-meta.ts';
 import { lineageOf } from './lineage.ts';
 import type { ResultBase } from './result-base.ts';
 
-/** A result is a level deeper than the one after it, and Python as well as older releases read only so many. */
+/**
+ * Maximum nesting depth of a written tuple. Each parent adds a level, and Python and older celeriac releases can only
+ * read a limited depth.
+ */
 const WRITTEN_DEPTH = 200;
-/** More than there can be in JSON that was accepted. */
+/** Maximum nesting depth when reading a tuple. It exceeds the depth of any JSON that the decoder accepts. */
 const READ_DEPTH = 300;
 
 /**
- * With its parents, each in the tuple of the one after it.
+ * Returns the tuple form of a result. Each tuple contains the tuple of its parent.
  *
- * @param depth - how many levels it may have; the results before those are left out.
+ * @param depth - the maximum number of levels. Earlier ancestors are omitted.
  */
 export function tupleOf(result: ResultBase, depth = WRITTEN_DEPTH): ResultTuple {
   const lineage: ResultBase[] = [];
@@ -22,7 +28,7 @@ export function tupleOf(result: ResultBase, depth = WRITTEN_DEPTH): ResultTuple 
   ) as ResultTuple;
 }
 
-/** Whether a value from the wire is the tuple of a result, all the way through. */
+/** Returns true if a received value, including all its parents and children, is a valid result tuple. */
 export function isResultTuple(value: unknown, depth = 0): value is ResultTuple {
   if (depth > READ_DEPTH || !Array.isArray(value) || value.length !== 2) return false;
   const [own, children] = value as [unknown, unknown];

@@ -1,4 +1,4 @@
-/** A stored meta's result as the caller is to have it: the value, or the error. */
+/** Returns the task's return value from stored metadata, or the restored error if the state has an exception. */
 import { TaskRevokedError } from '../errors.ts';
 import { pyStr, readWireException, type ErrorRegistry } from '../protocol/exceptions.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';

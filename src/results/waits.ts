@@ -1,13 +1,13 @@
 /**
- * Many waits that end together. Each has a signal of its own: one for all would have as many listeners, of which Node warns,
- * and among which it searches for each that comes or goes.
+ * A set of waits that can be aborted together. Each wait has its own AbortSignal. One shared signal would get a
+ * listener per wait, which triggers Node's listener warning and makes adding and removing listeners linear in time.
  */
 export class Waits {
   readonly #open = new Set<AbortController>();
   readonly #signal: AbortSignal | undefined;
   readonly #end = (): void => this.end(this.#signal?.reason);
 
-  /** @param signal - ends them too. */
+  /** @param signal - aborts all waits when it is aborted. */
   constructor(signal: AbortSignal | undefined) {
     this.#signal = signal;
     signal?.addEventListener('abort', this.#end, { once: true });
@@ -24,7 +24,7 @@ export class Waits {
     }
   }
 
-  /** Nobody needs the values any more. */
+  /** Aborts all pending waits. */
   end(reason: unknown = new DOMException('This operation was aborted', 'AbortError')): void {
     this.#signal?.removeEventListener('abort', this.#end);
     for (const controller of this.#open) controller.abort(reason);
