@@ -1,9 +1,9 @@
 /**
- * `task_annotations`: options of tasks changed by the settings, by a task's name or for all with `*`. Counterpart:
- * celery/app/annotations.py and Task.annotate, 5.6.3.
+ * Implements the `task_annotations` setting, which overrides task options by task name, or for all tasks with `*`.
+ * Counterpart: celery/app/annotations.py and Task.annotate, 5.6.3.
  *
- * As in Celery only the first entry that has the name, and the first that has `*`, count, and what `*` says comes last: it
- * overrides what was said of the name.
+ * As in Celery, only the first entry for the name and the first entry for `*` apply, and the `*` entry takes
+ * precedence.
  */
 import { camelCase } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
@@ -16,14 +16,14 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 type Options = Readonly<Record<string, unknown>>;
 type Annotations = readonly Readonly<Record<string, unknown>>[];
 
-/** Fixed when the handler is read. */
+/** Options that annotations cannot change, because they are applied when the task is registered. */
 const UNCHANGEABLE: ReadonlySet<string> = new Set(['bind', 'args', 'params']);
 const NOT_FOR_CELERYS_OWN: ReadonlySet<string> = new Set(['limits', 'unique', 'cache', 'circuitBreaker']);
 
 /**
- * The task as the settings want it; the same object where they say nothing of it.
+ * Applies `task_annotations` to a task definition. Returns the same object if no annotation matches.
  *
- * @throws ConfigError when the setting is unsound, or its options do not fit a task.
+ * @throws ConfigError if the setting is malformed or its options are invalid for the task.
  */
 export function annotated(definition: TaskDefinition, setting: unknown): TaskDefinition {
   if (setting === null || setting === undefined) return definition;
@@ -35,7 +35,10 @@ export function annotated(definition: TaskDefinition, setting: unknown): TaskDef
   return Object.freeze({ ...definition, ...changed, hooks, hasEndHooks: hasEndHooks(hooks) });
 }
 
-/** Celery's own tasks do the work of the workers: they have no such arguments, and must not wait. */
+/**
+ * Returns the `*` options that apply to a task. Built-in `celery.*` tasks are exempt from limits, uniqueness, caching
+ * and circuit breakers, because they lack the key arguments and must not be delayed.
+ */
 function ofAll(options: Options, taskName: string): Options {
   if (!taskName.startsWith('celery.')) return options;
   return Object.fromEntries(Object.entries(options).filter(([name]) => !NOT_FOR_CELERYS_OWN.has(name)));
@@ -52,7 +55,10 @@ function changedOptions(definition: TaskDefinition, overrides: Options): Pick<Ta
   }
 }
 
-/** Names in the setting that no task has, and that look like one of these: mistyped, or tasks of another worker. */
+/**
+ * Returns annotated names that are not registered but resemble a registered name. They are typos or tasks of another
+ * worker.
+ */
 export function strayAnnotations(setting: unknown, taskNames: readonly string[]): { name: string; nearest: string }[] {
   if (setting === null || setting === undefined) return [];
   const names = new Set(readEntries(setting).flatMap((entry) => Object.keys(entry)));

@@ -1,17 +1,19 @@
 /**
- * The hooks of a task type, in Celery's order (celery/app/trace.py, 5.7.0):
+ * Calls a task's hooks in Celery's order (celery/app/trace.py, 5.7.0):
  *
- *   beforeStart                in the run, before the arguments are bound; throwing, it ends the run as the handler would
- *   onSuccess, afterReturn     once SUCCESS is stored
- *   onFailure, afterReturn     once FAILURE is stored; also when the result could not be serialised
- *   onRetry                    once RETRY is stored and the next message is sent; no afterReturn
+ * - beforeStart: during the run, before the arguments are bound. An error in it is treated like an error in the
+ *   handler.
+ * - onSuccess, afterReturn: after SUCCESS is stored.
+ * - onFailure, afterReturn: after FAILURE is stored, including when the result could not be serialized.
+ * - onRetry: after RETRY is stored and the next message is sent. afterReturn is not called.
  *
- * The signals of a run's end stand between them, each behind the first hook of its line (run-signals.ts). Ignore, Reject,
- * revoke, the hard time limit and a lost process call none.
+ * The matching signal (run-signals.ts) is emitted right after onSuccess, onFailure or onRetry. No hooks are called
+ * after Ignore, Reject, a revoke, the hard time limit or a lost process.
  *
- * An onSuccess or afterReturn that throws is logged, and the rest goes on: the outcome is stored already. Another hook that
- * throws after the run fails the task with that error; the rest of the hooks is left out, and onFailure is told of it.
- * Differs from Celery: an onFailure that throws then too is logged; there it ends a worker of pool solo.
+ * An error in onSuccess or afterReturn is only logged, because the outcome is already stored. An error in onFailure or
+ * onRetry fails the task with that error, skips the remaining hooks, and is passed to onFailure.
+ * Differs from Celery: if that onFailure call throws too, the error is logged. In Celery it stops a worker with the
+ * solo pool.
  */
 import { ConfigError } from '../errors.ts';
 import { type ErrorIdentity } from '../protocol/values/error-identity.ts';
@@ -34,30 +36,33 @@ export { keepThrown, lastThrown };
 
 const hookNames = ['beforeStart', 'onSuccess', 'onFailure', 'onRetry', 'afterReturn', 'onReplace'] as const;
 
-/** What was stored for a run, as its hooks are told. */
+/** The stored outcome of a run, which determines the hooks to call. */
 export type Ending =
   | { readonly kind: 'success'; readonly value: unknown }
-  /** `error` where it is not what the handler threw: a result that is no data. */
+  /** `error` is set if the handler did not throw it, for example if the result could not be serialized. */
   | { readonly kind: 'failure'; readonly error?: unknown }
   | { readonly kind: 'retry' }
   /** A hook threw, and that failure has been stored. */
   | { readonly kind: 'hook-failure' }
-  /** The request is settled; `state` where none of the others came before. */
+  /** The request is settled. `state` is used only if no other outcome was reported before. */
   | { readonly kind: 'over'; readonly state: string };
 
-/** A hook threw. Plain data. */
+/** A serializable description of an error thrown by a hook. */
 export interface HookFailure {
-  /** Null: it did not end. */
+  /** The name of the hook that threw, or null if the hooks did not finish. */
   readonly hook: keyof TaskHooks | null;
   readonly exception: ErrorIdentity;
   readonly traceback: string | null;
   readonly isExpected: boolean;
 }
 
-/** The hooks of a type that has none. */
+/** Shared by all tasks that have no hooks. */
 const noHooks: TaskHooks = Object.freeze({});
 
-/** A task's hooks: those of its options, else the methods of its class. @throws ConfigError for a member that is none. */
+/**
+ * Collects a task's hooks from its options, falling back to the methods of its class. @throws ConfigError if a class
+ * member has a hook's name but is not a method.
+ */
 export function collectHooks(taskName: string, options: TaskHooks, instance: object | null): TaskHooks {
   const hooks: Record<string, unknown> = {};
   for (const name of hookNames) {
@@ -74,32 +79,36 @@ function methodOf(taskName: string, instance: object | null, name: string): unkn
   throw new ConfigError(`task "${taskName}": the member ${name} of its class must be a method, not ${typeof method}`);
 }
 
-/** Whether something is to be called after the result is stored. */
+/** Returns true if the task has a hook that runs after the result is stored. */
 export function hasEndHooks({ onSuccess, onFailure, onRetry, afterReturn }: TaskHooks): boolean {
   return (onSuccess ?? onFailure ?? onRetry ?? afterReturn) !== undefined;
 }
 
-/** Whether somebody waits for the end of such a run: hooks of the type, or receivers of signals. */
+/** Returns true if any hook or signal receiver must be called after a run of this task. */
 export function hasEnd({ hasEndHooks }: { readonly hasEndHooks: boolean }): boolean {
   return hasEndHooks || isEndListened();
 }
 
-/** What was stored for a run, for those who are told of it when all is over. */
+/** The stored state and return value of each run, kept for the postrun signal. */
 const endedAs = new WeakMap<TaskContext, { readonly state: string; readonly retval: unknown }>();
 
-/** What of a task type the hooks need. */
+/** The part of a task definition that is needed to call its hooks. */
 export interface HookedTask {
   readonly hooks: TaskHooks;
   readonly options: { readonly throws: readonly ErrorKind[] };
 }
 
-/** Their error changes nothing any more. A direct call fails with it all the same: nobody reads a log there. */
+/**
+ * Hooks whose errors are only logged, because the outcome is final. In an eager call, their errors fail the call
+ * instead, because a log line would go unnoticed.
+ */
 const LOGGED_ONLY: ReadonlySet<keyof TaskHooks> = new Set<keyof TaskHooks>(['onSuccess', 'afterReturn']);
 
 /**
- * Calls what is to be called once a run's ending is stored, as the current task. Never rejects.
+ * Calls the hooks and signals for a stored outcome, with `context` as the current task. Returns a hook's error instead
+ * of rejecting.
  *
- * @param isLogRead - false where nobody reads a log: every hook that throws is told.
+ * @param isLogRead - if false, as in eager calls, errors in onSuccess and afterReturn are returned instead of logged.
  */
 export async function runEndHooks(
   definition: HookedTask,
@@ -132,7 +141,7 @@ export async function runEndHooks(
   return null;
 }
 
-/** A signal's call stands under the hook it follows; it does not throw. */
+/** A hook or signal to call. A signal is labeled with the hook that it follows, and never throws. */
 type Call = readonly [hook: keyof TaskHooks, call: () => unknown];
 
 function callsAfter(hooks: TaskHooks, context: TaskContext, ending: Ending): Call[] {

@@ -1,6 +1,6 @@
 /**
- * Finds and imports the module `-A` names, and the app in it. The one place of module interop: ESM, CommonJS and
- * transpiled CommonJS (`exports.default` under `module.exports`) all end as one flat record of exports.
+ * Finds and imports the module named by `-A`, and finds the app in it. All module interop is in this file: ESM,
+ * CommonJS and transpiled CommonJS (`exports.default` under `module.exports`) all become one flat record of exports.
  * Counterpart: celery/app/utils.py, find_app (5.6.3).
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
@@ -10,7 +10,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { ConfigError } from '../errors.ts';
 import { canImport, isTypeScript, prepareImport, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
 
-/** The mark every app carries (`[appMark] = true`), whichever copy of the package made it. */
+/** Identifies app objects (`[appMark] = true`), including those created by another copy of celeriac. */
 export const appMark: unique symbol = Symbol.for('celeriac.app');
 
 export interface MarkedApp {
@@ -19,31 +19,31 @@ export interface MarkedApp {
 
 export interface LoadedApp {
   readonly app: MarkedApp;
-  /** The file it came from. */
+  /** The file that the app was loaded from. */
   readonly file: string;
 }
 
-/** Where tasks usually are, in the order in which they are looked for. */
+/** Default paths of the app module, in search order. */
 const USUAL_PLACES = ['tasks', 'src/tasks'];
 
 /**
- * The module of a project's app where no `-A` names it: `celeriac.app` in its package.json (`"celeriac": { "app":
- * "./jobs/app.js" }`), or the module `tasks` in the folder or in its `src`.
+ * Finds the app module when `-A` is not given. Uses `celeriac.app` in package.json (`"celeriac": { "app":
+ * "./jobs/app.js" }`), or else the module `tasks` or `src/tasks`.
  *
- * @throws ConfigError for a package.json that is no JSON.
+ * @throws ConfigError if package.json is not valid JSON.
  */
 export async function findApp(cwd: string): Promise<string | undefined> {
   const manifest = join(cwd, 'package.json');
   const text = await readFile(manifest, 'utf8').catch(() => '{}');
   let named: unknown;
   try {
-    // Editors of Windows put a mark before it, which Node.js and npm skip.
+    // Strip the byte order mark that some Windows editors add, as Node.js and npm do.
     named = property(property(JSON.parse(text.replace(/^\uFEFF/u, '')), 'celeriac'), 'app');
   } catch (cause) {
     throw new ConfigError(`${manifest} is no JSON: ${String(cause)}`, { cause });
   }
   if (typeof named === 'string') return named;
-  // What was written before what was compiled from it, if it runs here.
+  // Prefer TypeScript sources to their compiled output, if this process can import them.
   const names = USUAL_PLACES.flatMap((place) => ['.ts', '.mts', '.mjs', '.js', '.cjs'].map((end) => place + end));
   const there: string[] = [];
   for (const name of names) if (await isFile(join(cwd, name))) there.push(name);
@@ -56,12 +56,13 @@ function isApp(value: unknown): value is MarkedApp {
 }
 
 /**
- * Loads the app of `-A`: a path or package, `./tasks.mjs`, `tasks`, `my-package/sub`, with the export's name after a
- * colon where it is neither `app` nor the default export (`tasks:celery`; dots reach into objects).
+ * Loads the app named by `-A`, which is a path or package such as `./tasks.mjs`, `tasks` or `my-package/sub`. If the
+ * app is neither the `app` export nor the default export, its name follows a colon (`tasks:celery`) and may be a dotted
+ * path.
  *
- * @param cwd - directory that relative paths and packages are looked up from.
- * @throws ConfigError when nothing is found (it lists what was tried), when the module fails to load, or when there is no
- * app in it (it lists the exports).
+ * @param cwd - the directory from which relative paths and packages are resolved.
+ * @throws ConfigError if the module is not found (listing the paths tried), fails to load, or has no app (listing its
+ * exports).
  */
 export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
   const { module, attribute } = splitSpec(spec);
@@ -75,7 +76,7 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
   const candidates = [exports['app'], exports['default'], exports['celery'], property(exports['default'], 'app')];
   const named = candidates.find(isApp);
   if (named !== undefined) return { app: named, file };
-  // As in Celery, an app under another name will do; two under other names need a choice.
+  // As in Celery, accept an app under any export name. If there are several, the user must choose one.
   const others = Object.entries(exports).filter(([, value]) => isApp(value));
   const [only] = others;
   if (only !== undefined && others.length === 1 && isApp(only[1])) return { app: only[1], file };
@@ -83,7 +84,8 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
     const choices = others.map(([name]) => `${module}:${name}`).join(' or ');
     throw new ConfigError(`-A ${spec}: ${file} exports several apps; choose one with -A ${choices}`);
   }
-  // A module of tasks says by them whose they are. In Python the app's name would be in the module too.
+  // If the module exports only tasks, use the app that they belong to. In Python, the imported app would be visible in
+  // the module.
   const owners = new Set(
     Object.values(exports)
       .map((value) => property(value, 'app'))
@@ -97,27 +99,27 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
 }
 
 /**
- * Imports a module for what it does (tasks register themselves), as the settings `include` and `imports` ask.
+ * Imports a module for its side effects (registering tasks), for the `include` and `imports` settings.
  *
- * @param origin - the option or setting that names the module, for errors.
- * @returns its exports, CommonJS flattened.
+ * @param origin - the option or setting that names the module, used in error messages.
+ * @returns the module's exports, with CommonJS exports flattened.
  * @throws ConfigError as {@link loadApp} does.
  */
 export async function loadModule(module: string, cwd: string, origin = '-A'): Promise<Record<string, unknown>> {
   return importFile(await locate(module, cwd, origin));
 }
 
-/** Whether `module` is written as Python writes modules, `shop.tasks`, and no file or package here has that name. */
+/** Returns true if `module` is a Python-style name such as `shop.tasks` that matches no local file or package. */
 export async function isAbsentDottedName(module: string, cwd: string): Promise<boolean> {
   if (!/^[\p{L}\p{N}_]+(?:\.[\p{L}\p{N}_]+)*$/u.test(module) || extensions.includes(extname(module))) return false;
   return (await search(module, cwd, [])) === undefined;
 }
 
 /**
- * Imports a module, or all modules in a folder and below: for `autodiscoverTasks`. Tests, declarations, hidden files and
- * those whose name begins with `_` are left out.
+ * Imports a module, or recursively all modules in a directory, for `autodiscoverTasks`. Skips tests, declaration files,
+ * hidden files and names that start with `_`.
  *
- * @throws ConfigError as {@link loadApp} does, also for a folder without modules.
+ * @throws ConfigError as {@link loadApp} does, or if the directory contains no modules.
  */
 export async function loadModules(path: string, cwd: string): Promise<void> {
   const folder = resolve(cwd, path.startsWith('file:') ? fileOf(path) : path);
@@ -151,7 +153,10 @@ function listed(exports: Record<string, unknown>): string {
   return names.length === 0 ? 'it exports nothing' : `its exports: ${names.join(', ')}`;
 }
 
-/** Splits at the last colon; that of a drive (`C:\tasks.js`) or of `file://` is none. */
+/**
+ * Splits `module:export` at the last colon. The colon of a drive letter (`C:\tasks.js`) or of `file://` is not a
+ * separator.
+ */
 function splitSpec(spec: string): { module: string; attribute: string | null } {
   const [, module, attribute] = /^(.{2,}):([a-z$_\xaa-\uffff][\w$.\xaa-\uffff]*)$/is.exec(spec) ?? [];
   if (module !== undefined && attribute !== undefined) return { module, attribute };
@@ -161,7 +166,10 @@ function splitSpec(spec: string): { module: string; attribute: string | null } {
 
 const extensions = ['.mjs', '.js', '.cjs', '.ts', '.mts', '.cts'];
 
-/** The file a spec means: a path as given, with an extension added, or a directory's index; else a package. */
+/**
+ * Resolves a module name to a file. Tries the exact path, the path with an extension, a directory's index file, and a
+ * package.
+ */
 async function locate(module: string, cwd: string, origin = '-A'): Promise<string> {
   const tried: string[] = [];
   const file = await search(module, cwd, tried);
@@ -173,11 +181,11 @@ async function locate(module: string, cwd: string, origin = '-A'): Promise<strin
   );
 }
 
-/** @param tried - gets the places that were searched. */
+/** @param tried - receives the paths that were searched, for the error message. */
 async function search(module: string, cwd: string, tried: string[]): Promise<string | undefined> {
   const path = module.startsWith('file:') ? fileOf(module) : resolve(cwd, module);
   const paths = [path, ...extensions.map((extension) => path + extension)];
-  // Python's way of writing a path: `proj.tasks`.
+  // Also accept a Python-style dotted path: `proj.tasks` means `proj/tasks`.
   if (/^\w+(?:\.\w+)+$/u.test(module) && !extensions.includes(extname(module))) {
     paths.push(...extensions.map((extension) => resolve(cwd, module.replaceAll('.', '/') + extension)));
   }
@@ -185,7 +193,8 @@ async function search(module: string, cwd: string, tried: string[]): Promise<str
     tried.push(candidate);
     if (await isFile(candidate)) return candidate;
   }
-  // A directory's package.json may name its entry; require.resolve reads it, and index.js and index.cjs by itself.
+  // require.resolve handles a directory's package.json entry and default index file. The other index extensions are
+  // tried explicitly.
   const indexes = extensions.map((extension) => join(path, `index${extension}`));
   const isPath = isAbsolute(module) || /^(?:\.{0,2}[/\\]|\.{1,2}$|file:)/u.test(module);
   const asPackage = isPath ? path : module;
@@ -208,8 +217,9 @@ function fileOf(url: string): string {
 }
 
 /**
- * Resolves a package as `require` in `cwd` would. A package that exports only to `import` refuses that; its exports are
- * then read here, for plain entries (no patterns), because import.meta.resolve takes no other place to start from.
+ * Resolves a package as `require` in `cwd` would. That fails for a package with only `import` exports, so its `exports`
+ * field is then read manually (without pattern support), because import.meta.resolve cannot resolve from another
+ * directory.
  */
 async function resolveWith(name: string, cwd: string): Promise<string | null> {
   const require = createRequire(join(cwd, 'celeriac-loads-from-here.js'));
@@ -231,7 +241,7 @@ async function resolveWith(name: string, cwd: string): Promise<string | null> {
   return null;
 }
 
-/** The file a conditional export gives to `import` in Node. */
+/** Returns the file that a conditional export selects for `import` in Node.js. */
 function forImport(target: unknown): string | null {
   if (typeof target === 'string') return target;
   if (typeof target !== 'object' || target === null) return null;
@@ -254,7 +264,7 @@ async function isFile(path: string): Promise<boolean> {
 
 const thrownByModules = new WeakSet();
 
-/** The error that a module of the user's threw while it was loaded, or that kept it from loading, behind `error`. */
+/** Searches the `cause` chain of `error` for the original error from loading a user's module. */
 export function errorOfModule(error: unknown): Error | undefined {
   for (let at = error; at instanceof Error; at = at.cause) if (thrownByModules.has(at)) return at;
   return undefined;
@@ -278,8 +288,8 @@ function whyNot(file: string, cause: unknown): string {
 }
 
 /**
- * One flat record of a module's exports. CommonJS arrives as `{ default: module.exports }` (with the names Node could
- * tell beforehand), transpiled CommonJS with a second `default` inside.
+ * Returns a module's exports as one flat record. CommonJS is imported as `{ default: module.exports }` plus the names
+ * that Node.js detects statically. Transpiled CommonJS has a second `default` inside that.
  */
 function flatten(namespace: Record<string, unknown>): Record<string, unknown> {
   const inner = namespace['default'];
@@ -293,7 +303,9 @@ function flatten(namespace: Record<string, unknown>): Record<string, unknown> {
     : { ...namespace, ...exports, default: inner };
 }
 
-/** Node 20 gives CommonJS modules no mark of their own; a plain object that holds an app must be their exports. */
+/**
+ * Node 20 does not mark CommonJS modules, so a default export that contains an app is assumed to be `module.exports`.
+ */
 function looksLikeModule(value: object): boolean {
   return Object.values(value).some(isApp);
 }

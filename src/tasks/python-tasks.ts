@@ -1,6 +1,7 @@
 /**
- * The setting `celeriac_python_tasks`: what the decorators of Python's tasks say that other workers must know. A Celery worker
- * reads these options from the task that it has imported when it sends the next task of a chain; the message does not have them.
+ * The `celeriac_python_tasks` setting, which repeats the decorator options of Python tasks. When a Celery worker sends
+ * the next task of a chain, it reads these options from the imported task. They are not in the message, so celeriac
+ * needs the setting.
  */
 import { camelCase } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
@@ -9,7 +10,7 @@ import { resolveTaskOptions, type TaskOptions } from './options/options.ts';
 import type { PythonLock } from './options/python-lock.ts';
 import type { SendOptions } from './options/send-options.ts';
 
-/** The options of a task that each call of it has too. */
+/** Task options that are also send options. */
 export const SENT_WITH = [
   'queue',
   'exchange',
@@ -32,7 +33,7 @@ export interface PythonTask {
 
 const read = new WeakMap<object, ReadonlyMap<string, PythonTask>>();
 
-/** @throws ConfigError that names the task and the option */
+/** Parses and caches the setting. @throws ConfigError naming the task and the invalid option. */
 export function pythonTasks(setting: Readonly<Record<string, unknown>>): ReadonlyMap<string, PythonTask> {
   let tasks = read.get(setting);
   if (tasks === undefined) {
@@ -55,7 +56,7 @@ function readTask(name: string, given: unknown): PythonTask {
   }
 }
 
-/** With the names of all nested dicts in camelCase. */
+/** Recursively converts the keys of an object to camelCase. */
 export function inCamelCase(value: unknown): unknown {
   if (!isObjectNotArray(value) || value instanceof Date) return value;
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [camelCase(key), inCamelCase(item)]));

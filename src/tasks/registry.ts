@@ -1,5 +1,6 @@
 /**
- * Task names to definitions. Counterpart: celery/app/registry.py. A Map, so that `__proto__` is a name like any other.
+ * Maps task names to definitions. It uses a Map so that `__proto__` is a valid name. Counterpart:
+ * celery/app/registry.py.
  */
 import { NotRegisteredError } from '../errors.ts';
 import { nearestName } from '../util/values/nearest.ts';
@@ -9,14 +10,17 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
   readonly #definitions = new Map<string, TaskDefinition>();
   readonly #onReplaced: (taskName: string) => void;
 
-  /** @param onReplaced - told when a name that was taken gets another handler; the app logs a warning. */
+  /**
+   * @param onReplaced - called when an existing name is registered with a different handler. The app then logs a
+   * warning.
+   */
   constructor(onReplaced: (taskName: string) => void = () => undefined) {
     this.#onReplaced = onReplaced;
   }
 
   /**
-   * The last registration of a name holds. Differs from Celery: with lazily made tasks it keeps whichever of the two its
-   * set of callbacks yields first, which is chance.
+   * Registers a task, replacing any earlier one with the same name. Differs from Celery, where the winner among lazily
+   * created tasks depends on the iteration order of a set.
    */
   register(definition: TaskDefinition): void {
     const before = this.#definitions.get(definition.name);
@@ -36,14 +40,17 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
     return this.#definitions.get(name);
   }
 
-  /** @throws NotRegisteredError, which names what is registered under a similar name. */
+  /** @throws NotRegisteredError, whose message suggests similar registered names. */
   get(name: string): TaskDefinition {
     const definition = this.#definitions.get(name);
     if (definition === undefined) throw new NotRegisteredError(name, this.#similar(name));
     return definition;
   }
 
-  /** Sorted, as `inspect registered` shows them. @param options.builtins - with Celery's own, `celery.*`. */
+  /**
+   * Returns the sorted task names, as `inspect registered` shows them. @param options.builtins - include the built-in
+   * `celery.*` tasks.
+   */
   names(options: { readonly builtins?: boolean } = {}): string[] {
     const names = [...this.#definitions.keys()].sort();
     return options.builtins === true ? names : names.filter((name) => !name.startsWith('celery.'));
@@ -57,7 +64,9 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
     return this.#definitions.values();
   }
 
-  /** The nearest spelling, and names that differ in the module alone: `tasks.add` for `proj.tasks.add`. */
+  /**
+   * Suggests the closest spelling, and names that differ only in the module, such as `tasks.add` for `proj.tasks.add`.
+   */
   #similar(name: string): string[] {
     const lastPart = name.slice(name.lastIndexOf('.') + 1);
     const similar = new Set<string>();

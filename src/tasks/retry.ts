@@ -1,7 +1,8 @@
 /**
- * Retries: which errors ask for one, and when; what the next attempt is given. Counterparts: celery/app/autoretry.py (add_autoretry_behaviour)
- * and get_exponential_backoff_interval in celery/utils/time.py, 5.6.3. Called with a task's error only when the task lists
- * kinds of errors to retry.
+ * Decides which errors are retried automatically and after what delay, and computes the arguments of the next attempt.
+ * Automatic retries apply only to tasks with `autoretryFor`.
+ * Counterparts: celery/app/autoretry.py (add_autoretry_behaviour) and get_exponential_backoff_interval in
+ * celery/utils/time.py, 5.6.3.
  */
 import { CircuitOpenError, EncodeError } from '../errors.ts';
 import { type TaskContext } from './context/context.ts';
@@ -16,8 +17,8 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 import { snakeCase } from '../util/values/snake-case.ts';
 
 /**
- * Seconds until the next attempt: `factor` doubled with each retry, at most `maximum`; with jitter a whole number from 0 to
- * that, each as likely.
+ * Returns the delay in seconds before the next attempt: `factor * 2 ** retries`, capped at `maximum`. With jitter, it
+ * returns a uniformly random integer from 0 to that delay.
  */
 export function backoffSeconds(
   backoff: { readonly factor: number; readonly maximum: number; readonly jitter: boolean },
@@ -29,8 +30,8 @@ export function backoffSeconds(
 }
 
 /**
- * What an error of a task with `autoretryFor` comes to: a Retry, or the error to fail with, which is the given one (no
- * retry for its kind, or none left). A circuit breaker that is open is retried like the errors that opened it.
+ * Returns the Retry for an error of a task with `autoretryFor`, or undefined if the error does not match or no retries
+ * are left. CircuitOpenError is retried too, like the errors that opened the breaker.
  */
 export function autoretry(context: TaskContext, options: ResolvedTaskOptions, error: unknown): Retry | undefined {
   const { autoretryFor, dontAutoretryFor, retryBackoff, retryBackoffMax, retryJitter } = options;
@@ -44,7 +45,7 @@ export function autoretry(context: TaskContext, options: ResolvedTaskOptions, er
   try {
     return context.retry({ exc: error, countdown, maxRetries: context.maxRetriesOfCall, throw: false });
   } catch (thrown) {
-    // No retry is left, or the handler was called directly: `retry` throws what it was given.
+    // `retry()` rethrows the original error if no retries are left or the handler was called directly.
     return isRetry(thrown) ? thrown : undefined;
   }
 }
@@ -55,8 +56,8 @@ export interface Arguments {
 }
 
 /**
- * The arguments of the next attempt. Those that the handler gave replace the request's, also where one of them came by
- * position and comes by name now, or the reverse. Counterpart: Task.retry of celery/app/task.py, 5.7.0.
+ * Returns the arguments of the next attempt. Arguments passed to `retry()` replace the original ones, even if an
+ * argument switches between positional and keyword form. Counterpart: Task.retry of celery/app/task.py, 5.7.0.
  */
 export function nextArguments(
   plan: Pick<RetryPlan, 'args' | 'kwargs'>,
@@ -88,9 +89,11 @@ export function nextArguments(
 }
 
 /**
- * Why the next attempt could not be sent, or be read by the worker that gets it: whoever waits for the task would never hear
- * of it. The retry is the cause, since its stack leads to the handler. What YAML or pickle can hold and JSON can't, such as a Set, is
- * left to the sender, who knows which of them it writes.
+ * Returns an error if the retry's arguments cannot be encoded or decoded. Without this check, the retry would be lost
+ * and callers would wait forever. The Retry is the error's cause, because its stack points to the handler.
+ *
+ * Values that only YAML or pickle can encode, such as a Set, pass this check, because only the sender knows the
+ * serializer.
  */
 export function whyUnsendable(
   retry: Retry,
@@ -118,7 +121,10 @@ function fitsInto(serializer: string, value: unknown): boolean {
   }
 }
 
-/** What says that the message is a job's. The handler has not seen it, and so cannot pass it on. */
+/**
+ * Returns the keyword arguments that mark the message as a job. They are hidden from the handler, so it cannot pass
+ * them to `retry()` itself.
+ */
 function jobKeywords(kwargs: Arguments['kwargs'], parameters: readonly Parameter[]): Arguments['kwargs'] {
   const seen = argumentsWithoutJob(kwargs, (name) => isAskedFor(name, parameters));
   return seen === kwargs
@@ -126,7 +132,10 @@ function jobKeywords(kwargs: Arguments['kwargs'], parameters: readonly Parameter
     : Object.fromEntries(Object.entries(kwargs).filter(([name]) => !Object.hasOwn(seen, name)));
 }
 
-/** Gives the parameter that a keyword reaches: `version_id` reaches `versionId`, unless the handler takes any keyword. */
+/**
+ * Returns a function that maps a keyword to its parameter, such as `version_id` to `versionId`. Keywords stay unchanged
+ * if the handler has `**kwargs`.
+ */
 function spellingsOf(order: readonly string[], parameters: readonly Parameter[]): (keyword: string) => string {
   if (parameters.some(({ kind }) => kind === 'keywords')) return (keyword) => keyword;
   const spellings = new Map([
@@ -136,7 +145,7 @@ function spellingsOf(order: readonly string[], parameters: readonly Parameter[])
   return (keyword) => spellings.get(keyword) ?? keyword;
 }
 
-/** By name, where one object stands for all that a schema takes. */
+/** If a task with a schema received all its arguments as one object, converts that object to keyword arguments. */
 function unpacked(
   args: Arguments['args'],
   parameters: readonly Parameter[],

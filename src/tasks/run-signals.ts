@@ -1,9 +1,11 @@
 /**
- * The signals around one run of a task, sent as the current task and where the task runs. Counterpart: the places in
- * celery/app/trace.py, 5.6.3, where task_prerun, task_success, task_failure, task_retry and task_postrun are sent: prerun
- * before everything else, the others between the hooks, when the result is stored (hooks.ts).
+ * Emits the signals of a task run, in the process that runs the task and with it as the current task. task_prerun is
+ * emitted first. task_success, task_failure, task_retry and task_postrun are emitted between the hooks, after the
+ * result is stored (hooks.ts).
+ * Counterpart: celery/app/trace.py, 5.6.3.
  *
- * Differs from Celery: postrun is the last word, also after a hook that threw, and it is sent with the hard time limit too.
+ * Differs from Celery: task_postrun is always emitted last, even after a hook threw or the hard time limit was
+ * exceeded.
  */
 import { signals } from '../signals/signals.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
@@ -12,13 +14,13 @@ import { isRetry } from './outcome/predicates.ts';
 
 const { taskPrerun, taskPostrun, taskSuccess, taskFailure, taskRetry, taskInternalError } = signals;
 
-/** Undefined where nobody listens. */
+/** Emits task_prerun. Returns undefined if the signal has no receivers. */
 export function announcePrerun(context: TaskContext): Promise<unknown> | undefined {
   if (!taskPrerun.isListened) return undefined;
   return runAsCurrent(context, () => taskPrerun.send(runOf(context), context.logger));
 }
 
-/** Whether somebody is to be told how a run came out. */
+/** Returns true if any signal that reports a run's outcome has a receiver. */
 export function isEndListened(): boolean {
   return (
     taskPostrun.isListened ||
@@ -44,7 +46,7 @@ export function announceRetry(task: TaskContext, reason: unknown): Promise<unkno
   return taskRetry.send({ sender: task.name, task, request: task.request, reason }, task.logger);
 }
 
-/** A hook threw. */
+/** Emits task_internal_error, which reports that a hook threw. */
 export function announceInternalError(context: TaskContext, exception: unknown): Promise<unknown> | undefined {
   if (!taskInternalError.isListened) return undefined;
   const { sender, taskId, args, kwargs } = runOf(context);

@@ -1,7 +1,8 @@
 /**
- * A task type: its name, options and the two steps of a run (bind the arguments, call the handler) as plain data. All
- * lookups are done here, once. Counterpart: the class Celery makes of a decorated function (celery/app/base.py,
- * _task_from_fun), without the app: what can be sent is the client's.
+ * A task definition contains the name, the options and the two steps of a run: binding the arguments and calling the
+ * handler. Everything is resolved once, at registration. Sending is implemented by the client.
+ * Counterpart: the class that Celery creates from a decorated function (celery/app/base.py, _task_from_fun), without
+ * the app.
  */
 import { ConfigError } from '../errors.ts';
 import { checkKeyNames } from './arguments/argument-key.ts';
@@ -19,44 +20,47 @@ import { schemaKeys } from './arguments/standard-schema.ts';
 import { argumentsWithoutJob } from '../jobs/message.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
-/** Any function that can serve as a handler; its true types are the business of options/typing.ts. */
+/** Any function that can be a handler. options/typing.ts infers the precise types. */
 export type Handler = (...args: never[]) => unknown;
 
 export interface TaskDefinition {
-  /** The registered name, `tasks.add`. */
+  /** The registered name, such as `tasks.add`. */
   readonly name: string;
-  /** What Python's messages call it, `add`. */
+  /** The function name used in Python-style error messages, such as `add`. */
   readonly functionName: string;
-  /** How the handler gets its arguments: one by one, or as the one object its schema made of them. */
+  /** How the handler receives its arguments: individually (`function`), or as one validated object (`schema`). */
   readonly kind: 'function' | 'schema';
   readonly options: ResolvedTaskOptions;
-  /** The handler's parameters without the context; with a schema its keys. */
+  /** The handler's parameters without the context, or the schema's keys if the task has a schema. */
   readonly parameters: readonly Parameter[];
-  /** The function that was given, or the method `run` of the class or object. */
+  /** The registered function, or the `run` method of the registered class or object. */
   readonly handler: Handler;
-  /** The handler is the method of a class or an object. */
+  /** True if the handler is a method of a class or object. */
   readonly isMethod: boolean;
-  /** Those of the options and of the class; empty for most. */
+  /** The hooks from the task's options and class. Empty for most tasks. */
   readonly hooks: TaskHooks;
-  /** The app's own list, which grows with `app.use`. Empty for Celery's built-in tasks. */
+  /** A live reference to the app's middleware list, which `app.use` extends. Empty for Celery's built-in tasks. */
   readonly appMiddleware: readonly Middleware[];
-  /** Some of the hooks are called after the result is stored. */
+  /** True if the task has a hook that runs after the result is stored. */
   readonly hasEndHooks: boolean;
   /**
-   * Gives the handler's arguments, without the context; a promise of them only when the schema is asynchronous.
-   * Throws TypeError in Python's wording, or ValidationError.
+   * Converts a message's arguments to the handler's arguments, excluding the context. Returns a promise only for an
+   * async schema. Throws TypeError with Python's wording, or ValidationError.
    */
   readonly bind: (args: Args, kwargs: Kwargs, headers?: Kwargs) => Args | Promise<Args>;
-  /** Calls the handler with what `bind` gave; its result, or a promise of it. */
+  /** Calls the handler with the arguments from `bind`, and returns its result or promise. */
   readonly run: (context: TaskContext, bound: Args) => unknown;
-  /** The same with the cache and the circuit breaker of other options. @throws ConfigError when they do not fit the task */
+  /**
+   * Builds a `run` function that uses the cache and circuit breaker of the given options. @throws ConfigError if they
+   * are invalid for the task.
+   */
   readonly runWith: (options: ResolvedTaskOptions) => TaskDefinition['run'];
 }
 
 /**
- * Makes a definition of what a user gave to `app.task`.
+ * Creates a task definition from the arguments of `app.task`.
  *
- * @throws ConfigError when the name, an option or the handler cannot be used.
+ * @throws ConfigError if the name, an option or the handler is invalid.
  */
 export function defineTask(
   name: unknown,
@@ -75,7 +79,7 @@ export function defineTask(
   const resolved = resolveTaskOptions(name, isJobTask ? { job: true, ...(options as object) } : options);
   const { bind: isBound, args: schema, params } = resolved;
   const method = (instance === null ? handler : Reflect.get(instance, 'run')) as (...args: unknown[]) => unknown;
-  // Python's messages name a method with its class.
+  // Python's error messages prefix a method's name with its class name.
   const functionName =
     instance === null ? pythonName(name, method.name) : `${instance.constructor.name || 'Object'}.${method.name}`;
   const hooks = collectHooks(name, resolved, instance);
@@ -115,7 +119,8 @@ export function defineTask(
     const read = ([value]: Args): Kwargs => (isObjectNotArray(value) ? value : {});
     return Object.freeze({ ...shared, kind: 'schema', parameters, bind, ...runs({ names: keys, read }) });
   }
-  // Where `run` only prepares (DatabaseTask), what it calls with something before them takes the arguments.
+  // If `run` is only a wrapper, as in DatabaseTask, read the parameters of the wrapped method and skip its first one
+  // (the session).
   const taker: unknown = instance === null ? undefined : Reflect.get(instance, 'argumentsTakenBy');
   const signature =
     typeof taker === 'function'
@@ -128,13 +133,13 @@ export function defineTask(
   const asks = (key: string): boolean => isAskedFor(key, parameters);
   const bind = (args: Args, kwargs: Kwargs, headers?: Kwargs): Args =>
     bindAll(args, argumentsWithoutJob(kwargs, asks, headers));
-  // A rest parameter takes all that are left.
+  // A rest parameter receives all remaining arguments.
   const read = (bound: Args): Kwargs =>
     Object.fromEntries(parameters.map(({ name: key, kind }, i) => [key, kind === 'rest' ? bound.slice(i) : bound[i]]));
   return Object.freeze({ ...shared, kind: 'function', parameters, bind, ...runs({ names, read }) });
 }
 
-/** @throws ConfigError when the task is limited, or unique, by an argument that it has not. */
+/** @throws ConfigError if `limits.by` or `unique.by` names an argument that the task does not have. */
 export function checkLimitedBy(definition: Pick<TaskDefinition, 'name' | 'kind' | 'parameters' | 'options'>): void {
   for (const option of ['limits', 'unique'] as const) {
     const by = definition.options[option]?.by;
@@ -142,7 +147,10 @@ export function checkLimitedBy(definition: Pick<TaskDefinition, 'name' | 'kind' 
   }
 }
 
-/** An arrow given to `app.task` directly has no name, and `export default` gives it one that says nothing. */
+/**
+ * Returns the function name for error messages. Uses the last part of the task name if the handler is anonymous or a
+ * default export.
+ */
 function pythonName(taskName: string, handlerName: string): string {
   const own = handlerName.startsWith('bound ') ? handlerName.slice('bound '.length) : handlerName;
   if (own !== '' && own !== 'default' && own !== 'anonymous') return own;

@@ -1,6 +1,7 @@
 /**
- * Runs a task and says what came of it. Counterpart: celery/app/trace.py, build_tracer (5.6.3), up to where it starts to
- * store and send: no Redis here. Invariant: it never rejects; whatever the handler does becomes an Outcome.
+ * Runs a task and returns its outcome. It never rejects, whatever the handler does, and it does not store results or
+ * send messages.
+ * Counterpart: the first part of build_tracer in celery/app/trace.py (5.6.3).
  */
 import { type Args, type Kwargs } from './arguments/binding.ts';
 import { revokedBy } from './context/abort-run.ts';
@@ -41,7 +42,7 @@ async function run(definition: TaskDefinition, context: TaskContext, args: Args,
   const startedAt = performance.now();
   try {
     const returned = surround(definition, context, () => bindAndRun(definition, context, args, kwargs));
-    // Only what is a promise is awaited: a synchronous task does not wait for its turn in the microtask queue.
+    // Await only promises, so that a synchronous task avoids a trip through the microtask queue.
     const value = isThenable(returned) ? await returned : returned;
     if (context.resources !== undefined) await commit(context, value);
     const runtimeSeconds = secondsSince(startedAt);
@@ -57,16 +58,21 @@ async function run(definition: TaskDefinition, context: TaskContext, args: Args,
   }
 }
 
-/** A job's log is complete when its outcome is known. */
+/**
+ * Waits for the job's log to be written before the outcome is reported, and marks the checkpoint for deletion if it is
+ * obsolete.
+ */
 async function endJobRun(context: TaskContext, outcome: SuccessOutcome): Promise<SuccessOutcome> {
   await context.jobRun?.logWritten;
   return context.checkpoint.clearsOnSuccess ? { ...outcome, clearsCheckpoint: true } : outcome;
 }
 
 /**
- * Calls a task's handler as a function: no hooks, no outcome. Its resources are committed or rolled back all the same.
+ * Calls a task's handler as a plain function, without hooks or an outcome. Its resources are still committed or rolled
+ * back.
  *
- * @param withMiddleware - true where the call stands for a message: an item of `map`, an errback that runs in the worker
+ * @param withMiddleware - true if the call replaces a message, as for an item of `map` or an errback called in the
+ * worker.
  */
 export async function callDirectly(
   definition: TaskDefinition,
@@ -86,14 +92,14 @@ export async function callDirectly(
   }
 }
 
-/** Calls `handler` as the current task, inside the middleware of the app and then that of the task. */
+/** Calls `handler` as the current task, wrapped in the app's middleware (outermost) and the task's middleware. */
 function surround({ appMiddleware, options }: TaskDefinition, context: TaskContext, handler: () => unknown): unknown {
   if (appMiddleware.length === 0 && options.middleware === undefined) return runAsCurrent(context, handler);
   const layers: readonly Middleware[] = appMiddleware.concat(options.middleware ?? []);
   return runAsCurrent(context, () => callThrough(layers, context, () => keepScope(context, handler)));
 }
 
-/** What the run borrowed is committed only when the run is to count, and its result can be stored. */
+/** Commits the run's resources. Throws instead if the run was terminated or its result cannot be serialized. */
 async function commit(context: TaskContext, value: unknown): Promise<void> {
   if (context.endedBy !== undefined) throw context.endedBy;
   context.assertStorable(value);
@@ -116,7 +122,9 @@ function bindAndCall(definition: TaskDefinition, context: TaskContext, args: Arg
     : definition.run(context, bound);
 }
 
-/** What ends the run: what was thrown, or what is made of it. */
+/**
+ * Returns the run's final error: the thrown value, an automatic Retry, or an EncodeError if the retry cannot be sent.
+ */
 function endingOf(definition: TaskDefinition, context: TaskContext, thrown: unknown): unknown {
   const ending = retriedOrThrown(definition, context, thrown);
   return isRetry(ending) ? (whyUnsendable(ending, context.request, definition.parameters) ?? ending) : ending;
@@ -124,7 +132,8 @@ function endingOf(definition: TaskDefinition, context: TaskContext, thrown: unkn
 
 function retriedOrThrown({ options }: TaskDefinition, context: TaskContext, thrown: unknown): unknown {
   const { signal } = context;
-  // What was handed the signal throws an error of its own; the reason is what ended the task.
+  // Libraries throw their own abort error when the signal is aborted. Report the signal's reason instead, which is the
+  // real cause.
   const error: unknown = signal.aborted && isAbort(thrown) ? signal.reason : thrown;
   const isFailure = !isRetry(error) && !isIgnore(error) && !isReject(error) && !isPause(error);
   const mayRetry = options.autoretryFor.length > 0 && isFailure;
@@ -137,7 +146,8 @@ function outcomeOf(
   thrown: unknown,
   runtimeSeconds: number,
 ): RunOutcome {
-  // Revoked wins over anything the handler made of it, above all over a retry: Celery would have killed the process.
+  // A revocation overrides whatever the handler threw, especially a Retry, because Celery would have killed the
+  // process.
   if (revokedBy(context.signal) !== undefined) return { kind: 'revoked', reason: 'terminated', signum: null };
   if (isRetry(thrown)) return retryOutcome(thrown, runtimeSeconds);
   if (isIgnore(thrown)) return { kind: 'ignored', runtimeSeconds };
@@ -167,7 +177,7 @@ function retryOutcome(retry: Retry, runtimeSeconds: number): RetryOutcome {
   };
 }
 
-/** What the run sent is told with how it ended; most runs send nothing. */
+/** Adds the tasks that the run sent, if any, to the outcome. */
 function withTrail({ request }: TaskContext, outcome: RunOutcome): RunOutcome {
   return request.children === undefined ? outcome : { ...outcome, children: request.children };
 }
@@ -180,6 +190,6 @@ function isThenable(value: unknown): value is PromiseLike<unknown> {
 }
 
 function secondsSince(startedAt: number): number {
-  // To the nanosecond: what the clock has beyond is noise, and long to print.
+  // Round to nanoseconds. Further digits are noise and make logs longer.
   return Math.round((performance.now() - startedAt) * 1e6) / 1e9;
 }

@@ -1,9 +1,9 @@
-/** What a task is unique by, read from its arguments; the same in clients and workers. */
+/** Reads a task's uniqueness key from its arguments. Clients and workers compute the same key. */
 import { BadKey, keyReader, type KeyReader } from './arguments/argument-key.ts';
 import { limitName } from './options/limit-options.ts';
 import type { TaskDefinition } from './task.ts';
 
-/** Gives the task's name, and behind a colon the key. */
+/** Returns a reader for keys of the form `<task name>:<key>`, or only the task name if `unique.by` is not set. */
 export function uniqueReader(definition: TaskDefinition): KeyReader {
   const { by } = definition.options.unique ?? {};
   const name = limitName(definition.name);

@@ -1,10 +1,10 @@
 /**
- * A key read from the arguments of a message: whose task it is, which import, which order. Limits, and whatever else treats
- * tasks alike that are about the same thing, find it here.
+ * Selects the arguments that form a task's key, such as a tenant or order id. Limits and other per-key features use
+ * this key.
  *
- * `by` names a parameter, which the sender may have given by keyword or by position; `order.customer.id` goes into a value,
- * a number is a place (`0`: the first argument, `items.0`: the first item). Several names make one key of them all. An
- * argument that a call omits has the key of its default, if that is a literal.
+ * A string names a parameter, whether it was passed by keyword or by position. A path such as `order.customer.id` reads
+ * a nested value. A number is an index: `0` is the first argument, and `items.0` is the first item. A list of names
+ * forms one combined key. For an omitted argument, its default value is used if that is a literal.
  */
 import { ConfigError } from '../../errors.ts';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../../protocol/values/typed-values.ts';
@@ -16,7 +16,10 @@ import { orderedNames, type Parameter } from './parameters.ts';
 
 export type KeyNames = string | number | readonly (string | number)[];
 
-/** The arguments hold no key, in words that go on after "the message": "has no argument tenant_id". */
+/**
+ * Explains why no key can be read from the arguments. `reason` continues the phrase "the message", as in "has no
+ * argument tenant_id".
+ */
 export class BadKey {
   readonly reason: string;
 
@@ -25,16 +28,21 @@ export class BadKey {
   }
 }
 
-/** The same text for the same thing, however it was sent: `7` and `'7'`, a UUID and its text. Never throws. */
+/**
+ * Reads the key from a task's arguments. Equivalent values, such as `7` and `'7'` or a UUID and its string, give the
+ * same key. Never throws.
+ */
 export type KeyReader = (args: Args, kwargs: Kwargs) => string | BadKey;
 
-/** What a task's definition tells of its arguments. */
+/** The part of a task definition that describes its parameters. */
 interface Signature {
   readonly kind: 'function' | 'schema';
   readonly parameters: readonly Parameter[];
 }
 
-/** A key is a name, not a document: it stands in Redis keys, in lists that people read, and in metrics. */
+/**
+ * Maximum length of a key in characters. Keys must stay short because they appear in Redis keys, listings and metrics.
+ */
 export const LONGEST_KEY = 256;
 
 const PLACE = /^\d{1,4}$/u;
@@ -47,14 +55,14 @@ export function isKeyNames(value: unknown): value is KeyNames {
   return isName(value) || (Array.isArray(value) && value.length > 0 && value.every(isName));
 }
 
-/** @param definition - undefined: nobody knows what its positional arguments are called. */
+/** @param definition - the task's parameters, or undefined if the names of its positional arguments are unknown. */
 export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
   const order = orderedNames(definition?.parameters ?? []);
   const isSchema = definition?.kind === 'schema';
   const paths = namesOf(by).map((name) => {
     const [first = '', ...rest] = name.split('.');
     const place = placeOf(first, order);
-    // As in a call: `tenant_id` reaches the parameter `tenantId`.
+    // As in argument binding, the keyword `tenant_id` matches the parameter `tenantId`.
     const spellings = [...new Set([first, snakeCase(first), order[place] ?? first])];
     const literal = definition?.parameters.find((parameter) => parameter.name === order[place])?.literal;
     return { name, spellings, place, rest, literal };
@@ -83,7 +91,7 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
     for (const path of paths) {
       const part = read(path, args, kwargs);
       if (part instanceof BadKey) return part;
-      // So that no two lists of values are one key.
+      // Escape the separator, so that different lists of values never produce the same key.
       parts.push(part.replace(/[%,]/gu, encodeURIComponent));
     }
     const key = parts.join(',');
@@ -91,7 +99,10 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
   };
 }
 
-/** @throws ConfigError when the task cannot have such an argument. `where` names the option: `limits.by`. */
+/**
+ * @throws ConfigError if `by` names an argument that the task does not have. `where` names the option, such as
+ * `limits.by`.
+ */
 export function checkKeyNames(taskName: string, where: string, by: KeyNames, { parameters }: Signature): void {
   const known = orderedNames(parameters);
   if (known.length < parameters.length) return;
@@ -105,13 +116,13 @@ export function checkKeyNames(taskName: string, where: string, by: KeyNames, { p
   }
 }
 
-/** -1: it comes by keyword only. */
+/** Returns the index of a positional argument, or -1 if it can only be passed by keyword. */
 function placeOf(name: string, order: readonly string[]): number {
   const place = order.findIndex((each) => each === name || snakeCase(each) === snakeCase(name));
   return place === -1 && PLACE.test(name) ? Number(name) : place;
 }
 
-/** A task with a schema may get all its arguments as one object. */
+/** Returns true if all arguments were passed as one object, which tasks with a schema allow. */
 function isWhole(args: Args, spellings: readonly string[]): args is [Kwargs] {
   const [only] = args;
   return args.length === 1 && isObjectNotArray(only) && spellings.some((each) => Object.hasOwn(only, each));
@@ -120,7 +131,7 @@ function isWhole(args: Args, spellings: readonly string[]): args is [Kwargs] {
 function textOf(name: string, value: unknown): string | BadKey {
   if (typeof value === 'string') {
     if (value.length > LONGEST_KEY) return tooLong(name, value);
-    // Half a character cannot be written: it would come back from Redis as another text.
+    // Replace lone surrogates. UTF-8 cannot encode them, so Redis would return a different string.
     return value.toWellFormed();
   }
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return String(value);

@@ -1,7 +1,8 @@
 /**
- * Binds a message's args and kwargs to a handler's parameters as Python binds a call, with Python's own wording for
- * each way it can fail. Counterpart: CPython's frame set-up (3.11, initialize_locals); the order of the checks is its
- * order. Compiled once per task type; the common call (positional only, a fitting number) hands its args through.
+ * Binds a message's args and kwargs to a handler's parameters with Python's rules and error messages. The binder is
+ * compiled once per task. In the common case (the right number of positional arguments and no keywords), it returns
+ * `args` unchanged.
+ * Counterpart: CPython's frame setup (3.11, initialize_locals), with the checks in the same order.
  */
 import { setOwn } from '../../protocol/values/own-property.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
@@ -10,12 +11,16 @@ import { type HandlerParameters } from './parameters.ts';
 export type Args = readonly unknown[];
 export type Kwargs = Readonly<Record<string, unknown>>;
 
-/** Gives the handler's arguments, without the context. Throws a TypeError, which is stored as Python's. */
+/**
+ * Returns the handler's arguments, excluding the task context. Throws a TypeError, which is stored as Python's
+ * TypeError.
+ */
 export type Binder = (args: Args, kwargs: Kwargs) => Args;
 
 /**
- * @param functionName - what Python's messages put before `()`.
- * @param bind - the handler's first parameter is the context, which counts as an argument in messages as `self` does.
+ * @param functionName - the name shown before `()` in error messages.
+ * @param bind - true if the handler's first parameter is the task context. Error messages count it as an argument, like
+ * Python's `self`.
  */
 export function compileBinding(
   functionName: string,
@@ -52,7 +57,8 @@ export function compileBinding(
       } else if (takesKeywords) {
         setOwn(keywords, name, kwargs[name]);
       } else {
-        // Python's words alone would leave the reader puzzled: in the source the name is right.
+        // Add a hint for minified code. Python's message alone is confusing, because the name is correct in the
+        // original source.
         const advice = isMinified && name.length > 2 ? minifiedAdvice(parameters.map((one) => one.name)) : '';
         throw fail(`got an unexpected keyword argument '${name}'${advice}`);
       }
@@ -77,7 +83,8 @@ export function compileBinding(
 }
 
 /**
- * Python's callers say `version_id` where the handler says `versionId`. A handler that takes any keyword gets it as it is.
+ * Adds snake_case aliases, so that a Python caller's `version_id` matches the parameter `versionId`. Not used for
+ * handlers with `**kwargs`, which receive such keywords unchanged.
  */
 function addPythonNames(indexOf: Map<string, number>): void {
   for (const [name, index] of [...indexOf]) {
@@ -90,7 +97,10 @@ function minifiedAdvice(names: readonly string[]): string {
   return ` (its parameters are called ${names.join(', ')}; if the code was minified, name them with the option params)`;
 }
 
-/** `takes from 1 to 2 positional arguments but 3 were given`; the numbers count the context of a bound task. */
+/**
+ * Formats Python's error `takes from 1 to 2 positional arguments but 3 were given`. The counts include the context of a
+ * bound task.
+ */
 export function tooMany(least: number, most: number, given: number): string {
   const range = least === most ? `${most}` : `from ${least} to ${most}`;
   const noun = least === most && most === 1 ? 'argument' : 'arguments';

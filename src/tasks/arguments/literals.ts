@@ -1,13 +1,16 @@
-/** The value of a parameter's default, where the source text alone gives it. Nothing is evaluated. */
+/** Reads a parameter's default value from the source code if it is a literal. No code is evaluated. */
 import type { AnyNode } from 'acorn';
 
-/** Of a word or number, as the quick reader of parameters finds it. Undefined for a name. */
+/** Parses a boolean or integer token from the regex-based parameter reader. Returns undefined for any other token. */
 export function literalOfWord(word: string): unknown {
   if (word === 'true' || word === 'false') return word === 'true';
   return /^-?\d+$/u.test(word) ? Number(word) : undefined;
 }
 
-/** Undefined for any expression that is not a literal. In an object or a list, such a part is undefined. */
+/**
+ * Returns the value of a literal AST node, or undefined for any other expression. Non-literal members of an object or
+ * array become undefined.
+ */
 export function literalOf(node: AnyNode | null): unknown {
   if (node?.type === 'Literal') return node.value;
   if (node?.type === 'TemplateLiteral') return node.expressions.length === 0 ? node.quasis[0]?.value.cooked : undefined;

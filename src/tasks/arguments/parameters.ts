@@ -1,8 +1,10 @@
 /**
- * The parameters of a handler, read once from its source text: names, which have a default, and the rest parameter.
- * Counterpart: Celery reads them with inspect.getfullargspec (celery/utils/functional.py, head_from_fun); JavaScript has
- * no such thing, so acorn parses what Function.prototype.toString gives. Types are erased: a TypeScript `z?: number`
- * without a default reads as required, and `params: ['x', 'z?']` says otherwise.
+ * Reads a handler's parameter names, defaults and rest parameter from its source code, once per task.
+ * Counterpart: Celery uses inspect.getfullargspec (celery/utils/functional.py, head_from_fun). JavaScript has no
+ * equivalent, so acorn parses the output of Function.prototype.toString.
+ *
+ * TypeScript types are erased, so `z?: number` without a default is read as required. Use `params: ['x', 'z?']` to make
+ * it optional.
  */
 import type { Expression, Options, Pattern } from 'acorn';
 import { acorn } from '../../util/packages.cjs';
@@ -10,33 +12,36 @@ import { ConfigError } from '../../errors.ts';
 import { literalOf, literalOfWord } from './literals.ts';
 
 /**
- * How a parameter takes its value: `positional` by position or name; `rest` (JavaScript's `...x`) and `varargs` (`*x` of
- * `params`, one array) take the positional arguments left over; `keywords` (`**x`) takes the keywords left over, as one object.
- * `key`: of a schema's object, taken by position, by name, or with all others as that object.
+ * How a parameter receives its value:
+ * - `positional`: by position or by name.
+ * - `rest` (JavaScript's `...x`): the remaining positional arguments.
+ * - `varargs` (`*x` in `params`): the remaining positional arguments, as one array.
+ * - `keywords` (`**x` in `params`): the remaining keyword arguments, as one object.
+ * - `key`: a key of the task's schema, passed by position, by name, or in one object with the other keys.
  */
 export type ParameterKind = 'positional' | 'rest' | 'varargs' | 'keywords' | 'key';
 
 export interface Parameter {
   readonly name: string;
   readonly kind: ParameterKind;
-  /** False where a default (or `?` in `params`) makes it optional. Always false but for positional ones. */
+  /** True for a positional parameter that has no default and no `?` in `params`. False for all other parameters. */
   readonly required: boolean;
   /** The default value, if it is a literal in the handler's source. @internal */
   readonly literal?: unknown;
 }
 
 export interface HandlerParameters {
-  /** What a bound task's handler calls its context; null when it is not bound or the parameter has no name. */
+  /** The name of a bound handler's context parameter. Null if the task is not bound or the parameter has no name. */
   readonly context: string | null;
   readonly parameters: readonly Parameter[];
-  /** Whether the names look like a minifier's, so that callers cannot know them. */
+  /** True if the parameter names look minified, in which case callers cannot pass them by keyword. */
   readonly isMinified?: boolean;
 }
 
 // oxlint-disable-next-line typescript/no-unsafe-function-type -- any callable's source can be asked for
 type Callable = Function;
 
-/** A parameter as it stands in the source; the name is null where a pattern such as `{ a, b }` stands in its place. */
+/** A parameter as written in the source. The name is null for a destructuring pattern such as `{ a, b }`. */
 interface SourceParameter {
   readonly name: string | null;
   readonly isRest: boolean;
@@ -47,10 +52,10 @@ interface SourceParameter {
 /**
  * Reads a handler's parameters.
  *
- * @param taskName - for error messages.
- * @param options.bind - the first parameter is the task's context and no argument.
+ * @param taskName - used in error messages.
+ * @param options.bind - true if the first parameter is the task context instead of an argument.
  * @param options.params - names given by the user; see {@link TaskOptions.params}.
- * @throws ConfigError when the source cannot be read and `params` is missing, or when the handler cannot be a task.
+ * @throws ConfigError if the source cannot be read and `params` is missing, or if the handler cannot be used as a task.
  */
 export function readParameters(
   taskName: string,
@@ -60,7 +65,8 @@ export function readParameters(
   const bind = options.bind ?? false;
   const source = readSource(taskName, handler, options.params !== undefined);
   const context = bind ? source?.[0] : undefined;
-  // A bound handler that starts with a rest parameter takes its context in it and everything else too, as `*args` does.
+  // Skip the context parameter, unless it is a rest parameter, which receives both the context and the arguments, like
+  // `*args`.
   const own = source === null ? null : context !== undefined && !context.isRest ? source.slice(1) : source;
   const parameters =
     options.params === undefined
@@ -80,27 +86,35 @@ export function readParameters(
 }
 
 /**
- * Those of a task with a schema.
+ * Returns the parameters of a task that has a schema.
  *
- * @param names - of positional arguments. @param keys - null: the schema does not tell them, for which one without a name stands.
+ * @param names - the names of the positional arguments.
+ * @param keys - the schema's keys, or null if they are unknown. Unknown keys are represented by one parameter with an
+ * empty name.
  */
 export function keyParameters(names: readonly string[], keys: readonly string[] | null): Parameter[] {
   return Array.from(new Set([...names, ...(keys ?? [''])]), (name) => ({ name, kind: 'key', required: false }));
 }
 
-/** Names of those that can be given by position and by name, in order. */
+/** Returns, in order, the names of the parameters that can be passed by position or by name. */
 export function orderedNames(parameters: readonly Parameter[]): string[] {
   return parameters.flatMap(({ kind, name }) =>
     kind === 'positional' || (kind === 'key' && name !== '') ? [name] : [],
   );
 }
 
-/** Whether the handler takes this keyword of the job layer; a schema that does not tell its keys gets the checkpoint. */
+/**
+ * Returns true if the handler declares a keyword that jobs inject. A schema with unknown keys is assumed to accept only
+ * `resume_from`.
+ */
 export function isAskedFor(keyword: string, parameters: readonly Parameter[]): boolean {
   return parameters.some(({ name }) => name === keyword || (name === '' && keyword === 'resume_from'));
 }
 
-/** Parameters of one or two letters without a space between them: `(o,a=2)=>`, `function(t,e){`. */
+/**
+ * Matches minified parameter lists, which have names of one or two characters and no spaces: `(o,a=2)=>`,
+ * `function(t,e){`.
+ */
 const minified = /^(async\b ?)?(function\b ?[\w$]*)?\(?[\w$]{1,2}(=[^,()\s]+)?(,[\w$]{1,2}(=[^,()\s]+)?)*\)?(=>|\{)/u;
 
 function fromSource(parameter: SourceParameter, index: number): Parameter {
@@ -112,7 +126,7 @@ function fromSource(parameter: SourceParameter, index: number): Parameter {
   };
 }
 
-/** Joins the names the user gave with what the source says of defaults and the rest parameter. */
+/** Combines the names in the `params` option with the defaults and rest parameter found in the source. */
 function named(
   taskName: string,
   names: readonly string[],
@@ -124,7 +138,7 @@ function named(
       `task "${taskName}": params names ${names.length} of the ${source.length} parameters of its handler`,
     );
   }
-  // `(...args) => handler(...args)` takes whatever is named, one by one.
+  // A wrapper such as `(...args) => handler(...args)` receives each named parameter as a separate argument.
   const isWrapper = source?.length === 1 && source[0]?.isRest === true;
   const parameters = names.map((text, index): Parameter => {
     const [, stars = '', name = '', mark = ''] = /^(\*{0,2})([^*?].*?|)(\??)$/su.exec(text) ?? [];
@@ -146,7 +160,7 @@ function named(
   return parameters;
 }
 
-/** The names of a class's own constructor parameters; undefined where it has none, or they cannot be read. */
+/** Returns the parameter names of a class's own constructor, or undefined if it has none or they cannot be read. */
 export function constructorParameters(target: Callable): readonly string[] | undefined {
   const expression = tryParse(`(${Function.prototype.toString.call(target)}\n)`);
   if (expression?.type !== 'ClassExpression') return undefined;
@@ -160,7 +174,10 @@ export function constructorParameters(target: Callable): readonly string[] | und
 
 const nativeCode = /\{\s*\[native code\]\s*\}\s*$/u;
 
-/** Null where the source is out of reach and `mayFail` allows that, because `params` is there. */
+/**
+ * Parses the parameters from the handler's source. If that fails, returns null when `mayFail` is set (`params` was
+ * given), and throws otherwise.
+ */
 function readSource(taskName: string, handler: Callable, mayFail: boolean): SourceParameter[] | null {
   const text = Function.prototype.toString.call(handler);
   if (nativeCode.test(text)) {
@@ -193,8 +210,8 @@ function readSource(taskName: string, handler: Callable, mayFail: boolean): Sour
 }
 
 /**
- * A function, or an arrow function, whose parameters are names, some with a plain word, number or `[]` as default, as most
- * have them: for these nobody need load a parser.
+ * Matches a function or arrow function whose parameters are plain names, optionally with a word, number or `[]` as
+ * default. Most handlers match, which avoids loading the parser.
  */
 const plain =
   /^(?:async\b\s*)?(?:function(?:\s+[\w$]+)?\s*\(((?:[\w$\s,=-]|\[\])*)\)\s*\{|\(((?:[\w$\s,=-]|\[\])*)\)\s*=>|([\w$]+)\s*=>)/u;
@@ -226,7 +243,10 @@ function readPattern(pattern: Pattern): SourceParameter {
   }
 }
 
-/** Lenient on purpose: the engine has accepted the text already, and a method's text stands here without its class. */
+/**
+ * Lenient parser options: the JavaScript engine has already accepted the source, and a method is parsed without its
+ * class.
+ */
 const syntax: Options = {
   ecmaVersion: 'latest',
   sourceType: 'script',
@@ -236,7 +256,7 @@ const syntax: Options = {
   checkPrivateFields: false,
 };
 
-/** A function's text is an expression of its own, or a method: `add(x) {}`, `async [key]() {}`, or (in classes) `#add() {}`. */
+/** Parses a function's source as an expression, or else as a method: `add(x) {}`, `async [key]() {}` or `#add() {}`. */
 function parseHandler(text: string): Expression | null {
   const asFunction = tryParse(`(${text}\n)`);
   if (asFunction !== null) return asFunction;

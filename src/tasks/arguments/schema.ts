@@ -1,7 +1,7 @@
 /**
- * Binding for tasks with a schema: whatever way the producer passed the arguments, they become one object, which the
- * schema checks and converts. Counterpart: Celery's `pydantic=True` (celery/app/base.py, pydantic_wrapper).
- * Invariant: the handler never runs on arguments the schema refused.
+ * Binds the arguments of tasks that have a schema. Positional and keyword arguments are merged into one object, which
+ * the schema validates and converts. The handler never runs with arguments that the schema rejected.
+ * Counterpart: Celery's `pydantic=True` (celery/app/base.py, pydantic_wrapper).
  */
 import { ConfigError, ValidationError } from '../../errors.ts';
 import { tooMany, type Args, type Kwargs } from './binding.ts';
@@ -10,16 +10,19 @@ import { isStandardSchema, schemaKeys, type SchemaIssue, type SchemaResult } fro
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
 
-/** Gives the checked object; a promise of it when the schema is asynchronous. Throws TypeError or ValidationError. */
+/**
+ * Returns the validated arguments object, or a promise of it for an async schema. Throws TypeError or ValidationError.
+ */
 export type SchemaBinder = (args: Args, kwargs: Kwargs) => unknown;
 
 /**
- * Positional arguments take the schema's keys in order, keywords go by name. A single positional object whose keys all
- * belong to the schema may stand for the whole when it does not fit as the first argument: that is how a Python
- * producer calls a task with a pydantic model.
+ * Creates the binder for a schema. Positional arguments map to the schema's keys in order, and keywords map by name.
  *
- * @param params - names for positional arguments, where the schema does not tell its keys or in another order.
- * @throws ConfigError when `schema` is no Standard Schema.
+ * If the only argument is an object with only schema keys, and it is invalid as the first argument, it is validated as
+ * the whole arguments object. That is how a Python producer calls a task with a pydantic model.
+ *
+ * @param params - names of the positional arguments, if the schema does not expose its keys or the order differs.
+ * @throws ConfigError if `schema` is not a Standard Schema.
  */
 export function compileSchema(
   taskName: string,
@@ -46,7 +49,7 @@ export function compileSchema(
       const name = declared.get(given) ?? given;
       if (Object.hasOwn(input, name))
         throw new TypeError(`${functionName}() got multiple values for argument '${given}'`);
-      // Not a name any schema declares, and not one to hand to code that copies objects.
+      // No schema declares `__proto__`, and it could cause prototype pollution in code that copies the object.
       if (name === '__proto__') throw new TypeError(`${functionName}() got an unexpected keyword argument '${name}'`);
       input[name] = kwargs[given];
     }
@@ -58,7 +61,10 @@ export function compileSchema(
     return result.value;
   };
 
-  /** Tries the whole object only after the named arguments failed; when both fail, the whole object's report is of use. */
+  /**
+   * If validating the named arguments failed, validates the single object instead. If both fail, the second error is
+   * reported, because it is more useful.
+   */
   const orWhole = (result: SchemaResult<unknown>, whole: unknown): unknown => {
     if (result.issues === undefined) return result.value;
     const second = validate(whole);
@@ -77,7 +83,7 @@ export function compileSchema(
   };
 }
 
-/** By the names that Python's callers use: they say `version_id` where the schema says `versionId`. */
+/** Maps the snake_case names that Python callers use to the schema's keys, such as `version_id` to `versionId`. */
 function declaredNames(keys: readonly string[]): ReadonlyMap<string, string> {
   const taken = new Set(keys);
   return new Map(keys.map((key) => [snakeCase(key), key] as const).filter(([name]) => !taken.has(name)));
@@ -97,7 +103,10 @@ function asWhole(
   return entries.length > 0 && entries.every(([key]) => names.includes(key)) ? Object.fromEntries(entries) : undefined;
 }
 
-/** As many problems as a person reads; a list of 10 000 bad rows must not become a result of megabytes. */
+/**
+ * Maximum number of issues in a ValidationError, so that 10,000 invalid rows do not produce a result of several
+ * megabytes.
+ */
 const listedIssues = 50;
 
 function refusal(functionName: string, issues: readonly SchemaIssue[]): ValidationError {

@@ -1,6 +1,6 @@
 /**
- * The part of the Standard Schema interface (version 1; zod 3.24 and later, valibot, arktype ...) that tasks use, so that
- * no validation library is a dependency of the task layer.
+ * The subset of the Standard Schema interface, version 1, that tasks use. zod 3.24 and later, valibot and arktype
+ * implement it. It is declared here so that the task layer does not depend on a validation library.
  */
 
 export interface StandardSchema<Input = unknown, Output = Input> {
@@ -21,10 +21,10 @@ export interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-/** What producers may send for a schema: before defaults and transforms. */
+/** The type that producers send, before the schema's defaults and transforms are applied. */
 export type SchemaInput<S extends StandardSchema> = NonNullable<S['~standard']['types']>['input'];
 
-/** What the handler receives: after defaults and transforms. */
+/** The type that the handler receives, after the schema's defaults and transforms are applied. */
 export type SchemaOutput<S extends StandardSchema> = NonNullable<S['~standard']['types']>['output'];
 
 export function isStandardSchema(value: unknown): value is StandardSchema {
@@ -34,8 +34,8 @@ export function isStandardSchema(value: unknown): value is StandardSchema {
 }
 
 /**
- * The keys of an object schema in the order they were declared, by which positional arguments are named; null when the
- * schema does not tell. Zod keeps them in `shape`, valibot in `entries`.
+ * Returns the keys of an object schema in declaration order, or null if the schema does not expose them. They name the
+ * positional arguments. zod stores them in `shape`, and valibot in `entries`.
  */
 export function schemaKeys(schema: StandardSchema): readonly string[] | null {
   for (const place of ['shape', 'entries']) {

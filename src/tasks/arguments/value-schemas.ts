@@ -1,8 +1,8 @@
 /**
- * Parts for zod schemas: Python's typed values as arguments of a task. Each takes the value itself, as a message brings it,
- * and its text, as JSON from elsewhere has it; the handler gets the value. Not in Celery.
+ * zod schemas for task arguments that are Python types, such as datetime, Decimal and UUID. Each accepts the decoded
+ * value or its string form, and passes the value to the handler. Celery has no equivalent.
  *
- * Each is made when it is first asked for: only who has schemas shall load zod.
+ * Each schema is created on first access, so zod is only loaded by apps that use it.
  */
 import type { z } from 'zod';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../../protocol/values/typed-values.ts';
@@ -14,7 +14,7 @@ export const valueSchemas = lazily({
   time: () => part(PlainTime, (text) => new PlainTime(text)),
   decimal: () => part(Decimal, (text) => new Decimal(text)),
   uuid: () => part(Uuid, (text) => new Uuid(text)),
-  /** Of any size: beyond 2^53 - 1 they are bigints. */
+  /** An integer of any size. Values above 2^53 - 1 are bigints. */
   integer: () => zod().union([zod().int(), zod().bigint()]),
 });
 
@@ -46,7 +46,8 @@ function part<Value>(
       return NEVER;
     }
   });
-  // Of a text its reader says what is wrong; of anything else zod would only say "Invalid input".
+  // For a string, report the parse error. For other types, name the expected type, because zod would only report
+  // "Invalid input".
   return union([custom<Value>((value) => value instanceof type), fromText], {
     error: ({ input, errors }) =>
       typeof input === 'string'

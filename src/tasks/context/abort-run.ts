@@ -1,17 +1,17 @@
-/** Asking a run to end, by the signal that its handler has. */
+/** Aborts a running task through the AbortSignal that its handler sees. */
 import { TaskRevokedError } from '../../errors.ts';
 
-/** Runs that were revoked after their signal had told another reason, such as the soft time limit. */
+/** Revocations that arrived after the signal was already aborted for another reason, such as the soft time limit. */
 const revokedLater = new WeakMap<AbortSignal, TaskRevokedError>();
 
-/** The signal keeps the first reason that it is given. */
+/** Aborts the run. A signal keeps only its first abort reason, so a later revocation is recorded separately. */
 export function askToEnd(controller: AbortController, reason: Error): void {
   const { signal } = controller;
   if (signal.aborted && reason instanceof TaskRevokedError) revokedLater.set(signal, reason);
   controller.abort(reason);
 }
 
-/** The error with which a run was revoked; undefined where it was not. */
+/** Returns the error with which the run was revoked, or undefined if it was not revoked. */
 export function revokedBy(signal: AbortSignal): TaskRevokedError | undefined {
   if (!signal.aborted) return undefined;
   const reason: unknown = signal.reason;

@@ -1,7 +1,7 @@
 /**
- * Circuit breakers: what has failed so many times in a row is left alone for a while, and calls of it fail at once.
- * cockatiel keeps the count; loaded where a task asks for one. Counterpart: the `CircuitBreaker` decorator of Python
- * applications. A breaker is of its process: each worker finds out for itself.
+ * Circuit breakers: after a number of consecutive failures, calls fail immediately for a while. The state is per
+ * process and is not shared between workers. The cockatiel package does the counting and is loaded on first use.
+ * Counterpart: the `CircuitBreaker` decorator of Python applications.
  */
 import { CircuitOpenError } from '../../errors.ts';
 import { isOneOf, type ErrorKind } from '../outcome/failure.ts';
@@ -9,16 +9,16 @@ import { isIgnore, isPause, isReject, isRetry } from '../outcome/predicates.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
 export interface CircuitBreakerOptions {
-  /** Failures in a row that open it. @defaultValue 5 */
+  /** Number of consecutive failures that open the breaker. @defaultValue 5 */
   readonly failures?: number;
-  /** Seconds until it lets one call try again. @defaultValue 60 */
+  /** Seconds until an open breaker lets one test call through. @defaultValue 60 */
   readonly resetAfter?: number;
-  /** Errors that count. @defaultValue all */
+  /** The errors that count as failures. @defaultValue all */
   readonly errors?: readonly ErrorKind[];
 }
 
 export interface CircuitBreaker {
-  /** Calls `work`. Rejects with CircuitOpenError, without a call, while the breaker is open. */
+  /** Calls `work`. While the breaker is open, it rejects with CircuitOpenError without calling `work`. */
   run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result>;
 }
 
@@ -31,14 +31,17 @@ export function isBreakerOptions(value: unknown): boolean {
   return isCount && isTime && Array.isArray(errors) && Object.keys(rest).length === 0;
 }
 
-/** A breaker for whatever is called by that name: `const llm = circuitBreaker('llm'); await llm.run(() => fetch(...))`. */
+/**
+ * Creates a circuit breaker. The name appears in errors. Example: `const llm = circuitBreaker('llm'); await llm.run(()
+ * => fetch(...))`.
+ */
 export function circuitBreaker(name: string, options: CircuitBreakerOptions = {}): CircuitBreaker {
   const { failures = 5, resetAfter = 60, errors } = options;
   let policy: Promise<{ execute: <Result>(work: () => Result | PromiseLike<Result>) => Promise<Result> }> | undefined;
   const open = async () => {
     const { ConsecutiveBreaker, circuitBreaker: make, handleWhen } = await import('cockatiel');
     const counts = (error: Error): boolean =>
-      // What a task throws to say something other than "I failed" says nothing of what it calls.
+      // Retry, Ignore, Reject and Pause are control flow, so they do not count as failures of the protected service.
       !isRetry(error) &&
       !isIgnore(error) &&
       !isReject(error) &&

@@ -1,7 +1,7 @@
 /**
- * The task option `cache`: the result of a run is kept for a while under a key made of its arguments, and runs that would
- * compute it again return it. Counterpart: `cache_result=True, cache_key='data_profiling:{version_id}'` of Python
- * applications. A cache that cannot be reached costs the saving, never the task.
+ * The `cache` task option stores a task's result under a key built from its arguments. Later runs with the same key
+ * return the stored result. If the cache is unavailable, the task runs normally.
+ * Counterpart: `cache_result=True, cache_key='data_profiling:{version_id}'` of Python applications.
  */
 import type { KeyValue } from '../../backend/key-value.ts';
 import { ConfigError } from '../../errors.ts';
@@ -12,9 +12,9 @@ import type { TaskContext } from './context.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
 export interface CacheOptions {
-  /** With the task's arguments by name: `'data_profiling:{version_id}'`. */
+  /** The key template, with argument names in braces: `'data_profiling:{version_id}'`. */
   readonly key: string;
-  /** Seconds that a result is kept. @defaultValue 3600 */
+  /** How long a result is cached, in seconds. @defaultValue 3600 */
   readonly ttl?: number;
 }
 
@@ -29,11 +29,11 @@ export function isCacheOptions(value: unknown): boolean {
   return typeof key === 'string' && key !== '' && isTime && Object.keys(rest).length === 0;
 }
 
-/** The arguments of a task by their names. */
+/** Provides access to a task's arguments by name. */
 export interface NamedArguments {
-  /** Null: nobody knows them. */
+  /** The argument names, or null if they are unknown. */
   readonly names: readonly string[] | null;
-  /** Of one run, as the handler gets them. */
+  /** Converts the bound arguments of a run to an object keyed by name. */
   readonly read: (bound: Args) => Readonly<Record<string, unknown>>;
 }
 
@@ -71,7 +71,9 @@ export function cachedRun(
   };
 }
 
-/** An argument in a key: as it is, or as JSON, and never with what would make two of them one. */
+/**
+ * Formats an argument for a cache key. Non-strings become JSON, and separators are escaped so that keys cannot collide.
+ */
 function textOf(value: unknown): string {
   const text = typeof value === 'string' ? value : dumps(value ?? null);
   return encodeURIComponent(text);

@@ -1,7 +1,10 @@
 /**
- * What a running task sees of its run: Python's `self` in a bound task. Counterpart: celery/app/task.py, Task, with its
- * request (5.6.3). One per run, made on the hot path, so its constructor only assigns; the rest is made when asked for.
- * `currentTask()` finds it from anywhere below the handler.
+ * The context of a running task, like `self` in a bound Python task. `currentTask()` returns it in any code that the
+ * handler calls.
+ * Counterpart: celery/app/task.py, Task, with its request (5.6.3).
+ *
+ * One context is created per run on the hot path, so the constructor only assigns fields and everything else is created
+ * lazily.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { type KeyValue } from '../../backend/key-value.ts';
@@ -33,28 +36,30 @@ import { oneForAllCopies } from '../../util/values/global-singleton.ts';
 
 export type { RetryOptions, TaskLogger };
 
-/** What the runtime gives its tasks; one object for all runs of a worker. */
+/** The services that a worker provides to its tasks. All runs in a worker share one runtime. */
 export interface TaskRuntime<App = unknown> {
   readonly app: App;
-  /** A logger that adds these fields to every line. */
+  /** Returns a logger that adds these fields to every line. */
   loggerWith(fields: Readonly<Record<string, unknown>>): TaskLogger;
-  /** Stores a state for the request's result, whatever `ignoreResult` says (as in Celery: the task asked for it). */
+  /**
+   * Stores a task state. As in Celery, this happens even with `ignoreResult`, because the task requested it explicitly.
+   */
   updateState(request: TaskRequest, taskId: string, state: string, meta: unknown): Promise<void>;
-  /** Where checkpoints, and what else belongs to jobs, are kept: the result backend's texts. */
+  /** Returns the result backend's key-value store, which contains checkpoints and other job data. */
   values(): KeyValue | Promise<KeyValue>;
-  /** Under which keys, and for how long. @defaultValue those of the Python job managers */
+  /** The key names and expiration times for job data. @defaultValue the same as in the Python job managers */
   readonly jobKeys?: JobKeys;
   /** Throws EncodeError when a value cannot be stored as the request's result. */
   assertStorable(request: TaskRequest, value: unknown): void;
-  /** Sends an event; `fields` include the uuid. */
+  /** Sends a monitoring event. `fields` includes the task's `uuid`. */
   sendEvent(type: string, fields: Readonly<Record<string, unknown>>): Promise<void>;
-  /** Replaces tasks and adds to chords. Left out: neither is possible. */
+  /** Implements `replace` and `addToChord`. If it is missing, both methods throw. */
   readonly canvas?: TaskCanvas;
-  /** Where given, it takes what the run sends, in place of the broker: for tests. */
+  /** If set, tasks sent by the run are passed to this function instead of the broker. Used in tests. */
   captureSend?(sent: SentTask): void;
 }
 
-/** What the canvas does for a running task; it lies above the tasks, and is handed in. */
+/** The canvas operations of a running task. They are injected because the canvas is in a higher layer than tasks. */
 export interface TaskCanvas {
   replace(context: TaskContext, signature: unknown): Promise<Ignore>;
   addToChord(context: TaskContext, signature: unknown, lazy: boolean): Promise<unknown>;
@@ -66,11 +71,11 @@ export interface SentTask {
   readonly name: string;
   readonly args: readonly unknown[];
   readonly kwargs: Readonly<Record<string, unknown>>;
-  /** What else it was sent with: queue, countdown ... */
+  /** The other send options, such as `queue` and `countdown`. */
   readonly options: Readonly<Record<string, unknown>>;
 }
 
-/** What a context knows of its task type. */
+/** The part of a task definition that the context needs. */
 export interface TaskIdentity {
   readonly name: string;
   readonly options: {
@@ -84,7 +89,7 @@ export interface TaskIdentity {
 
 export class TaskContext<App = unknown> {
   readonly request: TaskRequest;
-  /** The headers that name the run's own span; undefined without instruments. @internal */
+  /** The trace headers that identify this run's span, or undefined if tracing is off. @internal */
   trace: Readonly<Record<string, unknown>> | undefined;
   readonly #task: TaskIdentity;
   readonly #runtime: TaskRuntime<App>;
@@ -100,7 +105,7 @@ export class TaskContext<App = unknown> {
   #lastProgress: unknown = null;
   #lookAtSoftLimit: (() => void) | undefined;
 
-  /** @param controller - the worker aborts it, with the error that says why, when the run is to end. */
+  /** @param controller - aborted by the worker to stop the run. The abort reason is the error that explains why. */
   constructor(task: TaskIdentity, request: TaskRequest, runtime: TaskRuntime<App>, controller = new AbortController()) {
     this.request = request;
     this.#task = task;
@@ -117,7 +122,10 @@ export class TaskContext<App = unknown> {
     return this.#runtime.app;
   }
 
-  /** Aborted when the run should end: at the soft time limit, when it is revoked with terminate, when the worker stops at once. `signal.reason` is the error. */
+  /**
+   * Aborted when the task should stop: at the soft time limit, on a revoke with `terminate`, or on a cold shutdown of
+   * the worker. `signal.reason` is the corresponding error.
+   */
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
@@ -136,7 +144,7 @@ export class TaskContext<App = unknown> {
     return this.#checkpoint;
   }
 
-  /** What the run is of a job. @internal */
+  /** The job state of this run, created on first access. @internal */
   get job(): JobRun {
     this.#jobRun ??= new JobRun({
       request: this.request,
@@ -150,35 +158,38 @@ export class TaskContext<App = unknown> {
     return this.#jobRun;
   }
 
-  /** As {@link job}, undefined where the run has not asked for it. @internal */
+  /** Like {@link job}, but returns undefined if the job state has not been created. @internal */
   get jobRun(): JobRun | undefined {
     return this.#jobRun;
   }
 
-  /** What {@link progress} was told last; null for nothing. @internal */
+  /** The data of the last {@link progress} call, or null if there was none. @internal */
   get lastProgress(): unknown {
     return this.#lastProgress;
   }
 
-  /** The log of the job, `GET /jobs/{id}/logs`. Its lines are in the worker's log too. For other tasks use `logger`. */
+  /**
+   * The job's log, available at `GET /jobs/{id}/logs`. Its lines also go to the worker's log. In tasks that are not
+   * jobs, use `logger`.
+   */
   get log(): TaskLogger {
     return this.job.log;
   }
 
   /**
-   * If somebody has paused the job, the run ends here and its slot is free. When the job is resumed, it continues from its
-   * checkpoint. Otherwise the run just continues.
+   * Stops the run and frees its worker slot if a pause was requested for the job, and returns normally otherwise. A
+   * resumed job continues from its checkpoint.
    *
-   * @param data - saved as the checkpoint before the run ends. @defaultValue what was saved last
-   * @throws Pause, which is not to be caught; the signal's reason when the run is to end.
+   * @param data - saved as the checkpoint before the run stops. @defaultValue the last saved checkpoint
+   * @throws Pause, which you must not catch, or `signal.reason` if the run was aborted.
    */
   pausePoint(data?: unknown): Promise<void> {
     return this.job.pausePoint(data);
   }
 
   /**
-   * Calls `each` for each item, starting with the first that no earlier run has finished, and saves checkpoints. Between two
-   * items the run can pause or end. After a crash it repeats at most the items since the last checkpoint.
+   * Calls `each` for every item and saves checkpoints, skipping the items that an earlier run finished. The run can be
+   * paused or aborted between items. After a crash, only the items since the last checkpoint are repeated.
    */
   processWithCheckpoints<Item>(
     items: Iterable<Item>,
@@ -207,14 +218,14 @@ export class TaskContext<App = unknown> {
   }
 
   /**
-   * Waits until this run may continue, at a rate that all workers share for this key: `await task.throttle('openai:gpt',
-   * '60/m')`.
+   * Waits until a rate limit allows the run to continue. All workers share the limit for a key. Example: `await
+   * task.throttle('openai:gpt', '60/m')`.
    */
   async throttle(key: string, rate: string | number, options: ThrottleOptions = {}): Promise<void> {
     await takeTurn(await this.#runtime.values(), this.#jobKeys, key, rate, options, this.signal);
   }
 
-  /** The result backend's texts, for what belongs to tasks. @internal */
+  /** Returns the result backend's key-value store for task data. @internal */
   values(): KeyValue | Promise<KeyValue> {
     return this.#runtime.values();
   }
@@ -223,15 +234,15 @@ export class TaskContext<App = unknown> {
     return this.#runtime.jobKeys ?? STANDARD_KEYS;
   }
 
-  /** An object for data of this run, shared by hooks and handler. */
+  /** An object for per-run data, shared by the hooks and the handler. */
   get local(): Record<string, unknown> {
     this.#local ??= {};
     return this.#local;
   }
 
   /**
-   * Opens a resource for this run with the first call. It is committed if the run succeeds, rolled back otherwise, and then
-   * closed.
+   * Returns this run's handle for a resource, opening it on the first call. The resource is committed if the run
+   * succeeds, rolled back otherwise, and then closed.
    */
   resource<Handle>(resource: Resource<Handle, TaskContext<App>>): Promise<Handle> {
     if (this.#endedBy !== undefined) return Promise.reject(this.#endedBy);
@@ -242,7 +253,8 @@ export class TaskContext<App = unknown> {
   }
 
   /**
-   * For pools: the run is over, with this error, though its handler is not. What it borrowed is given back now.
+   * Marks the run as finished with this error and rolls back its resources. Called by a pool while the handler is still
+   * running.
    * @internal
    */
   end(reason: Error): void {
@@ -251,22 +263,25 @@ export class TaskContext<App = unknown> {
     this.#onEnd?.(reason);
   }
 
-  /** For instruments: `listener` is called by {@link end}. @internal */
+  /** Sets the listener that {@link end} calls. Used by tracing instruments. @internal */
   onEnd(listener: (reason: Error) => void): void {
     this.#onEnd = listener;
   }
 
-  /** The error that ended the run from outside, so that it does not count though its handler returned. @internal */
+  /**
+   * The error that terminated the run externally, if any. If it is set, the handler's return value is
+   * discarded. @internal
+   */
   get endedBy(): Error | undefined {
     return this.#endedBy ?? revokedBy(this.#controller.signal);
   }
 
-  /** What the run has borrowed, for those who end the run; undefined when it has asked for nothing. @internal */
+  /** The resources that the run has opened, or undefined if it has requested none. @internal */
   get resources(): RunResources<TaskContext<App>> | undefined {
     return this.#resources;
   }
 
-  /** Whether what the run sends goes to {@link captureSend} and to no broker. @internal */
+  /** True if tasks sent by this run go to {@link captureSend} instead of the broker. @internal */
   get isCapturing(): boolean {
     return this.#runtime.captureSend !== undefined;
   }
@@ -282,24 +297,28 @@ export class TaskContext<App = unknown> {
   }
 
   /**
-   * Throws `signal.reason` when the run is to end: a checkpoint for handlers that compute, or wait for what takes no signal.
+   * Throws `signal.reason` if the run was aborted. Call it regularly in CPU-bound code, or after operations that accept
+   * no AbortSignal.
    *
    * @throws SoftTimeLimitExceeded, TimeLimitExceeded, TaskRevokedError, WorkerShutdownError.
    */
   throwIfAborted(): void {
-    // A handler that computes keeps the timer of its own limit from firing.
+    // Check the soft time limit directly, because a CPU-bound handler prevents its timer from firing.
     this.#lookAtSoftLimit?.();
     this.#controller.signal.throwIfAborted();
   }
 
-  /** For pools: `look` does at once what is due by the run's soft time limit. @internal */
+  /**
+   * Sets the function that `throwIfAborted` calls to enforce the soft time limit synchronously. Called by
+   * pools. @internal
+   */
   watchSoftLimit(look: () => void): void {
     this.#lookAtSoftLimit = look;
   }
 
   /**
-   * The `maxRetries` of the last `retry()` in this run, which automatic retries keep to; null: none was given. Celery:
-   * Task.override_max_retries.
+   * The `maxRetries` last passed to `retry()` in this run, or null if there was none. Automatic retries respect it.
+   * Celery: Task.override_max_retries.
    * @internal
    */
   get maxRetriesOfCall(): number | null {
@@ -307,12 +326,12 @@ export class TaskContext<App = unknown> {
   }
 
   /**
-   * Asks for another run: `throw task.retry({ countdown: 5 })`. Like Celery's it throws by itself, so a forgotten
-   * `throw` does no harm; the new message is sent after the handler has ended.
+   * Retries the task: `throw task.retry({ countdown: 5 })`. As in Celery, this method itself throws, so omitting
+   * `throw` is harmless. The new message is sent after the handler has finished.
    *
-   * @returns the Retry, with `throw: false`.
-   * @throws Retry; `exc`, or MaxRetriesExceededError without one, when no retry is left; `exc` (or Retry) when the handler
-   * was called directly.
+   * @returns the Retry error if `throw` is false.
+   * @throws Retry. If no retries are left, it throws `exc`, or MaxRetriesExceededError if there is no `exc`. If the
+   * handler was called directly, it throws `exc`, or else Retry.
    */
   retry(options: RetryOptions = {}): Retry {
     this.#maxRetriesOfCall = options.maxRetries ?? this.#maxRetriesOfCall;
@@ -320,21 +339,22 @@ export class TaskContext<App = unknown> {
   }
 
   /**
-   * Sends another task, or a whole canvas, in this one's place: with its id, its callbacks, its place in a chain, a group
-   * or a chord. `throw await task.replace(signature)`; as in Celery it throws by itself, and the task ends there.
+   * Replaces this task with another task or canvas: `throw await task.replace(signature)`. The replacement inherits the
+   * task's id, callbacks and position in a chain, group or chord. As in Celery, this method itself throws, which stops
+   * the task.
    *
-   * @throws Ignore; ImproperlyConfigured for what can't replace a task; what keeps it from being sent.
+   * @throws Ignore on success, ImproperlyConfigured if the signature cannot replace a task, or the send error.
    */
   async replace(signature: object): Promise<never> {
     throw await this.#canvas('replace').replace(this, signature);
   }
 
   /**
-   * Adds a task to the chord whose header this one belongs to.
+   * Adds a task to the header of the chord that the current task belongs to.
    *
-   * @param options.lazy - do not send it: the signature is returned for that. @defaultValue false
-   * @returns the result of the task.
-   * @throws ValueError in Python's words outside of a chord.
+   * @param options.lazy - if true, returns the signature for you to send, instead of sending it. @defaultValue false
+   * @returns the result object of the added task.
+   * @throws Python's ValueError if the current task is not in a chord.
    */
   async addToChord(signature: object, options: { readonly lazy?: boolean } = {}): Promise<unknown> {
     return this.#canvas('addToChord').addToChord(this, signature, options.lazy ?? false);
@@ -346,16 +366,18 @@ export class TaskContext<App = unknown> {
     return canvas;
   }
 
-  /** Notes a task that this one has sent, unless its option `trail` is off. Celery: Task.add_trail. @internal */
+  /**
+   * Records a task sent by this run as a child, unless the `trail` option is false. Celery: Task.add_trail. @internal
+   */
   addTrail(child: ResultTuple): void {
     if (this.#task.options.trail !== false) (this.request.children ??= []).push(child);
   }
 
   /**
-   * Stores a state of the task's own (or of another task's, `taskId`), which clients see until the next one.
+   * Stores a custom state for this task, or for the task `taskId`. Clients see it until the next state is stored.
    *
-   * @param update.state - such as `PROGRESS`.
-   * @param update.meta - what is stored as the result. @defaultValue null
+   * @param update.state - the state name, such as `PROGRESS`.
+   * @param update.meta - the data stored as the result. @defaultValue null
    */
   async updateState(update: {
     readonly state: string;
@@ -365,17 +387,17 @@ export class TaskContext<App = unknown> {
     if (typeof update.state !== 'string' || update.state === '') {
       throw new TypeError(`task "${this.name}": updateState needs a state, such as "PROGRESS"`);
     }
-    // A task that was terminated is revoked; what it still does must not say otherwise.
+    // A terminated task already has its final state, which the still-running handler must not overwrite.
     if (this.endedBy !== undefined) throw this.endedBy;
     await this.#runtime.updateState(this.request, update.taskId ?? this.request.id, update.state, update.meta ?? null);
   }
 
   /**
-   * Stores state PROGRESS with how far the task is; a job's run saves it as its checkpoint each 10 steps, or 5 %, unless
-   * the handler saves checkpoints of its own. With the task's option `pauseOnProgress` the job may pause here.
+   * Stores the PROGRESS state. In a job, the progress is also saved as the checkpoint every 10 steps or 5%, unless the
+   * handler saves its own checkpoints. With the `pauseOnProgress` option, the job can pause here.
    *
-   * @param current - steps done, of `total`; the percentage is 0 when the total is.
-   * @param extra - entries that stand beside the others in the stored object.
+   * @param current - the number of completed steps out of `total`. The percentage is 0 if `total` is 0.
+   * @param extra - additional fields for the stored object.
    */
   async progress(
     current: number,
@@ -389,7 +411,7 @@ export class TaskContext<App = unknown> {
     await this.job.keepProgress(current, total, extra);
   }
 
-  /** Asked without making what only jobs need. */
+  /** True if this run is a job. Does not create the JobRun, which only jobs need. */
   get #isJob(): boolean {
     const { headers, kwargs } = this.request;
     return this.#jobRun?.isJob ?? (this.#task.options.job === true || isJobMessage(headers, kwargs));
@@ -402,14 +424,15 @@ export class TaskContext<App = unknown> {
     extra: Readonly<Record<string, unknown>>,
   ): Promise<void> {
     const percentage = total > 0 ? Math.trunc((current / total) * 100) : 0;
-    // Several names for one thing: monitors in the field read one or the other, and celery-progress the first two.
+    // The same values are stored under several names, because monitoring tools differ. celery-progress reads `percent`
+    // and `description`.
     const forProgressBars = { percent: percentage, description: message };
     const meta = { ...forProgressBars, ...extra, current, total, percentage, progress_percentage: percentage, message };
     this.#lastProgress = meta;
     await this.updateState({ state: 'PROGRESS', meta });
   }
 
-  /** Sends an event of the task's own, such as `task-imported`, with its uuid and the fields given. */
+  /** Sends a custom event, such as `task-imported`, with the task's uuid and the given fields. */
   async sendEvent(type: string, fields: Readonly<Record<string, unknown>> = {}): Promise<void> {
     await this.#runtime.sendEvent(type, { uuid: this.request.id, ...fields });
   }
@@ -418,22 +441,22 @@ export class TaskContext<App = unknown> {
 const running = oneForAllCopies('currentTask', () => new AsyncLocalStorage<TaskContext>());
 
 /**
- * Calls `work` with `context` as the current task. Measured on Node 20: 0.1 µs a synchronous run, 0.5 µs an
- * asynchronous one, which is little against the round trip that brings a task.
+ * Calls `work` with `context` as the current task. On Node 20 this costs 0.1 µs per synchronous run and 0.5 µs per
+ * asynchronous run, which is negligible compared with fetching the task from Redis.
  */
 export function runAsCurrent<Result>(context: TaskContext, work: () => Result): Result {
   return running.run(context, work);
 }
 
-/** The task that runs here, seen from anywhere below its handler; undefined outside of one. */
+/** Returns the running task in any code called by its handler, or undefined outside a task. */
 export function findCurrentTask(): TaskContext | undefined {
   return running.getStore();
 }
 
 /**
- * The task that runs here, seen from anywhere below its handler.
+ * Returns the running task in any code called by its handler.
  *
- * @throws IllegalStateError outside of a task; {@link findCurrentTask} gives undefined there.
+ * @throws IllegalStateError outside a task. Use {@link findCurrentTask} to get undefined instead.
  */
 export function currentTask(): TaskContext {
   const context = running.getStore();

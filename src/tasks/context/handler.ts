@@ -1,7 +1,8 @@
 /**
- * Handlers as classes: a `run` method, hooks as further methods, one instance for all runs of a task type. Counterpart:
- * celery/app/task.py Task with `base=` and class-based tasks (5.6.3), of which Celery makes one instance a process too.
- * Since runs of an instance overlap, what belongs to one run is not kept in a field: it is in `this.task` (its `local`).
+ * Class-based task handlers, which have a `run` method and optional hook methods. As in Celery, one instance per
+ * process serves all runs of the task. Runs can overlap, so store per-run data in `this.task.local` instead of instance
+ * fields.
+ * Counterpart: celery/app/task.py Task with `base=` and class-based tasks (5.6.3).
  */
 import { ConfigError } from '../../errors.ts';
 import { type Checkpoint } from '../progress/checkpoint.ts';
@@ -10,17 +11,17 @@ import { type Retry } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';
 import { type Resource } from './resources.ts';
 
-/** What a class needs to be a handler: any class, {@link TaskHandler} need not be its parent. */
+/** An object that can be used as a task handler. Its class does not have to extend {@link TaskHandler}. */
 export interface Runnable {
   run(...args: never[]): unknown;
 }
 
-/** A class of handlers; it is constructed without arguments, so give an instance where it needs some. */
+/** A handler class. It is constructed without arguments, so register an instance if the constructor needs any. */
 export type RunnableClass = new () => Runnable;
 
 /**
- * A parent for handler classes which want Python's `self.request`, `self.retry()` and so on as `this.request`,
- * `this.retry()`. Each asks for the task that runs here, so they work in `run`, in hooks, and in all that these call.
+ * Base class for handlers that provides `this.request`, `this.retry()` and so on, like `self` in a bound Python task.
+ * These members look up the current task, so they work in `run`, in hooks, and in any code that those call.
  */
 export abstract class TaskHandler<App = unknown> {
   abstract run(...args: never[]): unknown;
@@ -76,7 +77,10 @@ export abstract class TaskHandler<App = unknown> {
   }
 }
 
-/** The object whose `run` is the handler; null when the handler is a function. @throws ConfigError for a class that can't be used. */
+/**
+ * Returns the object whose `run` method is the handler, or null for a function handler. @throws ConfigError if the
+ * class has no `run` method or cannot be constructed.
+ */
 export function instanceOf(taskName: string, handler: unknown): Runnable | null {
   if (typeof handler === 'object') return handler !== null && hasRun(handler) ? handler : null;
   if (typeof handler !== 'function' || !isClass(handler)) return null;
@@ -94,7 +98,7 @@ export function instanceOf(taskName: string, handler: unknown): Runnable | null 
   }
 }
 
-/** A class, or what a compiler for old engines made of one. */
+/** Returns true for a class, including one that was transpiled to a constructor function. */
 // oxlint-disable-next-line typescript/no-unsafe-function-type -- any callable can be asked
 function isClass(handler: Function): boolean {
   return hasRun(handler.prototype) || /^class\b/u.test(Function.prototype.toString.call(handler));

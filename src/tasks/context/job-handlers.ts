@@ -1,7 +1,6 @@
 /**
- * Parents for handler classes in the manner of Python's job tasks: BaseTask, CheckpointableTask, ResumableTask,
- * DatabaseTask. Each makes its task's runs jobs (option `job`). As with every class, one instance serves all runs, so what
- * belongs to one run is in `this.task`.
+ * Base classes modeled on Python's job tasks: BaseTask, CheckpointableTask, ResumableTask and DatabaseTask. Each makes
+ * its runs jobs, like the `job` option. One instance serves all runs, so per-run data belongs in `this.task`.
  */
 import type { Checkpoint } from '../progress/checkpoint.ts';
 import { TaskHandler } from './handler.ts';
@@ -16,10 +15,10 @@ import type { TaskLogger } from '../outcome/task-logger.ts';
 import { defineResource, type Resource } from './resources.ts';
 
 export abstract class BaseTask<App = unknown> extends TaskHandler<App> {
-  /** Its runs are jobs. */
+  /** Marks every run of this task as a job. */
   readonly isJobTask = true;
 
-  /** Kept with the job, `GET /jobs/{id}/logs`. */
+  /** The job's log, available at `GET /jobs/{id}/logs`. */
   get log(): TaskLogger {
     return this.task.log;
   }
@@ -45,7 +44,7 @@ export abstract class BaseTask<App = unknown> extends TaskHandler<App> {
     return this.checkpoint.clear();
   }
 
-  /** Whether somebody has asked the job to pause; {@link pausePoint} asks and stops. */
+  /** Returns true if a pause was requested for the job. {@link pausePoint} does this check and also stops the run. */
   checkPauseSignal(): Promise<boolean> {
     return this.task.job.isPauseAsked();
   }
@@ -55,9 +54,12 @@ export abstract class BaseTask<App = unknown> extends TaskHandler<App> {
   }
 }
 
-/** Works on items one by one with `processItem`: `run(...) { return this.processWithCheckpoints(items); }`. */
+/**
+ * A job that processes items one at a time with `processItem`. Example: `run(...) { return
+ * this.processWithCheckpoints(items); }`.
+ */
 export abstract class CheckpointableTask<Item = unknown, App = unknown> extends BaseTask<App> {
-  /** Items between two saves. */
+  /** Number of items between checkpoints. */
   readonly checkpointInterval: number = 10;
 
   abstract processItem(item: Item, index: number, state?: unknown): unknown;
@@ -73,15 +75,15 @@ export abstract class CheckpointableTask<Item = unknown, App = unknown> extends 
   }
 }
 
-/** Tells its progress, which is its checkpoint too: each 10 steps, or 5 % of them. */
+/** A job whose reported progress is also saved as its checkpoint, every 10 steps or 5%. */
 export abstract class ResumableTask<App = unknown> extends BaseTask<App> {
-  /** Saves how far it is now, whenever it was saved last. */
+  /** Saves the progress as the checkpoint immediately, regardless of when it was last saved. */
   saveProgressCheckpoint(current: number, total: number, extra: Readonly<Record<string, unknown>> = {}): Promise<void> {
     return this.checkpoint.saveProgress({ ...extra, current, total, timestamp: new Date().toISOString() });
   }
 }
 
-/** What DatabaseTask needs of a session. */
+/** The methods that DatabaseTask requires of a database session. */
 export interface Session {
   commit(): unknown;
   rollback(): unknown;
@@ -89,8 +91,8 @@ export interface Session {
 }
 
 /**
- * Runs with a database session: committed when `execute` has returned and its result can be stored, rolled back when it
- * threw or the run was ended, closed either way.
+ * A job that runs with a database session. The session is committed if `execute` returns a serializable result, and
+ * rolled back if it throws or the run is terminated. It is closed in both cases.
  */
 export abstract class DatabaseTask<
   Db extends Session = Session,
@@ -109,7 +111,7 @@ export abstract class DatabaseTask<
 
   abstract execute(db: Db, ...args: Args): unknown;
 
-  /** The task's arguments are those of `execute` behind the session. */
+  /** The method whose parameters, after the session, define the task's arguments. */
   get argumentsTakenBy(): unknown {
     return Reflect.get(this, 'execute');
   }

@@ -1,21 +1,21 @@
 /**
- * Middleware: functions around the handler of a run, for transactions, tenants, timing. docs/write/middleware.md. Not in Celery,
- * where a base class overrides `Task.__call__`.
+ * Middleware wraps a task's handler, for example to manage transactions, tenants or timing. See
+ * docs/write/middleware.md. In Celery, you would override `Task.__call__` in a base class instead.
  */
 import { IllegalStateError } from '../../errors.ts';
 import type { TaskContext } from './context.ts';
 
 /**
- * Surrounds a run. `next()` calls the later middleware, `beforeStart` and the handler; it resolves to the result, or rejects
- * with what was thrown. What the middleware returns or throws ends the run. If it returns nothing, the outcome of
- * `next()` stands.
+ * A function that wraps a task run. `next()` calls the remaining middleware, `beforeStart` and the handler, and
+ * resolves to the result or rejects with the error. The value that the middleware returns or throws becomes the task's
+ * outcome. If it returns undefined, the outcome of `next()` is used.
  *
  * The result is stored after the middleware has returned. The hooks and signals that follow run in the async context in
  * which `next()` was called.
  */
 export type Middleware<Context = TaskContext> = (task: Context, next: () => Promise<unknown>) => unknown;
 
-/** Calls `handler` inside the layers. The first layer is the outermost. */
+/** Calls `handler` through the middleware in `layers`. The first layer is the outermost. */
 export async function callThrough(
   layers: readonly Middleware[],
   task: TaskContext,
@@ -24,14 +24,15 @@ export async function callThrough(
   const [layer, ...inner] = layers;
   if (layer === undefined) {
     const value: unknown = await handler();
-    // A run that was ended from outside does not count, so a transaction around it must not commit.
+    // The result of a terminated run is discarded, so throw to keep an enclosing transaction from committing.
     if (task.endedBy !== undefined) throw task.endedBy;
     return value;
   }
   const calls: Promise<unknown>[] = [];
   const returned: unknown = await layer(task, () => {
     const call = callThrough(inner, task, handler);
-    // The middleware may abandon the promise, for example in a race. Its rejection must not end the process.
+    // The middleware may abandon this promise, for example in a race. Prevent an unhandled rejection from crashing the
+    // process.
     call.catch(() => undefined);
     calls.push(call);
     return call;

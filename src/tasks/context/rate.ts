@@ -1,16 +1,16 @@
 /**
- * How often something may happen: `'10/m'`. Counterpart: rate of celery/utils/time.py, 5.7.0, with all that it takes but
- * what is negative or has no end.
+ * A parsed rate such as `'10/m'`. Counterpart: rate of celery/utils/time.py, 5.7.0. Accepts the same input, except for
+ * negative and infinite rates.
  */
 import { rateIn } from '../../config/env-values.ts';
 import { ConfigError } from '../../errors.ts';
 import { describe } from '../../protocol/values/encodable.ts';
 
 export interface Rate {
-  /** So many times in so many seconds. */
+  /** Number of events allowed per `seconds` seconds. */
   readonly count: number;
   readonly seconds: number;
-  /** With its unit: `10/s` for 10. */
+  /** The normalized rate string, always with a unit: 10 becomes `10/s`. */
   readonly text: string;
 }
 
@@ -18,7 +18,7 @@ const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600 };
 
 export const A_RATE = "a number a second, or a text such as '10/s', '10/m' or '10/h'";
 
-/** Undefined for what is no rate; 0 is one. */
+/** Parses a rate, or returns undefined if it is invalid. 0 is a valid rate. */
 export function readRate(rate: unknown): Rate | undefined {
   const given = typeof rate === 'number' ? String(rate) : rate;
   if (typeof given !== 'string') return undefined;
@@ -27,19 +27,19 @@ export function readRate(rate: unknown): Rate | undefined {
   if (written === undefined) return undefined;
   const digits = written.replaceAll('_', '');
   const count = Number(digits);
-  const letter = unit || 's'; // `10/` is 10 a second
+  const letter = unit || 's'; // `10/` means 10 per second
   return Number.isFinite(count)
     ? { count, seconds: SECONDS[letter] as number, text: `${digits}/${letter}` }
     : undefined;
 }
 
-/** What a text was probably meant to be; to be put behind an error. */
+/** Returns a suggested correction to append to an error message, such as `; write 10/m`, or an empty string. */
 export function adviceOnRate(rate: unknown): string {
   const meant = typeof rate === 'string' ? rateIn(rate) : undefined;
   return meant === undefined || meant === rate ? '' : `; write ${meant}`;
 }
 
-/** What an error says behind the name of a rate that is none: `must be ..., not "10/min"; write 10/m`. */
+/** Returns the end of the error message for an invalid rate: `must be ..., not "10/min"; write 10/m`. */
 export function wrongRate(rate: unknown): string {
   const shown =
     typeof rate === 'string' ? JSON.stringify(rate.slice(0, 80)) : typeof rate === 'number' ? rate : describe(rate);
@@ -47,9 +47,9 @@ export function wrongRate(rate: unknown): string {
 }
 
 /**
- * Starts per second of a rate limit. 0 means no limit, and so do null and the empty text.
+ * Converts a rate limit to task starts per second. Returns 0, meaning no limit, for 0, null and the empty string.
  *
- * @throws ConfigError when it is no rate.
+ * @throws ConfigError if the rate is invalid.
  */
 export function parseRate(limit: unknown): number {
   if (limit === null || limit === undefined || limit === '') return 0;

@@ -1,26 +1,32 @@
-/** A task that asks for another run. Counterpart: Task.retry of celery/app/task.py, 5.6.3; what comes of it: retry.ts. */
+/**
+ * Implements `task.retry()`. retry.ts builds the resulting message. Counterpart: Task.retry of celery/app/task.py,
+ * 5.6.3.
+ */
 import { MaxRetriesExceededError } from '../../errors.ts';
 import { pyRepr, Tuple } from '../../protocol/values/python-repr.ts';
 import { Retry, type RetryMessageOptions } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';
 
 export interface RetryOptions extends RetryMessageOptions {
-  /** What went wrong: stored with state RETRY, and thrown in its place when no retry is left. */
+  /** The error that caused the retry. It is stored with the RETRY state, and is thrown if no retries are left. */
   readonly exc?: unknown;
   /** Seconds until the next attempt. @defaultValue the task's defaultRetryDelay */
   readonly countdown?: number | null;
-  /** The moment of the next attempt, instead of a countdown. A text is ISO 8601 and sent as it is. */
+  /** The time of the next attempt, instead of `countdown`. A string must be ISO 8601 and is sent unchanged. */
   readonly eta?: Date | string | null;
-  /** Retries before giving up, for this call. Null: the task's own. @defaultValue the task's maxRetries */
+  /**
+   * Overrides the maximum number of retries for this call. Null uses the task's value. @defaultValue the task's
+   * maxRetries
+   */
   readonly maxRetries?: number | null;
-  /** New arguments for the next attempt. @defaultValue the request's */
+  /** New arguments for the next attempt. @defaultValue the current arguments */
   readonly args?: readonly unknown[];
   readonly kwargs?: Readonly<Record<string, unknown>>;
-  /** False: return the Retry instead of throwing it. @defaultValue true */
+  /** If false, `retry()` returns the Retry error instead of throwing it. @defaultValue true */
   readonly throw?: boolean;
 }
 
-/** See `retry` of the running task. */
+/** Creates and throws (or returns) the Retry error for `TaskContext.retry`, which documents the behavior. */
 export function askForRetry(
   taskName: string,
   own: { readonly maxRetries: number | null; readonly defaultRetryDelay: number },

@@ -1,23 +1,24 @@
 /**
- * What a run borrows and must end by its outcome: a database transaction, a lock, a temporary folder. Opened when the
- * handler asks for it first (`await task.resource(database)`), committed when the handler has returned, rolled back when
- * it threw, closed either way. All of that happens before the result is stored, and a failing commit fails the task.
+ * Per-run resources whose cleanup depends on the outcome, such as a database transaction, a lock or a temporary
+ * directory. A resource is opened on the first `await task.resource(database)`. Cleanup happens before the result is
+ * stored, and a failed commit fails the task.
  *
- *   returned -> commit each, in the order they were opened -> close, last opened first
- *   threw, retry, Ignore, Reject, or ended from outside (revoked, hard time limit) -> roll back, last first -> close
+ * - If the handler returns, the resources are committed in the order they were opened, then closed in reverse order.
+ * - If it throws (including Retry, Ignore and Reject) or is terminated (revoke, hard time limit), they are rolled back
+ *   in reverse order, then closed.
  */
 import { IllegalStateError } from '../../errors.ts';
 
-/** One kind of resource; the object itself is the key under which a run finds it. `Task` is the running task. */
+/** Defines a resource. A run opens each definition object at most once. `Task` is the type of the running task. */
 export interface Resource<Handle, Task = unknown> {
-  /** For error messages. */
+  /** The name used in error messages. */
   readonly name?: string;
   readonly open: (task: Task) => Handle | PromiseLike<Handle>;
-  /** The handler has returned, its result can be stored. */
+  /** Called after the handler has returned a serializable result. */
   readonly commit?: (handle: Handle, task: Task) => unknown;
-  /** The run did not succeed; `error` says why. */
+  /** Called if the run did not succeed. `error` is the reason. */
   readonly rollback?: (handle: Handle, error: unknown, task: Task) => unknown;
-  /** Always, after the one or the other. */
+  /** Always called last, after the commit or rollback. */
   readonly close?: (handle: Handle, task: Task) => unknown;
 }
 
@@ -27,7 +28,7 @@ interface Opened {
   isCommitted: boolean;
 }
 
-/** Told of what went wrong in a rollback or close: the run's own outcome stands, the trouble must not stay unseen. */
+/** Reports a failed rollback or close. Such an error does not change the run's outcome, but must be logged. */
 export type ReportTrouble = (message: string, error: unknown) => void;
 
 export class RunResources<Task> {
@@ -35,7 +36,7 @@ export class RunResources<Task> {
   readonly #report: ReportTrouble;
   readonly #pending = new Map<object, Promise<unknown>>();
   readonly #opened: Opened[] = [];
-  /** The first of commit and rollback; the other comes too late then. */
+  /** The commit or rollback that started first. A later call to either one has no effect. */
   #ending: Promise<void> | undefined;
 
   constructor(task: Task, report: ReportTrouble) {
@@ -43,7 +44,7 @@ export class RunResources<Task> {
     this.#report = report;
   }
 
-  /** The run's handle of a resource, opened with the first call. A failing `open` may be tried again. */
+  /** Returns the resource's handle, opening it on the first call. If `open` fails, the next call tries again. */
   get<Handle>(resource: Resource<Handle, Task>): Promise<Handle> {
     const known = this.#pending.get(resource);
     if (known !== undefined) return known as Promise<Handle>;
@@ -53,16 +54,16 @@ export class RunResources<Task> {
     return opening;
   }
 
-  /** Rejects with the error of the first commit that failed; what is not committed then is rolled back. */
+  /** Commits all resources. If a commit fails, it rolls back the uncommitted ones and rejects with that error. */
   commit(): Promise<void> {
     this.#ending ??= this.#commitAll();
     return this.#ending;
   }
 
-  /** Never rejects because of the resources: the run has its outcome already. */
+  /** Rolls back and closes all resources. Never rejects, because the run's outcome is already decided. */
   rollback(error: unknown): Promise<void> {
     this.#ending ??= this.#giveBack(error);
-    // A commit that failed has rolled back, and has told its error to whoever asked for it.
+    // If an earlier commit failed, it has already rolled back and rejected its own caller.
     return this.#ending.catch(() => undefined);
   }
 
@@ -96,7 +97,7 @@ export class RunResources<Task> {
     await this.#closeAll();
   }
 
-  /** Waits for what is being opened, though the handler did not: it must be closed too. */
+  /** Waits for resources that are still opening because the handler did not await them. They must be closed too. */
   async #opening(): Promise<void> {
     await Promise.allSettled(this.#pending.values());
   }
@@ -123,7 +124,7 @@ export class RunResources<Task> {
   }
 }
 
-/** Gives a resource its types: `const database = defineResource({ open: () => pool.connect(), ... })`. */
+/** Defines a resource with inferred types: `const database = defineResource({ open: () => pool.connect(), ... })`. */
 export function defineResource<Handle, Task = unknown>(resource: Resource<Handle, Task>): Resource<Handle, Task> {
   return resource;
 }

@@ -1,8 +1,8 @@
-/** What a run leaves for its hooks and instruments, in the process where it ran. */
+/** Per-run state for hooks and tracing instruments, kept in the process that ran the task. */
 import { AsyncResource } from 'node:async_hooks';
 import type { TaskContext } from './context.ts';
 
-/** What a run, and then its hooks, threw: the errors themselves, which do not leave the process they were thrown in. */
+/** The last error thrown by each run or its hooks. These original error objects never leave this process. */
 const thrownIn = new WeakMap<TaskContext, unknown>();
 
 /** The innermost async context of runs that have middleware or instruments. */
@@ -16,14 +16,14 @@ export function lastThrown(context: TaskContext): unknown {
   return thrownIn.get(context);
 }
 
-/** Calls `work`, and remembers the present async context for the hooks that follow the run. */
+/** Calls `work` and saves the current async context for the hooks that follow the run. */
 export function keepScope<Result>(context: TaskContext, work: () => Result): Result {
   const scope = new AsyncResource('CeleriacRun');
   scopes.set(context, scope);
   return scope.runInAsyncScope(work);
 }
 
-/** Calls `work` in the async context that `keepScope` remembered last, if there is one. */
+/** Calls `work` in the async context that was last saved for this run, if there is one. */
 export function inKeptScope<Result>(context: TaskContext, work: () => Result): Result {
   const scope = scopes.get(context);
   return scope === undefined ? work() : scope.runInAsyncScope(work);

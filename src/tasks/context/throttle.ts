@@ -1,6 +1,7 @@
 /**
- * A rate that all who share a key keep together, whichever worker they run on: for services that count calls by account
- * or model. Counterpart: what Python applications do before they call an LLM; `rateLimit` of a task counts runs, by worker.
+ * Implements `task.throttle()`, a rate limit per key that all workers share, for services that limit calls by account
+ * or model. In contrast, a task's `rateLimit` counts runs per worker. Counterpart: the throttling that Python
+ * applications do before calling an LLM.
  */
 import type { KeyValue } from '../../backend/key-value.ts';
 import type { JobKeys } from '../../jobs/keys.ts';
@@ -9,21 +10,21 @@ import { sleep } from '../../util/async/sleep.ts';
 import { readRate, wrongRate } from './rate.ts';
 
 export interface ThrottleOptions {
-  /** Turns that may be taken at once after a time without any; the rest come evenly. @defaultValue 1 */
+  /** Number of calls allowed at once after an idle period. Further calls are evenly spaced. @defaultValue 1 */
   readonly burst?: number;
-  /** Seconds to wait at most; TimeoutError after that. @defaultValue as long as it takes */
+  /** Maximum wait in seconds. A longer wait throws TimeoutError. @defaultValue no limit */
   readonly maxWait?: number;
 }
 
-/** `'60/m'`, `'10/s'`, `'1000/h'`; a number is a second's. */
+/** Parses a rate such as `'60/m'`, `'10/s'` or `'1000/h'`. A plain number means calls per second. */
 export function parseTurns(rate: string | number): { readonly limit: number; readonly perSeconds: number } {
   const { count: limit, seconds: perSeconds } = readRate(rate) ?? { count: 0, seconds: 1 };
   if (limit === 0) throw new TypeError(`the rate ${wrongRate(rate)}`);
-  // Less than one a second is one in so many seconds.
+  // Express a fractional rate as one call per longer period: `0.5/s` becomes one call per 2 seconds.
   return limit < 1 ? { limit: 1, perSeconds: perSeconds / limit } : { limit, perSeconds };
 }
 
-/** Settles when it is this run's turn. Rejects when the run is to end, or the wait would be too long. */
+/** Resolves when the rate limit allows a call. Rejects if the run is aborted or the wait would exceed `maxWait`. */
 export async function takeTurn(
   values: KeyValue,
   keys: JobKeys,

@@ -1,4 +1,4 @@
-/** What options are called in BullMQ, from which many come, and what to write here; for errors. */
+/** Maps BullMQ option names to their celeriac equivalents, for hints in error messages. */
 const OF_CALLS: Readonly<Record<string, string>> = {
   attempts: "the task's option maxRetries",
   backoff: "the task's option retryBackoff",
@@ -18,7 +18,7 @@ const OF_TASKS: Readonly<Record<string, string>> = {
   timeout: 'timeLimit, in seconds',
 };
 
-/** ` (write countdown, in seconds)`, or nothing. */
+/** Returns a hint for a BullMQ option, such as ` (write countdown, in seconds)`, or an empty string. */
 export function nameHere(option: string, where: 'call' | 'task'): string {
   const names = where === 'call' ? OF_CALLS : OF_TASKS;
   return Object.hasOwn(names, option) ? ` (write ${names[option]})` : '';

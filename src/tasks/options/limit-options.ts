@@ -1,7 +1,7 @@
 /**
- * The option `limits` of a task, and what a queue's setting has of it: how many of its tasks run at once, and how often one
- * starts, counted over all workers; with `by`, for each key that is read from the arguments. `rateLimit` is another thing:
- * Celery's, which each worker counts for itself.
+ * The `limits` option of a task or queue, which limits concurrency and start rate across all workers. With `by`, each
+ * key read from the arguments has its own limit. This differs from Celery's `rateLimit`, which each worker enforces
+ * separately.
  */
 import { ConfigError } from '../../errors.ts';
 import type { Allowance } from '../../limits/limit-config.ts';
@@ -11,31 +11,44 @@ import { isKeyNames, type KeyNames } from '../arguments/argument-key.ts';
 import { readRate, wrongRate } from '../context/rate.ts';
 
 export interface LimitOptions {
-  /** Starts, evenly spread: `'10/s'`, `'100/m'`, `'1000/h'`, or a number a second. @defaultValue any */
+  /**
+   * Maximum start rate, evenly spaced: `'10/s'`, `'100/m'`, `'1000/h'`, or a number per second. @defaultValue no limit
+   */
   readonly rate?: string | number;
-  /** Runs at once. @defaultValue any */
+  /** Maximum number of tasks that run at the same time. @defaultValue no limit */
   readonly concurrency?: number;
-  /** The argument whose values are limited each for itself: a name, a path such as `order.customer_id`, or several. @defaultValue all together */
+  /**
+   * Applies the limit separately to each value of this argument. Accepts a name, a path such as `order.customer_id`, or
+   * a list of them. @defaultValue one limit for all calls
+   */
   readonly by?: KeyNames;
-  /** Tasks with limits of one name share them. @defaultValue the task's name */
+  /** The name of the limit. Tasks that use the same name share one limit. @defaultValue the task's name */
   readonly name?: string;
-  /** A task keeps its key's place while it waits for a retry, so later tasks of that key do not overtake it. Needs `concurrency`. @defaultValue false */
+  /**
+   * If true, a task retains its concurrency permit while it waits for a retry, so later tasks with the same key cannot
+   * overtake it. Requires `concurrency`. @defaultValue false
+   */
   readonly keepOrder?: boolean;
-  /** What becomes of a message whose arguments have no such key: it runs without the limit, or fails. @defaultValue 'run' */
+  /**
+   * What to do if no key can be read from a task's arguments: run it without the limit, or fail it. @defaultValue 'run'
+   */
   readonly onBadKey?: 'run' | 'fail';
 }
 
-/** What the setting `celeriac_queue_limits` says of a queue. */
+/** The options of one queue in the `celeriac_queue_limits` setting. */
 export interface QueueLimitOptions extends Omit<LimitOptions, 'name'> {
-  /** The argument whose values take turns. @defaultValue first come, first served */
+  /** Schedules tasks round-robin across the values of this argument. @defaultValue first come, first served */
   readonly fairBy?: KeyNames;
 }
 
 const OPTIONS = ['rate', 'concurrency', 'by', 'name', 'keepOrder', 'onBadKey'];
-/** Workers look at lines every 10 ms at most, and several may start at each look. Seconds. */
+/**
+ * Minimum timing tolerance of a rate limit, in seconds. Workers poll wait lists at most every 10 ms, so one poll must
+ * be able to start several tasks.
+ */
 const LEAST_TOLERANCE = 0.02;
 
-/** @param where - what they stand in, for errors: `task "tasks.export": limits`. @throws ConfigError */
+/** @param where - the prefix for error messages, such as `task "tasks.export": limits`. @throws ConfigError */
 export function checkLimits(where: string, limits: unknown): asserts limits is LimitOptions {
   checkOptions(where, limits, OPTIONS);
   if (limits['rate'] === undefined && limits['concurrency'] === undefined)
@@ -96,7 +109,7 @@ function notNames(where: string): ConfigError {
   );
 }
 
-/** @throws ConfigError when one of them is no limit, 0 among them. */
+/** Converts `rate` and `concurrency` to a limit config. @throws ConfigError if either is invalid or 0. */
 export function allowanceOf(
   where: string,
   { rate, concurrency }: { rate?: unknown; concurrency?: unknown },
@@ -111,7 +124,7 @@ export function allowanceOf(
   };
 }
 
-/** As a limit's name stands before a key: a colon ends it. */
+/** Escapes a limit's name for use in `name:key`, where the first colon is the separator. */
 export function limitName(name: string): string {
   return /[%:]/u.test(name) ? name.replace(/[%:]/gu, encodeURIComponent) : name;
 }

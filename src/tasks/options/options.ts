@@ -1,7 +1,9 @@
 /**
- * Task options: Celery's task attributes in camelCase, checked when the task is registered. Counterpart: the class
- * attributes of celery/app/task.py (5.6.3). Options that Celery reads from the app's settings stay undefined here when
- * a task does not set them (`from_config` there): the worker and the client fall back to the setting.
+ * Task options are Celery's task attributes in camelCase. They are validated when the task is registered.
+ * Counterpart: the class attributes of celery/app/task.py (5.6.3).
+ *
+ * An option whose default is an app setting (Celery's `from_config`) stays undefined if the task does not set it. The
+ * worker and the client then fall back to the setting.
  */
 import { ConfigError } from '../../errors.ts';
 import { nearestName } from '../../util/values/nearest.ts';
@@ -19,62 +21,67 @@ import { isStandardSchema, type StandardSchema } from '../arguments/standard-sch
 import { checkUnique, type UniqueOptions } from './unique-options.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
-/** Called around a task's run with its context; a hook may be asynchronous. */
+/** Lifecycle hooks of a task. Each receives the running task and may be async. */
 export interface TaskHooks<Context = TaskContext> {
   /** Called before the handler. */
   readonly beforeStart?: (task: Context) => unknown;
   /** Called after the task succeeded. */
   readonly onSuccess?: (task: Context, result: unknown) => unknown;
-  /** Called after the task failed for good, not before a retry. */
+  /** Called after the task has failed permanently. Not called before a retry. */
   readonly onFailure?: (task: Context, error: unknown) => unknown;
   /** Called when the task will run again, with the error that caused it (or the Retry itself). */
   readonly onRetry?: (task: Context, error: unknown) => unknown;
   /** Called last, with the state and the result or error. */
   readonly afterReturn?: (task: Context, state: string, result: unknown) => unknown;
-  /** Called before a replacement for the task is sent, with its signature. */
+  /** Called with the replacement's signature before `task.replace()` sends it. */
   readonly onReplace?: (task: Context, signature: unknown) => unknown;
 }
 
-/** Options of a task. Those whose default is a setting take the app's value when they are left out. */
+/** Options of a task. An omitted option whose default is a setting uses the app's value. */
 export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
-  /** The first parameter of the handler is the running task. @defaultValue false */
+  /** If true, the handler receives the running task as its first parameter. @defaultValue false */
   readonly bind?: boolean;
   /**
-   * A zod object or another Standard Schema. The handler gets the one object that the schema makes of the arguments.
+   * A zod object or another Standard Schema that validates the arguments. The handler receives the parsed result as one
+   * object.
    * @defaultValue none
    */
   readonly args?: StandardSchema;
   /**
-   * Names of the handler's parameters, without the running task. Needed only if celeriac cannot read them from the
-   * source: for minified or bound functions. `'x'` is required unless the handler gives it a default, `'x?'` is
-   * optional, `'*rest'` takes the remaining positional arguments, and `'**options'` at the end the remaining keyword
-   * arguments as an object. With a schema: the names of positional arguments.
+   * The names of the handler's parameters, excluding the running task. Needed only if celeriac cannot read them from
+   * the source, as with minified or bound functions. With a schema, these name the positional arguments.
+   * - `'x'` is required, unless the handler has a default for it.
+   * - `'x?'` is optional.
+   * - `'*rest'` receives the remaining positional arguments.
+   * - `'**options'` must be last and receives the remaining keyword arguments as an object.
    * @defaultValue read from the handler's source
    */
   readonly params?: readonly string[];
   /**
-   * A function `(task, next) => ...` around each run, or a list of them, inside those of `app.use` (write/middleware.md).
+   * One or more functions `(task, next) => ...` that wrap each run. They run inside the middleware of `app.use`
+   * (write/middleware.md).
    * @defaultValue none
    */
   readonly middleware?: Middleware<Context> | readonly Middleware<Context>[];
-  /** The client checks the arguments before it sends them. The worker always checks them. @defaultValue true */
+  /** Whether the client checks the arguments before sending. The worker always checks them. @defaultValue true */
   readonly typing?: boolean;
-  /** How many retries before the task fails; null: no limit. @defaultValue 3 */
+  /** Maximum number of retries before the task fails, or null for no limit. @defaultValue 3 */
   readonly maxRetries?: number | null;
-  /** Seconds before a retry without its own delay. @defaultValue 180 */
+  /** Delay in seconds for a retry that specifies no `countdown` or `eta`. @defaultValue 180 */
   readonly defaultRetryDelay?: number;
   /** Retry the task automatically after these errors. @defaultValue [] */
   readonly autoretryFor?: readonly ErrorKind[];
-  /** Exceptions to autoretryFor. @defaultValue [] */
+  /** Errors that are not retried automatically, even if they match `autoretryFor`. @defaultValue [] */
   readonly dontAutoretryFor?: readonly ErrorKind[];
   /**
-   * Double the delay of automatic retries each time. true starts with 1 second, a number with that many.
+   * Enables exponential backoff for automatic retries. `true` starts at 1 second, and a number sets the first delay in
+   * seconds.
    * @defaultValue false
    */
   readonly retryBackoff?: boolean | number;
-  /** Longest delay of automatic retries, in seconds. @defaultValue 600 */
+  /** Maximum backoff delay of automatic retries, in seconds. @defaultValue 600 */
   readonly retryBackoffMax?: number;
-  /** Use a random delay between 0 and the computed one. @defaultValue true */
+  /** Randomize each backoff delay between 0 and its computed value. @defaultValue true */
   readonly retryJitter?: boolean;
   /**
    * Acknowledge the task after its run, not before. If its worker dies, the task runs again.
@@ -82,12 +89,12 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
    */
   readonly acksLate?: boolean;
   /**
-   * With acksLate: also acknowledge a task that failed or reached its time limit.
+   * With `acksLate`, also acknowledge a task that failed or exceeded its time limit.
    * @defaultValue setting task_acks_on_failure_or_timeout
    */
   readonly acksOnFailureOrTimeout?: boolean;
   /**
-   * With acksLate: if the process of the task dies, put the task back into its queue.
+   * With `acksLate`, requeue the task if its process dies.
    * @defaultValue setting task_reject_on_worker_lost
    */
   readonly rejectOnWorkerLost?: boolean;
@@ -97,18 +104,20 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
    */
   readonly retryOnWorkerLost?: boolean;
   /**
-   * Keep tasks that failed for good as dead letters under this name, so that they can run again; null: do not keep
-   * them. @defaultValue setting task_dead_letter_queue
+   * The dead letter queue that keeps permanently failed tasks, so that you can run them again. With null, they are not
+   * kept.
+   * @defaultValue setting task_dead_letter_queue
    */
   readonly deadLetterQueue?: string | null;
-  /** Store no state and no result. @defaultValue setting task_ignore_result */
+  /** Do not store the task's state or result. @defaultValue setting task_ignore_result */
   readonly ignoreResult?: boolean;
-  /** With ignoreResult: store errors anyway. @defaultValue setting task_store_errors_even_if_ignored */
+  /** Store errors even if `ignoreResult` is set. @defaultValue setting task_store_errors_even_if_ignored */
   readonly storeErrorsEvenIfIgnored?: boolean;
   /** Store the state STARTED when a run begins. @defaultValue setting task_track_started */
   readonly trackStarted?: boolean;
   /**
-   * The task fails after this many seconds. If it has a process or thread of its own, that is ended. @defaultValue setting task_time_limit
+   * Hard time limit in seconds, after which the task fails. If the task has its own process or thread, that is killed.
+   * @defaultValue setting task_time_limit
    */
   readonly timeLimit?: number;
   /**
@@ -117,84 +126,85 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
    */
   readonly softTimeLimit?: number;
   /**
-   * How much memory a run may use: `{ memory: 512 }` in MiB, or `{ memory: '512MB' }`. If it uses more, its process or
-   * thread is ended, and the task fails with MemoryError. @defaultValue none
+   * Maximum memory of a run: `{ memory: 512 }` in MiB, or `{ memory: '512MB' }`. If a run exceeds it, its process or
+   * thread is killed and the task fails with MemoryError. @defaultValue none
    */
   readonly resourceLimits?: ResourceLimits;
   /**
-   * How often each worker starts the task: a number a second, or `'10/s'`, `'10/m'`, `'10/h'`; 0 or null: no limit.
+   * Maximum start rate per worker: a number per second, or `'10/s'`, `'10/m'` or `'10/h'`. 0 or null means no limit.
    * @defaultValue setting task_default_rate_limit
    */
   readonly rateLimit?: number | string | null;
   /**
-   * How many run at once, and how often one starts, on all workers together (write/limits.md): `{ concurrency: 5, rate:
-   * '100/m', by: 'tenant_id' }`. With `by` there is a separate limit for each value of an argument. @defaultValue none
+   * Concurrency and rate limits across all workers (write/limits.md): `{ concurrency: 5, rate: '100/m', by: 'tenant_id'
+   * }`. With `by`, each value of that argument has its own limit. @defaultValue none
    */
   readonly limits?: LimitOptions;
   /**
-   * Only one task with the same key waits or runs at a time, on all workers together (write/unique.md): `{ by: 'order_id',
-   * until: 'done', onDuplicate: 'skip' }`. @defaultValue none
+   * Allows only one waiting or running task per key across all workers (write/unique.md): `{ by: 'order_id', until:
+   * 'done', onDuplicate: 'skip' }`. @defaultValue none
    */
   readonly unique?: UniqueOptions;
   /**
-   * Free the lock that Python callers take with celery-once or celery-singleton (start/adopt.md): `{ library: 'celery-once' }`.
+   * Releases the lock that Python callers acquire with celery-once or celery-singleton (start/adopt.md): `{ library:
+   * 'celery-once' }`.
    * @defaultValue setting celeriac_python_tasks
    */
   readonly pythonLock?: PythonLock;
-  /** Do not run the task after this many seconds, or this moment. @defaultValue none */
+  /** Discard the task if it has not started within this many seconds or by this date. @defaultValue none */
   readonly expires?: number | Date;
   /**
-   * Priority of its messages, 0 to 255. On Redis 0 to 9 have an effect, and 0 is served first.
+   * Message priority from 0 to 255. On Redis, only 0 to 9 have an effect, and 0 is the highest priority.
    * @defaultValue setting task_default_priority
    */
   readonly priority?: number;
-  /** Queue of the task. @defaultValue setting task_default_queue, after the routes */
+  /** The queue that the task is sent to. @defaultValue a matching route, or else setting task_default_queue */
   readonly queue?: string;
-  /** Exchange of its messages, together with `routingKey`. @defaultValue the queue's */
+  /** The exchange that the task is sent to, used together with `routingKey`. @defaultValue the queue's exchange */
   readonly exchange?: string;
-  /** Routing key of its messages. @defaultValue the queue's */
+  /** The routing key of the task's messages. @defaultValue the queue's routing key */
   readonly routingKey?: string;
-  /** Serializer of its messages, such as `'json'`. @defaultValue setting task_serializer */
+  /** The serializer for the task's messages, such as `'json'`. @defaultValue setting task_serializer */
   readonly serializer?: string;
-  /** Compression of its messages, such as `'gzip'`. @defaultValue setting task_compression */
+  /** The compression for the task's messages, such as `'gzip'`. @defaultValue setting task_compression */
   readonly compression?: string;
-  /** Serializer of its results. @defaultValue setting result_serializer */
+  /** The serializer for the task's results. @defaultValue setting result_serializer */
   readonly resultSerializer?: string;
-  /** How many characters of the result logs and monitors show. @defaultValue 1024 */
+  /** Maximum number of characters of the result shown in logs and monitors. @defaultValue 1024 */
   readonly resultreprMaxsize?: number;
-  /** Store the ids of the tasks that a run sends with its result, as its children. @defaultValue true */
+  /** Record the tasks that this task sends as the children of its result. @defaultValue true */
   readonly trail?: boolean;
-  /** Send events of its runs to monitors, if the worker sends task events. @defaultValue true */
+  /** Send monitoring events for this task, if the worker has task events enabled. @defaultValue true */
   readonly sendEvents?: boolean;
-  /** Expected errors: stored as failures, but logged without alarm. @defaultValue [] */
+  /** Expected errors. They are stored as failures but are not logged as errors. @defaultValue [] */
   readonly throws?: readonly ErrorKind[];
   /**
-   * Each run is a job, also one that was sent as a task: it is in lists, can be paused before it starts, and
-   * acknowledges late unless `acksLate` is false. A job that a manager created is a job without this option too.
+   * Treat every run as a job, even if it was sent as a plain task. A job appears in job lists, can be paused before it
+   * starts, and is acknowledged late unless `acksLate` is false. Jobs created by a job manager do not need this option.
    * @defaultValue false
    */
   readonly job?: boolean;
   /**
-   * A job can pause at each call of `task.progress` and `updateProgress`. Use it for loops without pause points.
-   * Report only work that is done. @defaultValue false
+   * Allow the job to pause at each call of `task.progress` or `updateProgress`. Use it for loops without pause points,
+   * and report only completed work. @defaultValue false
    */
   readonly pauseOnProgress?: boolean;
   /**
-   * Keep results under a key made from the arguments: `{ key: 'name:{argument}', ttl: seconds }`. A later run with the same
-   * key returns the stored result.
+   * Cache results under a key built from the arguments: `{ key: 'name:{argument}', ttl: seconds }`. A later run with
+   * the same key returns the cached result.
    * @defaultValue none
    */
   readonly cache?: CacheOptions;
   /**
-   * After several failures in a row, fail all runs immediately for a while: `{ failures, resetAfter, errors }`; true: with
-   * defaults. @defaultValue none
+   * After several consecutive failures, fail all runs immediately for a while. Pass `{ failures, resetAfter, errors }`,
+   * or `true` for the defaults. @defaultValue none
    */
   readonly circuitBreaker?: true | CircuitBreakerOptions;
-  /** How many seconds its results are kept; 0 or null: forever. @defaultValue setting result_expires */
+  /** How long results are kept, in seconds. 0 or null keeps them forever. @defaultValue setting result_expires */
   readonly resultExpires?: number | null;
 }
 
-/** Options with a value of their own whatever the settings say. */
+/** Options that have a fixed default instead of falling back to a setting. */
 type WithDefaults = Required<
   Pick<
     TaskOptions,
@@ -211,7 +221,9 @@ type WithDefaults = Required<
   >
 >;
 
-/** Checked and frozen options: Celery's own defaults filled in, undefined where the app's setting decides. */
+/**
+ * Validated, frozen options with Celery's defaults filled in. Options that fall back to an app setting stay undefined.
+ */
 export type ResolvedTaskOptions = WithDefaults & Omit<TaskOptions, keyof WithDefaults>;
 
 const defaults: WithDefaults = {
@@ -227,11 +239,11 @@ const defaults: WithDefaults = {
   throws: [],
 };
 
-/** What a value must be, in words, and the test of it. */
+/** A validator for an option's value, with a description of the expected value for error messages. */
 interface Kind {
   readonly expected: string;
   readonly fits: (value: unknown) => boolean;
-  /** Put behind the error. */
+  /** Returns a hint to append to the error message. */
   readonly adviceOn?: (value: unknown) => string;
 }
 
@@ -249,7 +261,7 @@ const errors: Kind = {
   fits: listOf((value) => typeof value === 'function' || name.fits(value)),
 };
 
-/** One row for each option, so that none is unchecked; the compiler holds it against TaskOptions. */
+/** The validator of each option. The `Record` type makes the compiler require one for every key of TaskOptions. */
 const kinds: Readonly<Record<keyof TaskOptions, Kind>> = {
   bind: flag,
   args: { expected: 'a zod object (3.24 or later) or any other Standard Schema', fits: isStandardSchema },
@@ -280,7 +292,7 @@ const kinds: Readonly<Record<keyof TaskOptions, Kind>> = {
   ignoreResult: flag,
   storeErrorsEvenIfIgnored: flag,
   trackStarted: flag,
-  // That the soft limit lies below the hard one is checked when a message is sent, as in Celery.
+  // As in Celery, the soft limit is compared with the hard limit only when a message is sent.
   timeLimit: limit,
   softTimeLimit: limit,
   resourceLimits: {
@@ -336,7 +348,7 @@ const kinds: Readonly<Record<keyof TaskOptions, Kind>> = {
 };
 
 /**
- * Checks a task's options and fills in Celery's defaults. An option that is undefined counts as left out.
+ * Validates a task's options and fills in Celery's defaults. An undefined option counts as omitted.
  *
  * @throws ConfigError naming the task and the option.
  */

@@ -1,4 +1,7 @@
-/** The option `pythonLock`, and the Redis key of the lock as celery-once 3.0.1 and celery-singleton 0.3.1 make it. */
+/**
+ * Defines the `pythonLock` option and computes the lock's Redis key in the same way as celery-once 3.0.1 and
+ * celery-singleton 0.3.1.
+ */
 import { createHash } from 'node:crypto';
 import { types } from 'node:util';
 import { dumps, loads } from '../../protocol/serializers/json.ts';
@@ -7,16 +10,19 @@ import { dateIsoformat, Decimal, PlainDate, PlainTime, Uuid } from '../../protoc
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { Args, Kwargs } from '../arguments/binding.ts';
 
-/** A lock that Python callers take when they send the task. */
+/** A lock that Python callers acquire when they send the task. */
 export interface PythonLock {
   readonly library: 'celery-once' | 'celery-singleton';
-  /** The parameters of the Python function: `['order_id', '*args', '**kwargs']`. @defaultValue the handler's, in snake_case */
+  /**
+   * The parameters of the Python function, such as `['order_id', '*args', '**kwargs']`. @defaultValue the handler's
+   * parameters in snake_case
+   */
   readonly params?: readonly string[];
-  /** The parameters that the key is made of: `once={"keys": [...]}` or `unique_on`. @defaultValue all arguments */
+  /** The parameters that form the lock key, as in `once={"keys": [...]}` or `unique_on`. @defaultValue all arguments */
   readonly keys?: readonly string[];
-  /** celery-once: free the lock when the run starts. @defaultValue false */
+  /** Release the lock when the run starts. Applies only to celery-once. @defaultValue false */
   readonly unlockBeforeRun?: boolean;
-  /** celery-singleton: `singleton_key_prefix`. @defaultValue 'SINGLETONLOCK_' */
+  /** The value of celery-singleton's `singleton_key_prefix`. @defaultValue 'SINGLETONLOCK_' */
   readonly keyPrefix?: string;
 }
 
@@ -43,7 +49,10 @@ export interface LockedCall {
   readonly kwargs: Kwargs;
 }
 
-/** Null if the call lacks an argument of the key. Python's callers then fail before they take a lock. */
+/**
+ * Returns the lock's Redis key, or null if the call lacks one of the key's arguments. A Python caller would then have
+ * failed before locking.
+ */
 export function pythonLockKey(lock: PythonLock, params: readonly string[], call: LockedCall): string | null {
   const { library, keys, keyPrefix = 'SINGLETONLOCK_' } = lock;
   const named = bind(params, call);
@@ -62,10 +71,13 @@ export function pythonLockKey(lock: PythonLock, params: readonly string[], call:
   );
 }
 
-/** Keys tell 1.0 from 1, and JavaScript does not. Such a float is read as an object with this one field. */
+/**
+ * Python's lock keys distinguish 1.0 from 1, but JavaScript numbers do not. Such floats are therefore parsed as objects
+ * with this single field.
+ */
 const WHOLE_FLOAT = '\0float';
 
-/** Reads the JSON of a message's body for {@link pythonLockKey}. */
+/** Parses a JSON message body for {@link pythonLockKey}, preserving floats such as 1.0. */
 export function loadsWithFloats(json: string): unknown {
   const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/gu;
   return loads(
@@ -87,7 +99,10 @@ class Collected {
   }
 }
 
-/** Python: `inspect.signature(...).bind(...).arguments`, which has no defaults and no empty `*args` or `**kwargs`. */
+/**
+ * Maps arguments to parameter names like Python's `inspect.signature(...).bind(...).arguments`, which omits defaults
+ * and empty `*args` or `**kwargs`.
+ */
 function bind(params: readonly string[], { args, kwargs }: LockedCall): Map<string, unknown> {
   const named = new Map<string, unknown>();
   const [positions, keywords] = [[...args], new Map(Object.entries(kwargs))];
@@ -108,7 +123,7 @@ function bind(params: readonly string[], { args, kwargs }: LockedCall): Map<stri
 const isMapping = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && isDict(value) && floatText(value) === undefined;
 
-/** Python sorts texts by code points, which is the order of their UTF-8. */
+/** Sorts entries by key as Python does. Strings are ordered by code point, which matches their UTF-8 byte order. */
 function sortedEntries(dict: object): [unknown, unknown][] {
   return dictEntries(dict).toSorted(([a], [b]) =>
     typeof a === 'string' && typeof b === 'string'
@@ -117,7 +132,7 @@ function sortedEntries(dict: object): [unknown, unknown][] {
   );
 }
 
-/** Python: `json.dumps(value, sort_keys=True)`. */
+/** Equivalent to Python's `json.dumps(value, sort_keys=True)`. */
 function sortedJson(value: unknown): string {
   if (value instanceof Collected) return sortedJson(value.items);
   if (Array.isArray(value)) return `[${value.map(sortedJson).join(', ')}]`;
@@ -127,7 +142,7 @@ function sortedJson(value: unknown): string {
     .join(', ')}}`;
 }
 
-/** celery-once: `str(force_string(value))`. */
+/** Equivalent to celery-once's `str(force_string(value))`. */
 function onceText(value: unknown): string {
   const forced = withDictsAsText(value);
   if (types.isDate(forced)) return dateIsoformat(forced, ' ') ?? '';
@@ -135,7 +150,9 @@ function onceText(value: unknown): string {
   return typeof forced === 'string' || hasOwnText ? String(forced) : repr(forced);
 }
 
-/** celery-once: `force_string`. A dict becomes the text of its sorted entries, also inside another dict or a list. */
+/**
+ * Equivalent to celery-once's `force_string`: each dict, including nested ones, becomes a string of its sorted entries.
+ */
 function withDictsAsText(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withDictsAsText);
   return isMapping(value) ? dictRepr(sortedEntries(value).map(([key, item]) => [key, withDictsAsText(item)])) : value;

@@ -1,19 +1,19 @@
-/** The option `resourceLimits`: how much a run may take; pools prefork and threads hold it to that. */
+/** The `resourceLimits` option, which limits the resources of a run. The prefork and threads pools enforce it. */
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
 export interface ResourceLimits {
   /**
-   * Memory: a number of MiB, or a text such as `'512MB'`, `'2GiB'`. In pool prefork what its process takes (resident, some
-   * 70 MiB before it does anything), in threads the thread's heap.
+   * Maximum memory, as a number of MiB or a string such as `'512MB'` or `'2GiB'`. The prefork pool limits the resident
+   * memory of the process, which is about 70 MiB when idle. The threads pool limits the thread's heap.
    */
   readonly memory?: number | string;
 }
 
 const UNITS: Readonly<Record<string, number>> = { k: 1 / 1024, m: 1, g: 1024 };
-/** A terabyte: who writes more means bytes. */
+/** Maximum accepted limit (1 TiB). A larger number was probably given in bytes by mistake. */
 const MOST_MEBIBYTES = 1024 * 1024;
 
-/** MiB; null for what is none. */
+/** Parses a memory limit to MiB. Returns null if it is invalid. */
 export function parseMemory(memory: unknown): number | null {
   const [, digits, unit = 'm'] =
     typeof memory === 'string' ? (/^(\d+(?:\.\d+)?) *(?:([kmg])(?:i?b)?)?$/iu.exec(memory.trim()) ?? []) : [];
@@ -21,7 +21,7 @@ export function parseMemory(memory: unknown): number | null {
   return mebibytes >= 1 && mebibytes <= MOST_MEBIBYTES ? mebibytes : null;
 }
 
-/** Whether a value may stand for the option. */
+/** Returns true if the value is a valid `resourceLimits` option. */
 export function isResourceLimits(value: unknown): value is ResourceLimits {
   if (!isObjectNotArray(value)) return false;
   return Object.entries(value).every(

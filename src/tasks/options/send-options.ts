@@ -1,85 +1,89 @@
 /**
- * How a task is sent: Celery's `apply_async` options in camelCase, and under Celery's own names as they stand in a
- * signature's `options`. Counterpart: the parameters of Celery.send_task, celery/app/base.py, 5.6.3.
+ * Options for sending a task: Celery's `apply_async` options in camelCase, and their conversion to and from the
+ * snake_case names in a signature's `options`. Counterpart: the parameters of Celery.send_task, celery/app/base.py,
+ * 5.6.3.
  */
 import { setOwn } from '../../protocol/values/own-property.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
 import { nameHere } from './bullmq-names.ts';
 
-/** Options of a call. Left out: what the task, then the app's settings say. */
+/** Options for sending a task. An omitted option falls back to the task's options and then to the app's settings. */
 export interface SendOptions {
   readonly args?: readonly unknown[];
   readonly kwargs?: Readonly<Record<string, unknown>>;
-  /** Seconds until it may start. */
+  /** Delay in seconds before the task may start. */
   readonly countdown?: number;
-  /** The moment it may start. */
+  /** The earliest time at which the task may start. */
   readonly eta?: Date | string;
   /**
-   * Of the calls under one key only the last runs, `wait` seconds after it was made, and at most `maxWait` seconds after the
-   * first. All have one id.
+   * Debounces calls with the same key: only the last one runs, `wait` seconds after it was made but at most `maxWait`
+   * seconds after the first call. All these calls share one task id.
    */
   readonly debounce?: {
     readonly key: string | number;
     readonly wait: number;
     readonly maxWait?: number;
   };
-  /** Seconds, or the moment, after which it must not start any more. */
+  /** Discard the task if it has not started within this many seconds or by this time. */
   readonly expires?: number | Date | string | null;
-  /** A queue of `task_queues`, or any name where missing queues may be made. */
+  /** The target queue. It must be in `task_queues`, unless missing queues are created automatically. */
   readonly queue?: string;
-  /** With `routingKey`: an exchange to publish through, whatever the queue. */
+  /** The exchange to publish to, together with `routingKey`, regardless of the queue. */
   readonly exchange?: string;
   readonly routingKey?: string;
-  /** 1 transient, 2 persistent; only told on, Redis keeps all messages alike. */
+  /**
+   * 1 (transient) or 2 (persistent). It is only copied into the message, because Redis stores all messages the same
+   * way.
+   */
   readonly deliveryMode?: number | 'transient' | 'persistent';
-  /** 0 is served first on Redis. */
+  /** Message priority. On Redis, 0 is the highest. */
   readonly priority?: number;
   readonly taskId?: string;
   readonly serializer?: string;
   readonly compression?: string;
-  /** Seconds; hard limit. */
+  /** Hard time limit in seconds. */
   readonly timeLimit?: number;
-  /** Seconds. */
+  /** Soft time limit in seconds. */
   readonly softTimeLimit?: number;
   readonly ignoreResult?: boolean;
   readonly headers?: Readonly<Record<string, unknown>>;
   readonly shadow?: string;
   readonly retries?: number;
-  /** What is to run with the result: signatures, or one. */
+  /** One or more signatures to call with the task's result. */
   readonly link?: unknown;
-  /** What is to run when it fails: signatures, or one. */
+  /** One or more signatures to call if the task fails. */
   readonly linkError?: unknown;
-  /** What follows, in reverse: the next task is the last element. */
+  /** The remaining tasks of the chain in reverse order: the last element runs next. */
   readonly chain?: readonly unknown[];
-  /** The body of the chord whose header it belongs to. */
+  /** The body of the chord, if this task is in a chord's header. */
   readonly chord?: unknown;
   readonly groupId?: string;
   readonly groupIndex?: number;
   readonly rootId?: string;
   readonly parentId?: string;
   readonly replyTo?: string;
-  /** How often the task was replaced by another one. */
+  /** Number of times the task has been replaced with `task.replace()`. */
   readonly replacedTaskNesting?: number;
-  /** Names of stamps; their values are in `stamps`. */
+  /** The names of the stamps. Their values are in `stamps`. */
   readonly stampedHeaders?: readonly string[];
   readonly stamps?: Readonly<Record<string, unknown>>;
-  /** False: the task that sends it does not count it among its children. @defaultValue true */
+  /** If false, the task is not recorded as a child of the task that sends it. @defaultValue true */
   readonly addToParent?: boolean;
-  /** Routed as a task of this name would be. */
+  /** Route the message as if the task had this name. */
   readonly routeName?: string;
-  /** Show the arguments as Python's list rather than its tuple; they are the same on the wire. */
+  /** Display the arguments as a Python list instead of a tuple. The message body is the same either way. */
   readonly argsAsList?: boolean;
   readonly argsrepr?: string;
   readonly kwargsrepr?: string;
-  /** Further message properties: app_id, message_id ... */
+  /** Additional message properties, such as `app_id` and `message_id`. */
   readonly properties?: Readonly<Record<string, unknown>>;
 }
 
-/** Options under their wire names, stamps and message properties among them. */
+/** Send options with Celery's snake_case names. Stamps and message properties are top-level keys of the same object. */
 export type WireOptions = Record<string, unknown>;
 
-/** Options that go by the same name in a signature, but for the underscores. */
+/** Options whose name in a signature is the snake_case form of the same name. */
 const NAMES = [
   'countdown',
   'eta',
@@ -118,7 +122,10 @@ const NAMES = [
 const wireNames = new Map<string, string>(NAMES.map((name) => [name, snakeCase(name)]));
 const names = new Map<string, (typeof NAMES)[number]>(NAMES.map((name) => [snakeCase(name), name]));
 
-/** What Celery's own `apply_async` takes and no message shows: connections, retries of publishing, classes. */
+/**
+ * Options of Celery's `apply_async` that do not affect the message, such as connections, publish retries and classes.
+ * They are accepted and ignored.
+ */
 const NOT_SENT: ReadonlySet<string> = new Set([
   'app',
   'connection',
@@ -137,9 +144,9 @@ const OWN_NAMES: readonly string[] = [...NAMES, 'args', 'kwargs', 'stamps', 'pro
 const KNOWN: ReadonlySet<string> = new Set([...OWN_NAMES, ...NOT_SENT, 'argsAsList', 'debounce']);
 
 /**
- * Options as a signature keeps them. Stamps stand beside the others, under their own names.
+ * Converts send options to the snake_case form that a signature stores. Stamps and properties become top-level keys.
  *
- * @throws TypeError for an option that is none.
+ * @throws TypeError for an unknown option.
  */
 export function toWireOptions(options: Omit<SendOptions, 'args' | 'kwargs'>): WireOptions {
   const wire: WireOptions = {};
@@ -156,13 +163,13 @@ export function toWireOptions(options: Omit<SendOptions, 'args' | 'kwargs'>): Wi
   return wire;
 }
 
-/** @throws TypeError for an option that is none: the task would be sent as if nobody had asked for anything. */
+/** @throws TypeError for an unknown option, which would otherwise be silently ignored. */
 export function refuseUnknownOptions(options: SendOptions): void {
   for (const name of Object.keys(options)) if (!KNOWN.has(name)) throw unknownOption(name);
 }
 
 function unknownOption(name: string): TypeError {
-  // A list was given. Python takes the arguments first.
+  // The key '0' means that an array was passed, as in Python's `apply_async([2, 2])`.
   if (name === '0')
     return new TypeError('arguments and options are one object, such as { args: [2, 2], countdown: 10 }');
   const nearest = names.get(name) ?? nearestName(name, OWN_NAMES);
@@ -170,7 +177,10 @@ function unknownOption(name: string): TypeError {
   return new TypeError(`unknown option "${name}"${hint}`);
 }
 
-/** Options as the client takes them, of those a signature keeps. What Celery does not know becomes a message property. */
+/**
+ * Converts a signature's options to the client's send options. Keys that Celery does not define become message
+ * properties.
+ */
 export function fromWireOptions(wire: Readonly<WireOptions>): SendOptions {
   const options: Record<string, unknown> = {};
   const stampedHeaders = Array.isArray(wire['stamped_headers']) ? (wire['stamped_headers'] as unknown[]) : [];

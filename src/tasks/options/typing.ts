@@ -1,12 +1,14 @@
 /**
- * What a task's callers see of its types, worked out from the handler or the schema. No code runs here; the proofs are
- * in test/types. The client says what a task is (`Kind`); this file says with which arguments and result.
+ * Infers a task's argument and result types from its handler or schema. The client supplies the task type that wraps
+ * them (`Kind`). This file has no runtime code. Its tests are in test/types.
  */
 import { type TaskContext } from '../context/context.ts';
 import { type TaskHooks, type TaskOptions } from './options.ts';
 import { type SchemaInput, type SchemaOutput, type StandardSchema } from '../arguments/standard-schema.ts';
 
-/** What comes back from a handler once stored: awaited, and null where it returned nothing. */
+/**
+ * The result type that callers see: the handler's awaited return type, with `void` and `undefined` replaced by null.
+ */
 export type TaskResult<Returned> = [Awaited<Returned>] extends [never]
   ? never
   : unknown extends Awaited<Returned>
@@ -16,13 +18,17 @@ export type TaskResult<Returned> = [Awaited<Returned>] extends [never]
 // oxlint-disable-next-line typescript/no-invalid-void-type -- what a handler without a return gives
 type NothingAsNull<Value> = Value extends void | undefined ? null : Value;
 
-/** Keyword arguments where nothing tells their types: a handler's parameters have names only at run time. */
+/**
+ * Untyped keyword arguments. TypeScript cannot derive their types, because parameter names are not part of a function's
+ * type.
+ */
 export interface AnyKwargs {
   readonly [name: string]: unknown;
 }
 
 /**
- * A type function of three arguments, which TypeScript lacks: `args`, `result` and `kwargs` are filled in, `type` is read.
+ * Emulates a higher-kinded type, which TypeScript lacks: `ApplyKind` sets `args`, `result` and `kwargs`, and then reads
+ * `type`.
  *
  * @example interface ClientTask extends TaskKind { type: Task<KindArgs<this>, this['result'], KindKwargs<this>> }
  */
@@ -33,7 +39,7 @@ export interface TaskKind {
   readonly type: unknown;
 }
 
-/** The arguments within a kind, known to be a list. */
+/** The `args` of a TaskKind, narrowed to an array type. */
 export type KindArgs<Kind extends TaskKind> = Extract<Kind['args'], readonly unknown[]>;
 
 export type KindKwargs<Kind extends TaskKind> = Extract<Kind['kwargs'], AnyKwargs>;
@@ -44,7 +50,10 @@ export type ApplyKind<Kind extends TaskKind, Args extends readonly unknown[], Re
   readonly kwargs: Kwargs;
 })['type'];
 
-/** With a schema: one object, or its parts by name, in addition to those by position. */
+/**
+ * The type of a task with a schema. It accepts the schema's input as one positional object, or its keys as keyword
+ * arguments.
+ */
 type ApplySchema<Kind extends TaskKind, Schema extends StandardSchema, Returned> = ApplyKind<
   Kind,
   [input: SchemaInput<Schema>],
@@ -52,17 +61,17 @@ type ApplySchema<Kind extends TaskKind, Schema extends StandardSchema, Returned>
   { readonly [Name in keyof SchemaInput<Schema>]?: SchemaInput<Schema>[Name] }
 >;
 
-/** Options without those that change what the handler receives, so that each overload states its own. */
+/** Task options without `bind` and `args`, which change the handler's parameters and are declared by each overload. */
 type OtherOptions<Context> = Omit<TaskOptions<Context>, 'bind' | 'args'>;
 
 /**
- * Any handler. `never` for its parameters lets each keep its own type: where one has no annotation but a default, as in
- * `z = 0`, TypeScript takes the default's type in place of never, but would take unknown as it is.
+ * Any handler. The parameters are `never` instead of `unknown` so that an unannotated parameter with a default, such as
+ * `z = 0`, still gets its type from the default.
  */
 type AnyHandler = (...args: never[]) => unknown;
 type AnyBoundHandler<Context> = (task: Context, ...args: never[]) => unknown;
 
-/** A handler object: its method, and hooks beside it. */
+/** A handler object with a `run` method and optional hooks. */
 type HandlerObject<Context> = { run(...args: never[]): unknown } & TaskHooks<Context>;
 type HandlerClass<Instance> = new () => Instance;
 type BoundObject<Context> = { run(task: Context, ...args: never[]): unknown } & TaskHooks<Context>;
@@ -78,7 +87,7 @@ type BoundSchemaObject<Context, Schema extends StandardSchema, Returned> = OrCla
 type ArgsOf<Handler> = Handler extends (...args: infer Args) => unknown ? Args : never;
 type ReturnOf<Handler> = Handler extends (...args: never) => infer Returned ? Returned : never;
 
-/** Options kept in a variable of type TaskOptions: its type does not tell whether there is a schema. */
+/** Matches options passed in a variable of type TaskOptions, whose type does not show whether there is a schema. */
 type FromElsewhere<Options> = [Exclude<keyof Options, keyof TaskOptions>] extends [never]
   ? Options extends { readonly args?: infer Schema }
     ? [unknown] extends [Schema]
@@ -89,7 +98,7 @@ type FromElsewhere<Options> = [Exclude<keyof Options, keyof TaskOptions>] extend
     : never
   : never;
 
-/** A handler's arguments without its context, if its first parameter is declared as one. */
+/** A handler's parameters, without the first one if it is declared as a TaskContext. */
 type WithoutContext<Args extends readonly unknown[]> = 0 extends 1 & Args[0]
   ? Args
   : Args extends readonly [TaskContext<infer _App>, ...infer Rest]
@@ -103,72 +112,80 @@ type WithoutFirst<Args extends readonly unknown[]> = Args extends []
     : Args;
 
 /**
- * The overloads of `app.task`. `Context` is what a bound handler receives, `Kind` makes the task's type of its
- * arguments and result. A task with a schema is called with one object: the schema's input.
+ * The overloads of `app.task`. `Context` is the first argument of a bound handler, and `Kind` builds the task's type
+ * from its arguments and result. A task with a schema is called with one object, the schema's input.
  */
 export interface DefineTask<Context, Kind extends TaskKind> {
-  /** Plain: every parameter is an argument. */
+  /** Registers a function as a task. Every parameter of the function is a task argument. */
   <Handler extends AnyHandler>(
     name: string,
     handler: Handler,
   ): ApplyKind<Kind, ArgsOf<Handler>, TaskResult<ReturnOf<Handler>>>;
 
-  /** Bound, with a schema: the context, then the one object. A function, or a class or object with a method `run`. */
+  /**
+   * Registers a bound task with a schema. The handler receives the running task and the validated object. It can be a
+   * function, or a class or object with a `run` method.
+   */
   <Schema extends StandardSchema, Returned>(
     name: string,
     options: OtherOptions<Context> & { readonly bind: true; readonly args: Schema },
     handler: ((task: Context, input: SchemaOutput<Schema>) => Returned) | BoundSchemaObject<Context, Schema, Returned>,
   ): ApplySchema<Kind, Schema, Returned>;
 
-  /** With a schema: the one object. */
+  /** Registers a task with a schema. The handler receives the validated object. */
   <Schema extends StandardSchema, Returned>(
     name: string,
     options: OtherOptions<Context> & { readonly bind?: false; readonly args: Schema },
     handler: ((input: SchemaOutput<Schema>) => Returned) | SchemaObject<Context, Schema, Returned>,
   ): ApplySchema<Kind, Schema, Returned>;
 
-  /** Bound: the context, then the arguments. */
+  /** Registers a bound task. The handler receives the running task, followed by the arguments. */
   <Handler extends AnyBoundHandler<Context>>(
     name: string,
     options: OtherOptions<Context> & { readonly bind: true; readonly args?: never },
     handler: Handler,
   ): ApplyKind<Kind, WithoutFirst<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
 
-  /** Plain, with options. */
+  /** Registers a function as a task, with options. */
   <Handler extends AnyHandler>(
     name: string,
     options: OtherOptions<Context> & { readonly bind?: false; readonly args?: never },
     handler: Handler,
   ): ApplyKind<Kind, ArgsOf<Handler>, TaskResult<ReturnOf<Handler>>>;
 
-  /** A class, or an object, with a method `run` and hooks: every parameter is an argument. */
+  /**
+   * Registers a class or object with a `run` method and optional hooks. Every parameter of `run` is a task argument.
+   */
   <Instance extends HandlerObject<Context>>(
     name: string,
     handler: OrClass<Instance>,
   ): ApplyKind<Kind, ArgsOf<Instance['run']>, TaskResult<ReturnOf<Instance['run']>>>;
 
-  /** A class or object, bound: the context, then the arguments. */
+  /** Registers a class or object as a bound task. `run` receives the running task, followed by the arguments. */
   <Instance extends BoundObject<Context>>(
     name: string,
     options: OtherOptions<Context> & { readonly bind: true; readonly args?: never },
     handler: OrClass<Instance>,
   ): ApplyKind<Kind, WithoutFirst<ArgsOf<Instance['run']>>, TaskResult<ReturnOf<Instance['run']>>>;
 
-  /** A class or object with options. */
+  /** Registers a class or object as a task, with options. */
   <Instance extends HandlerObject<Context>>(
     name: string,
     options: OtherOptions<Context> & { readonly bind?: false; readonly args?: never },
     handler: OrClass<Instance>,
   ): ApplyKind<Kind, ArgsOf<Instance['run']>, TaskResult<ReturnOf<Instance['run']>>>;
 
-  /** Bound, with options of type TaskOptions beside `bind: true`. */
+  /** Registers a bound task whose options combine a TaskOptions variable with `bind: true`. */
   <Handler extends AnyBoundHandler<Context>, Options extends TaskOptions<Context> & { readonly bind: true }>(
     name: string,
     options: Options & FromElsewhere<Options>,
     handler: Handler,
   ): ApplyKind<Kind, WithoutFirst<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
 
-  /** With options of type TaskOptions. A first parameter declared as TaskContext is the running task. */
+  /**
+   * Registers a task whose options are a TaskOptions variable. A first parameter declared as TaskContext receives the
+   * running task.
+   */
   <Handler extends AnyHandler, Options extends TaskOptions<Context>>(
     name: string,
     options: Options & FromElsewhere<Options>,
@@ -177,8 +194,8 @@ export interface DefineTask<Context, Kind extends TaskKind> {
 }
 
 /**
- * Arguments of a signature, of which the first may still come from the task before it in a chain: any tail of the
- * task's arguments, or all of them, optional ones left out as they please.
+ * The arguments that a signature can be created with: any suffix of the task's arguments, because the previous task in
+ * a chain may supply the leading ones. Optional arguments can be omitted.
  */
 export type PartialArgs<Args extends readonly unknown[]> = Args extends readonly []
   ? Args
@@ -188,7 +205,7 @@ export type PartialArgs<Args extends readonly unknown[]> = Args extends readonly
       : Args | PartialArgs<Tail>
     : Args;
 
-/** The ways a list of arguments can begin. */
+/** The union of all prefixes of an argument list. */
 type Beginnings<Args extends readonly unknown[]> = Args extends readonly []
   ? []
   : Args extends readonly [unknown?, ...infer Tail]
@@ -197,21 +214,24 @@ type Beginnings<Args extends readonly unknown[]> = Args extends readonly []
       : [] | [Exclude<Args[0], undefined> | Args[0], ...Beginnings<Tail>]
     : [];
 
-/** Those beginnings that make a full call together with the arguments given. */
+/** The prefixes that form a complete argument list when `Given` is appended. */
 type Fitting<
   Beginning,
   Args extends readonly unknown[],
   Given extends readonly unknown[],
 > = Beginning extends readonly unknown[] ? ([...Beginning, ...Given] extends Args ? Beginning : never) : never;
 
-/** What a signature with these arguments may still be given, before them: by the task before it in a chain. */
+/**
+ * The arguments that can still be prepended to a signature created with `Given`, for example by the previous task in a
+ * chain.
+ */
 export type Accepts<Args extends readonly unknown[], Given extends readonly unknown[]> = Fitting<
   Beginnings<Args>,
   Args,
   Given
 >;
 
-/** Handlers to check by hand: `satisfies BoundHandler<[url: string], string>`. */
+/** The type of a bound handler, for explicit checks such as `satisfies BoundHandler<[url: string], string>`. */
 export type BoundHandler<Args extends unknown[], Returned, App = unknown> = (
   task: TaskContext<App>,
   ...args: Args

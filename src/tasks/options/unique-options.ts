@@ -1,6 +1,4 @@
-/**
- * The option `unique` of a task: of those with the same key only one waits or runs at a time, on all workers together.
- */
+/** The `unique` option of a task, which allows only one waiting or running task per key across all workers. */
 import { ConfigError } from '../../errors.ts';
 import type { OnDuplicate } from '../../limits/unique/scripts.ts';
 import { nearestName } from '../../util/values/nearest.ts';
@@ -8,16 +6,19 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import { isKeyNames, type KeyNames } from '../arguments/argument-key.ts';
 
 export interface UniqueOptions {
-  /** The argument whose values are the keys: a name, a path such as `order.customer_id`, or several. @defaultValue all tasks have one key */
+  /**
+   * The argument whose value is the key: a name, a path such as `order.customer_id`, or a list of them. @defaultValue
+   * one key for all calls
+   */
   readonly by?: KeyNames;
-  /** How long a task keeps its key: until its outcome is known, or until it starts. @defaultValue 'done' */
+  /** When a task releases its key: when it finishes (`'done'`) or when it starts (`'started'`). @defaultValue 'done' */
   readonly until?: 'done' | 'started';
   /**
-   * What becomes of a task whose key another one has: it is revoked, gets the outcome of the other, or runs once that has let go of
-   * the key. @defaultValue 'skip'
+   * What happens to a task whose key is in use. `'skip'` revokes it, `'join'` gives it the other task's outcome, and
+   * `'after'` runs it when the key is released. @defaultValue 'skip'
    */
   readonly onDuplicate?: OnDuplicate;
-  /** What becomes of a message whose arguments have no such key: it runs all the same, or fails. @defaultValue 'run' */
+  /** What to do if no key can be read from a task's arguments: run it anyway, or fail it. @defaultValue 'run' */
   readonly onBadKey?: 'run' | 'fail';
 }
 
@@ -28,7 +29,7 @@ const CHOICES = {
 } as const;
 const OPTIONS = ['by', ...Object.keys(CHOICES)];
 
-/** @param where - `task "imports.run": unique`. @throws ConfigError */
+/** @param where - the prefix for error messages, such as `task "imports.run": unique`. @throws ConfigError */
 export function checkUnique(where: string, unique: unknown, ignoresResult: boolean): asserts unique is UniqueOptions {
   const refuse = (why: string): never => {
     throw new ConfigError(`${where}${why}`);

@@ -1,7 +1,7 @@
 /**
- * Thrown values as data: what a failure's outcome says of them, made where the error still is itself, because only data
- * crosses the border of a process. Name, module and arguments are protocol/values/error-identity.ts's to tell.
- * Invariant: nothing here throws, whatever was thrown at it.
+ * Converts thrown values to plain data. This happens in the process that threw them, because only plain data can be
+ * sent to another process. protocol/values/error-identity.ts determines an error's name, module and arguments.
+ * No function in this file throws, whatever value it is given.
  */
 import { type ErrorIdentity, identifyError, JS_ERROR_MODULE } from '../../protocol/values/error-identity.ts';
 import { isOfKnownType } from '../../protocol/serializers/json-types.ts';
@@ -9,19 +9,19 @@ import { isTooLongInt } from '../../protocol/values/python-number.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { withoutOwnFrames } from './own-frames.ts';
 
-/** Names a kind of error: its class (subclasses count), or the name of the Python exception it is stored as. */
+/** Matches errors by class (including subclasses), or by the name of the Python exception that they are stored as. */
 export type ErrorKind = string | (abstract new (...args: never[]) => unknown);
 
 /**
- * An error's identity with arguments that kombu's JSON can hold, each other one replaced by its repr, as Celery stores it
- * (celery/utils/serialization.py, ensure_serializable).
+ * Returns an error's type, module and arguments. As in Celery, an argument that kombu's JSON cannot encode is replaced
+ * by its repr (celery/utils/serialization.py, ensure_serializable).
  */
 export function describeError(thrown: unknown): ErrorIdentity {
   const { excType, excModule, excArgs } = identify(thrown);
   return { excType, excModule, excArgs: Array.from(excArgs, (arg) => (isPlainData(arg, 0) ? arg : pyRepr(arg))) };
 }
 
-/** A proxy may throw at any question, that for its prototype too. */
+/** Falls back to a generic Error if inspecting the value throws, as a Proxy can on any access. */
 function identify(thrown: unknown): ErrorIdentity {
   try {
     return identifyError(thrown);
@@ -32,7 +32,7 @@ function identify(thrown: unknown): ErrorIdentity {
 
 const deepest = 32;
 
-/** Depth takes care of cycles too: what contains itself is deeper than any limit. */
+/** Returns true if the value can be stored as JSON. The depth limit also rejects circular values. */
 function isPlainData(value: unknown, depth: number): boolean {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return true;
   if (typeof value === 'number') return true;
@@ -43,7 +43,7 @@ function isPlainData(value: unknown, depth: number): boolean {
     if (isOfKnownType(value)) return true;
     const prototype: unknown = Object.getPrototypeOf(value);
     if ((prototype !== Object.prototype && prototype !== null) || 'toJSON' in value) return false;
-    // Readers would take it for a value of that type, and few know the type.
+    // Decoders would mistake this object for a kombu typed value, and would fail on an unknown type.
     if ('__type__' in value && '__value__' in value) return false;
     return Object.values(value).every((item) => isPlainData(item, depth + 1));
   } catch {
@@ -51,10 +51,10 @@ function isPlainData(value: unknown, depth: number): boolean {
   }
 }
 
-/** How many causes of a cause are told. */
+/** Maximum number of nested `cause` errors included in a traceback. */
 const mostCauses = 8;
 
-/** The stack of an error and of its causes, as the traceback that is stored; null for values that have none. */
+/** Builds the stored traceback from the stacks of an error and its causes. Returns null if the value has no stack. */
 export function tracebackOf(thrown: unknown): string | null {
   const stacks: string[] = [];
   let error: unknown = thrown;
@@ -67,26 +67,26 @@ export function tracebackOf(thrown: unknown): string | null {
   return stacks.length === 0 ? null : stacks.join('\n\nCaused by: ');
 }
 
-/** Whether an error is of one of the kinds, as the options `throws` and `autoretryFor` list them. */
+/** Returns true if the error matches one of `kinds`, as listed in the `throws` and `autoretryFor` options. */
 export function isOneOf(thrown: unknown, kinds: readonly ErrorKind[]): boolean {
   if (kinds.length === 0) return false;
   const { excType } = identify(thrown);
   try {
     return kinds.some((kind) => (typeof kind === 'string' ? kind === excType : thrown instanceof kind));
   } catch {
-    return false; // a proxy hides its prototype
+    return false; // `instanceof` can throw for a Proxy
   }
 }
 
-/** What an aborted signal becomes in Node and got, in axios, and in OpenAI's client. */
+/** Names of the errors thrown on an aborted signal by Node.js and got, by axios, and by OpenAI's client. */
 const abortErrors = new Set(['AbortError', 'CanceledError', 'APIUserAbortError']);
 
-/** Whether an error only says that its signal was aborted; execa marks its own. */
+/** Returns true if the error only reports an aborted signal. execa marks such errors with `isCanceled`. */
 export function isAbort(thrown: unknown): boolean {
   return abortErrors.has(identify(thrown).excType) || readSafely(thrown, 'isCanceled') === true;
 }
 
-/** A property of what may be no object, or one that throws when looked at. */
+/** Reads a property, returning undefined if the value is not an object or the getter throws. */
 export function readSafely(value: unknown, property: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
   try {

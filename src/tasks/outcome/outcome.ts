@@ -1,107 +1,117 @@
 /**
- * What a run came to, as a value: the worker's `settle` is one exhaustive switch over `kind`. Plain data, so that it
- * crosses a process border unchanged. Counterpart: the branches of celery/app/trace.py, trace_task, with those of
- * celery/worker/request.py for runs that end from outside (5.6.3).
+ * The outcome of a task run, as a union that the worker's `settle` handles by `kind`. Outcomes are plain data, so they
+ * can be sent between processes unchanged.
+ * Counterpart: the branches of celery/app/trace.py, trace_task, plus those of celery/worker/request.py for runs that
+ * are terminated externally (5.6.3).
  */
 import { type ErrorIdentity } from '../../protocol/values/error-identity.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
 import { type RetryPlan } from './predicates.ts';
 
-/** An outcome that the instruments of the run's process have seen. */
+/** An outcome that tracing instruments observed in the process that ran the task. */
 interface Traced {
-  /** The headers that name the run's span, so that the worker can continue its trace. */
+  /** The trace headers of the run's span, which let the worker continue the same trace. */
   readonly trace?: Readonly<Record<string, unknown>>;
 }
 
-/** What every run that had its handler called may tell. */
+/** Fields shared by the outcomes of runs whose handler was called. */
 interface Trail extends Traced {
-  /** The tasks it sent, as they stand in its stored result; left out where there are none. */
+  /** The tasks that the run sent, in their stored tuple form. Omitted if there are none. */
   readonly children?: readonly ResultTuple[];
 }
 
 /** The handler returned. */
 export interface SuccessOutcome extends Trail {
   readonly kind: 'success';
-  /** It went through to the end of what its checkpoint counts, which is of no more use once the result is stored. */
+  /** Set if the run completed its checkpointed work, so the checkpoint can be deleted once the result is stored. */
   readonly clearsCheckpoint?: true;
-  /** Null where the handler returned nothing. */
+  /** The return value, or null if the handler returned undefined. */
   readonly value: unknown;
-  /** For logs and monitors, where the value as data does not tell what it was: the result of another task. */
+  /**
+   * The string shown in logs and monitors if the serialized value would be misleading, as with another task's result
+   * object.
+   */
   readonly shown?: string;
   readonly runtimeSeconds: number;
 }
 
-/** The handler threw, or its arguments did not fit: state FAILURE. */
+/** The handler threw, or the arguments were invalid. The state is FAILURE. */
 export interface FailureOutcome extends Trail {
   readonly kind: 'failure';
   readonly exception: ErrorIdentity;
   readonly traceback: string | null;
-  /** The option `throws` lists it: not logged as an error. */
+  /** True if the error is listed in the `throws` option, so it is not logged as an error. */
   readonly isExpected: boolean;
   readonly runtimeSeconds: number;
 }
 
-/** The handler asked for another run: state RETRY, and a new message according to the plan. */
+/** The handler requested a retry. The state is RETRY, and a new message is sent according to `plan`. */
 export interface RetryOutcome extends Trail {
   readonly kind: 'retry';
   readonly plan: RetryPlan;
-  /** What went wrong, if anything did. */
+  /** The error that caused the retry, if any. */
   readonly cause: ErrorIdentity | null;
-  /** `Retry in 5s: ValueError('x')`, for the log. */
+  /** The log message, such as `Retry in 5s: ValueError('x')`. */
   readonly message: string;
   readonly traceback: string | null;
   readonly runtimeSeconds: number;
 }
 
-/** Nothing is stored; the message is acknowledged. */
+/** The handler threw Ignore. Nothing is stored, and the message is acknowledged. */
 export interface IgnoredOutcome extends Trail {
   readonly kind: 'ignored';
   readonly runtimeSeconds: number;
 }
 
-/** It has failed; with `requeue` nothing is stored and, with acksLate, the message is put back. */
+/**
+ * The handler threw Reject, which fails the task. With `requeue`, nothing is stored, and with `acksLate` the message is
+ * requeued.
+ */
 export interface RejectedOutcome extends Trail {
   readonly kind: 'rejected';
-  /** For the log; null when none was given. */
+  /** The reason to log, or null if none was given. */
   readonly reason: string | null;
   readonly requeue: boolean;
   readonly runtimeSeconds: number;
 }
 
-/** It stopped at a pause point: state PAUSED, and its message is kept until the job goes on. */
+/** The job stopped at a pause point. The state is PAUSED, and the message is shelved until the job is resumed. */
 export interface PausedOutcome extends Trail {
   readonly kind: 'paused';
-  /** What it told of its progress last; null for nothing. */
+  /** The last reported progress, or null if there was none. */
   readonly progress: unknown;
   readonly runtimeSeconds: number;
 }
 
-/** It never ran, or was stopped on request: state REVOKED. */
+/** The task was revoked or expired before it ran, or was terminated. The state is REVOKED. */
 export interface RevokedOutcome extends Trail {
   readonly kind: 'revoked';
   readonly reason: 'revoked' | 'expired' | 'terminated';
-  /** The number of the signal that ended it; null when none did. */
+  /** The number of the signal that terminated the task, or null if there was none. */
   readonly signum: number | null;
 }
 
-/** Ended by force at its hard time limit: FAILURE, TimeLimitExceeded. (The soft one is an error in the handler.) */
+/**
+ * The run exceeded its hard time limit and fails with TimeLimitExceeded. A soft time limit is instead an error inside
+ * the handler.
+ */
 export interface TimeoutOutcome extends Traced {
   readonly kind: 'timeout';
   readonly limitSeconds: number;
 }
 
-/** Its process or thread died under it: FAILURE, WorkerLostError, or back to the queue. */
+/** The task's process or thread died. The task fails with WorkerLostError or is requeued. */
 export interface LostOutcome {
   readonly kind: 'lost';
   readonly pid: number;
   readonly exitCode: number | null;
-  /** The name of the signal that killed it, SIGKILL; null when it exited. */
+  /** The name of the signal that killed the process, such as SIGKILL, or null if it exited by itself. */
   readonly signal: string | null;
-  /** How many tasks ran there. */
+  /** Number of tasks that were running in the process or thread when it died. */
   readonly suspects: number;
 }
 
-/** How a run can end that came to its own end, so what runTask may give. */
+/** The outcomes that `runTask` can return. They exclude the hard time limit and a lost process. */
 export type RunOutcome =
   | SuccessOutcome
   | FailureOutcome

@@ -1,13 +1,16 @@
 /**
- * Keeps the calls inside of celeriac out of tracebacks. They end each stack, and would be most of it in every log line about a
- * failed task, in its result and in Flower.
+ * Removes celeriac's internal frames from tracebacks. They are at the bottom of every stack and would otherwise
+ * dominate the traceback of a failed task in logs, stored results and Flower.
  */
 const place = /^\s+at .*?((?:file:\/\/)?\/[^:)]*\/|[A-Za-z]:\\[^:)]*\\|node:)/u;
 
-/** The folder of this package, by the stack of an error that is made here: a bundle has no address of its own. */
+/** The directory of this package. It is read from an error's stack, because bundled code may not know its own path. */
 let home: string | undefined;
 
-/** The stack down to the last call in the user's code; as it is if there is none, since the fault is here then. */
+/**
+ * Cuts the stack after the last frame in user code. A stack without user frames is returned unchanged, because the
+ * error is then in celeriac.
+ */
 export function withoutOwnFrames(
   stack: string,
   own = (home ??= placeOf(new Error().stack?.split('\n')[1] ?? '')),

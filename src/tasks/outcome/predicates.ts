@@ -1,55 +1,58 @@
 /**
- * What a task throws to say something other than "I failed": retry me, forget me, give the message back. Counterpart:
- * TaskPredicate and its children in celery/exceptions.py (5.6.3). Errors, so that the control flow of `throw` carries
- * them; runTask makes values of them, and no automatic retry takes them for a failure.
+ * Base class of the errors that a task throws for control flow: Retry, Ignore, Reject and Pause. `runTask` converts
+ * them to outcomes, and they never trigger an automatic retry.
+ * Counterpart: TaskPredicate and its children in celery/exceptions.py (5.6.3).
  */
 import { CeleriacError, shareErrorClasses } from '../../errors.ts';
 import { readSafely } from './failure.ts';
 
 export abstract class TaskPredicate extends CeleriacError {}
 
-/** The message of the next attempt, as far as it differs from the one that is running. */
+/** Describes how the message of the next attempt differs from the current one. */
 export interface RetryPlan {
-  /** The number of the next attempt: one more than the request's. */
+  /** The retry count of the next attempt, which is the current count plus one. */
   readonly retries: number;
-  /** Seconds from now; null when `eta` says when. */
+  /** The delay in seconds, or null if `eta` is set. */
   readonly countdownSeconds: number | null;
-  /** ISO 8601; null when the countdown says when. */
+  /** The start time in ISO 8601, or null if `countdownSeconds` is set. */
   readonly eta: string | null;
-  /** Null: those of the request. */
+  /** New positional arguments, or null to keep the current ones. */
   readonly args: readonly unknown[] | null;
-  /** Null: those of the request. */
+  /** New keyword arguments, or null to keep the current ones. */
   readonly kwargs: Readonly<Record<string, unknown>> | null;
-  /** Overrides what the message was sent with. */
+  /** Send options that override those of the current message. */
   readonly options: RetryMessageOptions;
 }
 
-/** How the next attempt's message may be sent differently. */
+/** Send options that a retry can override. */
 export interface RetryMessageOptions {
   readonly queue?: string;
   readonly routingKey?: string;
   readonly priority?: number;
-  /** Seconds from now, or the moment, after which it is not worth running. */
+  /** Discard the retry if it has not started within this many seconds or by this time. */
   readonly expires?: number | Date | string;
-  /** Seconds; null lifts the limit. */
+  /** Hard time limit in seconds. Null removes the limit. */
   readonly timeLimit?: number | null;
   readonly softTimeLimit?: number | null;
   readonly serializer?: string;
   readonly compression?: string;
-  /** Headers of the producer's own, in place of the request's. */
+  /** Custom headers that replace those of the current message. */
   readonly headers?: Readonly<Record<string, unknown>>;
   readonly ignoreResult?: boolean;
 }
 
-/** The task is to run again. Made by `task.retry()`. */
+/** Thrown by `task.retry()` to run the task again. */
 export class Retry extends TaskPredicate {
   static readonly excType = 'Retry';
   static readonly excModule = 'celery.exceptions';
   readonly plan: RetryPlan;
-  /** What went wrong, if anything did: stored as the result of state RETRY. */
+  /** The error that caused the retry, if any. It is stored as the result of the RETRY state. */
   readonly exc: unknown;
 
-  /** @param when - how the log puts it: `in 5s`, `at 2026-01-01T00:00:00Z`; `reason` is the error as Python prints it. */
+  /**
+   * @param when - the retry time for the log, such as `in 5s` or `at 2026-01-01T00:00:00Z`.
+   * @param reason - the causing error, formatted as Python prints it.
+   */
   constructor(plan: RetryPlan, when: string, exc?: unknown, reason: string | null = null) {
     super('CELERIAC_RETRY', `Retry ${when}${reason === null ? '' : `: ${reason}`}`, { cause: exc });
     this.plan = plan;
@@ -57,7 +60,7 @@ export class Retry extends TaskPredicate {
   }
 }
 
-/** The task's state is to be left as it is: nothing is stored, the message is acknowledged. */
+/** Throw this to finish a task without changing its state. Nothing is stored, and the message is acknowledged. */
 export class Ignore extends TaskPredicate {
   static readonly excType = 'Ignore';
   static readonly excModule = 'celery.exceptions';
@@ -68,19 +71,25 @@ export class Ignore extends TaskPredicate {
 
 const replacements = new WeakMap<object, { readonly value: unknown }>();
 
-/** Run in place, a task that was replaced ends with what its replacement returned. */
+/**
+ * Creates the Ignore error for a replaced eager task, with the replacement's return value attached as the task's
+ * result.
+ */
 export function replacedBy(value: unknown): Ignore {
   const ignore = new Ignore('Replaced by new task');
   replacements.set(ignore, { value });
   return ignore;
 }
 
-/** What the replacement returned; undefined where there is none. */
+/** Returns the value that `replacedBy` attached to an Ignore error, or undefined if there is none. */
 export function replacementOf(thrown: unknown): { readonly value: unknown } | undefined {
   return typeof thrown === 'object' && thrown !== null ? replacements.get(thrown) : undefined;
 }
 
-/** The message is to be rejected, or put back (`requeue`). It has an effect with acksLate only: else it is acknowledged already. */
+/**
+ * Throw this to reject the task's message, or to requeue it with `requeue`. Requires `acksLate`, because the message is
+ * otherwise already acknowledged.
+ */
 export class Reject extends TaskPredicate {
   static readonly excType = 'Reject';
   static readonly excModule = 'celery.exceptions';
@@ -95,14 +104,16 @@ export class Reject extends TaskPredicate {
   }
 }
 
-/** The job is to stop here and to go on later, under another id. Made by `task.pausePoint()`. */
+/** Thrown by `task.pausePoint()` to pause a job. When resumed, the job continues under a new id. */
 export class Pause extends TaskPredicate {
   constructor() {
     super('CELERIAC_PAUSE', 'the job is paused');
   }
 }
 
-/** A reason is most often an error or a text; anything else is shown as far as it can be. */
+/**
+ * Formats a rejection reason. It is usually an error or a string, and any other value is shown as JSON or by its type.
+ */
 export function inWords(reason: unknown): string {
   if (reason instanceof Error) return `${reason.name}: ${reason.message}`;
   if (typeof reason === 'string') return reason;
@@ -114,7 +125,8 @@ export function inWords(reason: unknown): string {
   }
 }
 
-// By code, not by class: tasks may import another copy of the package than the worker that runs them.
+// These checks use `code` instead of `instanceof`, because tasks may import a different copy of celeriac than the
+// worker.
 
 export function isRetry(thrown: unknown): thrown is Retry {
   return readSafely(thrown, 'code') === 'CELERIAC_RETRY';

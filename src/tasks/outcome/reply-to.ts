@@ -1,4 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-/** `reply_to` of everything this process sends. Celery gives each thread of a producer one; the RPC backend would listen there. */
+/**
+ * The `reply_to` id of all messages that this process sends. Celery uses one per producer thread, for its RPC backend.
+ */
 export const REPLY_TO: string = randomUUID();

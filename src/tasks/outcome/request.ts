@@ -1,11 +1,11 @@
 /**
- * The request: one message accepted for execution, as task code sees it. Counterpart: celery/app/task.py, Context
- * (5.6.3). Plain data, so that it crosses a process border; the moments stay the text the producer sent, because a
- * retry sends them on unchanged.
+ * A request is a message accepted for execution, as task code sees it. It is plain data, so it can be sent between
+ * processes. Timestamps keep the producer's original strings, because a retry resends them unchanged.
+ * Counterpart: celery/app/task.py, Context (5.6.3).
  */
 import { type ResultTuple } from '../../protocol/result-meta.ts';
 
-/** A signature as it travels in a message; the canvas gives it meaning. */
+/** A signature in the JSON form that messages contain. `src/canvas` parses it. */
 export type RequestSignature = Readonly<Record<string, unknown>>;
 
 export interface DeliveryInfo {
@@ -21,63 +21,63 @@ export interface TaskRequest {
   readonly task: string;
   readonly args: readonly unknown[];
   readonly kwargs: Readonly<Record<string, unknown>>;
-  /** How often it was retried before this run; 0 in the first. */
+  /** Number of retries before this run. It is 0 for the first attempt. */
   readonly retries: number;
-  /** When it was to start at the earliest, ISO 8601. */
+  /** The earliest start time, in ISO 8601. */
   readonly eta: string | null;
-  /** When it was to start at the latest, ISO 8601. */
+  /** The latest start time, in ISO 8601. */
   readonly expires: string | null;
-  /** The first task of the workflow this one belongs to. */
+  /** The id of the first task in this task's workflow. */
   readonly rootId: string | null;
-  /** The task that sent this one. */
+  /** The id of the task that sent this task. */
   readonly parentId: string | null;
-  /** The group or chord it is a member of. */
+  /** The id of the group or chord that this task belongs to. */
   readonly group: string | null;
-  /** Its place there. */
+  /** The task's index in its group or chord. */
   readonly groupIndex: number | null;
-  /** The body of the chord it is a header task of. */
+  /** The body of the chord, if this task is in a chord's header. */
   readonly chord: RequestSignature | null;
-  /** The rest of its chain, the next task last. */
+  /** The remaining tasks of the chain in reverse order: the last element runs next. */
   readonly chain: readonly RequestSignature[] | null;
-  /** What is to run with its result. */
+  /** The signatures to call with the task's result. */
   readonly callbacks: readonly RequestSignature[] | null;
-  /** What is to run when it fails. */
+  /** The signatures to call if the task fails. */
   readonly errbacks: readonly RequestSignature[] | null;
-  /** The name it is shown under in events and logs, if not its own. */
+  /** An alternative name for the task in events and logs. */
   readonly shadow: string | null;
-  /** Seconds until it is ended by force. */
+  /** Hard time limit in seconds. */
   readonly timeLimit: number | null;
-  /** Seconds until it is asked to end. */
+  /** Soft time limit in seconds. */
   readonly softTimeLimit: number | null;
-  /** What the message says of storing the result; null: nothing, so the task's option holds. */
+  /** The message's `ignore_result` value. If it is null, the task's own option applies. */
   readonly ignoreResult: boolean | null;
-  /** Who sent it: `gen<pid>@<host>`. */
+  /** The sender of the message: `gen<pid>@<host>`. */
   readonly origin: string | null;
   readonly argsrepr: string | null;
   readonly kwargsrepr: string | null;
   readonly correlationId: string | null;
   readonly replyTo: string | null;
-  /** Headers of the producer's own, without those of the protocol. */
+  /** The custom headers of the message, without Celery's protocol headers. */
   readonly headers: Readonly<Record<string, unknown>>;
-  /** The message's properties as they stand on the wire. */
+  /** The raw properties of the message. */
   readonly properties: Readonly<Record<string, unknown>>;
   readonly deliveryInfo: DeliveryInfo;
-  /** Delivered before, to a worker that did not finish it. */
+  /** True if the message was previously delivered to a worker that did not finish it. */
   readonly redelivered: boolean;
   readonly replacedTaskNesting: number;
   readonly stamps: Readonly<Record<string, unknown>>;
   readonly stampedHeaders: readonly string[] | null;
-  /** The node that runs it. */
+  /** The node name of the worker that runs the task. */
   readonly hostname: string | null;
-  /** Run in place by `apply()`, without a message. */
+  /** True if the task runs locally through `apply()`, without a message. */
   readonly isEager: boolean;
-  /** Called as a function (`task.run(...)`), without a message or a worker. */
+  /** True if the task was called as a function (`task.run(...)`), without a message or a worker. */
   readonly calledDirectly: boolean;
-  /** The tasks it has sent so far; undefined as long as there are none. Grows while it runs. */
+  /** The tasks that this run has sent so far, or undefined until it sends one. */
   children?: ResultTuple[];
 }
 
-/** A request with everything at its default but what is given; for eager runs, direct calls and tests. */
+/** Creates a request with defaults for all omitted fields. Used for eager runs, direct calls and tests. */
 export function createRequest(fields: Pick<TaskRequest, 'id' | 'task'> & Partial<TaskRequest>): TaskRequest {
   return {
     args: [],

@@ -1,6 +1,6 @@
 /**
- * The logger of a task: every line carries task_id, task_name and correlation_id. `message` is a text or what was thrown;
- * `fields` are named values or, again, what was thrown: `task.logger.error('no payment', error)`.
+ * A task's logger. Every line includes `task_id`, `task_name` and `correlation_id`. `message` is a string or an error.
+ * `fields` is an object of named values or an error, as in `task.logger.error('no payment', error)`.
  */
 import { traceIdOf } from '../../protocol/trace-id.ts';
 import type { TaskRequest } from './request.ts';
@@ -12,9 +12,9 @@ export interface TaskLogger {
 }
 
 /**
- * The fields of every log line that a task causes.
+ * Returns the fields that are added to every log line of a task.
  *
- * @param trace - headers that may name the task's trace
+ * @param trace - headers that may contain the task's trace id.
  */
 export function taskLogFields(
   { id, task, correlationId }: Pick<TaskRequest, 'id' | 'task' | 'correlationId'>,

@@ -1,20 +1,20 @@
 /**
- * Where a long task keeps how far it got, so that its next run, or a resumed job, goes on from there. Key and form are
- * those of the Python job managers in the field (jobs/checkpoint.ts); it is kept for 24 hours.
+ * A checkpoint stores the progress of a long task, so that its next run or a resumed job can continue from there. The
+ * key and format match those of existing Python job managers (jobs/checkpoint.ts). By default it is kept for 24 hours.
  */
 import { type KeyValue } from '../../backend/key-value.ts';
 import { readCheckpoint, writeCheckpoint } from '../../jobs/checkpoint.ts';
 import { STANDARD_KEYS, type JobKeys } from '../../jobs/keys.ts';
 
 export interface CheckpointOptions {
-  /** Its key, and how long it is kept after it was saved last. @defaultValue `checkpoint:<id>`, a day */
+  /** The checkpoint's key and its time to live after the last save. @defaultValue `checkpoint:<id>`, one day */
   readonly keys?: JobKeys;
-  /** What a resumed job was given to go on from, as long as it has saved nothing itself; undefined for nothing. */
+  /** Returns the data that a job was resumed with, or undefined. It is used until the job saves its own checkpoint. */
   readonly given?: () => unknown;
 }
 
 export class Checkpoint {
-  /** The task has come to its end, so that its success makes the checkpoint useless. @internal */
+  /** True if the checkpoint should be deleted when the task succeeds. @internal */
   clearsOnSuccess = false;
   readonly #taskId: string;
   readonly #taskName: string;
@@ -44,27 +44,27 @@ export class Checkpoint {
     return this.#keys.results(this.#taskId);
   }
 
-  /** Whether this run has saved one itself, not only its progress. @internal */
+  /** True if this run saved a checkpoint explicitly, as opposed to only its automatic progress. @internal */
   get isSavedByTask(): boolean {
     return this.#isSavedByTask;
   }
 
   /**
-   * Keeps `data` in place of what was saved before; it is durable when this settles. Rejects with EncodeError when it is
-   * no data, with BackendError when Redis refuses or stays away.
+   * Replaces the checkpoint with `data`, and resolves once it is stored. Rejects with EncodeError if `data` cannot be
+   * serialized, or with BackendError if Redis rejects the write or stays unreachable.
    */
   async save(data: unknown): Promise<void> {
     this.#isSavedByTask = true;
     await this.#write(data);
   }
 
-  /** As `save`, for what is saved by the way: a success makes it useless. @internal */
+  /** Like `save`, but for automatic progress checkpoints, which are deleted when the task succeeds. @internal */
   async saveProgress(data: unknown): Promise<void> {
     this.clearsOnSuccess = true;
     await this.#write(data);
   }
 
-  /** As `save`, and keeps what items returned in the same step, besides what was kept of others. @internal */
+  /** Like `save`, but also adds item results to the stored ones in the same atomic step. @internal */
   async saveWithResults(data: unknown, results: Readonly<Record<string, string>>): Promise<void> {
     this.#isSavedByTask = true;
     const text = writeCheckpoint(this.#taskName, data);
@@ -72,7 +72,7 @@ export class Checkpoint {
     await (await this.#values()).setWithFields(this.key, text, this.#resultsKey, results, checkpointSeconds);
   }
 
-  /** All that items returned, by item. @internal */
+  /** Returns all stored item results by item key. @internal */
   async loadResults(): Promise<Readonly<Record<string, string>>> {
     return (await this.#values()).getFields(this.#resultsKey);
   }
@@ -83,17 +83,17 @@ export class Checkpoint {
   }
 
   /**
-   * What was saved last, by a run of this id or by Python, else what the job was resumed with; null when there is nothing.
-   * Rejects with DecodeError too.
+   * Returns the last checkpoint saved for this task id (by celeriac or Python), or else the data that the job was
+   * resumed with, or null. Rejects with DecodeError if the stored checkpoint is invalid.
    */
   async load<Data = unknown>(): Promise<Data | null> {
     const text = await (await this.#values()).get(this.key);
     const saved = text === null ? null : readCheckpoint(this.key, text);
-    // A job that was paused before it had saved anything has an empty one.
+    // A job that was paused before its first save has an empty checkpoint.
     return (saved ?? this.#given?.() ?? null) as Data | null;
   }
 
-  /** Forgets it; a task that is done does this. */
+  /** Deletes the checkpoint. Call this when the task is done. */
   async clear(): Promise<void> {
     await (await this.#values()).delete(this.key, this.#resultsKey);
   }

@@ -1,9 +1,9 @@
-/** What a checkpoint says of the items of a job, in the forms that Python's managers read and write. */
+/** Tracks a job's finished items in the checkpoint formats that Python job managers read and write. */
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
 type Id = string | number;
 
-/** Which items are done: told by their ids where these are all different, else by place. */
+/** The set of finished items. Items are identified by id if all ids are distinct, and otherwise by index. */
 export class DoneItems {
   readonly #ids: readonly Id[];
   readonly #areDistinct: boolean;
@@ -29,7 +29,7 @@ export class DoneItems {
     return this.#done.has(index);
   }
 
-  /** What its result is kept under. */
+  /** Returns the key under which the item's result is stored. */
   keyAt(index: number): string {
     return keyOf(this.#areDistinct ? this.#ids[index] : index);
   }
@@ -40,7 +40,7 @@ export class DoneItems {
 
   add(index: number): void {
     this.#done.add(index);
-    // Python's managers go on behind last_index, so it must not pass an item that is not done.
+    // Python job managers resume after `last_index`, so it must never advance past an unfinished item.
     while (this.#done.has(this.#last + 1)) this.#last += 1;
   }
 
@@ -62,7 +62,7 @@ function readSaved(saved: unknown): { start: number; processed: readonly unknown
   return { start: processed === null ? start : Math.max(start, 0), processed: processed as readonly unknown[] | null };
 }
 
-/** 1 and "1" are one id: some managers keep ids as texts. */
+/** Treats 1 and "1" as the same id, because some job managers store ids as strings. */
 function keyOf(id: unknown): string {
   return String(id);
 }

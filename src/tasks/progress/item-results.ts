@@ -1,16 +1,18 @@
 /**
- * What the items of a job returned, kept with its checkpoint and in the same step, so that a pause or a crash loses none. Only
- * those that are new are written: a save costs no more the longer a job runs.
+ * Collects the return values of a job's items. They are saved atomically with the checkpoint, so a pause or crash loses
+ * none. Each save writes only the new results, so its cost does not grow as the job runs.
  */
 import { BackendError } from '../../errors.ts';
 import { dumps, loads } from '../../protocol/serializers/json.ts';
 import { setOwn } from '../../protocol/values/own-property.ts';
 
-/** All of them become one result in the end, which is read as a whole. */
+/** Default limit for the total size of the item results, which are eventually read as a single task result. */
 const MOST_BYTES = 64 * 1024 * 1024;
 
 export interface CollectOptions {
-  /** Bytes of JSON that all results together may have; a job with more fails. @defaultValue 64 MiB */
+  /**
+   * Maximum total size of all item results, in bytes of JSON. The job fails if it exceeds this. @defaultValue 64 MiB
+   */
   readonly mostBytes?: number;
 }
 
@@ -19,7 +21,7 @@ export class ItemResults {
   #bytes: number;
   #unsaved: Record<string, string> = {};
 
-  /** @param bytes - of those that earlier runs have saved. */
+  /** @param bytes - the size of the results that earlier runs saved. */
   constructor({ mostBytes = MOST_BYTES }: CollectOptions, bytes: number) {
     this.#mostBytes = mostBytes;
     this.#bytes = bytes;
@@ -33,14 +35,14 @@ export class ItemResults {
     return this.#bytes > this.#mostBytes;
   }
 
-  /** @throws EncodeError for what is no data. */
+  /** @throws EncodeError if the value cannot be serialized. */
   add(key: string, value: unknown): void {
     const text = dumps(value ?? null);
     setOwn(this.#unsaved, key, text);
     this.#bytes += Buffer.byteLength(text);
   }
 
-  /** Those to be saved with the next checkpoint, which is being written. */
+  /** Removes and returns the unsaved results, for the checkpoint that is being written. */
   take(): Readonly<Record<string, string>> {
     const taken = this.#unsaved;
     this.#unsaved = {};
@@ -55,7 +57,7 @@ export class ItemResults {
   }
 }
 
-/** In the order of the items; null for one that was done by a run which did not collect. */
+/** Returns the results in item order. An item processed by a run without `collect` has the result null. */
 export function resultsInOrder(keys: readonly string[], saved: Readonly<Record<string, string>>): unknown[] {
   return keys.map((key) => (Object.hasOwn(saved, key) ? loads(saved[key] ?? 'null') : null));
 }

@@ -1,7 +1,7 @@
 /**
- * What a task logs for its job: the last lines are kept in Redis, one JSON object each, and the worker's log has all of
- * them. Writing never holds up or fails the task: lines of one turn travel together, and a list that cannot be written is
- * told once.
+ * The log of a job. The most recent lines are stored in Redis as JSON objects, and all lines go to the worker's log.
+ * Logging never blocks or fails the task: lines logged in the same tick are written together, and a write error is
+ * logged only once.
  */
 import type { KeyValue } from '../../backend/key-value.ts';
 import { errorText, readFields, readMessage } from '../../log/normalize-args.ts';
@@ -12,7 +12,7 @@ import type { TaskLogger } from '../outcome/task-logger.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Longer ones are cut: a log is no place for data. */
+/** Maximum length of a log message in characters. Longer messages are truncated. */
 const MOST_CHARACTERS = 8_192;
 
 export interface JobLogOptions {
@@ -48,7 +48,7 @@ export class JobLog implements TaskLogger {
     this.#add('error', message, fields);
   }
 
-  /** Settles when all lines so far are in Redis, or given up. */
+  /** Resolves when all lines logged so far have been written to Redis or dropped after an error. */
   async written(): Promise<void> {
     while (this.#writing !== undefined) await this.#writing;
   }
@@ -62,7 +62,7 @@ export class JobLog implements TaskLogger {
   }
 
   async #write(): Promise<void> {
-    // Whatever this turn still logs goes along.
+    // Yield once, so that other lines logged in this tick join the batch.
     await Promise.resolve();
     const { key, keep, values, logger } = this.#options;
     while (this.#waiting.length > 0) {
@@ -85,7 +85,7 @@ function line(level: string, message: string, { error, ...rest }: Fields): strin
     const text = dumps({ ...fields, ...head });
     if (text.length <= MOST_CHARACTERS * 2) return text;
   } catch {
-    // No data: shown as Python would print it.
+    // The fields cannot be serialized, so fall back to their Python repr below.
   }
   return dumps({ ...head, fields: cut(saferepr(fields)) });
 }

@@ -1,7 +1,7 @@
 /**
- * What a run has of its job: how far it got, whether it is to pause, its log. Made when a handler first asks for any of
- * it. Counterpart: the base classes of the Python job managers in the field (save_checkpoint, check_pause_signal,
- * process_with_checkpoints), which put the same keys into Redis.
+ * The job features of a run: progress, pausing and the job log. It is created when a handler first uses one of them.
+ * Counterpart: the base classes of existing Python job managers (save_checkpoint, check_pause_signal,
+ * process_with_checkpoints), which use the same Redis keys.
  */
 import type { KeyValue } from '../../backend/key-value.ts';
 import { readMeta } from '../../jobs/meta.ts';
@@ -20,7 +20,7 @@ export interface JobRunPorts {
   readonly values: () => KeyValue | Promise<KeyValue>;
   readonly checkpoint: Checkpoint;
   readonly logger: TaskLogger;
-  /** The task's option `job`. */
+  /** The value of the task's `job` option. */
   readonly isJobTask: boolean;
   readonly throwIfAborted: () => void;
 }
@@ -35,7 +35,7 @@ export class JobRun {
     this.#ports = ports;
   }
 
-  /** Whether the run is a job's: its message says so, or its task. */
+  /** True if the run is a job, because of either its message or the task's `job` option. */
   get isJob(): boolean {
     const { request, isJobTask } = this.#ports;
     return isJobTask || isJobMessage(request.headers, request.kwargs);
@@ -46,19 +46,19 @@ export class JobRun {
     return this.#message;
   }
 
-  /** Lines kept with the job, besides the worker's log. */
+  /** The job's log, which is stored in Redis in addition to the worker's log. */
   get log(): JobLog {
     const { keys, request, values, logger } = this.#ports;
     this.#log ??= new JobLog({ key: keys.log(request.id), keep: keys.settings, values, logger });
     return this.#log;
   }
 
-  /** Settles when the lines are in Redis; undefined when there never were any. */
+  /** Resolves when the job's log lines are written to Redis. Undefined if the log was never used. */
   get logWritten(): Promise<void> | undefined {
     return this.#log?.written();
   }
 
-  /** Whether the job has the pause flag, or the mark of an older manager. */
+  /** Returns true if a pause was requested, through either the pause flag or the metadata of an older job manager. */
   async isPauseAsked(): Promise<boolean> {
     const { keys, request, values } = this.#ports;
     const legacyKey = keys.legacyMeta(request.id);
@@ -67,11 +67,11 @@ export class JobRun {
     try {
       return readMeta(legacyKey, legacy)?.paused === true;
     } catch {
-      return false; // The manager and the worker's gate report a damaged meta.
+      return false; // Corrupt metadata is reported by the job manager and by the worker's gate.
     }
   }
 
-  /** @throws Pause when the job is to stop here; the signal's reason when the run is to end. */
+  /** @throws Pause if a pause was requested, or the signal's reason if the run was aborted. */
   async pausePoint(data?: unknown): Promise<void> {
     const { checkpoint, throwIfAborted } = this.#ports;
     throwIfAborted();
@@ -84,8 +84,8 @@ export class JobRun {
   }
 
   /**
-   * Saves how far a job's run is, now and then: each 10 steps, each 5 % of them. Not where the handler saves checkpoints
-   * itself: its own say more.
+   * Saves a job's progress as its checkpoint every 10 steps or 5%. Does nothing if the handler saves its own
+   * checkpoints, which are more detailed.
    */
   async keepProgress(current: number, total: number, extra: Readonly<Record<string, unknown>>): Promise<void> {
     const { checkpoint } = this.#ports;
@@ -95,7 +95,7 @@ export class JobRun {
     await checkpoint.saveProgress(progressData(current, total, extra));
   }
 
-  /** A pause point for loops that only tell their progress: what is told is done. */
+  /** A pause point for loops that only report progress. It assumes that the reported steps are complete. */
   async pauseAtProgress(current: number, total: number, extra: Readonly<Record<string, unknown>>): Promise<void> {
     const { checkpoint, throwIfAborted } = this.#ports;
     throwIfAborted();

@@ -1,11 +1,10 @@
 /**
- * Goes through a list item by item so that the work can stop at any border between two and go on there later: paused,
- * cancelled, out of time, shut down or killed. Counterpart: process_with_checkpoints of the Python job managers, whose
- * checkpoints (last_index, processed_ids, total_items; or current_index, processed_items) are read and the first form
- * written.
+ * Processes a list so that the work can resume between any two items after a pause, cancellation, timeout, shutdown or
+ * crash.
+ * Counterpart: process_with_checkpoints of the Python job managers. Both of their checkpoint formats are read
+ * (last_index, processed_ids, total_items; or current_index, processed_items), and the first is written.
  *
- * Invariant: a checkpoint that is saved counts only items that are done; so what is repeated after a crash is at most
- * what was done since the last save (`every`).
+ * A checkpoint only lists finished items, so a crash repeats at most the items since the last save (`every`).
  */
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { dumps, EncodedJson, loads } from '../../protocol/serializers/json.ts';
@@ -17,47 +16,47 @@ import { Pause } from '../outcome/predicates.ts';
 
 export interface ProcessOptions<Item> {
   /**
-   * Items between two saves; the end, a pause and a failure save besides.
+   * Number of items between checkpoints. A checkpoint is also saved on completion, pause and failure.
    *
-   * @defaultValue 10, but at most 5 % and at least 0.1 % of all
+   * @defaultValue 10, but at most 5% and at least 0.1% of all items
    */
   readonly every?: number;
-  /** What an item is told by in the checkpoint. @defaultValue its `id`, else its place */
+  /** Returns the id that identifies an item in the checkpoint. @defaultValue the item's `id`, or else its index */
   readonly idOf?: (item: Item, index: number) => string | number;
-  /** The message of the progress. @defaultValue `Processing item 3 of 10` */
+  /** Returns the progress message for an item. @defaultValue `Processing item 3 of 10` */
   readonly message?: (item: Item, index: number, total: number) => string;
 }
 
 export interface StatefulOptions<Item, State> extends ProcessOptions<Item> {
   /**
-   * An object or a list that each item's work may change: JSON, kept with the checkpoint as it was after the last item that
-   * was done. This is what it is at the start.
+   * The initial value of a JSON object or array that the callback can modify. Each checkpoint stores it as it was after
+   * the last finished item.
    */
   readonly state?: State;
 }
 
 export interface CollectingOptions<Item, State> extends StatefulOptions<Item, State> {
-  /** Answer what each item returned, in all runs: `results`. */
+  /** Collects the return values of all items, including those from earlier runs, in `results`. */
   readonly collect: true | CollectOptions;
 }
 
 export interface ProcessResult {
-  /** Items done, those of earlier runs too. */
+  /** Number of finished items, including those from earlier runs. */
   readonly processed: number;
   readonly total: number;
 }
 
 export interface StatefulResult<State> extends ProcessResult {
-  /** Where one was given: as the last item left it. */
+  /** The state after the last item. Set only if the `state` option was given. */
   readonly state?: State;
 }
 
 export interface CollectedResult<Result, State = unknown> extends StatefulResult<State> {
-  /** In the order of the items; null for one that was done by a run which did not collect. */
+  /** The results in item order. An item processed by a run without `collect` has the result null. */
   readonly results: readonly Result[];
 }
 
-/** What it needs of its run. */
+/** The parts of the running task that `processItems` uses. */
 export interface ProcessPorts {
   readonly checkpoint: Checkpoint;
   readonly isPauseAsked: () => Promise<boolean>;
@@ -65,10 +64,10 @@ export interface ProcessPorts {
   readonly signal: AbortSignal;
 }
 
-/** What an item's work is given. */
+/** The callback that processes one item. */
 export type Each<Item> = (item: Item, index: number) => unknown;
 
-/** The same with the state that the items share. */
+/** A callback that processes one item and also receives the shared state. */
 export type StatefulEach<Item, Result, State> = (
   item: Item,
   index: number,
@@ -91,7 +90,7 @@ export async function processItems<Item, State>(
   const earlier = isObjectNotArray(saved) ? saved : {};
   const results = collect === undefined ? null : new ItemResults(collect === true ? {} : collect, bytesIn(earlier));
   const state = options.state === undefined ? null : new KeptState<State>(earlier['state'] ?? options.state);
-  // A checkpoint names all that is done, so that of a very long list is not written for each few items.
+  // Each checkpoint lists all finished items, so save less often for very long lists.
   const pace = new CheckpointPace(every ?? Math.max(10, Math.ceil(total / 1000)), every !== undefined, done.size);
   const reports = new ProgressPace();
   const save = async (more: Readonly<Record<string, unknown>> = {}): Promise<void> => {
@@ -124,7 +123,7 @@ export async function processItems<Item, State>(
         throw results.tooMuch(current, total);
       }
       if (current < total && pace.isDue(current, total)) await save();
-      // A report that waited must not follow the outcome of a run that was ended from outside.
+      // A delayed progress report must not overwrite the outcome of an aborted run.
       const report = async (): Promise<void> => {
         if (!ports.signal.aborted) await progress(current, total, message(item, index, total));
       };
@@ -133,7 +132,8 @@ export async function processItems<Item, State>(
   } finally {
     await reports.stop();
   }
-  // Saved, not cleared: until the result is stored a crash must find all of it done. Success clears it (settle).
+  // Save instead of clearing, so that a crash before the result is stored repeats no items. The worker clears the
+  // checkpoint after the success.
   if (total > 0) await save();
   checkpoint.clearsOnSuccess = true;
   return {
@@ -144,7 +144,7 @@ export async function processItems<Item, State>(
   };
 }
 
-/** Before an item: here the run stops if it is to, and what is done is saved first. */
+/** Called before each item. If the run was aborted or a pause was requested, saves a checkpoint and throws. */
 async function border(
   { signal, isPauseAsked }: ProcessPorts,
   save: () => Promise<void>,
@@ -158,18 +158,21 @@ async function border(
   throw new Pause();
 }
 
-/** What an item has changed counts when the item is done: one that fails may have changed a part. */
+/**
+ * The shared state and its snapshot after the last finished item. Only the snapshot is saved, because a failed item may
+ * leave partial changes.
+ */
 class KeptState<State> {
   readonly value: State;
   #text: string;
 
-  /** @throws EncodeError for what is no JSON. */
+  /** @throws EncodeError if the state cannot be serialized as JSON. */
   constructor(given: unknown) {
     if (typeof given !== 'object' || given === null) {
       throw new TypeError('processWithCheckpoints: state must be an object or a list, which items can change');
     }
     this.#text = dumps(given);
-    // A copy: what was given may be a constant that all runs share.
+    // Work on a copy, because the initial state may be a constant shared by all runs.
     this.value = loads(this.#text) as State;
   }
 
@@ -186,7 +189,7 @@ function bytesIn({ results_bytes: bytes }: Readonly<Record<string, unknown>>): n
   return typeof bytes === 'number' ? bytes : 0;
 }
 
-/** When a checkpoint is due: each so many steps, and each 5 % of them unless a number was asked for. */
+/** Decides when a checkpoint is due: every `every` steps, and also every 5% of the total unless `isExact` is set. */
 export class CheckpointPace {
   readonly #every: number;
   readonly #isExact: boolean;
@@ -221,10 +224,10 @@ function checkIntervals(every: number | undefined): void {
   }
 }
 
-/** The item itself where it is small plain data. */
+/** Returns a JSON copy of the item, or its string form if it is too large or cannot be serialized. */
 function storable(item: unknown): unknown {
   try {
-    const text: unknown = JSON.stringify(item); // undefined for functions and the like
+    const text: unknown = JSON.stringify(item); // undefined for functions and symbols
     return typeof text === 'string' && text.length <= 65_536 ? JSON.parse(text) : String(item);
   } catch {
     return String(item);
@@ -235,7 +238,10 @@ function inWords(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Lists of `size` items each, for work that is cheaper in batches: `processWithCheckpoints(inBatches(rows, 50), ...)`. */
+/**
+ * Splits items into arrays of up to `size`, for work that is cheaper in batches:
+ * `processWithCheckpoints(inBatches(rows, 50), ...)`.
+ */
 export function inBatches<Item>(items: Iterable<Item>, size: number): Item[][] {
   if (!(Number.isInteger(size) && size > 0)) throw new TypeError(`inBatches: the size must be a whole number from 1`);
   const batches: Item[][] = [];

@@ -1,4 +1,4 @@
-/** Stores the progress of a loop at most every 100 ms. The latest report is stored when that time is over. */
+/** Throttles a loop's progress reports to one per 100 ms. The latest report is stored when the interval has passed. */
 import { setTimeout } from '../../util/async/timers.ts';
 
 const INTERVAL_MS = 100;
@@ -11,13 +11,15 @@ export class ProgressPace {
   #timer: NodeJS.Timeout | undefined;
   #storing: Promise<void> | undefined;
 
-  /** Stores a report now, or later unless a newer one replaces it. */
+  /**
+   * Stores a report now if the interval has passed. Otherwise it is stored later, unless a newer report replaces it.
+   */
   async report(store: Report): Promise<void> {
     const restMs = this.#storedAt + INTERVAL_MS - performance.now();
     if (restMs <= 0) return this.reportNow(store);
     this.#pending = store;
     this.#timer ??= setTimeout(() => {
-      // A failure is left to the loop's next report, which meets the same trouble and can throw.
+      // Ignore a failure in this timer. The loop's next report will hit the same error and can throw it.
       if (this.#pending !== undefined) this.#storing = this.reportNow(this.#pending).catch(() => undefined);
     }, restMs);
   }
@@ -29,7 +31,9 @@ export class ProgressPace {
     await store();
   }
 
-  /** Drops the pending report, and waits for one that is being stored: no progress may follow the task's outcome. */
+  /**
+   * Drops the pending report and waits for any write in progress, so that progress never overwrites the task's outcome.
+   */
   async stop(): Promise<void> {
     clearTimeout(this.#timer);
     this.#timer = undefined;

@@ -1,6 +1,7 @@
 /**
- * What a tracer or error reporter implements to follow tasks: OpenTelemetry (open-telemetry.ts) and Sentry (src/sentry).
- * Unlike middleware, an instrument belongs to the whole process, sees the final outcome, and changes nothing but headers.
+ * The interface for tracers and error reporters, implemented for OpenTelemetry (open-telemetry.ts) and Sentry
+ * (src/sentry). Unlike middleware, an instrument applies to the whole process, sees the final outcome, and can only
+ * modify headers.
  */
 import { oneForAllCopies } from '../../util/values/global-singleton.ts';
 import type { TaskContext } from '../context/context.ts';
@@ -8,46 +9,53 @@ import type { RunOutcome } from '../outcome/outcome.ts';
 
 export type Headers = Record<string, unknown>;
 
-/** How a run ended. */
+/** The outcome of a run, as reported to instruments. */
 export interface RunEnd {
   readonly outcome: RunOutcome | { readonly kind: 'timeout' };
-  /** What was thrown, or the error of the hard time limit; undefined after a success. */
+  /** The thrown error or the hard time limit's error. Undefined after a success. */
   readonly error: unknown;
 }
 
-/** What a worker has made of a message. */
+/** The final status of a message after the worker has settled it. */
 export interface Settled {
-  /** `failed` includes an attempt that is retried. `other`: ignored, revoked, paused or put back on request. */
+  /**
+   * `failed` includes an attempt that will be retried. `other` means ignored, revoked, paused or requeued on request.
+   */
   readonly status: 'succeeded' | 'failed' | 'other';
-  /** An error that `Instrument.run` has not seen, such as the death of the process. */
+  /** An error that was not reported to `Instrument.run`, such as the death of the task's process. */
   readonly error?: Error;
 }
 
-/** An entry of beat that is due. */
+/** A periodic task entry that beat is about to send. */
 export interface DueEntry {
   readonly name: string;
-  /** As `Schedule.toJSON` gives it. */
+  /** The entry's schedule, as returned by `Schedule.toJSON`. */
   readonly schedule: Readonly<Record<string, unknown>>;
-  /** IANA name. */
+  /** The IANA name of the schedule's time zone. */
   readonly timezone: string;
 }
 
 export interface Instrument {
-  /** The header in which this instrument passes on a trace. */
+  /** The message header that this instrument uses to propagate a trace. */
   readonly header: string;
-  /** Surrounds a run, in the process where it runs. `run` never rejects, and ends at the hard time limit at the latest. */
+  /**
+   * Wraps a run in the process that executes it. `run` never rejects, and resolves at the hard time limit at the
+   * latest.
+   */
   run(task: TaskContext, run: () => Promise<RunEnd>): Promise<RunEnd>;
-  /** Surrounds the publishing of a message, and writes the current trace into its headers before. */
+  /** Wraps the publishing of a message, and first writes the current trace into its headers. */
   send<Result>(headers: Headers, queue: string, publish: () => Promise<Result>): Promise<Result>;
   /** Writes the current trace into the headers. */
   inject(headers: Headers): void;
-  /** Calls `work` in the trace that the headers name, without a span of its own. */
+  /** Calls `work` in the trace identified by the headers, without creating a span. */
   resume<Result>(headers: Readonly<Headers>, work: () => Promise<Result>): Promise<Result>;
-  /** Called in the worker's own process, in the trace of the run, when the outcome is stored. */
+  /** Called in the worker's main process after the outcome is stored, within the run's trace. */
   settled?(task: TaskContext, settled: Settled): void;
-  /** Surrounds the sending of a periodic task. `send` takes headers to add to the message. */
+  /** Wraps the sending of a periodic task. `send` accepts headers to add to the message. */
   due?<Result>(entry: DueEntry, send: (headers: Headers) => Promise<Result>): Promise<Result>;
 }
 
-/** The instruments that the program has set up, by their `header`. OpenTelemetry is found without this. */
+/**
+ * The registered instruments, keyed by their `header`. OpenTelemetry is detected automatically and is not listed here.
+ */
 export const registeredInstruments = oneForAllCopies('instruments', () => new Map<string, Instrument>());

@@ -1,4 +1,7 @@
-/** Calls the instruments of this process. Callers on the path of every task ask `isInstrumented` first, which is all they pay. */
+/**
+ * Calls the tracing instruments of this process. Hot paths check `isInstrumented` first, so they have no other overhead
+ * when tracing is off.
+ */
 import { customHeaders, joinedHeaders } from '../../protocol/task-message.ts';
 import type { TaskContext } from '../context/context.ts';
 import { keepScope, lastThrown } from '../context/run-details.ts';
@@ -17,7 +20,10 @@ export function isInstrumented(): boolean {
   return registeredInstruments.size > 0 || hasOpenTelemetry();
 }
 
-/** Runs a task inside the instruments. The outcome names the run's trace. Never rejects, and calls `run` exactly once. */
+/**
+ * Runs a task inside all instruments and adds the trace headers to the outcome. Never rejects, and calls `run` exactly
+ * once.
+ */
 export async function instrumentRun(task: TaskContext, run: () => Promise<RunOutcome>): Promise<RunOutcome> {
   const instruments = await findInstruments();
   const trace: Headers = {};
@@ -26,7 +32,7 @@ export async function instrumentRun(task: TaskContext, run: () => Promise<RunOut
     for (const instrument of instruments) instrument.inject(trace);
     task.trace = trace;
     return new Promise((resolve) => {
-      // A handler in the worker's event loop may go on after its hard time limit, but its spans must end.
+      // A handler in the worker's event loop may keep running after its hard time limit, but its spans must be closed.
       task.onEnd((error) => resolve({ outcome: { kind: 'timeout' }, error }));
       running = keepScope(task, run);
       void running.then((outcome) => resolve({ outcome, error: lastThrown(task) }));
@@ -50,20 +56,20 @@ export async function instrumentSend<Result>(
     await findInstruments(),
     (instrument, next) => instrument.send(headers, queue, next),
     () => {
-      // Sentry's Python workers read their header only inside a header named `headers`. Celery then hides all others from
-      // the task, so they are copied there too.
+      // Sentry's Python SDK reads its trace header only from a nested header named `headers`. When that is present,
+      // Celery hides all other custom headers from the task, so copy them all into it.
       if (headers['sentry-trace'] !== undefined) headers['headers'] = joinedHeaders(customHeaders(headers));
       return publish();
     },
   );
 }
 
-/** Calls `work` in the trace that the headers name. */
+/** Calls `work` in the trace identified by the headers. */
 export async function inTrace<Result>(headers: Readonly<Headers>, work: () => Promise<Result>): Promise<Result> {
   return nest(await findInstruments(), (instrument, next) => instrument.resume(headers, next), work);
 }
 
-/** Never throws. */
+/** Reports a settled task to all instruments. Logs their errors instead of throwing. */
 export function reportSettled(task: TaskContext, settled: Settled): void {
   try {
     for (const instrument of registeredInstruments.values()) instrument.settled?.(task, settled);
@@ -72,7 +78,7 @@ export function reportSettled(task: TaskContext, settled: Settled): void {
   }
 }
 
-/** Sends a periodic task inside the instruments. `send` gets the headers that they add. */
+/** Sends a periodic task inside all instruments. `send` receives the headers that they add. */
 export function instrumentDue<Result>(entry: DueEntry, send: (headers: Headers) => Promise<Result>): Promise<Result> {
   const added: Headers = {};
   return nest(
@@ -86,7 +92,10 @@ export function instrumentDue<Result>(entry: DueEntry, send: (headers: Headers) 
   );
 }
 
-/** OpenTelemetry is left out if it is only the engine of another instrument, as in Sentry 10: each span would be doubled. */
+/**
+ * Returns the active instruments. Omits OpenTelemetry if another instrument is built on it, as Sentry 10 is, to avoid
+ * duplicate spans.
+ */
 async function findInstruments(): Promise<readonly Instrument[]> {
   const own = [...registeredInstruments.values()];
   const found = await openTelemetry();

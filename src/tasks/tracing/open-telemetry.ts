@@ -1,9 +1,10 @@
 /**
- * OpenTelemetry spans of sending and running tasks, with W3C context in the headers of messages, as Python's
- * opentelemetry-instrumentation-celery reads and writes it. docs/run/tracing.md.
+ * Creates OpenTelemetry spans for sending and running tasks. The W3C trace context is propagated in message headers,
+ * compatible with Python's opentelemetry-instrumentation-celery. Span names and attributes follow the messaging
+ * conventions. See docs/run/tracing.md.
  *
- * Only where the program has set OpenTelemetry up: its API leaves a mark on the process then. Without it a task costs one
- * look at that mark. Names and attributes: the messaging conventions.
+ * It is active only if the app has set up OpenTelemetry, whose API then registers a global symbol. Otherwise the only
+ * overhead per task is checking that symbol.
  */
 import type * as Api from '@opentelemetry/api';
 import type { TaskContext } from '../context/context.ts';
@@ -18,10 +19,10 @@ export function hasOpenTelemetry(): boolean {
   return (Reflect.get(globalThis, MARK) as { readonly trace?: unknown } | undefined)?.trace !== undefined;
 }
 
-/** Undefined if the program has not set up OpenTelemetry. */
+/** Returns the OpenTelemetry instrument, or undefined if the app has not set up OpenTelemetry. */
 export function openTelemetry(): Promise<OpenTelemetry | undefined> | undefined {
   if (!hasOpenTelemetry()) return undefined;
-  // Only the API is loaded. The program has installed it, since it has set the mark.
+  // Import only the API package. It must be installed, because it registered the global symbol.
   loading ??= import('@opentelemetry/api').then(
     (api) => new OpenTelemetry(api),
     () => undefined,
@@ -29,7 +30,7 @@ export function openTelemetry(): Promise<OpenTelemetry | undefined> | undefined 
   return loading;
 }
 
-/** What the providers of the SDK have beyond the interfaces of the API. */
+/** Methods that the SDK's providers have in addition to the API's interfaces. */
 interface Provider {
   getDelegate?(): Provider;
   forceFlush?(): Promise<unknown>;
@@ -43,7 +44,7 @@ class OpenTelemetry implements Instrument {
     this.#api = api;
   }
 
-  /** Runs a task within a span whose parent is in its message. */
+  /** Runs a task in a span whose parent comes from the message headers. */
   run(context: TaskContext, run: () => Promise<RunEnd>): Promise<RunEnd> {
     const { context: contexts, propagation, SpanKind, trace } = this.#api;
     const { id, headers, deliveryInfo, retries } = context.request;
@@ -65,7 +66,7 @@ class OpenTelemetry implements Instrument {
     });
   }
 
-  /** Sends a message within a span, which the message carries on. */
+  /** Sends a message in a span, and writes the span's context into the message headers. */
   async send<T>(headers: Headers, queue: string, publish: () => Promise<T>): Promise<T> {
     const { context: contexts, propagation, SpanKind, SpanStatusCode: codes, trace } = this.#api;
     const name = String(headers['task']);
@@ -77,7 +78,7 @@ class OpenTelemetry implements Instrument {
       'messaging.message.id': String(headers['id']),
       'celery.task_name': name,
     };
-    // Outside of any span, a trace that the caller has put into the headers is continued.
+    // If no span is active, continue any trace that the caller put into the headers.
     const active = contexts.active();
     const parent = trace.getSpan(active) === undefined ? propagation.extract(active, headers) : active;
     return trace
@@ -104,7 +105,7 @@ class OpenTelemetry implements Instrument {
     return context.with(propagation.extract(ROOT_CONTEXT, headers), work);
   }
 
-  /** Whether the program's propagators write this header. */
+  /** Returns true if the app's propagators write this header. */
   propagates(header: string): boolean {
     return this.#api.propagation.fields().includes(header);
   }
