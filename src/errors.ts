@@ -1,13 +1,17 @@
 /**
- * Every error of celeriac's own, each with a literal `code`, grouped by who must act. Errors whose class name travels
- * to Python (TaskRevokedError, TimeLimitExceeded ...) carry Celery's exact name and module as `excType` and `excModule`.
+ * celeriac's error classes. Each has a fixed `code`, and they are grouped by who has to act on them. Errors that Python
+ * may read (such as TaskRevokedError and TimeLimitExceeded) have Celery's class name and module in `excType` and
+ * `excModule`.
  */
 
-/** On each class of celeriac's own: its name, by which other copies of the package in this process know it. */
+/**
+ * Symbol under which each built-in error class stores its name, so that `instanceof` works across copies of celeriac in
+ * one process.
+ */
 const SHARED_NAME = Symbol.for('celeriac.errorClass');
 
 export class CeleriacError extends Error {
-  /** Stable, documented in docs/reference/errors.md; switch on this, never on the message. */
+  /** A stable error code, documented in docs/reference/errors.md. Match on this instead of the message. */
   readonly code: string;
   constructor(code: string, message: string, options?: { cause?: unknown }) {
     super(message, options);
@@ -15,10 +19,13 @@ export class CeleriacError extends Error {
     this.name = new.target.name;
   }
 
-  /** Errors of another copy count too: a worker installed globally runs tasks that import a local one. */
+  /**
+   * Also matches errors from another copy of celeriac, as when a globally installed worker runs tasks that import a
+   * local copy.
+   */
   static override [Symbol.hasInstance](value: unknown): boolean {
     if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
-    // A program's own subclass has no such name, and is itself alone.
+    // User-defined subclasses have no shared name, so only the normal prototype check applies to them.
     const name = sharedNameOf(this);
     if (name === undefined || !(value instanceof Error)) return false;
     for (let at: unknown = Object.getPrototypeOf(value); at !== null; at = Object.getPrototypeOf(at)) {
@@ -33,28 +40,32 @@ function sharedNameOf(errorClass: unknown): unknown {
   return Reflect.get(errorClass, SHARED_NAME);
 }
 
-/** @param classes - by name, since a bundler may have renamed the classes themselves. */
+/**
+ * Makes `instanceof` work for these classes across copies of celeriac.
+ *
+ * @param classes - the classes keyed by name, because a bundler may change `class.name`.
+ */
 export function shareErrorClasses(classes: Readonly<Record<string, unknown>>): void {
   for (const [name, errorClass] of Object.entries(classes)) {
     Object.defineProperty(errorClass, SHARED_NAME, { value: name });
   }
 }
 
-/** A setting is unknown, of the wrong type or out of range: the user mends it before starting again. */
+/** A setting is unknown, has the wrong type or is out of range. Fix the configuration and restart. */
 export class ConfigError extends CeleriacError {
   constructor(message: string, options?: { cause?: unknown }) {
     super('CELERIAC_CONFIG', message, options);
   }
 }
 
-/** Bytes from elsewhere are not what they claim to be (JSON, base64, compression, envelope shape). */
+/** Received data is malformed: invalid JSON, base64, compression or message envelope. */
 export class DecodeError extends CeleriacError {
   constructor(message: string, options?: { cause?: unknown }) {
     super('CELERIAC_DECODE', message, options);
   }
 }
 
-/** A value cannot be serialised. Stored by a worker as kombu.exceptions.EncodeError. */
+/** A value cannot be serialized. A worker stores this error as kombu.exceptions.EncodeError. */
 export class EncodeError extends CeleriacError {
   static readonly excType = 'EncodeError';
   static readonly excModule = 'kombu.exceptions';
@@ -63,21 +74,23 @@ export class EncodeError extends CeleriacError {
   }
 }
 
-/** The content type is not in accept_content. */
+/** A message's content type is not listed in the `accept_content` setting. */
 export class ContentDisallowedError extends CeleriacError {
   constructor(message: string) {
     super('CELERIAC_CONTENT_DISALLOWED', message);
   }
 }
 
-/** The envelope is sound, but it is no task message a worker can run (shape of body, eta, time limit ...). */
+/**
+ * A message has a valid envelope but is not a valid task, for example because its body, ETA or time limit is malformed.
+ */
 export class InvalidTaskError extends CeleriacError {
   constructor(message: string, options?: { cause?: unknown }) {
     super('CELERIAC_INVALID_TASK', message, options);
   }
 }
 
-/** A signature, from the wire or put together here, that no worker could run: no task, a part of a wrong type, too deep. */
+/** A signature is invalid: it has no task name, has a field of the wrong type, or is nested too deeply. */
 export class InvalidSignatureError extends CeleriacError {
   static readonly excType = 'InvalidSignatureError';
   static readonly excModule = 'celeriac.errors';
@@ -86,12 +99,15 @@ export class InvalidSignatureError extends CeleriacError {
   }
 }
 
-/** No task of that name is registered here. Celery: celery.exceptions.NotRegistered, its only argument the name. */
+/**
+ * No task with this name is registered in the app. Celery: celery.exceptions.NotRegistered, with the name as its only
+ * argument.
+ */
 export class NotRegisteredError extends CeleriacError {
   static readonly excType = 'NotRegistered';
   static readonly excModule = 'celery.exceptions';
   readonly excArgs: readonly unknown[];
-  /** @param nearest - registered names it may have been meant for. */
+  /** @param nearest - similar registered names, suggested in the message. */
   constructor(taskName: string, nearest: readonly string[] = []) {
     const hint = nearest.length === 0 ? '' : ` (did you mean ${nearest.map((name) => `"${name}"`).join(' or ')}?)`;
     super('CELERIAC_NOT_REGISTERED', `task "${taskName}" is not registered${hint}`);
@@ -99,28 +115,28 @@ export class NotRegisteredError extends CeleriacError {
   }
 }
 
-/** Redis cannot be reached or does not let us in; whoever called retries with growing pauses. */
+/** Redis is unreachable or rejected the connection. Callers should retry with backoff. */
 export class BrokerConnectionError extends CeleriacError {
   constructor(message: string, options?: { cause?: unknown }) {
     super('CELERIAC_BROKER_CONNECTION', message, options);
   }
 }
 
-/** The result backend failed, or answered with something that is no result. */
+/** The result backend failed or returned an invalid result. */
 export class BackendError extends CeleriacError {
   constructor(message: string, options?: { cause?: unknown }) {
     super('CELERIAC_BACKEND', message, options);
   }
 }
 
-/** `get({ timeout })` ran out of time. Celery: celery.exceptions.TimeoutError. */
+/** A wait such as `get({ timeout })` timed out. Celery: celery.exceptions.TimeoutError. */
 export class TimeoutError extends CeleriacError {
   constructor(message: string) {
     super('CELERIAC_TIMEOUT', message);
   }
 }
 
-/** `collect()` came to a task that has not ended. Celery: celery.exceptions.IncompleteStream. */
+/** `collect()` reached a task that has not finished. Celery: celery.exceptions.IncompleteStream. */
 export class IncompleteStreamError extends CeleriacError {
   constructor(taskId: string) {
     super(
@@ -130,7 +146,7 @@ export class IncompleteStreamError extends CeleriacError {
   }
 }
 
-/** The task was revoked, expired or terminated; its only argument says which. */
+/** The task was revoked, expired or terminated. The error's message gives the reason. */
 export class TaskRevokedError extends CeleriacError {
   static readonly excType = 'TaskRevokedError';
   static readonly excModule = 'celery.exceptions';
@@ -141,14 +157,17 @@ export class TaskRevokedError extends CeleriacError {
   }
 }
 
-/** A bug of ours, or misuse: acked twice, started twice. */
+/**
+ * An operation is not valid in the current state, such as acknowledging or starting twice. Indicates misuse or a bug in
+ * celeriac.
+ */
 export class IllegalStateError extends CeleriacError {
   constructor(message: string) {
     super('CELERIAC_ILLEGAL_STATE', message);
   }
 }
 
-/** Redis answered a command with an error; `reply` is its first word: WRONGTYPE, NOSCRIPT, NOPERM, OOM, READONLY ... */
+/** Redis returned an error reply. `reply` is its first word, such as WRONGTYPE, NOSCRIPT, NOPERM, OOM or READONLY. */
 export class RedisReplyError extends CeleriacError {
   readonly reply: string;
   constructor(reply: string, message: string, options?: { cause?: unknown }) {
@@ -157,12 +176,15 @@ export class RedisReplyError extends CeleriacError {
   }
 }
 
-/** The arguments of a task do not fit its schema; the handler was not called. */
+/** A task's arguments failed schema validation, so the handler was not called. */
 export class ValidationError extends CeleriacError {
   static readonly excType = 'ValidationError';
   static readonly excModule = 'celeriac.errors';
   readonly excArgs: readonly unknown[];
-  /** What is wrong and where; `path` joins keys and indexes with dots, and is empty for the arguments as a whole. */
+  /**
+   * The validation issues. `path` is a dot-separated list of keys and indexes, or empty if the issue concerns all
+   * arguments.
+   */
   readonly issues: readonly { readonly path: string; readonly message: string }[];
   constructor(message: string, issues: readonly { readonly path: string; readonly message: string }[]) {
     super('CELERIAC_VALIDATION', message);
@@ -171,7 +193,7 @@ export class ValidationError extends CeleriacError {
   }
 }
 
-/** A task asked for one retry more than it has. Celery: celery.exceptions.MaxRetriesExceededError. */
+/** A task requested a retry after using up `maxRetries`. Celery: celery.exceptions.MaxRetriesExceededError. */
 export class MaxRetriesExceededError extends CeleriacError {
   static readonly excType = 'MaxRetriesExceededError';
   static readonly excModule = 'celery.exceptions';
@@ -182,7 +204,9 @@ export class MaxRetriesExceededError extends CeleriacError {
   }
 }
 
-/** The soft time limit has passed: the reason of `task.signal`; a task that catches it may still end well. */
+/**
+ * The soft time limit was exceeded. `task.signal` is aborted with this error. A task that catches it can still succeed.
+ */
 export class SoftTimeLimitExceeded extends CeleriacError {
   static readonly excType = 'SoftTimeLimitExceeded';
   static readonly excModule = 'billiard.exceptions';
@@ -192,7 +216,10 @@ export class SoftTimeLimitExceeded extends CeleriacError {
   }
 }
 
-/** The hard time limit has passed: the task has failed, whatever its handler still does. Its only argument is the limit. */
+/**
+ * The hard time limit was exceeded. The task has failed, even if its handler is still running. `excArgs` contains the
+ * limit.
+ */
 export class TimeLimitExceeded extends CeleriacError {
   static readonly excType = 'TimeLimitExceeded';
   static readonly excModule = 'billiard.exceptions';
@@ -203,23 +230,26 @@ export class TimeLimitExceeded extends CeleriacError {
   }
 }
 
-/** The worker ends without waiting for its tasks: the reason of `task.signal` of those that still run. */
+/**
+ * The worker is shutting down without waiting for its tasks. The `task.signal` of each running task is aborted with
+ * this error.
+ */
 export class WorkerShutdownError extends CeleriacError {
   constructor(message = 'the worker shuts down') {
     super('CELERIAC_WORKER_SHUTDOWN', message);
   }
 }
 
-/** Nothing is stored of such a job: it never was, or is forgotten. */
+/** No job with this id is stored. It never existed, or it has expired or been deleted. */
 export class JobNotFoundError extends CeleriacError {
   constructor(id: string) {
     super('CELERIAC_JOB_NOT_FOUND', `there is no job ${JSON.stringify(id)}`);
   }
 }
 
-/** What was asked of a job does not go with its status. */
+/** The requested operation is not allowed in the job's current status. */
 export class JobConflictError extends CeleriacError {
-  /** The job's status. */
+  /** The job's current status. */
   readonly status: string;
   constructor(message: string, status: string) {
     super('CELERIAC_JOB_CONFLICT', message);
@@ -227,9 +257,9 @@ export class JobConflictError extends CeleriacError {
   }
 }
 
-/** What a caller of the job manager gave cannot be used. */
+/** The job manager received invalid input. */
 export class InputError extends CeleriacError {
-  /** What is wrong and where, as in {@link ValidationError}. */
+  /** The validation issues, in the same format as in {@link ValidationError}. */
   readonly issues: readonly { readonly path: string; readonly message: string }[];
   constructor(message: string, issues: readonly { readonly path: string; readonly message: string }[] = []) {
     super('CELERIAC_INPUT', message);
@@ -237,21 +267,21 @@ export class InputError extends CeleriacError {
   }
 }
 
-/** Nobody said who asks, or what was said does not prove it. */
+/** The request has no credentials, or its credentials are invalid. */
 export class UnauthenticatedError extends CeleriacError {
   constructor(message: string, options?: { cause?: unknown }) {
     super('CELERIAC_UNAUTHENTICATED', message, options);
   }
 }
 
-/** Who asks may not do that. */
+/** The caller does not have permission for this operation. */
 export class ForbiddenError extends CeleriacError {
   constructor(message: string) {
     super('CELERIAC_FORBIDDEN', message);
   }
 }
 
-/** A task's circuit breaker is open: what it calls has failed too often, and is left alone for a while. */
+/** A circuit breaker is open after too many consecutive failures, so calls fail immediately for a while. */
 export class CircuitOpenError extends CeleriacError {
   static readonly excType = 'CircuitOpenError';
   static readonly excModule = 'celeriac.errors';

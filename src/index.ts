@@ -1,4 +1,4 @@
-/** The public surface: explicit names, nothing else. */
+/** The public API of the package. Every export is listed explicitly by name. */
 export { RedBeat, type RedBeatEntryOptions } from './beat/redbeat/redbeat.ts';
 export type { RedBeatEntry } from './beat/redbeat/record.ts';
 export { crontab, type CrontabField, type CrontabOptions } from './beat/schedules/crontab.ts';
@@ -118,6 +118,6 @@ export { inBatches, type ProcessOptions, type ProcessResult } from './tasks/prog
 export { Ignore, Pause, Reject, Retry } from './tasks/outcome/predicates.ts';
 export type { TaskRequest } from './tasks/outcome/request.ts';
 export { defineResource, type Resource } from './tasks/context/resources.ts';
-// Names them for the compiler, which must see that module to find 'celeriac/types'.
+// This empty re-export makes the compiler include types.ts, which provides 'celeriac/types'.
 export type {} from './types.ts';
 export { startWorker, type StartedWorker, type StartWorkerOptions } from './worker/start-worker.ts';

@@ -1,6 +1,6 @@
 /**
- * `celeriac/types`: types that those of the package lead to, for programs that need their names. TypeScript needs them to
- * write the declarations of a module that exports what the package gave it.
+ * `celeriac/types` exports the supporting types that the public API refers to. Import them if you need their names.
+ * TypeScript also needs them to emit declarations for modules that export celeriac objects.
  */
 export type { SearchProgress } from './broker/places/search.ts';
 export type { Chunks, ItemMap } from './canvas/maps.ts';

@@ -1,6 +1,6 @@
 /**
- * What client and worker share: `conf`, and the app that is made of it at first use. Counterpart: app/base.js of
- * celery-node 0.5.9.
+ * Base class of the client and the worker. It contains `conf` and the app, which is created from `conf` on first use.
+ * Counterpart: app/base.js of celery-node 0.5.9.
  */
 import { brokerSettings } from '../broker/base/settings.ts';
 import { Celeriac } from '../client/app.ts';
@@ -22,22 +22,23 @@ export class Base {
   }
 
   /**
-   * The app underneath, for everything celery-node had no word for: signals, control, canvas. Made of `conf` at first use.
+   * The underlying celeriac app, for features that celery-node lacks, such as signals, remote control and canvas. It is
+   * created from `conf` on first use.
    *
-   * @throws ConfigError for a `conf` that cannot be used, such as an amqp:// URL.
+   * @throws ConfigError if `conf` is invalid or unsupported, such as an amqp:// URL.
    */
   get app(): Celeriac {
     if (this.#app !== undefined) return this.#app;
     const app = new Celeriac('celery-node', this.#settings);
-    // As from the command line: what createClient was given holds, whatever CELERY_BROKER_URL says.
+    // Use command-line precedence, so that the arguments of createClient override CELERY_BROKER_URL.
     app.configure({ cli: settingsOf(this.conf), logger: createLogger({ level: this.#logLevel }) });
-    // The settings are checked now, not when the first message is on its way.
+    // Validate the settings now instead of when the first message is sent.
     brokerSettings(app.config, 'write');
     this.#app = app;
     return app;
   }
 
-  /** Settles when broker and backend answer. */
+  /** Resolves when the broker and the result backend are reachable. */
   async isReady(): Promise<void> {
     const { target, connection } = brokerSettings(this.app.config, 'write');
     const redis = openRedis(target, connection);
@@ -48,7 +49,7 @@ export class Base {
     }
   }
 
-  /** Sends what is pending and closes the connections. Idempotent. */
+  /** Sends pending messages and closes the connections. Idempotent. */
   async disconnect(): Promise<void> {
     await this.#app?.close();
   }

@@ -1,6 +1,6 @@
 /**
- * `celeriac/celery-node`: the API of celery-node 0.5.9 on celeriac's engine, so that its users move by changing one import.
- * docs/start/from-node.md says what is the same and what is better.
+ * `celeriac/celery-node` implements the API of celery-node 0.5.9 on top of celeriac, so that migrating only takes
+ * changing one import. docs/start/from-node.md lists the differences.
  */
 import type { Settings } from '../config/config.ts';
 import { Client } from './client.ts';
@@ -11,18 +11,24 @@ export type { CeleryConf } from './conf.ts';
 export type { AsyncResult } from './result.ts';
 export type { Handler, Worker } from './worker.ts';
 
-/** celery-node's own default; it says here, at first use, that celeriac talks to Redis only. */
+/** The default URL of celery-node. On first use, it causes an error that explains that celeriac supports only Redis. */
 const AMQP = 'amqp://';
 
-/** @param settings - beyond celery-node: any of celeriac's settings, such as `{ taskSerializer: 'msgpack' }`. */
+/**
+ * @param settings - any celeriac settings, such as `{ taskSerializer: 'msgpack' }`. celery-node does not have this
+ * parameter.
+ */
 export function createClient(broker = AMQP, backend = AMQP, queue = 'celery', settings: Settings = {}): Client {
   return new Client(broker, backend, queue, settings);
 }
 
-/** @param settings - beyond celery-node: any of celeriac's settings, such as `{ workerConcurrency: 10, taskAcksLate: true }`. */
+/**
+ * @param settings - any celeriac settings, such as `{ workerConcurrency: 10, taskAcksLate: true }`. celery-node does
+ * not have this parameter.
+ */
 export function createWorker(broker = AMQP, backend = AMQP, queue = 'celery', settings: Settings = {}): Worker {
   return new Worker(broker, backend, queue, settings);
 }
 
-/** For `import celery from 'celeriac/celery-node'`. */
+/** Supports `import celery from 'celeriac/celery-node'`. */
 export default { createClient, createWorker };

@@ -1,11 +1,13 @@
-/** Sends tasks as celery-node's users write it. Counterpart: app/client.js and app/task.js of celery-node 0.5.9. */
+/**
+ * A client with celery-node's API for sending tasks. Counterpart: app/client.js and app/task.js of celery-node 0.5.9.
+ */
 import { randomUUID } from 'node:crypto';
 import type { SendOptions } from '../client/send.ts';
 import type { Settings } from '../config/config.ts';
 import { Base } from './base.ts';
 import { AsyncResult } from './result.ts';
 
-/** What celery-node could not say of a message: countdown, eta, expires, priority, queue ... */
+/** Send options that celery-node lacks, such as `countdown`, `eta`, `expires`, `priority` and `queue`. */
 export type TaskOptions = Omit<SendOptions, 'args' | 'kwargs' | 'taskId'>;
 
 export class Client extends Base {
@@ -18,9 +20,10 @@ export class Client extends Base {
   }
 
   /**
-   * Sends a task. The message is on its way when this returns; what keeps it from arriving rejects `get`, and is logged.
+   * Starts sending a task and returns immediately. If sending fails, the error is logged and the result's `get` rejects
+   * with it.
    *
-   * @throws ConfigError for a `conf` that cannot be used.
+   * @throws ConfigError if `conf` is invalid or unsupported.
    */
   sendTask(
     taskName: string,
@@ -41,7 +44,7 @@ export class Client extends Base {
     return new AsyncResult(taskId, () => app.backend(), published);
   }
 
-  /** The result of a task that was sent before, here or elsewhere. */
+  /** Returns the result object of a task that was already sent by any client. */
   asyncResult(taskId: string): AsyncResult {
     const { app } = this;
     return new AsyncResult(taskId, () => app.backend(), Promise.resolve());
@@ -61,7 +64,10 @@ export class Task {
     return this.applyAsync(args);
   }
 
-  /** @param options - beyond celery-node: countdown, expires, priority, queue ... */
+  /**
+   * @param options - send options such as `countdown`, `expires`, `priority` and `queue`. celery-node does not have
+   * this parameter.
+   */
   applyAsync(args?: readonly unknown[] | null, kwargs?: object | null, options: TaskOptions = {}): AsyncResult {
     if (args && !Array.isArray(args)) throw new Error('args is not array');
     if (kwargs && typeof kwargs !== 'object') throw new Error('kwargs is not object');

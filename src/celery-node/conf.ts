@@ -1,19 +1,20 @@
 /**
- * celery-node's `conf`, with its option names, and what its options are among celeriac's settings. Counterpart: app/conf.js
- * of celery-node 0.5.9, whose broker and backend options are those of the Redis client ioredis.
+ * Defines celery-node's `conf` object and maps its options to celeriac's settings.
+ * Counterpart: app/conf.js of celery-node 0.5.9, which passes the broker and backend options to the Redis client
+ * ioredis.
  */
 import type { Settings } from '../config/config.ts';
 import { ConfigError } from '../errors.ts';
 
-/** May be changed until the client or worker is first used. */
+/** The configuration of a client or worker. It can be changed until the client or worker is first used. */
 export interface CeleryConf {
   CELERY_BROKER: string;
-  /** Options of ioredis: password, username, db, keyPrefix, tls. */
+  /** ioredis options: `password`, `username`, `db`, `keyPrefix` and `tls`. */
   CELERY_BROKER_OPTIONS: object;
   CELERY_BACKEND: string;
   CELERY_BACKEND_OPTIONS: object;
   CELERY_QUEUE: string;
-  /** 2. A 1 is read as 2, which every Celery since 3.1.25 understands. */
+  /** The message protocol version. 1 is treated as 2, which Celery has supported since 3.1.25. */
   TASK_PROTOCOL: number;
 }
 
@@ -28,7 +29,7 @@ export function defaultConf(broker: string, backend: string, queue: string): Cel
   };
 }
 
-/** @throws ConfigError for an option that has no meaning here, or a URL without one. */
+/** Converts `conf` to celeriac settings. @throws ConfigError for an unsupported option or an invalid URL. */
 export function settingsOf(conf: CeleryConf): Settings {
   if (conf.TASK_PROTOCOL !== 1 && conf.TASK_PROTOCOL !== 2) {
     throw new ConfigError(`conf.TASK_PROTOCOL must be 1 or 2, not ${String(conf.TASK_PROTOCOL)}`);
@@ -52,7 +53,7 @@ interface Connection {
   readonly ssl: Readonly<Record<string, string>> | null;
 }
 
-/** How a connection is kept up is celeriac's own business; these are taken and not looked at. */
+/** ioredis options that are accepted but ignored, because celeriac manages its connections itself. */
 const TUNING: ReadonlySet<string> = new Set([
   'autoResendUnfulfilledCommands',
   'autoResubscribe',
@@ -88,7 +89,7 @@ function readConnection(name: string, address: string, options: object): Connect
   return { url: withOptions(name, address, rest, ssl !== null), keyPrefix, ssl };
 }
 
-/** As in ioredis, an option holds where the URL says nothing. */
+/** Adds connection options to the URL. As in ioredis, values in the URL take precedence. */
 function withOptions(name: string, address: string, rest: Readonly<Record<string, unknown>>, isTls: boolean): string {
   if (Object.keys(rest).length === 0 && !isTls) return address;
   let url: URL;
@@ -105,7 +106,7 @@ function withOptions(name: string, address: string, rest: Readonly<Record<string
   return isTls ? written.replace(/^redis:/u, 'rediss:') : written;
 }
 
-/** Of Node's TLS options those that a Redis client needs. */
+/** Converts the supported Node.js TLS options to Celery's `ssl_*` options. */
 function readTls(name: string, value: unknown): Readonly<Record<string, string>> {
   if (typeof value !== 'object' || value === null) throw new ConfigError(`conf.${name}_OPTIONS: tls must be an object`);
   const ssl: Record<string, string> = { ssl_cert_reqs: 'required' };

@@ -1,6 +1,7 @@
 /**
- * A result as celery-node's users wait for it. Counterpart: app/result.js of celery-node 0.5.9.
- * Differs: pushed, not polled, so that `get` answers when the result is there rather than up to half a second later.
+ * A task result with celery-node's API. Counterpart: app/result.js of celery-node 0.5.9.
+ * Unlike in celery-node, results are pushed instead of polled, so `get` resolves immediately rather than up to half a
+ * second later.
  */
 import type { Backend } from '../backend/backend.ts';
 import { TimeoutError } from '../errors.ts';
@@ -12,7 +13,9 @@ export class AsyncResult {
   readonly #backend: () => Promise<Backend>;
   readonly #published: Promise<unknown>;
 
-  /** @param published - settles when the task's message is in Redis; for results of others, at once. */
+  /**
+   * @param published - resolves when the task's message is in Redis. Already resolved for a task that was sent earlier.
+   */
   constructor(taskId: string, backend: () => Promise<Backend>, published: Promise<unknown>) {
     this.taskId = taskId;
     this.#backend = backend;
@@ -20,19 +23,19 @@ export class AsyncResult {
   }
 
   /**
-   * Waits for the task to end and gives what it returned.
+   * Waits for the task to finish and returns its result.
    *
-   * @param timeout - milliseconds; left out or 0: for ever.
-   * @param _interval - how often celery-node asked; nothing asks here.
-   * @throws Error with the message TIMEOUT, FAILURE or REVOKED; the latter two with `exc_type`, `exc_message` and
-   * `exc_module`. What kept the message from being sent, as it is.
+   * @param timeout - in milliseconds. Waits forever if omitted or 0.
+   * @param _interval - celery-node's polling interval. Ignored, because celeriac does not poll.
+   * @throws Error with the message TIMEOUT, FAILURE or REVOKED. The last two have `exc_type`, `exc_message` and
+   * `exc_module`. If sending the task failed, that error is rethrown.
    */
   async get(timeout?: number, _interval?: number): Promise<unknown> {
     await this.#published;
     const backend = await this.#backend();
     let meta: TaskMeta;
     try {
-      // Also without an end: its timer keeps the program alive, which a connection between two waits does not.
+      // Always pass a timeout, even Infinity: its timer keeps the process alive, which an idle connection does not.
       meta = await backend.wait(this.taskId, { timeoutMs: timeout || Infinity });
     } catch (error) {
       if (error instanceof TimeoutError) throw new Error('TIMEOUT', { cause: error });
@@ -42,13 +45,16 @@ export class AsyncResult {
     throw Object.assign(new Error(meta.status), meta.result);
   }
 
-  /** Null while nothing is stored. */
+  /** Returns the task's state, or null if none is stored yet. */
   async status(): Promise<string | null> {
     const { status } = await this.#meta();
     return status === PENDING ? null : status;
   }
 
-  /** What is stored so far, null while nothing is; of a failure exc_type, exc_message and exc_module. */
+  /**
+   * Returns the stored result without waiting, or null if there is none. A failure has `exc_type`, `exc_message` and
+   * `exc_module`.
+   */
   async result(): Promise<unknown> {
     return (await this.#meta()).result;
   }

@@ -1,8 +1,8 @@
 /**
- * Runs tasks as celery-node's users write them: `register`, then `start`. Counterpart: app/worker.js of celery-node 0.5.9.
+ * A worker with celery-node's API: call `register`, then `start`. Counterpart: app/worker.js of celery-node 0.5.9.
  *
- * A handler is called as there: the positional arguments, and behind them the keyword arguments as one object, an empty one
- * where there are none.
+ * As in celery-node, a handler receives the positional arguments, followed by one object with the keyword arguments
+ * (empty if there are none).
  */
 import { hostname } from 'node:os';
 import type { Settings } from '../config/config.ts';
@@ -15,7 +15,7 @@ import { Base } from './base.ts';
 // oxlint-disable-next-line typescript/no-explicit-any -- as celery-node takes it: any function
 export type Handler = (...args: any[]) => unknown;
 
-/** celery-node starts all it receives at once; here a loop has an end, which the setting workerConcurrency moves. */
+/** Default number of concurrent tasks; `workerConcurrency` overrides it. celery-node has no such limit. */
 const CONCURRENCY = 100;
 const LOOK_EVERY_MS = 5;
 
@@ -31,7 +31,7 @@ export class Worker extends Base {
     super(broker, backend, queue, settings, 'info');
   }
 
-  /** @throws Error when there is no handler, when the name has one already, or after `start`. */
+  /** @throws Error if the handler is missing, the name is already registered, or the worker has started. */
   register(name: string, handler: Handler): void {
     if (typeof handler !== 'function') throw new Error('Undefined handler');
     if (this.#handlers.has(name)) throw new Error('Handler is already set');
@@ -40,15 +40,18 @@ export class Worker extends Base {
   }
 
   /**
-   * Consumes until `stop`; settles then, as in celery-node, so it is seldom awaited. Rejects when it cannot start, where
-   * celery-node writes to the console and waits for ever.
+   * Starts consuming tasks. As in celery-node, the promise resolves only after `stop`, so it is rarely awaited. It
+   * rejects if the worker cannot start, whereas celery-node logs the error and waits forever.
    */
   start(): Promise<void> {
     this.#running ??= this.#run();
     return this.#running;
   }
 
-  /** Settles when all that runs now has ended and its results are stored. What starts meanwhile is not waited for. */
+  /**
+   * Resolves when the currently running tasks have finished and their results are stored. Does not wait for tasks that
+   * start later.
+   */
   async whenCurrentJobsFinished(): Promise<void> {
     const active = this.#engine?.state.active;
     if (active === undefined) return;
@@ -56,7 +59,7 @@ export class Worker extends Base {
     while (current.some((request) => active.has(request))) await sleep(LOOK_EVERY_MS);
   }
 
-  /** Takes nothing more, waits for what runs, puts back what waits, and disconnects. Idempotent. */
+  /** Stops consuming, waits for running tasks, requeues prefetched tasks, and disconnects. Idempotent. */
   async stop(): Promise<void> {
     await this.#engine?.stop('warm');
     await super.disconnect();

@@ -1,4 +1,4 @@
-/** `celeriac/express`: the manager's API and console inside your own Express app. */
+/** `celeriac/express` mounts the job manager's HTTP API and web console in your own Express app. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { examine } from '../cli/doctor/examine.ts';
 import type { Celeriac } from '../client/app.ts';
@@ -7,13 +7,17 @@ import { createApi } from '../manager/api/app.ts';
 import { JobManager } from '../manager/manager.ts';
 
 export interface MountedManager {
-  /** For `server.use('/celeriac', handler)`. Mount it before body parsers of your own. */
+  /** The request handler, as in `server.use('/celeriac', handler)`. Mount it before your own body parsers. */
   readonly handler: (request: IncomingMessage, response: ServerResponse) => void;
-  /** Stops recording and ends open streams. The app stays open. */
+  /** Stops recording events and closes open streams. Does not close the celeriac app. */
   close(): Promise<void>;
 }
 
-/** @throws ConfigError if the settings let nobody in, or everybody */
+/**
+ * Starts the job manager's HTTP API and returns a handler to mount in your server.
+ *
+ * @throws ConfigError if no authentication is configured, or if `celeriac_manager_open_access` is set.
+ */
 export async function mountManager(app: Celeriac): Promise<MountedManager> {
   if (app.config.celeriacManagerOpenAccess) {
     throw new ConfigError(

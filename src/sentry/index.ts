@@ -1,4 +1,4 @@
-/** `celeriac/sentry`: what the CeleryIntegration of Sentry's Python SDK does. docs/run/tracing.md. */
+/** `celeriac/sentry` is the equivalent of the CeleryIntegration in Sentry's Python SDK. See docs/run/tracing.md. */
 import { registeredInstruments } from '../tasks/tracing/instrument.ts';
 import { SentryInstrument, type CeleryIntegrationOptions } from './instrument.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Scopes, spans and errors of tasks for Sentry. Headers, tags and span attributes have the names that Python's SDK uses,
- * so that both languages look alike there. Counterpart: sentry_sdk/integrations/celery, 3.1.0.
+ * Reports the scopes, spans and errors of tasks to Sentry. Headers, tags and span attributes use the same names as
+ * Python's SDK, so that tasks in both languages look the same. Counterpart: sentry_sdk/integrations/celery, 3.1.0.
  */
 import * as Sentry from '@sentry/node';
 import type { Config } from '../config/config.ts';
@@ -10,19 +10,22 @@ import type { DueEntry, Headers, Instrument, RunEnd, Settled } from '../tasks/tr
 import { Monitors, type MonitorOptions } from './monitors.ts';
 
 export interface CeleryIntegrationOptions extends MonitorOptions {
-  /** Write the trace into the messages that this process sends. @defaultValue true */
+  /** Whether to add trace headers to the messages that this process sends. @defaultValue true */
   readonly propagateTraces?: boolean;
 }
 
 const TRACE = 'sentry-trace';
-/** Unix seconds. */
+/** Header with the time when the task was sent, in Unix seconds. */
 const ENQUEUED = 'sentry-task-enqueued-time';
-/** A header of one call that overrides `propagateTraces`. It is not sent. */
+/** Header that overrides `propagateTraces` for one call. It is removed before the message is sent. */
 const PROPAGATE = 'sentry-propagate-traces';
 const ORIGIN = 'auto.queue.celery';
 /** OpenTelemetry's status codes, which Sentry uses. */
 const STATUS = { ok: 1, error: 2 } as const;
-/** The stacks of these errors are the same for all tasks, so Sentry is told to group them by task. */
+/**
+ * These errors have the same stack trace for every task, so they get a fingerprint that makes Sentry group them by
+ * task.
+ */
 const GROUPED_BY_TASK = new Set(['SoftTimeLimitExceeded', 'TimeLimitExceeded', 'WorkerLostError', 'MemoryError']);
 
 export class SentryInstrument implements Instrument {
@@ -45,11 +48,11 @@ export class SentryInstrument implements Instrument {
         const hasFailed = outcome.kind === 'failure' || outcome.kind === 'timeout';
         span.setStatus({ code: hasFailed ? STATUS.error : STATUS.ok });
         if (hasFailed && !(outcome.kind === 'failure' && outcome.isExpected)) capture(task, error);
-        // No worker settles an eager run.
+        // `settled` is never called for an eager run, so close the monitor's check-in here.
         if (isEager && (hasFailed || outcome.kind === 'success')) this.#monitors.finish(headers, !hasFailed);
         return end;
       });
-    // An eager run is a part of its caller's trace.
+    // An eager run stays in its caller's trace.
     return inScopeOf(task, () => (isEager ? inSpan() : continueTrace(headers, inSpan)));
   }
 
@@ -105,7 +108,7 @@ export class SentryInstrument implements Instrument {
   }
 }
 
-/** Calls `work` in a scope of its own, whose events name the task. */
+/** Calls `work` in a new Sentry isolation scope that is tagged with the task's name and id. */
 function inScopeOf<Result>(task: TaskContext, work: () => Result): Result {
   return Sentry.withIsolationScope((scope) => {
     const { id, args, kwargs, isEager } = task.request;

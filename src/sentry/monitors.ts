@@ -1,15 +1,19 @@
 /**
- * Sentry's monitors of periodic tasks. Beat opens a check-in and names it in the message, and the worker closes it. Either
- * side may be Python's, so the headers have Python's form. Counterpart: sentry_sdk/integrations/celery/beat.py, 3.1.0.
+ * Sentry cron monitors for periodic tasks. Beat opens a check-in and puts its id in the message headers, and the worker
+ * closes it. Either side may be a Python process, so the headers use Python's format. Counterpart:
+ * sentry_sdk/integrations/celery/beat.py, 3.1.0.
  */
 import * as Sentry from '@sentry/node';
 import type { DueEntry, Headers } from '../tasks/tracing/instrument.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
 export interface MonitorOptions {
-  /** Beat makes a monitor of each entry with a crontab or an interval of whole minutes. @defaultValue false */
+  /**
+   * If true, beat creates a monitor for each entry that has a crontab or an interval of whole minutes. @defaultValue
+   * false
+   */
   readonly monitorBeatTasks?: boolean;
-  /** Entries without a monitor: exact names, or patterns. @defaultValue none */
+  /** Beat entries to exclude from monitoring, as exact names or regular expressions. @defaultValue none */
   readonly excludeBeatTasks?: readonly (string | RegExp)[];
 }
 
@@ -18,7 +22,7 @@ type MonitorConfig = NonNullable<Parameters<typeof Sentry.captureCheckIn>[1]>;
 const SLUG = 'sentry-monitor-slug';
 const CONFIG = 'sentry-monitor-config';
 const CHECK_IN = 'sentry-monitor-check-in-id';
-/** Unix seconds, as text. */
+/** Header with the check-in's start time: Unix seconds as a string. */
 const STARTED = 'sentry-monitor-start-timestamp-s';
 
 const CRON_FIELDS = ['minute', 'hour', 'day_of_month', 'month_of_year', 'day_of_week'] as const;
@@ -30,14 +34,17 @@ const UNITS = [
 
 export class Monitors {
   readonly #options: MonitorOptions;
-  /** The check-ins of entries whose message could not be sent yet, by name. Beat tries again each second. */
+  /**
+   * Open check-in ids by entry name, for messages that are not sent yet. Beat retries every second and reuses the
+   * check-in.
+   */
   readonly #unsent = new Map<string, string>();
 
   constructor(options: MonitorOptions) {
     this.#options = options;
   }
 
-  /** Opens a check-in if the entry is monitored, and sends the task with the headers that name it. */
+  /** Opens a check-in if the entry is monitored, and sends the task with headers that identify the check-in. */
   async start<Result>(entry: DueEntry, send: (headers: Headers) => Promise<Result>): Promise<Result> {
     const { name } = entry;
     const schedule = this.#isMonitored(name) ? scheduleOf(entry) : undefined;
@@ -50,7 +57,7 @@ export class Monitors {
     return sent;
   }
 
-  /** Closes the check-in that the headers name, if they name one. */
+  /** Closes the check-in identified by the message headers, if there is one. */
   finish(headers: Readonly<Headers>, hasSucceeded: boolean): void {
     const { [SLUG]: monitorSlug, [CHECK_IN]: checkInId, [CONFIG]: config, [STARTED]: started } = headers;
     if (typeof monitorSlug !== 'string' || typeof checkInId !== 'string') return;
@@ -69,7 +76,10 @@ export class Monitors {
   }
 }
 
-/** Undefined for schedules that Sentry cannot monitor: solar ones, and intervals that are not whole minutes. */
+/**
+ * Converts a beat schedule to Sentry's format. Returns undefined for solar schedules and for intervals that are not
+ * whole minutes.
+ */
 function scheduleOf({ schedule }: DueEntry): MonitorConfig['schedule'] | undefined {
   if (schedule['__type__'] === 'crontab')
     return { type: 'crontab', value: CRON_FIELDS.map((field) => String(schedule[field])).join(' ') };

@@ -1,6 +1,6 @@
 /**
- * One run of a task without Redis: arguments bound and checked, hooks called, resources committed or rolled back, as a
- * worker does it, and everything that would have left the process written down.
+ * Runs a task once without Redis. Like a worker, it binds and validates the arguments, calls the hooks, and commits or
+ * rolls back resources. Everything that would leave the process is recorded instead.
  */
 import { randomUUID } from 'node:crypto';
 import { MemoryKeyValue } from '../backend/key-value.ts';
@@ -18,15 +18,15 @@ import { runTask as run } from '../tasks/trace.ts';
 
 export interface RunTaskOptions<Args extends readonly unknown[] = readonly unknown[]> {
   readonly args?: Args;
-  /** By name, as a producer in Python may send them. */
+  /** Keyword arguments, as a Python producer would send them. */
   readonly kwargs?: Readonly<Record<string, unknown>>;
-  /** What the request is to say besides: retries, headers, deliveryInfo ... */
+  /** Additional request fields, such as `retries`, `headers` and `deliveryInfo`. */
   readonly request?: Partial<TaskRequest>;
-  /** A checkpoint that an earlier run left. */
+  /** Initial checkpoint data, as if an earlier run had saved it. */
   readonly checkpoint?: unknown;
-  /** Aborted, with the error that says why, by a test of what a task does when it is to end. */
+  /** Controls `task.signal`. Abort it with an error to test how the task handles being stopped. */
   readonly controller?: AbortController;
-  /** What results are checked against. @defaultValue json */
+  /** The serializer that must be able to encode the task's result. @defaultValue json */
   readonly serializer?: string;
 }
 
@@ -43,27 +43,27 @@ export interface LogLine {
 }
 
 export interface TaskRun<Result = unknown> {
-  /** What a worker would settle; a retry is told, not carried out. */
+  /** The outcome of the run. A retry is reported here but not executed. */
   readonly outcome: RunOutcome;
-  /** What the task returned; undefined unless it succeeded. */
+  /** The task's return value, or undefined if it did not succeed. */
   readonly result: Result | undefined;
-  /** What it threw, itself; undefined when it threw nothing. */
+  /** The original error that the task threw, or undefined if there was none. */
   readonly error: unknown;
-  /** The hook that threw after the run, if any: a worker would have stored its error as the task's failure. */
+  /** The error of a hook that threw after the run, if any. A worker would have stored it as the task's failure. */
   readonly hookFailure: HookFailure | null;
-  /** Every `updateState`, those of `progress` among them, in order. */
+  /** All states stored with `updateState` or `progress`, in order. */
   readonly states: readonly StoredState[];
-  /** What `progress` told, in order. */
+  /** The data of each `progress` call, in order. */
   readonly progress: readonly unknown[];
-  /** What it sent: tasks of the same app, which nobody runs. */
+  /** The tasks that the run sent through the same app. They are recorded but not executed. */
   readonly sent: readonly SentTask[];
   readonly events: readonly { readonly type: string; readonly fields: Readonly<Record<string, unknown>> }[];
   readonly logs: readonly LogLine[];
-  /** The data of the checkpoint it left; null for none. */
+  /** The checkpoint data after the run, or null if there is none. */
   readonly checkpoint: unknown;
 }
 
-/** Runs a task once. Never rejects because of the task. */
+/** Runs a task once without Redis and returns a record of the run. A task failure does not reject the promise. */
 export async function runTask<Args extends readonly unknown[], Result>(
   task: Task<Args, Result>,
   options: RunTaskOptions<NoInfer<Args>> = {},
@@ -95,7 +95,7 @@ export async function runTask<Args extends readonly unknown[], Result>(
   };
 }
 
-/** A result that cannot be stored is a failure in a worker, so here too. */
+/** Converts a success to a failure if the result cannot be serialized, as a worker would. */
 function storableOrFailed(outcome: RunOutcome, context: TaskContext): RunOutcome {
   if (outcome.kind !== 'success') return outcome;
   try {
@@ -115,7 +115,7 @@ function endingOf(outcome: RunOutcome): Ending | null {
   return outcome.kind === 'failure' || outcome.kind === 'retry' ? { kind: outcome.kind } : null;
 }
 
-/** What a run tells its runtime. */
+/** A task runtime that records the states, sent tasks, events and logs of a run. */
 class Recording {
   readonly states: StoredState[] = [];
   readonly sent: SentTask[] = [];
@@ -128,7 +128,7 @@ class Recording {
     this.runtime = {
       app,
       loggerWith: (fields) => this.#logger(fields),
-      // What a worker could not store is refused here too.
+      // Reject data that a worker could not serialize.
       updateState: async (_request, taskId, state, meta) => {
         encodePayload(meta, serializer);
         this.states.push({ taskId, state, meta });
@@ -137,7 +137,7 @@ class Recording {
       assertStorable: (_request, value) => void encodePayload(value, serializer),
       sendEvent: async (type, fields) => void this.events.push({ type, fields }),
       captureSend: ({ options, ...sent }) => {
-        // Each call says whether its result is kept; that it is goes without saying.
+        // Every call sets `ignoreResult`. Omit it from the recording unless it is true.
         const { ignoreResult, ...others } = options;
         this.sent.push({ ...sent, options: ignoreResult === true ? options : others });
       },

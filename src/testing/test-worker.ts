@@ -1,6 +1,6 @@
 /**
- * A worker in the test's own process, on a real Redis: the whole road from `delay` to the stored result, without a child
- * process. Best with a Redis, or a database of one, that nothing else uses.
+ * Runs a worker inside the test process against a real Redis, covering the whole flow from `delay` to the stored result
+ * without a child process. Use a dedicated Redis server or database if you can.
  */
 import { hostname } from 'node:os';
 import { brokerSettings } from '../broker/base/settings.ts';
@@ -15,26 +15,28 @@ import type { PoolName } from '../worker/pool/create.ts';
 import { Worker } from '../worker/worker.ts';
 
 export interface TestWorkerOptions {
-  /** Broker and result backend in place of those of the app's settings. */
+  /** The Redis URL for both broker and result backend. Overrides the app's settings. */
   readonly redisUrl?: string;
   /** @defaultValue test@%h */
   readonly hostname?: string;
   /** @defaultValue async */
   readonly pool?: PoolName;
-  /** The app's module, as -A takes it: pools prefork and threads load it again. @defaultValue none */
+  /**
+   * The app's module, in the format of `-A`. The prefork and threads pools need it to load the app. @defaultValue none
+   */
   readonly module?: string;
   /** @defaultValue 10 */
   readonly concurrency?: number;
-  /** The queues it consumes. @defaultValue those of the settings */
+  /** The queues to consume. @defaultValue the queues in the app's settings */
   readonly queues?: readonly string[];
-  /** Of a log on the standard error. @defaultValue the app's own logger */
+  /** If set, logs to stderr at this level. @defaultValue the app's own logger */
   readonly loglevel?: LogLevel;
 }
 
 export interface IdleOptions {
-  /** Seconds. @defaultValue 30 */
+  /** Maximum wait in seconds. @defaultValue 30 */
   readonly timeout?: number;
-  /** Wait also for what is to start later: ETA, countdown, retries. @defaultValue false */
+  /** Also wait for tasks scheduled for later by an ETA, a countdown or a retry. @defaultValue false */
   readonly scheduled?: boolean;
 }
 
@@ -43,15 +45,15 @@ export interface TestWorker {
   /** @internal */
   readonly worker: Worker;
   /**
-   * Settles when all that was sent before is done and stored, and what that sent too. Rejects with TimeoutError, which
-   * says what is still there.
+   * Resolves when all tasks sent so far, and all tasks that they sent, have finished and stored their results. Rejects
+   * with a TimeoutError that lists the remaining work.
    */
   readonly idle: (options?: IdleOptions) => Promise<void>;
-  /** Ends what runs, and closes the app's connections. Idempotent. */
+  /** Stops the worker and closes the app's connections. Idempotent. */
   readonly stop: () => Promise<void>;
 }
 
-/** Settles when the worker consumes. */
+/** Starts a worker in this process, and resolves when it is consuming tasks. */
 export async function startTestWorker(app: Celeriac, options: TestWorkerOptions = {}): Promise<TestWorker> {
   const { redisUrl, pool = 'async', concurrency = 10, loglevel } = options;
   const cli = redisUrl === undefined ? {} : { broker_url: redisUrl, result_backend: redisUrl };
@@ -67,7 +69,7 @@ export async function startTestWorker(app: Celeriac, options: TestWorkerOptions 
     queues,
     prefetchMultiplier,
     ...(options.module === undefined ? {} : { source: { spec: options.module, cwd: process.cwd(), cli } }),
-    // It is alone, and nobody watches it.
+    // A test worker has no peers or monitors to communicate with.
     withoutGossip: true,
     withoutMingle: true,
     withoutHeartbeat: true,
@@ -99,7 +101,8 @@ async function untilIdle(
   const { state, rateLimits } = worker;
   const end = performance.now() + timeout * 1000;
   for (;;) {
-    // First Redis, then what is in hand: a message leaves Redis only when it is in hand.
+    // Count Redis first and the worker second. A message is removed from Redis only after the worker has it, so none is
+    // missed.
     const { queued, arriving, held, limited, parked: later } = await places.countAll(queues);
     const now = queued + arriving + held + limited;
     const inHand = state.reserved.length + state.starting.size + state.active.size + rateLimits.size;
