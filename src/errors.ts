@@ -141,7 +141,7 @@ export class IncompleteStreamError extends CeleriacError {
   constructor(taskId: string) {
     super(
       'CELERIAC_INCOMPLETE_STREAM',
-      `task ${taskId} has not ended; with intermediate it is left to whoever comes later`,
+      `task ${taskId} has not finished; use the intermediate option to include unfinished tasks`,
     );
   }
 }

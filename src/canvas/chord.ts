@@ -309,7 +309,7 @@ export function firstOf(result: ResultBase): ResultBase {
   const seen = new Set<ResultBase>();
   let node = result;
   while (node.parent !== null) {
-    if (seen.has(node)) throw new InvalidSignatureError(`the results before ${result.id} come back to themselves`);
+    if (seen.has(node)) throw new InvalidSignatureError(`the parents of result ${result.id} form a cycle`);
     seen.add(node);
     node = node.parent;
   }

@@ -42,7 +42,7 @@ export class ItemMap<out Result = unknown> extends Signature<Args, Result> {
 export class Chunks<out Result = unknown> extends Signature<Args, Result> {
   constructor(task: AnySignature, items: readonly unknown[], size: number, options: WireOptions = {}, app?: CanvasApp) {
     if (!Number.isSafeInteger(size) || size < 1) {
-      throw new InvalidSignatureError(`chunks of "${task.task}" need a size from 1 on, found ${nameOf(size)}`);
+      throw new InvalidSignatureError(`chunks of "${task.task}" need a size of at least 1, found ${nameOf(size)}`);
     }
     const kwargs = { task, it: items, n: size };
     super({ task: 'celery.chunks', args: [], kwargs, options, immutable: true }, app ?? task.app);

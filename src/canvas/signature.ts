@@ -226,7 +226,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   set(options: Omit<SendOptions, 'args' | 'kwargs'> & { readonly immutable?: boolean }): this {
     const { immutable, ...rest } = options;
     if ('args' in rest || 'kwargs' in rest)
-      throw new TypeError('set() changes options; for arguments there is replace({ args, kwargs })');
+      throw new TypeError('set() changes options; to change arguments, use replace({ args, kwargs })');
     if (immutable !== undefined) this.setImmutable(immutable);
     Object.assign(this.options, toWireOptions(rest));
     return this;
@@ -385,7 +385,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     const app = this.app ?? findCurrentTask()?.app;
     if (isCanvasApp(app)) return app.canvas;
     throw new InvalidSignatureError(
-      `signature of "${this.task}" has no app that could send it: make it by app.signature(), or bind(app)`,
+      `signature of "${this.task}" has no app that could send it: create it with app.signature(), or call bind(app)`,
     );
   }
 
@@ -541,4 +541,6 @@ function plainOf(item: unknown): unknown {
  * Result ports for signatures without an app. Such a signature can be frozen to get its ids, but reading its result
  * throws.
  */
-const NO_RESULTS = noPorts(() => new InvalidSignatureError('the result of a signature without an app asks no backend'));
+const NO_RESULTS = noPorts(
+  () => new InvalidSignatureError('the signature has no app, so its result cannot be read from a backend'),
+);

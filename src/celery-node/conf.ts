@@ -96,7 +96,7 @@ function withOptions(name: string, address: string, rest: Readonly<Record<string
   try {
     url = new URL(address);
   } catch {
-    throw new ConfigError(`conf.${name} is no URL; its options cannot be added to it`);
+    throw new ConfigError(`conf.${name} is not a URL; its options cannot be added to it`);
   }
   const { username, password, db } = rest;
   if (url.username === '' && username !== undefined) url.username = text(name, 'username', username);
@@ -116,7 +116,7 @@ function readTls(name: string, value: unknown): Readonly<Record<string, string>>
       ssl['ssl_ca_data'] = String(given);
     else if (option !== 'servername') {
       throw new ConfigError(
-        `conf.${name}_OPTIONS: tls.${option} is not taken over; name the files in the URL: rediss://...?ssl_certfile=...&ssl_keyfile=...`,
+        `conf.${name}_OPTIONS: tls.${option} is not supported; name the files in the URL: rediss://...?ssl_certfile=...&ssl_keyfile=...`,
       );
     }
   }
@@ -125,5 +125,5 @@ function readTls(name: string, value: unknown): Readonly<Record<string, string>>
 
 function text(name: string, option: string, value: unknown): string {
   if (typeof value === 'string' || typeof value === 'number') return String(value);
-  throw new ConfigError(`conf.${name}_OPTIONS: ${option} must be a text, not ${typeof value}`);
+  throw new ConfigError(`conf.${name}_OPTIONS: ${option} must be a string, not ${typeof value}`);
 }

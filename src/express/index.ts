@@ -21,7 +21,7 @@ export interface MountedManager {
 export async function mountManager(app: Celeriac): Promise<MountedManager> {
   if (app.config.celeriacManagerOpenAccess) {
     throw new ConfigError(
-      'celeriac_manager_open_access is refused in your own server, which anybody may reach: set celeriac_manager_api_keys or tokens',
+      'celeriac_manager_open_access is not allowed in your own server, which may be publicly reachable: set celeriac_manager_api_keys or tokens',
     );
   }
   const api = await createApi(new JobManager(app), { examine: () => examine(app, 1) });

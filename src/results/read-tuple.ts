@@ -8,7 +8,7 @@ import { isResultTuple } from './result-tuple.ts';
 
 /** @throws DecodeError if the value is not a result tuple. */
 export function resultFromTuple(tuple: unknown, ports: ResultPorts): ResultBase {
-  if (!isResultTuple(tuple)) throw new DecodeError('stored result is none: expected [[id, parent], children]');
+  if (!isResultTuple(tuple)) throw new DecodeError('stored result is invalid: expected [[id, parent], children]');
   return read(tuple, ports);
 }
 

@@ -73,7 +73,7 @@ function readEntries(setting: unknown): Annotations {
   return entries.map((entry) => {
     if (isObjectNotArray(entry)) return entry;
     throw new ConfigError(
-      'task_annotations must be a dict of options by task name (or "*"), or a list of such dicts; Celery\'s annotation classes are not known here',
+      'task_annotations must be a dict of options by task name (or "*"), or a list of such dicts; Celery\'s annotation classes are not supported',
     );
   });
 }

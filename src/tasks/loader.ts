@@ -40,7 +40,7 @@ export async function findApp(cwd: string): Promise<string | undefined> {
     // Strip the byte order mark that some Windows editors add, as Node.js and npm do.
     named = property(property(JSON.parse(text.replace(/^\uFEFF/u, '')), 'celeriac'), 'app');
   } catch (cause) {
-    throw new ConfigError(`${manifest} is no JSON: ${String(cause)}`, { cause });
+    throw new ConfigError(`${manifest} is not valid JSON: ${String(cause)}`, { cause });
   }
   if (typeof named === 'string') return named;
   // Prefer TypeScript sources to their compiled output, if this process can import them.
@@ -71,7 +71,9 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
   if (attribute !== null) {
     const found = attribute.split('.').reduce<unknown>(property, exports);
     if (isApp(found)) return { app: found, file };
-    throw new ConfigError(`-A ${spec}: the export "${attribute}" of ${file} is no Celeriac app (${listed(exports)})`);
+    throw new ConfigError(
+      `-A ${spec}: the export "${attribute}" of ${file} is not a Celeriac app (${listed(exports)})`,
+    );
   }
   const candidates = [exports['app'], exports['default'], exports['celery'], property(exports['default'], 'app')];
   const named = candidates.find(isApp);
@@ -212,7 +214,7 @@ function fileOf(url: string): string {
   try {
     return fileURLToPath(url);
   } catch (cause) {
-    throw new ConfigError(`-A ${url}: not the address of a file`, { cause });
+    throw new ConfigError(`-A ${url}: not a valid file URL`, { cause });
   }
 }
 

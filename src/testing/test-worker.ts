@@ -113,7 +113,7 @@ async function untilIdle(
     }
     const running = [...state.active.values()].map(({ name, id }) => `${name}[${id}]`).join(', ');
     throw new TimeoutError(
-      `not idle after ${timeout} s: ${now} messages wait in Redis, ${later} are for later, ${inHand} are in hand${running === '' ? '' : `; running: ${running}`}`,
+      `not idle after ${timeout} s: ${now} messages wait in Redis, ${later} are scheduled for later, ${inHand} are in the worker${running === '' ? '' : `; running: ${running}`}`,
     );
   }
 }

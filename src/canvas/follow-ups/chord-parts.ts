@@ -84,7 +84,7 @@ async function endQuietly(groupId: string, token: string, { backend, logger }: F
   try {
     await backend.chords.end(groupId, token, 'failed');
   } catch (error) {
-    logger.warn(`the end of chord ${groupId} could not be noted`, { error });
+    logger.warn(`the final state of chord ${groupId} could not be recorded`, { error });
   }
 }
 

@@ -42,7 +42,10 @@ function readErrback(errback: unknown, { id, task }: TaskRequest, { app, logger 
     return asSignature(errback, app);
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error);
-    logger.error(`An errback of task ${task}[${id}] is no signature: ${text}`, { task_id: id, task_name: task });
+    logger.error(`An errback of task ${task}[${id}] is not a valid signature: ${text}`, {
+      task_id: id,
+      task_name: task,
+    });
     return null;
   }
 }

@@ -39,7 +39,7 @@ export async function failChord(
     else await failBody(callback, error, countFailed, ports);
   } catch (thrown) {
     const id = isPlainObject(body.options) ? body.options['task_id'] : undefined;
-    logger.error(`The body ${String(id)} of a chord could not be failed as it should`, { error: thrown });
+    logger.error(`The body ${String(id)} of a chord could not be marked as failed`, { error: thrown });
     // Even an invalid body may have a task id that a caller is waiting for.
     if (typeof id === 'string' && id !== '') await store(id, failedBy(error), ports);
   }

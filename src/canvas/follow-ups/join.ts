@@ -16,7 +16,7 @@ export function readHeader(saved: unknown, { app }: FollowUpPorts): ResultSet {
   try {
     const header: ResultBase = resultFromTuple(saved, app.canvas.results);
     if (header instanceof ResultSet) return header;
-    throw new DecodeError('the saved header of a chord is no group');
+    throw new DecodeError('the saved header of a chord is not a group');
   } catch (error) {
     throw joinError(error);
   }

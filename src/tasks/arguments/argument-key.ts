@@ -112,7 +112,7 @@ export function checkKeyNames(taskName: string, where: string, by: KeyNames, { p
     if (place !== -1 && place < known.length) continue;
     const nearest = nearestName(first, known);
     const hint = nearest === null ? `its arguments are ${known.join(', ') || 'none'}` : `did you mean "${nearest}"?`;
-    throw new ConfigError(`task "${taskName}": ${where} names "${first}", which is no argument of it (${hint})`);
+    throw new ConfigError(`task "${taskName}": ${where} names "${first}", which is not one of its arguments (${hint})`);
   }
 }
 
@@ -136,14 +136,16 @@ function textOf(name: string, value: unknown): string | BadKey {
   }
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return String(value);
   if (value === undefined) return new BadKey(`has no argument ${name}`);
-  if (value === null) return new BadKey(`has nothing in its argument ${name}`);
+  if (value === null) return new BadKey(`has null in its argument ${name}`);
   if (value instanceof Uuid || value instanceof Decimal || value instanceof PlainDate || value instanceof PlainTime)
     return String(value);
   const moment = value instanceof DateTime ? value.isoformat() : value instanceof Date ? value.toJSON() : null;
   if (moment !== null) return moment;
-  return new BadKey(`has ${Array.isArray(value) ? 'a list' : 'an object'} as its argument ${name}, which is no key`);
+  return new BadKey(
+    `has ${Array.isArray(value) ? 'a list' : 'an object'} as its argument ${name}, which cannot be a key`,
+  );
 }
 
 function tooLong(name: string, key: string): BadKey {
-  return new BadKey(`has a key of ${key.length} characters in ${name}, and ${LONGEST_KEY} is the most`);
+  return new BadKey(`has a key of ${key.length} characters in ${name}, but the maximum is ${LONGEST_KEY}`);
 }

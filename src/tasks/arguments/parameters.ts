@@ -199,7 +199,7 @@ function readSource(taskName: string, handler: Callable, mayFail: boolean): Sour
     throw new ConfigError(`task "${taskName}": its handler is a class, which cannot be called; give a function`);
   }
   if (expression.type !== 'FunctionExpression' && expression.type !== 'ArrowFunctionExpression') {
-    throw new ConfigError(`task "${taskName}": its handler is no function`);
+    throw new ConfigError(`task "${taskName}": its handler is not a function`);
   }
   if (expression.generator) {
     throw new ConfigError(

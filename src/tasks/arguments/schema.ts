@@ -32,7 +32,7 @@ export function compileSchema(
 ): SchemaBinder {
   if (!isStandardSchema(schema)) {
     throw new ConfigError(
-      `task "${taskName}": args is no schema; give a zod object (3.24 or later) or any other Standard Schema`,
+      `task "${taskName}": args is not a schema; pass a zod object (3.24 or later) or any other Standard Schema`,
     );
   }
   const names = params ?? schemaKeys(schema);

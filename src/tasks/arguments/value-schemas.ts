@@ -52,6 +52,6 @@ function part<Value>(
     error: ({ input, errors }) =>
       typeof input === 'string'
         ? errors.at(-1)?.[0]?.message
-        : `expected ${type.name}, or its text, received ${input === null ? 'null' : typeof input}`,
+        : `expected ${type.name}, or its string form, received ${input === null ? 'null' : typeof input}`,
   });
 }

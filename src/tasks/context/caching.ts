@@ -46,7 +46,7 @@ export function cachedRun(
   const fields = [...key.matchAll(/\{(\w+)\}/gu)].map(([, field = '']) => field);
   const unknown = names === null ? undefined : fields.find((field) => !names.includes(field));
   if (unknown !== undefined)
-    throw new ConfigError(`task "${taskName}": the cache's key names {${unknown}}, which is no argument of it`);
+    throw new ConfigError(`task "${taskName}": the cache's key names {${unknown}}, which is not one of its arguments`);
   return async (context, bound) => {
     const values = read(bound);
     const place = STANDARD_KEYS.cache(

@@ -461,6 +461,6 @@ export function findCurrentTask(): TaskContext | undefined {
 export function currentTask(): TaskContext {
   const context = running.getStore();
   if (context === undefined)
-    throw new IllegalStateError('no task runs here: currentTask() was called outside of a handler');
+    throw new IllegalStateError('no task is running: currentTask() was called outside of a handler');
   return context;
 }

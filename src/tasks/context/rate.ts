@@ -16,7 +16,7 @@ export interface Rate {
 
 const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600 };
 
-export const A_RATE = "a number a second, or a text such as '10/s', '10/m' or '10/h'";
+export const A_RATE = "a number per second, or a string such as '10/s', '10/m' or '10/h'";
 
 /** Parses a rate, or returns undefined if it is invalid. 0 is a valid rate. */
 export function readRate(rate: unknown): Rate | undefined {

@@ -63,6 +63,6 @@ function checkDelay(taskName: string, countdown: unknown, eta: unknown): void {
   }
   const isMoment = eta instanceof Date ? !Number.isNaN(eta.getTime()) : typeof eta === 'string' && eta !== '';
   if (eta !== undefined && eta !== null && !isMoment) {
-    throw new TypeError(`task "${taskName}": retry's eta must be a Date or an ISO 8601 text`);
+    throw new TypeError(`task "${taskName}": retry's eta must be a Date or an ISO 8601 string`);
   }
 }

@@ -40,7 +40,8 @@ export async function takeTurn(
     signal.throwIfAborted();
     const waitMs = await values.takeTurn(keys.turns(key), burst, (perSeconds * burst) / limit);
     if (waitMs === 0) return;
-    if (performance.now() + waitMs > until) throw new TimeoutError(`no turn for "${key}" within ${maxWait} s`);
+    if (performance.now() + waitMs > until)
+      throw new TimeoutError(`the throttle for "${key}" allows no call within ${maxWait} s`);
     await sleep(waitMs, signal);
   }
 }

@@ -96,11 +96,11 @@ function checkValues(where: string, limits: Readonly<Record<string, unknown>>): 
   if (keepOrder !== undefined && typeof keepOrder !== 'boolean')
     throw new ConfigError(`${where}.keepOrder must be true or false`);
   if (keepOrder === true && concurrency === undefined)
-    throw new ConfigError(`${where}.keepOrder keeps a place among the tasks that run at once: add concurrency: 1`);
+    throw new ConfigError(`${where}.keepOrder requires a concurrency limit: add concurrency: 1`);
   if (onBadKey !== undefined && onBadKey !== 'run' && onBadKey !== 'fail')
     throw new ConfigError(`${where}.onBadKey must be 'run' or 'fail'`);
   if (onBadKey !== undefined && by === undefined && fairBy === undefined)
-    throw new ConfigError(`${where}.onBadKey says what becomes of a bad key, and without "by" there is no key`);
+    throw new ConfigError(`${where}.onBadKey has no effect without "by"`);
 }
 
 function notNames(where: string): ConfigError {

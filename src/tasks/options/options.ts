@@ -48,12 +48,10 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
    */
   readonly args?: StandardSchema;
   /**
-   * The names of the handler's parameters, excluding the running task. Needed only if celeriac cannot read them from
-   * the source, as with minified or bound functions. With a schema, these name the positional arguments.
-   * - `'x'` is required, unless the handler has a default for it.
-   * - `'x?'` is optional.
-   * - `'*rest'` receives the remaining positional arguments.
-   * - `'**options'` must be last and receives the remaining keyword arguments as an object.
+   * The names of the handler's parameters, excluding the running task. Needed only if celeriac cannot read them from the
+   * source, as with minified or bound functions. `'x'` is required unless the handler has a default for it, and `'x?'` is
+   * optional. `'*rest'` receives the remaining positional arguments, and a final `'**options'` receives the remaining
+   * keyword arguments as an object. With a schema, these are the names of the positional arguments.
    * @defaultValue read from the handler's source
    */
   readonly params?: readonly string[];
@@ -158,7 +156,7 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
    * @defaultValue setting task_default_priority
    */
   readonly priority?: number;
-  /** The queue that the task is sent to. @defaultValue a matching route, or else setting task_default_queue */
+  /** The queue that the task is sent to. @defaultValue setting task_default_queue, unless a route matches */
   readonly queue?: string;
   /** The exchange that the task is sent to, used together with `routingKey`. @defaultValue the queue's exchange */
   readonly exchange?: string;
@@ -272,7 +270,7 @@ const kinds: Readonly<Record<keyof TaskOptions, Kind>> = {
   },
   typing: flag,
   maxRetries: {
-    expected: 'a whole number from 0, or null for no end',
+    expected: 'a whole number from 0, or null for no limit',
     fits: (value) => value === null || (Number.isInteger(value) && isSeconds(value)),
   },
   defaultRetryDelay: seconds,
@@ -296,7 +294,7 @@ const kinds: Readonly<Record<keyof TaskOptions, Kind>> = {
   timeLimit: limit,
   softTimeLimit: limit,
   resourceLimits: {
-    expected: "{ memory } in MiB, or as a text such as '512MB'",
+    expected: "{ memory } in MiB, or as a string such as '512MB'",
     fits: isResourceLimits,
   },
   rateLimit: {
@@ -336,7 +334,7 @@ const kinds: Readonly<Record<keyof TaskOptions, Kind>> = {
   cache: { expected: "{ key: 'name:{argument}', ttl: seconds }", fits: isCacheOptions },
   circuitBreaker: { expected: 'true, or { failures, resetAfter, errors }', fits: isBreakerOptions },
   resultExpires: {
-    expected: 'a number of seconds, or null for ever',
+    expected: 'a number of seconds, or null to keep results forever',
     fits: (value) => value === null || isSeconds(value),
   },
   beforeStart: hook,
@@ -375,7 +373,7 @@ export function resolveTaskOptions(taskName: string, options: unknown): Resolved
     checkLimits(`task "${taskName}": limits`, given['limits']);
     if (given['limits'].rate !== undefined && given['rateLimit'] !== undefined && given['rateLimit'] !== null)
       throw new ConfigError(
-        `task "${taskName}": rateLimit counts each worker for itself, limits.rate all of them together; give one of the two`,
+        `task "${taskName}": rateLimit applies per worker and limits.rate to all workers; set only one of them`,
       );
   }
   if (given['unique'] !== undefined)

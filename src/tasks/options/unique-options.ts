@@ -50,8 +50,7 @@ export function checkUnique(where: string, unique: unknown, ignoresResult: boole
     if (value !== undefined && !(choices as readonly unknown[]).includes(value))
       refuse(`.${option} must be ${choices.map((choice) => `'${choice}'`).join(' or ')}`);
   }
-  if (onBadKey !== undefined && by === undefined)
-    refuse('.onBadKey says what becomes of a bad key, and without "by" there is no key');
+  if (onBadKey !== undefined && by === undefined) refuse('.onBadKey has no effect without "by"');
   if (onDuplicate === 'join' && ignoresResult)
-    refuse(".onDuplicate 'join' gives duplicates the result of the other task, and ignoreResult drops it");
+    refuse(".onDuplicate 'join' needs the other task's result, so it cannot be combined with ignoreResult");
 }

@@ -51,8 +51,8 @@ export class ItemResults {
 
   tooMuch(done: number, total: number): BackendError {
     return new BackendError(
-      `${done} of ${total} items returned more than ${this.#mostBytes} bytes together. Return less of each, such as where it is ` +
-        `stored, or allow more: { collect: { mostBytes } }. What is done is kept: resume the job after that`,
+      `${done} of ${total} items returned more than ${this.#mostBytes} bytes together. Return less per item, such as a reference to the ` +
+        `data, or raise the limit with { collect: { mostBytes } }. Finished items are saved, so you can then resume the job`,
     );
   }
 }

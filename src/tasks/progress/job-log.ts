@@ -70,7 +70,7 @@ export class JobLog implements TaskLogger {
       try {
         await (await values()).append(key, lines, keep.logLines, keep.logSeconds);
       } catch (error) {
-        if (!this.#isTold) logger.warn(`the job's log ${key} is not written`, { error });
+        if (!this.#isTold) logger.warn(`the job's log ${key} could not be written`, { error });
         this.#isTold = true;
       }
     }

@@ -45,5 +45,5 @@ test('without -A the app is found in package.json, here or in src', async () => 
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ celeriac: { app: './thrown.mjs' } }));
   expect((await report()).stderr).toContain('thrown.mjs:3:3');
   writeFileSync(join(folder, 'package.json'), '{');
-  expect((await report()).stderr).toContain('package.json is no JSON');
+  expect((await report()).stderr).toContain('package.json is not valid JSON');
 });

@@ -358,6 +358,6 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
 
 test('open access is refused in a server of your own', async () => {
   await expect(mountManager(new Celeriac('open', { celeriacManagerOpenAccess: true }))).rejects.toThrow(
-    'open_access is refused',
+    'open_access is not allowed',
   );
 });

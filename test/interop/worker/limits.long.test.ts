@@ -167,7 +167,7 @@ test('a message without a key runs without the limit, or fails, as the option sa
     expect(worker.output().split('runs without its limit').length).toBe(2);
     const refused = await client.sendTask('limits.strict', { args: [log, ['no key']] });
     await expect(refused.get({ timeout: 30 })).rejects.toThrow(
-      'the message has a list as its argument key, which is no key, by which it is limited',
+      'the message has a list as its argument key, which cannot be a key, by which it is limited',
     );
     for (let i = 0; i < 3; i += 1)
       await expect((await client.sendTask('limits.fails')).get({ timeout: 30 })).rejects.toThrow('always');

@@ -166,7 +166,7 @@ test('inspect shows who has a key; a message without one runs all the same, or f
   for (const sent of open) await (await sent).get({ timeout: 30 });
   expect(worker.output().split('runs without the key that makes it unique').length).toBe(2);
   await expect((await client.sendTask('unique.strict', { args: [log, ['a']] })).get({ timeout: 30 })).rejects.toThrow(
-    'the message has a list as its argument key, which is no key, by which it is unique',
+    'the message has a list as its argument key, which cannot be a key, by which it is unique',
   );
 }, 300_000);
 

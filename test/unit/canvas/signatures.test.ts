@@ -131,7 +131,7 @@ describe('a signature', () => {
   });
 
   test('says what sets arguments, and what stamps are', () => {
-    expect(() => s('t').set({ args: [1] } as never)).toThrow('for arguments there is replace({ args, kwargs })');
+    expect(() => s('t').set({ args: [1] } as never)).toThrow('to change arguments, use replace({ args, kwargs })');
     expect(() => s('t').stamp('c1' as never)).toThrow("stamp() takes stamps by name, such as { customer: 'c1' }");
   });
 
@@ -178,7 +178,7 @@ describe('what is composed', () => {
 
   test('chunks need a size', () => {
     expect(() => chunks(s('t'), [[1]], 0)).toThrow(InvalidSignatureError);
-    expect(() => chunks(s('t'), [[1]], 1.5)).toThrow('chunks of "t" need a size from 1 on, found 1.5');
+    expect(() => chunks(s('t'), [[1]], 1.5)).toThrow('chunks of "t" need a size of at least 1, found 1.5');
   });
 
   test('a group takes no callbacks at the call', async () => {
@@ -246,7 +246,7 @@ describe('signatures from the wire', () => {
     [
       'chunks of no size',
       wire({ subtask_type: 'chunks', kwargs: { task: wire(), it: [], n: 0 } }),
-      'need a size from 1 on',
+      'need a size of at least 1',
     ],
   ])('%s', (_what, data, message) => {
     expect(() => maybeSignature(data)).toThrow(InvalidSignatureError);

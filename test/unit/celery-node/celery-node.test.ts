@@ -75,9 +75,9 @@ describe('conf', () => {
     [{ TASK_PROTOCOL: 3 }, 'conf.TASK_PROTOCOL must be 1 or 2, not 3'],
     [{ CELERY_BROKER_OPTIONS: { sentinels: [] } }, 'conf.CELERY_BROKER_OPTIONS: celeriac has no "sentinels"'],
     [{ CELERY_BROKER_OPTIONS: { tls: true } }, 'conf.CELERY_BROKER_OPTIONS: tls must be an object'],
-    [{ CELERY_BROKER_OPTIONS: { tls: { cert: 'x' } } }, 'conf.CELERY_BROKER_OPTIONS: tls.cert is not taken over'],
-    [{ CELERY_BROKER_OPTIONS: { password: {} } }, 'conf.CELERY_BROKER_OPTIONS: password must be a text, not object'],
-    [{ CELERY_BROKER: 'nonsense', CELERY_BROKER_OPTIONS: { db: 1 } }, 'conf.CELERY_BROKER is no URL'],
+    [{ CELERY_BROKER_OPTIONS: { tls: { cert: 'x' } } }, 'conf.CELERY_BROKER_OPTIONS: tls.cert is not supported'],
+    [{ CELERY_BROKER_OPTIONS: { password: {} } }, 'conf.CELERY_BROKER_OPTIONS: password must be a string, not object'],
+    [{ CELERY_BROKER: 'nonsense', CELERY_BROKER_OPTIONS: { db: 1 } }, 'conf.CELERY_BROKER is not a URL'],
   ])('%j is refused, by name', (fields, message) => {
     expect(() => settingsOf(conf(fields))).toThrow(message);
   });

@@ -93,7 +93,7 @@ describe('tuples of results', () => {
   test.each([null, 7, [], [['a']], [['a', null]], [[7, null], null], [['a', 7], null], [['a', null], [7]]])(
     '%j is none',
     (value) => {
-      expect(() => resultFromTuple(value, portsOf({}))).toThrow(/stored result is none/);
+      expect(() => resultFromTuple(value, portsOf({}))).toThrow(/stored result is invalid/);
     },
   );
 });

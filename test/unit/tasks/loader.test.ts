@@ -183,7 +183,7 @@ describe('says what is wrong', () => {
     expect(message('fs')).toMatch(/there is no such module/u);
     expect(message('@scope/esm-only/missing')).toMatch(/there is no such module/u);
     expect(message(' ')).toBe('-A needs a path or a package name, such as -A ./tasks.mjs');
-    expect(message('file:///%00')).toMatch(/not the address of a file|there is no such module/u);
+    expect(message('file:///%00')).toMatch(/not a valid file URL|there is no such module/u);
   });
 
   test('when there is no app in it, listing its exports', () => {
@@ -195,7 +195,7 @@ describe('says what is wrong', () => {
       `-A no-app: ${file('no-app.mjs')} exports no Celeriac app named "app" or as default (its exports: add, x). Name the module that does, and let the worker load this one too, with -I no-app`,
     );
     expect(message('no-app:add')).toBe(
-      `-A no-app:add: the export "add" of ${file('no-app.mjs')} is no Celeriac app (its exports: add, x)`,
+      `-A no-app:add: the export "add" of ${file('no-app.mjs')} is not a Celeriac app (its exports: add, x)`,
     );
     expect(message('two')).toBe(
       `-A two: ${file('two.mjs')} exports several apps; choose one with -A two:first or two:second`,

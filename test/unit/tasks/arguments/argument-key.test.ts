@@ -90,10 +90,14 @@ describe('a key is read', () => {
 
 test.each([
   ['missing', {}, 'has no argument tenant_id'],
-  ['null', { tenant_id: null }, 'has nothing in its argument tenant_id'],
-  ['an object', { tenant_id: { id: 1 } }, 'has an object as its argument tenant_id, which is no key'],
-  ['a list', { tenant_id: [1] }, 'has a list as its argument tenant_id, which is no key'],
-  ['huge', { tenant_id: 'x'.repeat(LONGEST_KEY + 1) }, 'has a key of 257 characters in tenant_id, and 256 is the most'],
+  ['null', { tenant_id: null }, 'has null in its argument tenant_id'],
+  ['an object', { tenant_id: { id: 1 } }, 'has an object as its argument tenant_id, which cannot be a key'],
+  ['a list', { tenant_id: [1] }, 'has a list as its argument tenant_id, which cannot be a key'],
+  [
+    'huge',
+    { tenant_id: 'x'.repeat(LONGEST_KEY + 1) },
+    'has a key of 257 characters in tenant_id, but the maximum is 256',
+  ],
 ])('a value that is %s is no key, and that is said', (_what, kwargs, reason) => {
   expect(reasonOf(keyReader('tenant_id', task)([], kwargs))).toBe(reason);
 });
@@ -106,7 +110,7 @@ test('what is no own field is not looked at', () => {
 test('names that the task has not are refused with the nearest it has', () => {
   expect(() => checkKeyNames('tasks.export', 'limits.by', 'tenant', task)).toThrow(
     new ConfigError(
-      'task "tasks.export": limits.by names "tenant", which is no argument of it (its arguments are tenant_id, order, page)',
+      'task "tasks.export": limits.by names "tenant", which is not one of its arguments (its arguments are tenant_id, order, page)',
     ),
   );
   expect(() => checkKeyNames('tasks.page', 'limits.by', ['page', 'tenant_ids'], withSchema)).toThrow(

@@ -105,7 +105,7 @@ describe('a class as handler', () => {
       }
     }
     expect(await runOf(Retries).outcome).toMatchObject({ kind: 'retry' });
-    expect(() => new Job().request).toThrow('no task runs here');
+    expect(() => new Job().request).toThrow('no task is running');
   });
 
   test.each<[what: string, handler: unknown, message: RegExp]>([

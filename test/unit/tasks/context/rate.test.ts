@@ -36,6 +36,6 @@ test.each<[who: string, read: (rate: string) => unknown]>([
   ['throttle', parseTurns],
 ])('%s says what to write', (_who, read) => {
   expect(() => read('10/min')).toThrow(
-    "must be a number a second, or a text such as '10/s', '10/m' or '10/h', not \"10/min\"; write 10/m",
+    "must be a number per second, or a string such as '10/s', '10/m' or '10/h', not \"10/min\"; write 10/m",
   );
 });

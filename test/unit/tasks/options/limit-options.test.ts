@@ -14,19 +14,19 @@ describe('limits are refused at registration', () => {
     [
       'at a rate of 0',
       { rate: '0/m' },
-      "limits.rate must be a number a second, or a text such as '10/s', '10/m' or '10/h', not \"0/m\"; to stop tasks",
+      "limits.rate must be a number per second, or a string such as '10/s', '10/m' or '10/h', not \"0/m\"; to stop tasks",
     ],
     ['at no rate', { rate: '9 per hour' }, 'not "9 per hour"; write 9/h'],
-    ['at a negative rate', { rate: -1 }, 'limits.rate must be a number a second'],
+    ['at a negative rate', { rate: -1 }, 'limits.rate must be a number per second'],
     [
       'by an argument that the task has not',
       { concurrency: 1, by: 'tenant' },
-      'limits.by names "tenant", which is no argument of it',
+      'limits.by names "tenant", which is not one of its arguments',
     ],
     ['by no name', { concurrency: 1, by: -1 }, 'limits.by must be the name of an argument'],
     ['that keep order without a concurrency', { rate: '1/s', keepOrder: true }, 'add concurrency: 1'],
     ['with a keepOrder that is no boolean', { concurrency: 1, keepOrder: 'yes' }, 'keepOrder must be true or false'],
-    ['with a word on keys and no key', { concurrency: 1, onBadKey: 'fail' }, 'without "by" there is no key'],
+    ['with a word on keys and no key', { concurrency: 1, onBadKey: 'fail' }, 'has no effect without "by"'],
     [
       'with another word on keys',
       { concurrency: 1, by: 'tenant_id', onBadKey: 'drop' },
@@ -40,7 +40,7 @@ describe('limits are refused at registration', () => {
   });
 
   test('beside a rate that each worker counts for itself', () => {
-    expect(define({ rateLimit: '10/m', limits: { rate: '10/m' } })).toThrow('give one of the two');
+    expect(define({ rateLimit: '10/m', limits: { rate: '10/m' } })).toThrow('set only one of them');
     expect(define({ rateLimit: '10/m', limits: { concurrency: 1 } })).not.toThrow();
   });
 });

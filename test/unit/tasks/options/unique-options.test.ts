@@ -9,20 +9,22 @@ const define = (options: object): TaskDefinition =>
   defineTask('imports.run', options, (shopId: string, since: string) => [shopId, since]);
 
 test.each([
-  [{ by: 'shopid' }, 'unique.by names "shopid", which is no argument of it (did you mean "shopId"?)'],
+  [{ by: 'shopid' }, 'unique.by names "shopid", which is not one of its arguments (did you mean "shopId"?)'],
   [{ by: [] }, 'unique.by must be the name of an argument'],
   [{ key: 'shopId' }, 'unique has no option "key"'],
   [{ onduplicate: 'skip' }, 'unique has no option "onduplicate" (did you mean "onDuplicate"?)'],
   [{ onDuplicate: 'wait' }, "unique.onDuplicate must be 'skip' or 'join' or 'after'"],
   [{ until: 'end' }, "unique.until must be 'done' or 'started'"],
-  [{ onBadKey: 'fail' }, 'without "by" there is no key'],
+  [{ onBadKey: 'fail' }, 'has no effect without "by"'],
 ])('%j is refused in words', (unique, words) => {
   expect(() => define({ unique })).toThrow(ConfigError);
   expect(() => define({ unique })).toThrow(words);
 });
 
 test('who joins needs a result', () => {
-  expect(() => define({ unique: { onDuplicate: 'join' }, ignoreResult: true })).toThrow('ignoreResult drops it');
+  expect(() => define({ unique: { onDuplicate: 'join' }, ignoreResult: true })).toThrow(
+    'cannot be combined with ignoreResult',
+  );
 });
 
 test('a key begins with the name of the task, and settings can say what it is', () => {
