@@ -1,8 +1,10 @@
-/** An entry of the stream of events: compressed JSON. */
+/**
+ * Encodes and decodes the entries of the history's event stream. Each entry is a batch of events as compressed JSON.
+ */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { Change } from './record.ts';
 
-/** A time in which no events were recorded. Unix milliseconds. */
+/** A period during which no events were recorded. Both times are in Unix milliseconds. */
 export interface Gap {
   readonly fromMs: number;
   readonly toMs: number;
@@ -18,7 +20,9 @@ export function encodeBatch(batch: Batch): Buffer {
   return deflateRawSync(JSON.stringify(batch), { level: 3 });
 }
 
-/** A damaged entry costs its events, and not the history. */
+/**
+ * Decodes a stream entry. A corrupt entry is read as an empty batch, so that the rest of the history stays readable.
+ */
 export function decodeBatch(bytes: Buffer): Batch {
   try {
     const { changes = [], gaps = [] } = JSON.parse(inflateRawSync(bytes).toString()) as Partial<Batch>;

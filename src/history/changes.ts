@@ -1,4 +1,7 @@
-/** Reads task events, of any sender and therefore of any shape, as the changes that the history stores. */
+/**
+ * Converts task events to the state changes that the history stores. Events can come from any sender, so every field is
+ * validated.
+ */
 import type { ReceivedEvent } from '../events/receiver.ts';
 import { idText } from '../protocol/typed-ids.ts';
 import { cutText } from '../util/values/cut-text.ts';
@@ -18,15 +21,18 @@ const STATES: ReadonlyMap<string, HistoryState> = new Map([
 ]);
 
 const MOST_NAME = 255;
-/** As Celery's own limit for the `repr` of arguments. */
+/** Maximum length of stored arguments, results and exceptions. Matches Celery's limit for the `repr` of arguments. */
 export const MOST_TEXT = 1024;
 const MOST_TRACEBACK = 4096;
-/** A clock that is further ahead would keep its task at the top of every list. */
+/**
+ * Maximum time that an event's timestamp may be in the future. Without this cap, a sender with a fast clock would keep
+ * its tasks at the top of every list.
+ */
 const MOST_SKEW_SECONDS = 60;
 
 const NAMES = { name: 'name', queue: 'queue', eta: 'eta', root_id: 'rootId', parent_id: 'parentId' } as const;
 
-/** @returns null for an event that changes no task's state */
+/** Converts an event to a state change. Returns null if the event does not change a task's state. */
 export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change | null {
   const state = STATES.get(event.type);
   const id = idText(event['uuid']);
@@ -54,11 +60,14 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change 
   return [...change, facts];
 }
 
-/** Keeps both ends, since Python names the error last and JavaScript first. */
+/**
+ * Masks secrets in a traceback and shortens it. Both ends are kept, because Python prints the error message last and
+ * JavaScript prints it first.
+ */
 export function maskedTraceback(text: string): string {
   const half = MOST_TRACEBACK / 2;
   if (text.length <= MOST_TRACEBACK) return maskedText(text, MOST_TRACEBACK);
-  // The second half begins with a line, so that no value is cut off from its name.
+  // Start the second half at a line break. A secret that is separated from its name would not be masked.
   const end = text.slice(-half);
   return `${maskedText(text, half)}\n...${maskedText(end.slice(Math.max(0, end.indexOf('\n'))), half)}`;
 }

@@ -1,28 +1,34 @@
-/** Counts tasks by the minute, for charts. The counters outlast the events, of which only the latest are kept. */
+/**
+ * Counts tasks per minute, for charts. The counters are kept longer than the events, because only the latest events are
+ * stored.
+ */
 import type { RedisPort } from '../redis/base/port.ts';
 import { HOUR_MS, type HistoryKeys } from './keys.ts';
 import type { Change } from './record.ts';
 import type { Increment } from './scripts.ts';
 
 const MINUTE_MS = 60_000;
-/** For so many tasks that have not started yet the recorder remembers since when they wait. */
+/** Maximum number of not yet started tasks for which the recorder tracks the waiting time. */
 const MOST_WAITING = 200_000;
 
 export interface MinuteCounts {
-  /** Unix milliseconds of the minute's start. */
+  /** Start of the minute, in Unix milliseconds. */
   readonly atMs: number;
   readonly succeeded: number;
   readonly failed: number;
   readonly retried: number;
-  /** Mean seconds from the sending, or else the receipt, or from the ETA, to the start. Null: no task started. */
+  /**
+   * Average time that tasks waited before they started, in seconds. Null if no task started in this minute. The wait
+   * begins when the task is sent (or received, if there is no sent event), or at its ETA if that is later.
+   */
   readonly waitSeconds: number | null;
-  /** Mean seconds that the successful tasks ran. */
+  /** Average run time of the successful tasks, in seconds. Null if no task succeeded in this minute. */
   readonly runSeconds: number | null;
 }
 
 type Counter = 'succeeded' | 'failed' | 'retried' | 'runUs' | 'waits' | 'waitMs';
 
-/** Turns changes into increments. */
+/** Converts task state changes to increments of the per-minute counters. */
 export class Tally {
   readonly #waitingSince = new Map<string, number>();
 
@@ -38,7 +44,8 @@ export class Tally {
         if (since === undefined) this.#waitingSince.set(id, Math.max(atMs, Date.parse(facts?.eta ?? '') || 0));
         continue;
       }
-      // The receipt of the next attempt precedes the event of the retry.
+      // Keep the waiting time on RETRY: it belongs to the next attempt, whose RECEIVED event arrives before the RETRY
+      // event.
       if (state !== 'RETRY') this.#waitingSince.delete(id);
       if (state === 'STARTED' && since !== undefined) {
         add(atMs, 'waits', 1);
@@ -58,7 +65,7 @@ export class Tally {
   }
 }
 
-/** One item for each minute from `fromMs` to `toMs`. */
+/** Returns the counts for each minute from `fromMs` to `toMs`. */
 export async function readCounters(
   redis: RedisPort,
   keys: HistoryKeys,

@@ -1,4 +1,7 @@
-/** Failures on celeriac workers, each with its message, so that the task can be listed and run again without a manager. */
+/**
+ * Stores the tasks that failed on celeriac workers, each with its message, so that they can be listed and rerun without
+ * a manager.
+ */
 import type { Config } from '../config/config.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import type { HistoryKeys } from './keys.ts';
@@ -9,7 +12,7 @@ export interface FailureFacts extends TaskFacts {
   readonly name: string;
   readonly queue: string;
   readonly worker: string;
-  /** Why its message is not kept; absent if it is. */
+  /** The reason why the task's message was not stored. Absent if the message was stored. */
   readonly withoutMessage?: 'dead-letter' | 'job' | 'too-large';
 }
 
@@ -18,11 +21,17 @@ export interface Failure extends FailureFacts {
   readonly failedAtMs: number;
 }
 
-/** A message may take this share of the bytes, so that one message does not push all others out. */
+/**
+ * Maximum fraction of the byte limit that a single message may use, so that one large message cannot evict all other
+ * failures.
+ */
 const LARGEST_SHARE = 1 / 4;
 const PAGE = 1000;
 
-/** Null if failures are not kept. Where arguments are hidden, keeping them needs an explicit setting. */
+/**
+ * Returns the retention limits for failed tasks, or null if failed tasks are not stored. If `celeriac_hide_arguments`
+ * is set, they are stored only if `celeriac_keep_failed` is enabled explicitly.
+ */
 export function failureBounds(config: Config): Bounds | null {
   if (!(config.celeriacKeepFailed ?? !config.celeriacHideArguments)) return null;
   return {
@@ -50,7 +59,7 @@ export function keepFailure(
   );
 }
 
-/** Reads the kept failures. It remembers their facts, so each refresh fetches only the new ones. */
+/** Reads the stored failures. Their details are cached, so each refresh fetches only the new failures. */
 export class Failures {
   readonly #redis: RedisPort;
   readonly #keys: HistoryKeys;
@@ -61,7 +70,7 @@ export class Failures {
     this.#keys = keys;
   }
 
-  /** By task id, as of the last refresh. */
+  /** All failures by task id, as of the last refresh. */
   get all(): ReadonlyMap<string, Failure> {
     return this.#known;
   }
@@ -92,7 +101,7 @@ export class Failures {
     this.#known = known;
   }
 
-  /** As Redis has it now. */
+  /** Reads one failure and its message from Redis, bypassing the cache. Returns null if the failure is not stored. */
   async read(id: string): Promise<{ failure: Failure; message: string | null } | null> {
     const [time, [facts, message]] = (await this.#redis.transaction([
       ['ZSCORE', this.#keys.failedIndex, id],
@@ -102,12 +111,17 @@ export class Failures {
     return { failure: { ...(JSON.parse(facts) as FailureFacts), id, failedAtMs: Number(time) }, message };
   }
 
-  /** Sends the message and forgets the failure. False if that failure is no longer kept. */
+  /**
+   * Pushes the message to the given lists and deletes the failure. Returns false if the failure is no longer stored.
+   */
   resend(failure: Failure, message: Buffer, lists: readonly string[]): Promise<boolean> {
     return RESEND_FAILURE.run(this.#redis, this.#keys, failure, message, lists);
   }
 
-  /** For a task that was sent from another source. A later failure of it stays. */
+  /**
+   * Deletes a failure without sending its message, for a task that was resent from another source. A later failure of
+   * the same task is not deleted.
+   */
   async forget(failure: Failure): Promise<void> {
     await this.resend(failure, Buffer.alloc(0), []);
   }

@@ -1,16 +1,22 @@
-/** The keys of the history, on the broker's Redis. docs/reference/redis-keys.md describes them. */
+/** The Redis keys of the task history, which is stored on the broker. See docs/reference/redis-keys.md. */
 import type { BrokerKeys } from '../broker/base/keys.ts';
 
 export const HOUR_MS = 3_600_000;
 
 export class HistoryKeys {
-  /** Hash: `f:<id>` has the facts of a failure, `m:<id>` its message, and `bytes` the size of all. */
+  /**
+   * Hash of failed tasks. The field `f:<id>` contains the details of a failure, `m:<id>` its message, and `bytes` the
+   * total size of all entries.
+   */
   readonly failed: string;
-  /** Sorted set: the ids in `failed`, by the Unix milliseconds of their failure. */
+  /** Sorted set of the task ids in `failed`, scored by the time of the failure in Unix milliseconds. */
   readonly failedIndex: string;
-  /** Stream: batches of events, and gaps. */
+  /** Stream of recorded event batches, including the gaps in the recording. */
   readonly events: string;
-  /** Hash: which manager records, until when it has recorded, and the size of `events`. */
+  /**
+   * Hash with the recorder's state: the manager that is recording, the time up to which events are recorded, and the
+   * size of `events`.
+   */
   readonly recorder: string;
   readonly #own: string;
 
@@ -22,12 +28,12 @@ export class HistoryKeys {
     this.recorder = `${this.#own}history:recorder`;
   }
 
-  /** Hash: the counters of each minute in the hour that contains this time. */
+  /** Hash of the per-minute counters for the hour that contains `atMs`. */
   counters(atMs: number): string {
     return `${this.#own}history:counters:${Math.floor(atMs / HOUR_MS)}`;
   }
 
-  /** String: a client is sending this task again. */
+  /** Lock that exists while a client is resending this task. */
   rerunLock(taskId: string): string {
     return `${this.#own}rerun:${taskId}`;
   }

@@ -1,4 +1,6 @@
-/** Hides secrets in the texts that the history keeps of arguments and results. These texts are Python's `repr`, or those of errors. */
+/**
+ * Masks secrets in the strings that the history stores: the Python `repr` of arguments and results, and error messages.
+ */
 import { cutText } from '../util/values/cut-text.ts';
 import { isSecretName } from '../util/values/masked-url.ts';
 
@@ -6,13 +8,13 @@ const MASK = "'********'";
 
 const NAME = new RegExp(
   [
-    // A key of a dict.
+    // A quoted dict key: `'token': ...`.
     /['"]([\w.-]{1,100})['"]: ?/u,
-    // A keyword in a call or a dataclass.
+    // A keyword argument or a dataclass field: `token=...`.
     /(?<![\w.-])([\w.-]{1,100})=/u,
-    // A key without quotes before a text, a list or an object. Neither `KeyError: 'a'` nor `bad token: expired` is one.
+    // An unquoted key followed by a string, list or object. Does not match `KeyError: 'a'` or `bad token: expired`.
     /(?<![\w.-])([\w.-]{1,100})(?<!Error|Exception|Warning): ?(?=\\?['"`[{])/u,
-    // The same before any value, inside an object as Node prints it.
+    // An unquoted key followed by any value, inside an object as Node.js prints it: `{ token: 123 }`.
     /(?<=[{,]\s{0,40})([\w.-]{1,100})(?<!Error|Exception|Warning): /u,
   ]
     .map(({ source }) => source)
@@ -21,7 +23,9 @@ const NAME = new RegExp(
 );
 const URL_PASSWORD = /(:\/\/[^\s:/@'"]*:)[^\s/'"]+@/gu;
 
-/** The text, cut to `most` characters, without the values whose names look like secrets and without passwords of URLs. */
+/**
+ * Truncates a string to `maxLength` characters, and masks passwords in URLs and values whose names look like secrets.
+ */
 export function maskedText(whole: string, most: number): string {
   const text = cutText(whole.includes('://') ? whole.slice(0, 2 * most).replace(URL_PASSWORD, '$1**@') : whole, most);
   if (!text.includes(':') && !text.includes('=')) return text;
@@ -30,13 +34,17 @@ export function maskedText(whole: string, most: number): string {
   for (const { 0: match, 1: key, 2: keyword, 3: bare, 4: member, index } of text.matchAll(NAME)) {
     if (!isSecretName(key ?? keyword ?? bare ?? member ?? '')) continue;
     if (index >= done) masked += text.slice(done, index + match.length) + MASK;
-    // A value that began inside a string, as in a URL's query, may seem to end in the middle of the next secret.
+    // Never move backward. If a value starts inside a string (in a URL query, for example), its detected end can be in
+    // the middle of the next secret.
     done = Math.max(done, endOfValue(text, index + match.length));
   }
   return masked + text.slice(done);
 }
 
-/** A value ends at the comma or bracket of its container, or with the text if that was cut. */
+/**
+ * Returns the index at which the value at `start` ends: the next comma, line break or closing bracket of its container,
+ * or the end of a truncated string.
+ */
 function endOfValue(text: string, start: number): number {
   let depth = 0;
   let quote: string | null = null;

@@ -1,42 +1,42 @@
-/** Filters, pages and groups the tasks of the history. */
+/** Filters, paginates and groups the tasks in the history. */
 import { InputError } from '../errors.ts';
 import { globToRegExp } from '../util/values/glob.ts';
 import { HISTORY_STATES, type HistoryState, type TaskRecord } from './record.ts';
 
 export interface TaskFilter {
-  /** In any letter case. */
+  /** The task's state, such as `FAILURE`. Case-insensitive. */
   readonly state?: string | undefined;
-  /** A task's name, or a pattern with `*`. */
+  /** A task name, or a pattern with `*` wildcards. */
   readonly name?: string | undefined;
   readonly queue?: string | undefined;
   readonly worker?: string | undefined;
-  /** The task's last change is at or after this time. */
+  /** Matches tasks whose last state change was at or after this time. */
   readonly since?: Date | undefined;
   readonly until?: Date | undefined;
-  /** A text in the id, name, arguments, result or error, in any letter case. */
+  /** A substring to find in the task's id, name, arguments, result or error. Case-insensitive. */
   readonly search?: string | undefined;
-  /** The `error` of a group of failures. */
+  /** Matches the failed tasks of one error group. Pass the `error` property of an `ErrorGroup`. */
   readonly error?: string | undefined;
 }
 
-/** Failed tasks whose errors differ only in numbers and ids. */
+/** A group of failed tasks whose error messages differ only in numbers and ids. */
 export interface ErrorGroup {
-  /** The error, with `#` for each number and id. */
+  /** The error message, with each number and id replaced by `#`. */
   readonly error: string;
   readonly count: number;
-  /** The first five names of its tasks. */
+  /** Up to five distinct names of the tasks in this group. */
   readonly names: readonly string[];
   readonly lastAtMs: number;
 }
 
-/** Words that people use for states. */
+/** Alternative state names that are accepted in filters. */
 const SYNONYMS: Readonly<Record<string, HistoryState>> = {
   FAILED: 'FAILURE',
   SUCCEEDED: 'SUCCESS',
   RUNNING: 'STARTED',
 };
 
-/** @throws InputError */
+/** Parses a state name or one of its synonyms, ignoring case. @throws InputError if the state is unknown */
 export function stateNamed(text: string): HistoryState {
   const name = text.trim().toUpperCase();
   const state = Object.hasOwn(SYNONYMS, name) ? SYNONYMS[name] : HISTORY_STATES.find((known) => known === name);
@@ -45,7 +45,7 @@ export function stateNamed(text: string): HistoryState {
   throw new InputError(`the state ${JSON.stringify(text)} ${message}`, [{ path: 'state', message }]);
 }
 
-/** @throws InputError for an unknown state */
+/** Returns a predicate that tests a task against the filter. @throws InputError if the state is unknown */
 export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
   const { queue, worker, error } = filter;
   const state = filter.state === undefined ? undefined : stateNamed(filter.state);
@@ -76,7 +76,7 @@ function latestFirst(a: Position, b: Position): number {
   return b.atMs - a.atMs || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
 }
 
-/** The latest first. @throws InputError for a cursor that no page gave */
+/** Returns one page of tasks, newest first. @throws InputError if the cursor is malformed */
 export function pageOf<Task extends Position>(
   tasks: readonly Task[],
   limit: number,
@@ -96,7 +96,7 @@ function positionOf(cursor: string): Position {
   throw new InputError(`${JSON.stringify(cursor)} is not a cursor`, [{ path: 'cursor', message }]);
 }
 
-/** The largest group first. */
+/** Groups the failed tasks by error message, largest group first. */
 export function groupByError(tasks: readonly TaskRecord[]): ErrorGroup[] {
   const groups = new Map<string, { error: string; count: number; names: string[]; lastAtMs: number }>();
   for (const task of tasks) {

@@ -1,4 +1,4 @@
-/** What the history knows about a task, and how events add up to that. */
+/** Defines the history's record of a task, and builds that record from events. */
 
 export const HISTORY_STATES = [
   'PENDING',
@@ -11,20 +11,26 @@ export const HISTORY_STATES = [
   'REJECTED',
 ] as const;
 
-/** Celery's states, as Flower derives them from events. */
+/** A Celery task state, derived from events in the same way as in Flower. */
 export type HistoryState = (typeof HISTORY_STATES)[number];
 
-/** A field is absent if no event has told it. Arguments and results are Python's `repr`, with secrets hidden. */
+/**
+ * Details of a task. A field is absent if no event has reported it. Arguments and results are in Python's `repr`
+ * format, with secrets masked.
+ */
 export interface TaskFacts {
   name?: string;
-  /** Events name it only with `task_send_sent_event`. A failure on a celeriac worker always does. */
+  /**
+   * The task's queue. Events include it only if `task_send_sent_event` is enabled. It is always set for tasks that
+   * failed on a celeriac worker.
+   */
   queue?: string;
   args?: string;
   kwargs?: string;
   result?: string;
   exception?: string;
   traceback?: string;
-  /** Seconds. */
+  /** The task's run time, in seconds. */
   runtime?: number;
   retries?: number;
   eta?: string;
@@ -32,12 +38,12 @@ export interface TaskFacts {
   parentId?: string;
 }
 
-/** One change of a task's state. */
+/** One state change of a task. */
 export interface TaskStep {
   readonly state: HistoryState;
-  /** Unix milliseconds. */
+  /** Time of the state change, in Unix milliseconds. */
   readonly atMs: number;
-  /** The node name; for PENDING that of the sender. */
+  /** Node name of the worker. For PENDING, this is the name of the sender. */
   readonly worker: string;
   readonly exception?: string;
 }
@@ -45,23 +51,27 @@ export interface TaskStep {
 export interface TaskRecord extends TaskFacts {
   readonly id: string;
   state: HistoryState;
-  /** Unix milliseconds of the step that gave it its state. */
+  /** Time at which the task entered its current state, in Unix milliseconds. */
   atMs: number;
   worker: string | null;
-  /** The oldest first. */
+  /** The task's state changes, oldest first. */
   readonly steps: TaskStep[];
 }
 
-/** An event as it is stored. */
+/** A task event in the compact form in which it is stored. */
 export type Change = readonly [id: string, state: HistoryState, atMs: number, worker: string, facts?: TaskFacts];
 
-/** Of a task that retries without end, the first step and the latest ones are kept. */
+/** Maximum number of steps per task. If a task keeps retrying, its first step and its most recent steps are kept. */
 const MOST_STEPS = 60;
 
-/** Events of different senders arrive in any order, so the latest by its time gives the state. */
+/**
+ * Applies a change to a task's record. Events from different senders can arrive in any order, so the event with the
+ * latest timestamp determines the state.
+ */
 export function applyChange(known: TaskRecord | undefined, [id, state, atMs, worker, facts]: Change): TaskRecord {
   const record = known ?? { id, state: 'PENDING', atMs, worker: null, steps: [] };
-  // A sender's clock may be ahead of the worker's, and a worker sends a retry before it says that it retries.
+  // PENDING never replaces another state, because the sender's clock may be ahead of the worker's. Also, a worker sends
+  // the message of a retry before it emits the RETRY event.
   const isLatest = state === 'PENDING' ? record.steps.length === 0 : atMs >= record.atMs || record.state === 'PENDING';
   Object.assign(record, facts);
   if (isLatest) Object.assign(record, { state, atMs, worker: state === 'PENDING' ? null : worker });

@@ -1,4 +1,4 @@
-/** The recorded events, added up to tasks in this process's memory. Each refresh reads only the entries that are new. */
+/** Builds an in-memory view of tasks from the recorded events. Each refresh reads only the new stream entries. */
 import type { RedisPort } from '../redis/base/port.ts';
 import { decodeBatch, type Gap } from './batch.ts';
 import type { HistoryKeys } from './keys.ts';
@@ -6,13 +6,13 @@ import { applyChange, type TaskRecord } from './record.ts';
 
 const PAGE = 50;
 
-/** Unix milliseconds of a stream's entry. */
+/** Returns the timestamp of a stream entry id, in Unix milliseconds. */
 const timeOf = (entryId: string): number => Number.parseInt(entryId, 10);
 
 export class RecordedTasks {
   readonly #redis: RedisPort;
   readonly #keys: HistoryKeys;
-  /** Ordered by the latest entry that mentions the task. */
+  /** Tasks by id, ordered by the latest stream entry that mentions each task. */
   readonly #tasks = new Map<string, { readonly record: TaskRecord; readonly entryMs: number }>();
   #gaps: readonly Gap[] = [];
   #lastEntry: string | null = null;
@@ -27,7 +27,7 @@ export class RecordedTasks {
     return this.#gaps;
   }
 
-  /** Unix milliseconds of the oldest entry; null if there is none. */
+  /** Time of the oldest stream entry in Unix milliseconds, or null if the stream is empty. */
   get sinceMs(): number | null {
     return this.#sinceMs;
   }
@@ -40,7 +40,7 @@ export class RecordedTasks {
     for (const { record } of this.#tasks.values()) yield record;
   }
 
-  /** Calls must not overlap. */
+  /** Reads the new stream entries. Must not be called concurrently. */
   async refresh(): Promise<void> {
     const [oldest] = await this.#read('-', 1);
     this.#forgetBefore(oldest === undefined ? null : timeOf(oldest.id));
@@ -66,14 +66,18 @@ export class RecordedTasks {
     this.#lastEntry = entryId;
   }
 
-  /** Memory follows the stream's bounds. @param sinceMs - null if the stream is empty */
+  /**
+   * Drops the tasks and gaps that were trimmed from the stream, so that the stream's limits also bound memory use.
+   *
+   * @param sinceMs - time of the oldest stream entry, or null if the stream is empty
+   */
   #forgetBefore(sinceMs: number | null): void {
     this.#sinceMs = sinceMs;
     for (const [id, { entryMs }] of this.#tasks) {
       if (sinceMs !== null && entryMs >= sinceMs) break;
       this.#tasks.delete(id);
     }
-    // A gap is written a moment after its end.
+    // Allow a margin, because a gap is written to the stream shortly after it ends.
     this.#gaps = this.#gaps.filter(({ toMs }) => sinceMs !== null && toMs >= sinceMs - 10_000);
   }
 

@@ -1,7 +1,7 @@
 /**
- * Writes the task events of all workers to Redis. Every manager runs a recorder, and the one with the lease listens.
- * It subscribes only after it has the lease, and each write checks the lease, so no event is recorded twice. The time
- * between two recorders is recorded as a gap.
+ * Writes the task events of all workers to Redis. Every manager runs a recorder, but only the recorder with the lease
+ * subscribes to events. It subscribes after it has acquired the lease, and each write checks the lease, so no event is
+ * recorded twice. The time between one recorder and the next is recorded as a gap.
  */
 import { randomUUID } from 'node:crypto';
 import type { EventReceiver, ReceivedEvent } from '../events/receiver.ts';
@@ -22,18 +22,20 @@ export interface RecorderPorts {
   readonly bounds: Bounds;
   readonly hidesArguments: boolean;
   readonly logger: Logger;
-  /** `onListening` is called each time the subscription begins, also after a reconnect. */
+  /**
+   * Creates the event receiver. `onListening` is called each time the subscription starts, including after a reconnect.
+   */
   readonly receiver: (onEvent: (event: ReceivedEvent) => void, onListening: () => void) => EventReceiver;
 }
 
 const WRITE_EVERY_MS = 250;
 const LEASE_MS = 10_000;
-/** How often a recorder without events renews its lease, and a manager without the lease asks for it. */
+/** Interval at which an idle recorder renews its lease, and at which other managers try to acquire the lease. */
 const IDLE_MS = 3000;
 const BATCH_CHANGES = 3000;
-/** Events beyond these are dropped while Redis does not take the earlier ones. */
+/** Maximum number of buffered events. If Redis does not accept writes fast enough, further events are dropped. */
 const MOST_PENDING = 100_000;
-/** The history takes at most this share of Redis' `maxmemory`. */
+/** Maximum fraction of Redis' `maxmemory` that the history may use. */
 const MEMORY_SHARE = 0.1;
 const WARN_EVERY_MS = 60_000;
 
@@ -43,7 +45,7 @@ export class Recorder {
   #running: Promise<void> | undefined;
   #pending: Change[] = [];
   #gaps: Gap[] = [];
-  /** Unix milliseconds since which events are dropped. */
+  /** Time at which the recorder started to drop events, in Unix milliseconds. Null if no events are being dropped. */
   #droppingSince: number | null = null;
   #warnedAt = -Infinity;
 
@@ -55,7 +57,7 @@ export class Recorder {
     if (this.#ports.bounds.bytes > 0) this.#running ??= this.#run();
   }
 
-  /** Writes the events that it has heard, and gives the lease up. */
+  /** Writes the buffered events and releases the lease. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#running;
@@ -79,14 +81,17 @@ export class Recorder {
     }
   }
 
-  /** Until the stop, the loss of the lease, or an error. Whatever is not written then becomes a gap. */
+  /**
+   * Records events until the recorder is stopped, loses the lease or fails. Events that are still unwritten at that
+   * point become part of a gap.
+   */
   async #record(token: string, recordedUntil: number): Promise<void> {
     const { redis, keys, receiver: open } = this.#ports;
     const bounds = await this.#boundsOnThisServer();
     const tally = new Tally();
     [this.#pending, this.#gaps, this.#droppingSince] = [[], [], null];
-    // The first events of a subscription can arrive just before `onListening`. They must not shorten the gap, so a gap
-    // begins at the last event before the previous tick of the loop below.
+    // The first events of a new subscription can arrive just before `onListening` is called, and must not shorten the
+    // gap. A gap therefore starts at the last event received before the previous iteration of the loop below.
     let [heardAt, lastEventAt] = [recordedUntil, 0];
     let reason: Gap['reason'] = 'no-recorder';
     const receiver = open(
@@ -99,7 +104,8 @@ export class Recorder {
         [heardAt, reason] = [Date.now(), 'disconnected'];
       },
     );
-    // Redis may be away, and a write may never end.
+    // Unsubscribe as soon as the recorder is stopped. If Redis is unreachable, a pending write may block the loop
+    // forever.
     const stopListening = (): void => void receiver.stop();
     this.#stopping.signal.addEventListener('abort', stopListening);
     try {

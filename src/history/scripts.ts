@@ -1,4 +1,4 @@
-/** The typed wrappers of the history's scripts. */
+/** Typed wrappers for the history's Lua scripts. */
 import * as reply from '../redis/scripting/reply.ts';
 import { defineScript } from '../redis/scripting/script.ts';
 import { HOUR_MS, type HistoryKeys } from './keys.ts';
@@ -17,9 +17,9 @@ export interface Increment {
 
 export interface Recording {
   readonly token: string;
-  /** Counts from 1 for each token. */
+  /** Sequence number of the batch. Starts at 1 for each token. */
   readonly number: number;
-  /** 0 gives the lease up. */
+  /** Duration of the renewed lease. Pass 0 to release the lease. */
   readonly leaseMs: number;
   readonly untilMs: number;
   readonly batch: Buffer | null;
@@ -27,7 +27,7 @@ export interface Recording {
   readonly increments: readonly Increment[];
 }
 
-/** Charts show a day. */
+/** TTL of the counters. Charts show the last 24 hours. */
 const COUNTERS_MS = 25 * HOUR_MS;
 
 const boundsOf = ({ seconds, tasks, bytes }: Bounds): number[] => [Math.ceil(seconds * 1000), tasks, bytes];

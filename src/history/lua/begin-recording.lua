@@ -1,7 +1,8 @@
--- Makes a manager the recorder, unless another one has a lease.
+-- Makes the calling manager the history recorder, unless another manager has the recorder's lease.
 -- KEYS: recorder
--- ARGV: token, milliseconds of the lease
--- Reply: nil if another manager records; else the Unix milliseconds up to which events were recorded, 0 if never
+-- ARGV: token, lease duration in milliseconds
+-- Reply: nil if another manager is recording. Otherwise, the time up to which events were recorded (Unix milliseconds,
+-- 0 if never).
 
 --- @include "redis/lua/clock.lua"
 

@@ -1,6 +1,6 @@
--- The hash of failed tasks and its index (src/history/keys.ts).
+-- Shared functions for the hash of failed tasks and its index (see src/history/keys.ts).
 
--- Removes a task's facts and message. Returns the bytes that remain.
+-- Deletes the details and the message of a failed task. Returns the total size of the remaining entries, in bytes.
 local function forget_failed(hash, index, id)
   local size = redis.call('HSTRLEN', hash, 'f:' .. id) + redis.call('HSTRLEN', hash, 'm:' .. id)
   redis.call('HDEL', hash, 'f:' .. id, 'm:' .. id)

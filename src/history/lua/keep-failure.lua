@@ -1,6 +1,6 @@
--- Keeps a failed task, and drops the oldest ones until all bounds hold.
+-- Stores a failed task, then deletes the oldest failures until the age, count and size limits are met.
 -- KEYS: failed, failed index
--- ARGV: task id, facts, message or '', most milliseconds, most tasks, most bytes
+-- ARGV: task id, details, message or '', maximum age in milliseconds, maximum tasks, maximum bytes
 
 --- @include "redis/lua/clock.lua"
 --- @include "history/lua/failed.lua"
@@ -10,9 +10,10 @@ local id, facts, message = ARGV[1], ARGV[2], ARGV[3]
 local most_ms, most_tasks, most_bytes = tonumber(ARGV[4]), tonumber(ARGV[5]), tonumber(ARGV[6])
 local now_ms = math.floor(tonumber(now) * 1000)
 
--- A full Redis refuses only a script's first write, so the first write is one that needs memory.
+-- When Redis is out of memory, it checks only the first write of a script. Start with a write that it rejects in that
+-- case, so that the script cannot exceed `maxmemory`.
 redis.call('HINCRBY', hash, 'bytes', 0)
--- Redis may have evicted one of the two keys.
+-- If the hash contains only `bytes`, Redis may have evicted it, and any remaining index is stale.
 if redis.call('HLEN', hash) == 1 then
   redis.call('DEL', index)
 end

@@ -1,9 +1,10 @@
--- Appends a batch of events, adds to the counters, renews the recorder's lease, and trims the stream to its bounds.
--- A batch that is sent again after a lost reply changes nothing.
+-- Appends a batch of events, increments the counters, renews the recorder's lease, and trims the stream to its limits.
+-- A batch that is resent after a lost reply has no effect.
 -- KEYS: recorder, events, then the hash of each counter
--- ARGV: token, number of the batch, milliseconds of the lease, recorded until, batch or '', tasks that it ends,
---   most milliseconds, most tasks, most bytes, milliseconds that counters stay, then field and increment of each counter
--- Reply: 1, or 0 if another manager records now
+-- ARGV: token, batch number, lease in milliseconds, recorded-until time, batch or '', finished tasks in the batch,
+--   maximum age in milliseconds, maximum tasks, maximum bytes, TTL of the counters in milliseconds,
+--   then the field and the increment of each counter
+-- Reply: 1, or 0 if another manager is now the recorder
 
 --- @include "redis/lua/clock.lua"
 
@@ -21,7 +22,8 @@ if tonumber(state[2]) >= tonumber(ARGV[2]) then
 end
 redis.call('HSET', recorder, 'batch', ARGV[2], 'lease', now_ms + tonumber(ARGV[3]), 'until', ARGV[4])
 
--- Redis may have evicted either key, and the sizes are known only if both are there.
+-- The size totals are valid only if both the recorder hash and the stream exist. If Redis has evicted either key, start
+-- over with an empty stream.
 local all_bytes, all_tasks = tonumber(state[3]), tonumber(state[4])
 if all_bytes == nil or redis.call('EXISTS', events) == 0 then
   redis.call('DEL', events)
@@ -32,7 +34,7 @@ if batch ~= '' then
   all_bytes, all_tasks = all_bytes + #batch, all_tasks + tasks
 end
 
--- At most 100 entries a call, so that a lowered bound does not block Redis.
+-- Delete at most 100 entries per call, so that Redis is not blocked after a limit has been lowered.
 for _ = 1, 100 do
   local oldest = redis.call('XRANGE', events, '-', '+', 'COUNT', 1)[1]
   if not oldest then

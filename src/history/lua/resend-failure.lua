@@ -1,7 +1,7 @@
--- Puts the message of a failed task into its lists and forgets the failure, in one step.
+-- Atomically pushes the message of a failed task to its queue lists and deletes the stored failure.
 -- KEYS: failed, failed index, the lists
--- ARGV: task id, the time of the failure that the caller has read, message
--- Reply: 1, or 0 if that failure is no longer kept
+-- ARGV: task id, the failure time that the caller has read, message
+-- Reply: 1, or 0 if that failure is no longer stored
 
 --- @include "history/lua/failed.lua"
 
