@@ -1,22 +1,22 @@
 /**
- * The form of a stored checkpoint, that of the Python job managers in the field: JSON of task_name, timestamp (Unix seconds)
- * and data. Read are also a timestamp as ISO text, and the form {task_id, task_name, checkpoint_data, created_at,
- * expires_at}.
+ * Serializes checkpoints in the format of existing Python job managers: a JSON object with `task_name`, `timestamp`
+ * (Unix seconds) and `data`. The reader also accepts an ISO 8601 timestamp, and the format `{task_id, task_name,
+ * checkpoint_data, created_at, expires_at}`.
  */
 import { DecodeError } from '../errors.ts';
 import { isoformat, parseIso8601 } from '../protocol/values/iso8601.ts';
 import { dumps, loads } from '../protocol/serializers/json.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
-/** @throws EncodeError when it is no data. */
+/** Serializes a checkpoint. @throws EncodeError if `data` is not serializable */
 export function writeCheckpoint(taskName: string, data: unknown): string {
   return dumps({ task_name: taskName, timestamp: Date.now() / 1000, data: data ?? null });
 }
 
 /**
- * The data in a stored checkpoint, whichever of the shapes it has; null when it says itself that it has expired.
+ * Returns the data of a stored checkpoint in any supported format, or null if its `expires_at` has passed.
  *
- * @throws DecodeError when it is none. Starting over silently would repeat work that was done.
+ * @throws DecodeError if the value is not a valid checkpoint. Silently starting over would repeat completed work.
  */
 export function readCheckpoint(key: string, text: string): unknown {
   const fields = fieldsIn(key, text);
@@ -26,14 +26,18 @@ export function readCheckpoint(key: string, text: string): unknown {
   throw unreadable(key, 'it has neither "data" nor "checkpoint_data"');
 }
 
-/** When it was saved, ISO 8601, UTC; null where it does not say. @throws DecodeError when it is none */
+/**
+ * Returns the time at which a checkpoint was saved (ISO 8601, UTC), or null if it has no valid timestamp.
+ *
+ * @throws DecodeError if the value is not a JSON object
+ */
 export function savedAtOf(key: string, text: string): string | null {
   const { timestamp, created_at: createdAt } = fieldsIn(key, text);
   const savedMs = epochMsOf(timestamp ?? createdAt);
   return savedMs === null || !(savedMs > 0 && savedMs < LATEST_MS) ? null : isoformat(savedMs);
 }
 
-/** The end of Python's years. */
+/** Upper bound of Python's `datetime`, which ends with the year 9999. */
 const LATEST_MS = Date.UTC(10_000, 0);
 
 function fieldsIn(key: string, text: string): Readonly<Record<string, unknown>> {
@@ -58,7 +62,7 @@ function hasPassed(moment: unknown): boolean {
   return (epochMsOf(moment) ?? Infinity) < Date.now();
 }
 
-/** Of Unix seconds, or of ISO text. */
+/** Converts Unix seconds or an ISO 8601 string to Unix milliseconds. Returns null for any other value. */
 function epochMsOf(moment: unknown): number | null {
   if (typeof moment === 'number') return moment * 1000;
   return typeof moment === 'string' ? (parseIso8601(moment)?.epochMs ?? null) : null;

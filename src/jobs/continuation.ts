@@ -1,6 +1,7 @@
 /**
- * Decides which job may continue which. A message names the old job in one of several ways, and its sender can write anything
- * there. So a name counts only if both metas have the same owner, and the old job's record names the new job as its successor.
+ * Decides whether a new job may continue (resume) an old job. A message can reference the old job in several ways, but
+ * its sender can put any id there. A reference is therefore trusted only if both jobs have the same owner in their
+ * meta, and the old job's record names the new job as its successor.
  */
 import {
   CHECKPOINT_KEYWORDS,
@@ -20,10 +21,13 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The old job that a message from a Python manager names. */
+/** The old job that is referenced by a message from a Python job manager. */
 export interface NamedJob {
   readonly id: string;
-  /** The message resumes that job, and does not just mention it: it brings a checkpoint, or says `resumed_from`. */
+  /**
+   * True if the message resumes the old job instead of only mentioning it, that is, if it has a checkpoint or
+   * `resumed_from`.
+   */
   readonly isResume: boolean;
 }
 
@@ -35,8 +39,8 @@ export function namedJob(headers: Fields, kwargs: Fields): NamedJob | null {
 }
 
 /**
- * Whether a message only copies the metadata of this successor, as a rerun from the start does. A real resume has a
- * checkpoint, or its own `resumed_at`.
+ * Returns true if a message merely copies the metadata of an already resumed job, as a rerun from the start does. A
+ * real resume has a checkpoint or its own `resumed_at`.
  */
 export function copiesMetadata({ meta }: StoredJob, headers: Fields, kwargs: Fields): boolean {
   if (ORIGINAL_KEYWORD in kwargs || CHECKPOINT_KEYWORDS.some((name) => Object.hasOwn(kwargs, name))) return false;
@@ -45,20 +49,26 @@ export function copiesMetadata({ meta }: StoredJob, headers: Fields, kwargs: Fie
 }
 
 /**
- * The job's user; null for none. The message can say anything, so it counts only while there is no meta: Python's managers
- * send the message first.
+ * Returns the id of the user who owns a job, or null if there is none. The message is untrusted, so it is used only
+ * while the job has no meta. That happens because Python job managers send the message before they write the meta.
  */
 export function ownerOf({ meta }: StoredJob, headers: Fields = {}, kwargs: Fields = {}): string | null {
   if (meta !== null) return meta.user_id ?? null;
   return userOf(readJobMessage(headers, kwargs).metadata['user_id']);
 }
 
-/** A job without a user was sent by a program that can reach every job anyway. */
+/**
+ * Returns true if a job of `owner` may continue the old job. A job without an owner always may, because it was sent by
+ * a program that has access to all jobs anyway.
+ */
 export function mayContinue(owner: string | null, old: StoredJob): boolean {
   return owner === null || owner === ownerOf(old);
 }
 
-/** The jobs, latest first, that a job continues, among those that the header of its message names. */
+/**
+ * Returns the ids of the jobs that this job continues, newest first. The candidates come from the message header and
+ * are verified against Redis.
+ */
 export async function continuedJobs(
   store: JobStore,
   id: string,
@@ -70,7 +80,8 @@ export async function continuedJobs(
   const chain = [id];
   for (const old of await store.read(named)) {
     const { meta, record } = old;
-    // The keys of a job that was paused long ago may have expired, while a caller still waits for it.
+    // Accept a job whose keys have expired. It may have been paused long ago, while a caller is still waiting for its
+    // result.
     const isForgotten = meta === null && record === null;
     const wentOnAs = record?.resumedAs ?? textOrNull(meta?.resumed_as) ?? '';
     if (isForgotten || (chain.includes(wentOnAs) && mayContinue(owner, old))) chain.push(old.id);
@@ -78,7 +89,7 @@ export async function continuedJobs(
   return chain.slice(1);
 }
 
-/** A message without its references to an older job. Its checkpoint stays. */
+/** Returns a copy of the message without references to an older job. The checkpoint is kept. */
 export function withoutContinuation(message: MessageRecord): MessageRecord {
   const { [RESUMES_HEADER]: _resumes, ...headers } = message.headers;
   const { [ORIGINAL_KEYWORD]: _original, ...kwargs } = message.kwargs;
@@ -94,7 +105,10 @@ function withCleanMetadata(fields: Fields, name: string): Fields {
   return isObjectNotArray(metadata) ? { ...fields, [name]: withoutOrigin(metadata) } : fields;
 }
 
-/** Metadata without what a resume has put there, also where older managers wrap it. */
+/**
+ * Returns the metadata without the fields that a resume adds. Also cleans the nested `metadata` object that older
+ * Python managers use.
+ */
 export function withoutOrigin(metadata: Fields): Fields {
   const { resumed_from: _from, resumed_at: _at, original_job_id: _original, ...own } = metadata;
   return isObjectNotArray(own['metadata']) ? { ...own, metadata: withoutOrigin(own['metadata']) } : own;
@@ -106,18 +120,19 @@ interface Arguments {
 }
 
 /**
- * A successor's arguments. Those that its message omits come from the old message.
+ * Returns the arguments of a resumed job. Arguments that are missing from its own message are taken from the old job's
+ * message.
  *
- * @param names - of the task's positional parameters.
+ * @param names - the names of the task's positional parameters
  */
 export function filledArguments(own: Arguments, first: Arguments, names: readonly string[]): Arguments {
-  // A parameter `versionId` may be called `version_id` in either message.
+  // Compare names in snake_case, because either message may spell the parameter `versionId` as `version_id`.
   const taken = new Set([...names.slice(0, own.args.length), ...Object.keys(own.kwargs)].map(snakeCase));
   const isOpen = (name = ''): boolean => !taken.has(snakeCase(name));
   const given = Object.entries(withoutJobKeywords(first.kwargs)).filter(([name]) => isOpen(name));
   if (own.args.length === 0 && first.args.every((_, i) => isOpen(names[i])))
     return { args: first.args, kwargs: { ...Object.fromEntries(given), ...own.kwargs } };
-  // The successor gives some of them itself, so the others are passed by name.
+  // The new message supplies some of the positional parameters, so pass the remaining old values as keyword arguments.
   const placed = first.args.flatMap((value, i): [string, unknown][] => {
     const name = names[i];
     return name !== undefined && isOpen(name) ? [[name, value]] : [];

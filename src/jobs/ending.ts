@@ -1,4 +1,4 @@
-/** Notes the end of a job, for workers and managers alike. */
+/** Records the final status of a job. Used by both workers and managers. */
 import type { Backend } from '../backend/backend.ts';
 import { TaskRevokedError } from '../errors.ts';
 import { toWireException, type WireException } from '../protocol/exceptions.ts';
@@ -11,7 +11,7 @@ import type { IndexEntry } from './job-index.ts';
 import type { JobStatus } from './status.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 
-/** Statuses that follow from a state alone and stay. */
+/** Maps each final task state to the job status that it implies. */
 export const STATUS_OF_STATE: ReadonlyMap<string, JobStatus> = new Map<string, JobStatus>([
   [SUCCESS, 'completed'],
   [IGNORED, 'completed'],
@@ -22,17 +22,17 @@ export const STATUS_OF_STATE: ReadonlyMap<string, JobStatus> = new Map<string, J
 
 export interface JobEnding {
   readonly status: JobStatus;
-  /** Null: it never started, or the time was not noted. */
+  /** Start time of the job, or null if it never started or the time was not recorded. */
   readonly startedAt: string | null;
   readonly completedAt: string;
 }
 
-/** Notes that a job has ended, and deletes what only a resume needs. */
+/** Records that a job has finished, and deletes the data that is needed only to resume it. */
 export async function closeJob(store: JobStore, id: string, ending: JobEnding): Promise<void> {
   const { status, startedAt, completedAt } = ending;
   const described = await store.changeMeta(id, (meta) => ({
     ...meta,
-    // A manager may have written the meta of a quick job only after it had started.
+    // Fill in a missing start time. For a fast job, a manager may have written the meta after the job started.
     started_at: meta.started_at ?? startedAt,
     completed_at: completedAt,
     status,
@@ -43,12 +43,12 @@ export async function closeJob(store: JobStore, id: string, ending: JobEnding): 
     await store.delete(store.keys.record(id), store.keys.checkpoint(id), store.keys.results(id));
     return;
   }
-  // A failed job can still be resumed from its checkpoint.
+  // Keep the checkpoint of a failed job, because it can still be resumed.
   if (status !== 'failed') await store.forgetProgress(id);
   await store.index.put([indexEntry(id, described ?? {}, status)]);
 }
 
-/** The end of a job that no worker runs: it was cancelled, or died with its worker. */
+/** The final state of a job that no worker is running, because it was canceled or its worker died. */
 export interface StandingEnd {
   readonly state: typeof REVOKED | typeof FAILURE;
   readonly exception: WireException;
@@ -62,7 +62,7 @@ export const CANCELLED: StandingEnd = {
 export interface StandingPorts {
   readonly store: JobStore;
   readonly backend: Backend;
-  /** Tells the job's chord and the rest of its chain. May be repeated. */
+  /** Reports the final state to the job's chord and to the rest of its chain. Safe to call more than once. */
   readonly follow: (
     task: MessageRecord & { readonly id: string },
     exception: WireException,
@@ -71,10 +71,11 @@ export interface StandingPorts {
 }
 
 /**
- * Ends a job that no worker runs, and the jobs that it continues. The followers are told before the end is noted, so a
- * crash in between leaves the job to be ended again. A stored success stays.
+ * Finishes a job that no worker is running, along with the jobs that it continues. The job's chord and chain are
+ * notified before the final state is stored, so after a crash in between, the job is simply finished again. A stored
+ * SUCCESS is not overwritten.
  *
- * @param message - null if it is not known: then no follower is told.
+ * @param message - the job's message, or null if it is unknown. In that case, the chord and chain are not notified.
  */
 export async function endStanding(
   { store, backend, follow }: StandingPorts,

@@ -1,17 +1,18 @@
-/** Collects the facts that decide a job's status (status.ts), for workers and managers alike. */
+/** Collects the facts from which status.ts derives a job's status. Used by both workers and managers. */
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { readStatus, type JobFacts } from './status.ts';
 import type { StoredJob } from './store.ts';
 
 /**
- * @param task - its task's state; an Error where that cannot be read.
- * @param living - instances of living workers; null if that is not known.
+ * @param task - the stored state of the job's task, or an Error if it cannot be read
+ * @param living - the instance ids of the live workers, or null if they are unknown
  */
 export function factsOf(stored: StoredJob, task: TaskMeta | Error, living: ReadonlySet<string> | null): JobFacts {
   const { meta, record } = stored;
   const state = stateOf(task);
   const isRunnerDead = record?.instance != null && living !== null && !living.has(record.instance);
-  // A record alone is no job: it outlives a Python manager's cleanup, which deletes the meta and the result.
+  // A record alone does not mean that the job exists. A Python manager's cleanup deletes the meta and the result, but
+  // leaves the record.
   const isDescribed = meta !== null || record?.shelvedAt != null;
   const isStored = isDescribed || state !== null || task instanceof Error || stored.problems.length > 0;
   return {
@@ -29,7 +30,9 @@ export function factsOf(stored: StoredJob, task: TaskMeta | Error, living: Reado
   };
 }
 
-/** Nothing stored reads as PENDING. */
+/**
+ * Returns the task's state, or null if it is unreadable or not stored. The backend reports a missing state as PENDING.
+ */
 function stateOf(task: TaskMeta | Error): string | null {
   return task instanceof Error || task.status === 'PENDING' ? null : task.status;
 }

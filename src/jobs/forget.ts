@@ -1,19 +1,22 @@
-/** Forgets jobs that have ended: what is kept of them goes at once, and not when its time to live is over. */
+/** Deletes the stored data of finished jobs immediately, instead of waiting for it to expire. */
 import type { Backend } from '../backend/backend.ts';
 import { indexEntry } from './ending.ts';
 import { readStatus, type JobStatus } from './status.ts';
 import { momentOf, type JobStore, type StoredJob } from './store.ts';
 
-/** Jobs looked at in one go. */
+/** Number of jobs to read per batch. */
 const PAGE = 200;
 
 export interface OldJobs {
   readonly statuses: readonly JobStatus[];
-  /** Ended before then, Unix milliseconds. */
+  /** Selects only jobs that finished before this time, in Unix milliseconds. */
   readonly endedBeforeMs: number;
 }
 
-/** Deletes the keys first. If the process dies then, the next pruning removes the entry in the index. */
+/**
+ * Deletes a job's keys, then its index entry. If the process dies in between, the next pruning run removes the index
+ * entry.
+ */
 export async function forgetJob(store: JobStore, backend: Backend, { id, meta, record }: StoredJob): Promise<void> {
   const { keys } = store;
   const others = [
@@ -24,7 +27,7 @@ export async function forgetJob(store: JobStore, backend: Backend, { id, meta, r
     keys.pause(id),
     keys.log(id),
   ];
-  // The message of a cancelled job may still wait, and would run without a mark.
+  // The message of a canceled job may still be queued. Leave a tombstone so that no worker runs it.
   if (readStatus(meta?.status) === 'cancelled') await store.bury(id, record?.etaMs ?? null);
   else others.push(keys.meta(id));
   await store.delete(...others);
@@ -32,13 +35,13 @@ export async function forgetJob(store: JobStore, backend: Backend, { id, meta, r
   await store.index.dropEntry(indexEntry(id, meta ?? {}, 'completed'));
 }
 
-/** How many were forgotten. */
+/** Deletes the finished jobs that match `old`. Returns the number of deleted jobs. */
 export async function forgetOldJobs(store: JobStore, backend: Backend, old: OldJobs): Promise<number> {
   let forgotten = 0;
   for (const status of old.statuses) {
     const set = store.keys.index('status', status);
     for (let offset = 0; ;) {
-      // The index goes by creation, and nothing ends before it was created.
+      // The index is sorted by creation time. A job that finished before the cutoff was also created before it.
       const range = ['-inf', old.endedBeforeMs, 'LIMIT', offset, PAGE] as const;
       const ids = (await store.redis.command('ZRANGEBYSCORE', set, ...range)) as string[];
       if (ids.length === 0) break;

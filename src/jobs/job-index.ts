@@ -1,6 +1,6 @@
 /**
- * The index of jobs: sorted sets of ids by the moment of creation, one of all jobs and one for each status, type, user and
- * task. It follows what is stored of the jobs, which is the truth.
+ * The job index: sorted sets of job ids, scored by creation time. One set contains all jobs, and there is one set per
+ * status, type, user and task. The index is derived data; the jobs' own keys are the source of truth.
  */
 import type { RedisPort } from '../redis/base/port.ts';
 import type { JobKeys } from './keys.ts';
@@ -9,12 +9,12 @@ import { JOB_STATUSES } from './status.ts';
 
 export type { IndexEntry, IndexPlace };
 
-/** Before the latest job. */
+/** The cursor for the first page, positioned before the newest job. */
 export const FIRST_PLACE: IndexPlace = { id: '', score: '+inf' };
 
 export interface IndexPage {
   readonly found: readonly IndexPlace[];
-  /** The last place looked at; null at the end of the set. */
+  /** Cursor of the last job examined, or null if the end of the set was reached. */
   readonly last: IndexPlace | null;
 }
 
@@ -27,18 +27,20 @@ export class JobIndex {
     this.#keys = keys;
   }
 
-  /** Adds jobs, or moves them to another status. */
+  /** Adds jobs to the index, or updates the status under which they are indexed. */
   async put(entries: readonly IndexEntry[]): Promise<void> {
     if (entries.length > 0) await INDEX.run(this.#redis, this.#keys, entries);
   }
 
-  /** The ids that are not in the set of all jobs. */
+  /** Returns the ids that are missing from the set of all jobs. */
   async unlisted(ids: readonly string[]): Promise<string[]> {
     const scores = (await this.#redis.command('ZMSCORE', this.#keys.index('all'), ...ids)) as (string | null)[];
     return ids.filter((_, i) => scores[i] === null);
   }
 
-  /** @param further - sets by type, user or task in which the ids were met. */
+  /**
+   * Removes jobs from the index. @param extraSets - the sets by type, user or task from which to remove the ids as well
+   */
   async drop(ids: readonly string[], further: readonly string[] = []): Promise<void> {
     if (ids.length === 0) return;
     const keys = this.#keys;
@@ -47,12 +49,12 @@ export class JobIndex {
     await FORGET.run(this.#redis, [...new Set(sets)], ids);
   }
 
-  /** Takes one job out of all its sets. */
+  /** Removes one job from all sets that contain it. */
   async dropEntry({ id, jobType, userId, taskName }: Omit<IndexEntry, 'status' | 'createdMs'>): Promise<void> {
     await this.drop([id], this.setsOf({ jobType, userId, taskName }));
   }
 
-  /** The sets for these filters; without a filter, the set of all jobs. */
+  /** Returns the keys of the sets that match the filters, or the set of all jobs if no filter is given. */
   setsOf(asked: {
     readonly [By in 'status' | 'jobType' | 'userId' | 'taskName']?: string | null | undefined;
   }): string[] {
@@ -66,7 +68,7 @@ export class JobIndex {
     return sets.length === 0 ? [keys.index('all')] : sets;
   }
 
-  /** Ids that are in all these sets, the latest first. */
+  /** Returns one page of the ids that are in all given sets, newest first. */
   walk(sets: readonly string[], walk: IndexWalk): Promise<IndexPage> {
     return PAGE.run(this.#redis, sets, walk);
   }

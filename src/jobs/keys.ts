@@ -1,15 +1,17 @@
 /**
- * Every key of the job layer, all in the result backend's database and, as the Python job managers in the field have
- * them, without its prefix (but on a cluster with it). The first four are theirs too: what they write is read, what is written here they read.
+ * The Redis keys of jobs. They are stored in the result backend's database. For compatibility with existing Python job
+ * managers, they do not have the backend's key prefix, except on Redis Cluster. The first four keys are shared with
+ * those managers: each side reads what the other writes.
  *
- *   job:meta:<id>        JSON, 7 days, after its ETA where it has one: what a job is and when it ran
- *   job_meta:<id>        the same of an older generation of managers, 24 hours; read, never written
- *   job:pause:<id>       "1": the job is to stop; 24 hours, as its meta while it waits, for ever once it has stopped
- *   checkpoint:<id>      how far it got (tasks/progress/checkpoint.ts)
- *   job:log:<id>         list of JSON lines, 7 days
- *   celeriac:job:<id>    hash, as job:meta, for ever while the job is paused: its message, its worker, its successor
- *   celeriac:job-results:<id>  hash, as the checkpoint: what the items it counts returned
- *   celeriac:jobs:*      sorted sets, by the moment of creation: the index (manager/list.ts)
+ *   job:meta:<id>        JSON description and timestamps of a job. Expires after 7 days, counted from its ETA if any.
+ *   job_meta:<id>        The same, from older managers. Expires after 24 hours. celeriac only reads it.
+ *   job:pause:<id>       "1" asks the job to stop. Expires after 24 hours, with the meta while the job is queued,
+ *                        and never once the job has stopped.
+ *   checkpoint:<id>      The job's progress (tasks/progress/checkpoint.ts).
+ *   job:log:<id>         List of JSON log lines. Expires after 7 days.
+ *   celeriac:job:<id>    Hash with the job's message, worker and successor. Expires with the meta; never while paused.
+ *   celeriac:job-results:<id>  Hash with the results of the processed items. Expires with the checkpoint.
+ *   celeriac:jobs:*      The index: sorted sets, scored by creation time (manager/list.ts).
  */
 import type { Config } from '../config/config.ts';
 import { inSlotOf } from '../redis/base/hash-tag.ts';
@@ -78,40 +80,43 @@ export class JobKeys {
     return this.settings.logPrefix + id;
   }
 
-  /** Hash: see record.ts. */
+  /** Hash with celeriac's own state of the job. The fields are described in record.ts. */
   record(id: string): string {
     return this.#own(`job:${id}`);
   }
 
-  /** Hash: what the items of a checkpoint returned, by item. */
+  /** Hash with the result of each item that the job's checkpoint counts as processed. */
   results(id: string): string {
     return this.#own(`job-results:${id}`);
   }
 
-  /** Stream: who changed what. */
+  /** Stream with the audit log of changes made through the HTTP API. */
   get audit(): string {
     return this.#own('audit');
   }
 
-  /** The job that was created under an idempotency key. */
+  /** Key that identifies the job created with an idempotency key. */
   idempotency(owner: string, digest: string): string {
     return this.#own(`idempotency:${owner}:${digest}`);
   }
 
-  /** A result kept by the task option `cache`. */
+  /** Key of a result that is cached by the task option `cache`. */
   cache(taskName: string, key: string): string {
     return this.#own(`cache:${taskName}:${key}`);
   }
 
-  /** A rate that tasks share. */
+  /** Key of a rate limiter that tasks share through `throttle` (tasks/context/throttle.ts). */
   turns(key: string): string {
     return this.#own(`turns:${key}`);
   }
 
   /**
-   * Sorted set: ids by creation, all of them, or those of one status, type, user or task; `stopping`: they are cancelled, and
-   * may run still. `has-tasks`: a mark that all jobs are in the sets by task, which older members do not write.
-   * `pruned`: a mark that a worker has recently removed expired jobs.
+   * Returns the key of an index set, which contains job ids scored by creation time. There is a set of `all` jobs, and
+   * one per `status`, `type`, `user` and `task`. The other keys are:
+   *
+   * - `stopping`: set of the jobs that were canceled but may still be running.
+   * - `has-tasks`: marker that the per-task sets are complete. Older releases do not write those sets.
+   * - `pruned`: marker that a worker has recently removed expired jobs.
    */
   index(by: 'all' | 'stopping' | 'has-tasks' | 'pruned'): string;
   index(by: 'status' | 'type' | 'user' | 'task', value: string): string;
@@ -126,7 +131,12 @@ export class JobKeys {
 
 export const STANDARD_KEYS = new JobKeys();
 
-/** @param clusterPrefix - `RedisPort.clusterPrefix`. Not for keys that go through the backend's `values`, which adds it itself. */
+/**
+ * Creates the job keys from the settings.
+ *
+ * @param clusterPrefix - the value of `RedisPort.clusterPrefix`. Omit it for keys that are accessed through the
+ * backend's `values`, which adds the prefix itself.
+ */
 export function jobKeys(config: Config, clusterPrefix = ''): JobKeys {
   return new JobKeys(
     {
@@ -145,7 +155,7 @@ export function jobKeys(config: Config, clusterPrefix = ''): JobKeys {
   );
 }
 
-/** The keys as that server has them; for a `JobStore`. */
+/** Creates the job keys for a `JobStore`, including the key prefix if the server is a Redis Cluster. */
 export async function jobKeysAt(redis: RedisPort, config: Config): Promise<JobKeys> {
   return jobKeys(config, await clusterPrefixOf(redis));
 }

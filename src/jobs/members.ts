@@ -1,17 +1,21 @@
 /**
- * Which workers live, by their leases. This tells a running job from one whose worker died. The list is cached briefly.
+ * Determines from their leases which workers are alive, to distinguish a running job from a job whose worker died. The
+ * list is cached briefly.
  *
- * After an outage every lease has run out, so the answer is unknown until living workers have had time to renew theirs.
+ * After a Redis outage all leases have expired, so the result is "unknown" until live workers have had time to renew
+ * them.
  */
 import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { sleep } from '../util/async/sleep.ts';
 
 const KNOWN_FOR_MS = 500;
-/** A broker that is away must not hold up a caller that only wants a status. */
+/**
+ * Maximum wait for a connection, so that an unreachable broker does not block a caller that only wants a job's status.
+ */
 const CONNECT_MS = 1000;
 const STILL_MS = 2000;
-/** Each is a worker that died while it ran a job. */
+/** Maximum size of the cache of dead instances. Each entry is a worker that died while it was running a job. */
 const MOST_MISSED = 10_000;
 
 export class Members {
@@ -20,9 +24,12 @@ export class Members {
   readonly #leaseMs: number;
   #known: Promise<ReadonlySet<string> | null> | undefined;
   #readAt = -Infinity;
-  /** Instances that were missing from a list read after they were asked about. */
+  /** Instances that were still missing after the list was reloaded for them. They do not trigger another reload. */
   readonly #missed = new Set<string>();
-  /** When the last outage that we know of was over, by our clock; undefined before the server was asked since when it runs. */
+  /**
+   * Time (`performance.now()`) at which the last known Redis outage ended. Undefined until the server's uptime has been
+   * read.
+   */
   #backAt: number | undefined;
 
   constructor(redis: RedisPort, keys: BrokerKeys, leaseSeconds: number) {
@@ -40,9 +47,10 @@ export class Members {
   }
 
   /**
-   * The instances whose lease has not run out; null if that is not known.
+   * Returns the worker instances whose lease has not expired, or null if that is unknown.
    *
-   * @param asked - the instances in question. The list is read again for one that is missing, since it may have just joined.
+   * @param instances - the instances that the caller is interested in. If one is missing from the cached list, the list
+   * is reloaded, because the worker may have just joined.
    */
   async living(asked: readonly string[]): Promise<ReadonlySet<string> | null> {
     const known = await this.#recent();
@@ -59,7 +67,7 @@ export class Members {
     const ageMs = performance.now() - this.#readAt;
     if (before !== undefined && ageMs <= KNOWN_FOR_MS) return before;
     const latest = this.#readAnew();
-    // The caller that triggers a new read gets the previous list, if that is only slightly too old.
+    // If the cached list is only slightly stale, return it while the reload runs in the background.
     return before !== undefined && ageMs < 2 * KNOWN_FOR_MS ? before : latest;
   }
 
@@ -76,7 +84,7 @@ export class Members {
     this.#backAt ??= performance.now() - (await uptimeMs(redis));
     const askedAt = performance.now();
     const [time, scores] = await redis.pipeline([['TIME'], ['ZRANGE', this.#keys.members, 0, -1, 'WITHSCORES']]);
-    // A server that stood still took no renewals either.
+    // Treat a very slow reply as an outage, because a stalled server did not process lease renewals either.
     if (performance.now() - askedAt > STILL_MS) this.#backAt = performance.now();
     if (performance.now() - this.#backAt < this.#leaseMs || !Array.isArray(time) || !Array.isArray(scores)) return null;
     const now = Number(time[0]);
@@ -86,7 +94,10 @@ export class Members {
   }
 }
 
-/** Infinity where it is not told: a user of Redis may not be allowed to ask. */
+/**
+ * Returns the uptime of the Redis server, or Infinity if it is not available (the Redis user may lack permission for
+ * INFO).
+ */
 async function uptimeMs(redis: RedisPort): Promise<number> {
   const [info] = await redis.pipeline([['INFO', 'server']]);
   const [, seconds] = /^uptime_in_seconds:(\d+)/mu.exec(String(info)) ?? [];

@@ -1,15 +1,18 @@
 /**
- * What of a task message says that it is a job, and what the job layer put there. Python's managers pass metadata as the
- * keyword `_job_metadata` or the header `metadata`, a checkpoint to continue from as `resume_from` or
- * `resume_from_checkpoint`, the old job as `original_job_id`. None of them is an argument of the task, unless its
- * handler asks for it by name (see JobArguments).
+ * Reads the job-related fields of a task message. Python job managers pass:
+ *
+ * - metadata, as the keyword argument `_job_metadata` or the header `metadata`
+ * - the checkpoint to resume from, as `resume_from` or `resume_from_checkpoint`
+ * - the id of the old job, as `original_job_id`
+ *
+ * These values are passed to the task's handler only if it declares a parameter of that name (see JobArguments).
  */
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Header of a resumed job: the ids of the jobs that it continues, the latest first. */
+/** Message header of a resumed job. It lists the ids of the jobs that this job continues, newest first. */
 export const RESUMES_HEADER = 'celeriac_resumes';
 export const METADATA_HEADER = 'metadata';
 export const METADATA_KEYWORD = '_job_metadata';
@@ -24,19 +27,19 @@ export function isJobMessage(headers: Fields, kwargs: Fields): boolean {
   );
 }
 
-/** What the message says of its job. */
+/** The job information that a task message contains. */
 export interface MessageOfJob {
   readonly metadata: Fields;
   readonly jobType: string | null;
   readonly originalJobId: string | null;
-  /** The ids of all jobs that it continues. */
+  /** The ids of all earlier jobs that this job continues. */
   readonly resumes: readonly string[];
 }
 
 export function readJobMessage(headers: Fields, kwargs: Fields): MessageOfJob {
   const header = headers[METADATA_HEADER];
   const keyword = kwargs[METADATA_KEYWORD];
-  // The older generation wraps: { job_type, created_at, metadata }.
+  // Older Python managers nest the metadata: `{ job_type, created_at, metadata }`.
   const wrapped = isObjectNotArray(keyword) && isObjectNotArray(keyword['metadata']) ? keyword['metadata'] : null;
   const metadata = {
     ...(wrapped ?? (isObjectNotArray(keyword) ? keyword : {})),
@@ -53,13 +56,13 @@ export function readJobMessage(headers: Fields, kwargs: Fields): MessageOfJob {
   };
 }
 
-/** The ids that the header of a resumed job names. */
+/** Returns the job ids in the `celeriac_resumes` header. */
 export function resumedIds(headers: Fields): readonly string[] {
   const given: unknown = headers[RESUMES_HEADER];
   return Array.isArray(given) ? (given as unknown[]).filter((id) => textOrNull(id) !== null).map(String) : [];
 }
 
-/** The checkpoint that a message brings along, whichever way; undefined for none. */
+/** Returns the checkpoint data from either checkpoint keyword argument, or undefined if there is none. */
 export function checkpointIn(kwargs: Fields): unknown {
   for (const name of CHECKPOINT_KEYWORDS) {
     const given = kwargs[name];
@@ -68,7 +71,7 @@ export function checkpointIn(kwargs: Fields): unknown {
   return undefined;
 }
 
-/** Managers pass a checkpoint's data, or the whole of what is stored; the data, either way. */
+/** Returns the data of a checkpoint. Managers pass either the bare data or the whole stored checkpoint object. */
 function unwrapCheckpoint(given: unknown): unknown {
   if (!isObjectNotArray(given)) return given;
   if (Object.hasOwn(given, 'data') && (Object.hasOwn(given, 'timestamp') || Object.hasOwn(given, 'task_name'))) {
@@ -79,15 +82,16 @@ function unwrapCheckpoint(given: unknown): unknown {
     : given;
 }
 
-/** Which of the job layer's keywords a handler asks for. */
+/** Reports which of the job-related keyword arguments a handler declares. */
 export interface JobArguments {
   readonly asks: (name: string) => boolean;
 }
 
 /**
- * The same object where there is nothing to take out or to change, as in every message that is no job's.
+ * Removes the job-related keyword arguments that the handler does not declare. Returns the same object if `kwargs`
+ * contains none of them, which is the case for ordinary tasks.
  *
- * @param headers - the message's own, which may say that it is a job's.
+ * @param headers - the message's custom headers, which can mark it as a job
  */
 export function argumentsWithoutJob(kwargs: Fields, asks: (name: string) => boolean, headers: Fields = {}): Fields {
   if (!carriesJob(kwargs)) return kwargs;
@@ -99,7 +103,7 @@ export function argumentsWithoutJob(kwargs: Fields, asks: (name: string) => bool
   const wanted = CHECKPOINT_KEYWORDS.filter((name) => asks(name));
   const isJob = isJobMessage(headers, kwargs);
   for (const name of CHECKPOINT_KEYWORDS) {
-    // In a message that is no job's, a keyword of that name is the producer's own affair.
+    // If the message is not a job, a keyword with this name is an ordinary argument from the producer, and is kept.
     if (wanted.includes(name)) {
       if (checkpoint !== undefined) given[name] = checkpoint;
     } else if (isJob || wanted.length > 0) delete given[name];

@@ -1,6 +1,6 @@
 /**
- * A job's meta: `job:meta:<id>` as the Python job managers of today write it, and `job_meta:<id>` of those before them.
- * Other programs own some of the fields, so unknown fields are written back unchanged.
+ * Reads and writes a job's meta: `job:meta:<id>` in the format of current Python job managers, and `job_meta:<id>` in
+ * the format of older ones. Other programs own some of the fields, so unknown fields are written back unchanged.
  */
 import { DecodeError } from '../errors.ts';
 import { isoformat, parseIso8601 } from '../protocol/values/iso8601.ts';
@@ -8,32 +8,35 @@ import { dumps, loads } from '../protocol/serializers/json.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
-/** Names as they stand in the JSON. Times are ISO 8601, UTC. */
+/** A job's meta, with the field names of the stored JSON. Times are ISO 8601 strings in UTC. */
 export interface JobMeta {
   readonly task_name?: string | null;
   readonly created_at?: string | null;
   readonly started_at?: string | null;
   readonly completed_at?: string | null;
-  /** Whatever the creator wants to keep with the job. */
+  /** Arbitrary data that the job's creator stores with the job. */
   readonly metadata?: Readonly<Record<string, unknown>>;
   readonly status?: string | null;
   readonly job_type?: string | null;
   readonly user_id?: string | null;
-  /** The job that this one continues. */
+  /** Id of the earlier job that this job continues. */
   readonly original_job_id?: string | null;
   readonly resumed_from?: string | null;
   readonly resumed_at?: string | null;
-  /** Older managers mark a paused job so. */
+  /** Set by older Python managers to mark a job as paused. */
   readonly paused?: boolean;
   readonly paused_at?: string | null;
-  /** Its successor. */
+  /** Id of the new job that resumed this job. */
   readonly resumed_as?: string | null;
-  /** Nothing else is left of it: it was cancelled and forgotten, and a worker that meets its message must not start it. */
+  /**
+   * True if the meta is only a tombstone. The job was canceled and deleted, and a worker that receives its message must
+   * not start it.
+   */
   readonly forgotten?: boolean;
   readonly [further: string]: unknown;
 }
 
-/** Null where nothing is stored. @throws DecodeError for what is no JSON object. */
+/** Parses a stored meta. Returns null if nothing is stored. @throws DecodeError if the value is not a JSON object */
 export function readMeta(key: string, text: string | null): JobMeta | null {
   if (text === null) return null;
   let value: unknown;
@@ -50,7 +53,10 @@ export function writeMeta(meta: JobMeta): string {
   return dumps(meta);
 }
 
-/** The newer meta wins. Older managers keep the job's user and its predecessor in `metadata`. */
+/**
+ * Merges the meta with the legacy meta, whose fields have lower priority. Older managers store the job's user and its
+ * predecessor inside `metadata`, so those are copied to the top level.
+ */
 export function mergeMeta(meta: JobMeta | null, legacy: JobMeta | null): JobMeta {
   const merged: JobMeta = { ...legacy, ...meta };
   const metadata = { ...metadataOf(legacy), ...metadataOf(meta) };
@@ -73,7 +79,9 @@ export function mergeMeta(meta: JobMeta | null, legacy: JobMeta | null): JobMeta
 
 const TIMES = ['created_at', 'started_at', 'completed_at', 'paused_at'] as const;
 
-/** Python's managers write times without a zone, and mean UTC. */
+/**
+ * Returns the meta's timestamps with an explicit UTC offset. Python job managers write UTC times without a time zone.
+ */
 function inOneForm(meta: JobMeta): Partial<Record<(typeof TIMES)[number], string | null>> {
   return Object.fromEntries(TIMES.flatMap((name) => (meta[name] == null ? [] : [[name, inUtc(meta[name])]])));
 }
@@ -87,7 +95,10 @@ function metadataOf(meta: JobMeta | null): Readonly<Record<string, unknown>> {
   return isObjectNotArray(meta?.metadata) ? meta.metadata : {};
 }
 
-/** A user as a text: Python's applications have numbers for users too, some beyond 2^53. Null for none. */
+/**
+ * Converts a user id to a string, or returns null if there is none. Python applications also use numeric ids, some
+ * larger than 2^53.
+ */
 export function userOf(value: unknown): string | null {
   return typeof value === 'number' || typeof value === 'bigint' ? String(value) : textOrNull(value);
 }

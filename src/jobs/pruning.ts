@@ -1,12 +1,12 @@
 /**
- * Removes jobs that have expired from the index, whose sets have no time to live. The manager, workers that run jobs and
- * the task `celery.cleanup_completed_jobs` all call this.
+ * Removes expired jobs from the index, whose sets have no TTL. Called by the manager, by workers that run jobs, and by
+ * the task `celery.cleanup_completed_jobs`.
  */
 import type { Backend } from '../backend/backend.ts';
 import { globSafe } from '../util/values/glob.ts';
 import type { JobStore } from './store.ts';
 
-/** Keys or ids in one call to Redis. */
+/** Number of keys or ids per Redis call. */
 export const PAGE_SIZE = 500;
 
 export async function pruneIndex(store: JobStore, backend: Backend, signal?: AbortSignal): Promise<void> {
@@ -22,7 +22,7 @@ export async function pruneIndex(store: JobStore, backend: Backend, signal?: Abo
     }
   };
   await prune(keys.index('all'), Date.now(), (ids) => expiredOf(store, backend, ids));
-  // An expired job no longer tells its type, user and task, so these sets are found by their names.
+  // The type, user and task of an expired job are no longer known, so find these sets by scanning for their key prefix.
   const oldMs = Date.now() - keys.settings.metaSeconds * 1000;
   for (const by of ['type', 'user', 'task'] as const) {
     for await (const sets of keysWithPrefix(store, keys.index(by, ''), signal)) {
@@ -45,7 +45,10 @@ export async function* keysWithPrefix(
   } while (cursor !== '0' && signal?.aborted !== true);
 }
 
-/** The jobs that have neither a meta nor a state, and are not shelved. Deletes what was kept to restart them. */
+/**
+ * Returns the ids of the jobs that have no meta and no task state, and are not shelved. For finished jobs, also deletes
+ * the data that was kept for a restart.
+ */
 async function expiredOf(store: JobStore, backend: Backend, ids: readonly string[]): Promise<string[]> {
   const { keys, redis } = store;
   const counts = await redis.pipeline(

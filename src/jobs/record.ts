@@ -1,7 +1,7 @@
 /**
- * What the job layer keeps of a job for itself, in the hash `celeriac:job:<id>`: its message, so that it can be sent
- * again, which worker runs it, whether it is shelved, and its successor. It lives as long as the job's meta; for ever
- * while the job is paused, since a pause has no end of its own.
+ * The job record: celeriac's own state of a job, stored in the hash `celeriac:job:<id>`. It contains the job's message
+ * (for resending), the worker that runs the job, whether the job is shelved, and its successor. The record expires with
+ * the job's meta. It has no TTL while the job is paused, because a pause can last indefinitely.
  */
 import { promisify } from 'node:util';
 import { deflateRaw, inflateRaw } from 'node:zlib';
@@ -15,7 +15,7 @@ import { readStatus, type JobStatus } from './status.ts';
 const compress = promisify(deflateRaw) as (text: string) => Promise<Buffer>;
 const decompress = promisify(inflateRaw) as (bytes: Buffer, options: object) => Promise<Buffer>;
 
-/** All it takes to send the task again. */
+/** All data that is needed to resend a task. */
 export interface MessageRecord {
   readonly task: string;
   readonly args: readonly unknown[];
@@ -24,7 +24,7 @@ export interface MessageRecord {
   readonly errbacks: readonly unknown[] | null;
   readonly chain: readonly unknown[] | null;
   readonly chord: unknown;
-  /** Headers of the producer's own. */
+  /** The custom headers set by the producer. */
   readonly headers: Readonly<Record<string, unknown>>;
   readonly rootId: string | null;
   readonly parentId: string | null;
@@ -37,12 +37,12 @@ export interface MessageRecord {
   readonly stampedHeaders: readonly string[] | null;
   readonly stamps: Readonly<Record<string, unknown>>;
   readonly exchange: string;
-  /** The queue, where there is no exchange. */
+  /** The routing key, which is the queue name if `exchange` is empty. */
   readonly routingKey: string;
   readonly priority: number | null;
 }
 
-/** Where a message came from. */
+/** The routing information with which a message was delivered. */
 export interface MessageOrigin {
   readonly exchange: string;
   readonly routingKey: string;
@@ -78,16 +78,19 @@ export function recordOf(headers: TaskHeaders, body: TaskBody, origin: MessageOr
 
 /** Messages of at least this many characters are compressed. */
 const PACKED_FROM = 2048;
-/** As much as Redis keeps under one key. */
+/** Maximum size of a decompressed message. Matches Redis' size limit for a single value. */
 const MOST_BYTES = 512 * 1024 * 1024;
 
-/** The field and the value under which the message of a job that is not shelved is kept. */
+/**
+ * Serializes a message for the job's record, and compresses it if it is large. Returns the hash field and its value.
+ * Not used for shelved jobs, whose message is never compressed.
+ */
 export async function packMessage(record: MessageRecord): Promise<readonly [field: string, value: string | Buffer]> {
   const text = writeMessage(record);
   return text.length < PACKED_FROM ? [FIELD.message, text] : [FIELD.packedMessage, await compress(text)];
 }
 
-/** @throws DecodeError if it is damaged */
+/** Decompresses and parses a stored message. @throws DecodeError if the message is corrupt */
 export async function unpackMessage(key: string, bytes: Buffer): Promise<MessageRecord> {
   const text = await decompress(bytes, { maxOutputLength: MOST_BYTES }).catch((cause: unknown) => {
     throw new DecodeError(`${key} holds no message`, { cause });
@@ -95,12 +98,12 @@ export async function unpackMessage(key: string, bytes: Buffer): Promise<Message
   return readMessage(key, text.toString());
 }
 
-/** Typed values of the arguments (times, decimals ...) keep their types. */
+/** Serializes a message. Special argument types, such as dates and decimals, are preserved. */
 export function writeMessage(record: MessageRecord): string {
   return dumps(record);
 }
 
-/** @throws DecodeError if it is damaged */
+/** Parses a stored message. @throws DecodeError if the message is corrupt */
 export function readMessage(key: string, text: string): MessageRecord {
   let value: unknown;
   try {
@@ -114,44 +117,50 @@ export function readMessage(key: string, text: string): MessageRecord {
   return value as unknown as MessageRecord;
 }
 
-/** Fields of the hash. */
+/** Field names of the hash `celeriac:job:<id>`. */
 export const FIELD = {
   message: 'message',
-  /** The same, compressed. A shelved job has the plain form, which every release reads. */
+  /** The compressed form of `message`. Shelved jobs use the uncompressed field, which every release can read. */
   packedMessage: 'message_z',
-  /** When the job was shelved. */
+  /** Time at which the job was shelved, that is, paused with its message stored here. */
   shelvedAt: 'held_at',
   resumedAs: 'resumed_as',
-  /** '1' once its successor's message has been sent. */
+  /** '1' once the message of the job's successor has been sent. */
   isResumeSent: 'resume_sent',
-  /** '1': its successor starts from the beginning. */
+  /** '1' if the job's successor starts from the beginning instead of from the checkpoint. */
   restarts: 'restarts',
-  /** The last rerun of this job after it had ended. */
+  /** Id of the latest rerun of this job after it finished. */
   restartedAs: 'restarted_as',
-  /** '1' once the message of that job is in its queue. */
+  /** '1' once the message of the rerun (`restarted_as`) has been sent. */
   isRestartSent: 'restart_sent',
   instance: 'instance',
   worker: 'worker',
   acksLate: 'acks_late',
-  /** Unix milliseconds. */
+  /** The job's ETA, in Unix milliseconds. */
   eta: 'eta',
   startedAt: 'started_at',
-  /** '0' from its creation until its message is in its queue, then '1'; absent in records of earlier releases. */
+  /**
+   * '0' from the job's creation until its message has been sent, then '1'. Absent in records written by earlier
+   * releases.
+   */
   isSent: 'sent',
-  /** Unix milliseconds since when it waits for its predecessor to stop. */
+  /** Time at which this job began to wait for the job that it resumes to stop, in Unix milliseconds. */
   waitsSince: 'waits_since',
-  /** Unix milliseconds when a worker first found it revoked. */
+  /** Time at which a worker first found the job revoked, in Unix milliseconds. */
   revokedAt: 'revoked_at',
-  /** '1': its pause was taken back while it ran. Older workers stop it all the same, and leave this. */
+  /**
+   * '1' if the pause request was canceled before the job stopped. Workers of older releases stop the job anyway, and
+   * leave this field set.
+   */
   isUnpaused: 'unpaused',
-  /** '1' once it has ended. Only a restart needs the message then. */
+  /** '1' once the job has finished. After that, the stored message is needed only for a restart. */
   hasEnded: 'ended',
-  /** How and when it ended, since a Python manager may overwrite the meta. */
+  /** The final status and the finish time. They are duplicated here because a Python manager may overwrite the meta. */
   endedAs: 'ended_as',
   endedAt: 'ended_at',
 } as const;
 
-/** The fields of the hash but the message, which may be large. */
+/** The parsed fields of a job's record, except for the message, which may be large. */
 export interface JobRecord {
   readonly shelvedAt: string | null;
   readonly resumedAs: string | null;
@@ -194,7 +203,7 @@ export const RECORD_FIELDS = [
   FIELD.endedAt,
 ] as const;
 
-/** @param values - of RECORD_FIELDS; null where nothing at all is kept. */
+/** Parses a job's record. Returns null if no field is set. @param values - the values of RECORD_FIELDS, in order */
 export function readRecord(values: readonly unknown[]): JobRecord | null {
   if (values.every((value) => value === null)) return null;
   const of = (field: (typeof RECORD_FIELDS)[number]): string | null => textOrNull(values[RECORD_FIELDS.indexOf(field)]);

@@ -1,4 +1,7 @@
-/** The scripts of the job layer. Each `.lua` file says what its script does. All keys are in the result backend. */
+/**
+ * Typed wrappers for the Lua scripts of jobs. Each script is documented in its `.lua` file. All keys are in the result
+ * backend.
+ */
 import type { RedisArgument } from '../redis/base/port.ts';
 import * as reply from '../redis/scripting/reply.ts';
 import { defineScript } from '../redis/scripting/script.ts';
@@ -6,15 +9,21 @@ import type { JobKeys } from './keys.ts';
 import { RECORD_FIELDS } from './record.ts';
 import { JOB_STATUSES, type JobStatus } from './status.ts';
 
-/** The answer to a start. `copy`: the job has a successor, so this message is obsolete. */
+/**
+ * Result of starting a job. `copy` means that the job was already resumed under another id, so this message is
+ * obsolete.
+ */
 export type Start = 'started' | 'copy' | 'cancelled';
 
-/** The answer to shelving a paused job. `runs on`: the pause was withdrawn. */
+/** Result of shelving a paused job. `runs on` means that the pause request was canceled in the meantime. */
 export type Shelving = 'shelved' | 'copy' | 'runs on' | 'cancelled';
 
-/** Limits of one read, in bytes; 0 is no limit. */
+/** Size limits for one read, in bytes. 0 means no limit. */
 export interface Room {
-  /** Of a longer further string only the first bytes are read. */
+  /**
+   * Maximum size of the extra value that is read with each job. If the value is larger, only its first bytes are
+   * returned.
+   */
   readonly longest: number;
   readonly total: number;
 }
@@ -41,7 +50,7 @@ export const READ = defineScript({
   }),
 });
 
-/** @returns false if the job exists already */
+/** Creates a job. Returns false if the job already exists. */
 export const CREATE = defineScript({
   file: 'jobs/lua/job-create.lua',
   call: (keys: JobKeys, id: string, meta: string, seconds: number, fields: readonly RedisArgument[]) => ({
@@ -51,7 +60,7 @@ export const CREATE = defineScript({
   reply: reply.flag,
 });
 
-/** @returns false if the key does not have the expected value */
+/** Compare-and-set. Returns false if the key does not have the expected value. */
 export const REPLACE = defineScript({
   file: 'jobs/lua/job-replace.lua',
   call: (key: string, expected: Buffer | null, value: string, seconds: number) => ({
@@ -97,14 +106,14 @@ export const SHELVE = defineScript({
   reply: reply.text as reply.Reader<Shelving>,
 });
 
-/** A job that asks to be the successor of another. */
+/** A new job that the caller proposes as the successor of an old job. */
 export interface Candidate {
   readonly id: string;
-  /** The instance that ran the old job when the caller read it. */
+  /** The worker instance that was running the old job when the caller read it. */
   readonly seenInstance: string | null;
-  /** False: the successor starts from the beginning. */
+  /** True if the successor gets a copy of the old job's progress, false if it starts from the beginning. */
   readonly takesProgress: boolean;
-  /** Its message has been sent. */
+  /** True if the successor's message has already been sent. */
   readonly isSent: boolean;
 }
 
@@ -138,7 +147,7 @@ export const PAUSE = defineScript({
   reply: reply.ignored,
 });
 
-/** @returns false if the job is shelved or has a successor */
+/** Cancels a pause request. Returns false if the job is already shelved or has a successor. */
 export const UNPAUSE = defineScript({
   file: 'jobs/lua/job-unpause.lua',
   call: (keys: JobKeys, id: string) => ({
@@ -148,7 +157,7 @@ export const UNPAUSE = defineScript({
   reply: reply.flag,
 });
 
-/** What the index knows of a job. */
+/** The attributes by which a job is indexed. */
 export interface IndexEntry {
   readonly id: string;
   readonly createdMs: number;
@@ -156,7 +165,7 @@ export interface IndexEntry {
   readonly jobType: string | null;
   readonly userId: string | null;
   readonly taskName: string | null;
-  /** The job is cancelled, and its worker has not noted the end yet. @defaultValue false */
+  /** True if the job was canceled, but its worker has not yet recorded that it stopped. @defaultValue false */
   readonly isStopping?: boolean;
 }
 
@@ -187,13 +196,13 @@ export interface IndexPlace {
 }
 
 export interface IndexWalk {
-  /** The page begins after this place; without an id, below its score. */
+  /** The page starts after this cursor. If the cursor has no id, the page starts below its score. */
   readonly behind: IndexPlace;
-  /** @defaultValue none */
+  /** Earliest creation time to include, in Unix milliseconds. @defaultValue no limit */
   readonly lowest?: number;
   /** The page size. */
   readonly wanted: number;
-  /** Most ids to examine: Redis serves no other client meanwhile. */
+  /** Maximum number of ids to examine. This bounds the time for which the script blocks other Redis clients. */
   readonly most: number;
 }
 
@@ -228,7 +237,7 @@ export interface ImportedValue {
   readonly items: readonly RedisArgument[];
 }
 
-/** @returns false if one of the keys exists */
+/** Writes the keys of an imported job. Returns false if any of the keys already exists. */
 export const WRITE_VALUES = defineScript({
   file: 'jobs/lua/job-write-values.lua',
   call: (keys: readonly string[], values: readonly ImportedValue[]) => ({

@@ -8,13 +8,13 @@ import { nowText, type JobStore } from './store.ts';
 
 export interface JobNote {
   readonly status: JobStatus;
-  /** Further fields to write, given the present ones; undefined leaves the meta as it is. */
+  /** Receives the current meta and returns additional fields to write, or undefined to skip the update. */
   readonly change?: (meta: JobMeta) => Partial<JobMeta> | undefined;
-  /** The notes do not expire while the job is paused. */
+  /** True to store the meta without a TTL, which is needed while the job is paused. */
   readonly isForEver?: boolean;
 }
 
-/** The meta of a cancelled job does not change. */
+/** Writes a job's status to its meta and to the index. Does nothing if the job was canceled. */
 export async function noteJob(
   store: JobStore,
   id: string,

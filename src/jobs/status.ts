@@ -1,20 +1,21 @@
 /**
- * A job's status, from what is stored of it: one total table. The state is Celery's and the truth about the task; the rest
- * says what the job layer has done with it.
+ * Derives a job's status from its stored data. The Celery state is authoritative for the task itself. The other facts
+ * show whether the job was paused, resumed or canceled. The table covers all cases:
  *
  *   state                          status
  *   SUCCESS, IGNORED               completed
  *   FAILURE, REJECTED              failed
- *   any other                      cancelled once its meta says so, whatever its run still stores
- *   REVOKED                        running until it has stopped; then cancelled, or paused where an older Python manager
- *                                  paused it that way; resumed once it has a successor
- *   PAUSED                         paused; resumed once it goes on under another id
- *   none, PENDING, RECEIVED        paused while flagged; scheduled before its ETA; else pending. Once a worker of ours has
- *                                  started it as STARTED: tasks that ignore results store no state
- *   RETRY                          paused while flagged; else running
- *   STARTED, PROGRESS, any other   running; paused or pending when its worker died and the message is back, failed when
- *                                  the message was acknowledged early
- *   nothing known at all           no job (null)
+ *   any other                      cancelled if the meta has that status, even if the task still stores states
+ *   REVOKED                        running until the task stops; then cancelled, or paused if an older Python manager
+ *                                  used the revoke to pause it; resumed once it has a successor
+ *   PAUSED                         paused; resumed once it continues under another id
+ *   none, PENDING, RECEIVED        paused while the pause flag is set; scheduled before its ETA; otherwise pending.
+ *                                  Treated as STARTED once a celeriac worker has started the job, because tasks that
+ *                                  ignore results store no state
+ *   RETRY                          paused while the pause flag is set; otherwise running
+ *   STARTED, PROGRESS, any other   running. If the worker died: paused or pending if the message is requeued, failed
+ *                                  if the message was acknowledged early
+ *   nothing stored at all          no such job (null)
  */
 import { FAILURE, PENDING, RECEIVED, REJECTED, RETRY, REVOKED, SUCCESS, IGNORED } from '../protocol/states.ts';
 
@@ -33,31 +34,34 @@ export type JobStatus = (typeof JOB_STATUSES)[number];
 
 export const PAUSED = 'PAUSED';
 
-/** Nothing changes any more. */
+/** The statuses after which a job no longer changes. */
 export const FINAL_STATUSES: ReadonlySet<JobStatus> = new Set<JobStatus>(['completed', 'failed', 'cancelled']);
 
 export interface JobFacts {
-  /** Something is stored of it: its meta of either generation, its record, or a state. */
+  /** True if the job exists: it has a meta (current or legacy), a shelved message, or a task state. */
   readonly isKnown: boolean;
-  /** The task's state; null where nothing is stored, or it has expired. */
+  /** The Celery state of the task, or null if it was never stored or has expired. */
   readonly state: string | null;
-  /** The stored state cannot be read. */
+  /** True if the stored task state cannot be decoded. */
   readonly isStateCorrupt: boolean;
-  /** `job:pause:<id>` is there. */
+  /** True if the pause flag `job:pause:<id>` is set. */
   readonly isFlagged: boolean;
-  /** It is paused, and its message is kept in its record. */
+  /** True if the job is paused and its message is stored in its record. */
   readonly isShelved: boolean;
-  /** `paused: true` in its meta, as older managers write it. */
+  /** True if the meta contains `paused: true`, which older Python managers write. */
   readonly isMarkedPaused: boolean;
-  /** It has a successor. */
+  /** True if the job was resumed under a new id. */
   readonly isResumed: boolean;
-  /** A celeriac worker has started it. */
+  /** True if a celeriac worker has started the job. */
   readonly isStarted: boolean;
-  /** How it ended, as its record has it, or what its meta says; counts where the state is gone. */
+  /** The final status from the job's record, or else the status from its meta. Used when the task state is missing. */
   readonly metaStatus: JobStatus | null;
-  /** When it may start, Unix milliseconds. */
+  /** The job's ETA, in Unix milliseconds. */
   readonly etaMs: number | null;
-  /** What became of its message when the worker that ran it died; null: that worker lives, or it is not known. */
+  /**
+   * Set if the worker that ran the job has died: `requeued` if the message is redelivered, `gone` if it was
+   * acknowledged early. Null if the worker is alive or its status is unknown.
+   */
   readonly lost: 'requeued' | 'gone' | null;
 }
 
@@ -68,12 +72,12 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
   if (facts.isStateCorrupt) return metaStatus ?? 'failed';
   if (state === SUCCESS || state === IGNORED) return 'completed';
   if (state === FAILURE || state === REJECTED) return 'failed';
-  // Its run may be about to stop, and store states until then.
+  // Cancellation overrides the remaining states, because the task may keep storing states until it stops.
   if (metaStatus === 'cancelled') return 'cancelled';
   switch (state) {
     case REVOKED:
       if (isResumed) return metaStatus === 'completed' || metaStatus === 'failed' ? metaStatus : 'resumed';
-      // Stored as soon as it is revoked, which does not stop a job that runs.
+      // REVOKED is stored as soon as the task is revoked, but a revoke does not stop a job that is already running.
       if (facts.isStarted && !facts.isShelved && facts.lost === null) return 'running';
       return facts.isMarkedPaused ? 'paused' : 'cancelled';
     case PAUSED:
@@ -81,7 +85,7 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
     case null:
     case PENDING:
     case RECEIVED:
-      // The state has expired before the job's meta, or was never stored: the meta knows how it ended.
+      // The task state has expired before the meta, or was never stored. Use the final status from the meta.
       if (metaStatus !== null && FINAL_STATUSES.has(metaStatus)) return metaStatus;
       if (isResumed) return 'resumed';
       if (facts.isStarted && !facts.isShelved) return startedStatus(facts, isPaused);
@@ -95,7 +99,10 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
   }
 }
 
-/** The job died with its worker, and no outcome is stored yet: its chord and chain still wait for it. */
+/**
+ * Returns true if the job's worker died and no outcome has been stored yet, so the job's chord and chain are still
+ * waiting for it.
+ */
 export function isLost(facts: JobFacts, status: JobStatus | null): boolean {
   const hasFailed = facts.state === FAILURE || facts.state === REJECTED || facts.isStateCorrupt;
   return status === 'failed' && facts.lost === 'gone' && facts.metaStatus !== 'failed' && !hasFailed;
@@ -107,7 +114,7 @@ function startedStatus({ lost }: JobFacts, isPaused: boolean): JobStatus {
   return 'running';
 }
 
-/** The status that a text names, in any letter case; null for any other value. */
+/** Parses a job status, ignoring case. Returns null if the value is not a known status. */
 export function readStatus(value: unknown): JobStatus | null {
   const text = typeof value === 'string' ? value.toLowerCase() : '';
   return JOB_STATUSES.find((status) => status === text) ?? null;

@@ -1,6 +1,6 @@
 /**
- * Reads and writes the stored data of jobs. A write never loses what a Python manager or another worker wrote meanwhile.
- * These keys are the truth; the index follows them.
+ * Reads and writes the stored data of jobs. Writes never overwrite concurrent changes by a Python manager or another
+ * worker. These keys are the source of truth, and the job index is derived from them.
  */
 import type { RedisArgument, RedisPort } from '../redis/base/port.ts';
 import { isoformat, parseIso8601 } from '../protocol/values/iso8601.ts';
@@ -19,7 +19,7 @@ export type { Shelving, SizedJob, Start, StoredJob };
 
 type RecordFields = Readonly<Partial<Record<keyof typeof FIELD, string>>>;
 
-/** Jobs in one round trip. */
+/** Number of jobs to read per round trip. */
 const CHUNK = 200;
 const REPLACE_TRIES = 20;
 
@@ -34,7 +34,7 @@ export class JobStore {
     this.index = new JobIndex(redis, keys);
   }
 
-  /** @param furtherKey - of a text that is read along with each job. */
+  /** Reads several jobs. @param extraKey - returns the name of an additional string key to read with each job */
   async read(ids: readonly string[], furtherKey?: (id: string) => string): Promise<StoredJob[]> {
     const jobs: StoredJob[] = [];
     for (let from = 0; from < ids.length; from += CHUNK)
@@ -42,7 +42,7 @@ export class JobStore {
     return jobs;
   }
 
-  /** As `read`, of as many of the first ids as fit, but one at least. */
+  /** Like `read`, but stops when the size limit is reached. At least one job is always read. */
   async readFirst(ids: readonly string[], furtherKey: (id: string) => string, room: Room): Promise<SizedJob[]> {
     return ids.length === 0 ? [] : readJobs(this, ids.slice(0, CHUNK), { furtherKey, room });
   }
@@ -51,7 +51,7 @@ export class JobStore {
     return (await readJobs(this, [id]))[0] as StoredJob;
   }
 
-  /** Describes a job whose message is about to be sent. False: there is one of that id already. */
+  /** Stores a new job before its message is sent. Returns false if a job with this id already exists. */
   async create(id: string, meta: JobMeta, message: MessageRecord, etaMs: number | null): Promise<boolean> {
     const fields: RedisArgument[] = [...(await packMessage(message)), FIELD.isSent, '0'];
     if (etaMs !== null) fields.push(FIELD.eta, String(etaMs));
@@ -59,11 +59,11 @@ export class JobStore {
   }
 
   /**
-   * Changes a job's meta, keeping what others have written there; a meta that cannot be read is replaced. Returns the new one,
-   * or null where it was left as it is.
+   * Updates a job's meta with compare-and-set, so that concurrent changes are preserved. An unreadable meta is
+   * replaced. Returns the new meta, or null if it was left unchanged.
    *
-   * @param change - gives undefined to leave it as it is.
-   * @param options.isForEver - no time to live, as long as the job is paused.
+   * @param change - returns the new meta, or undefined to leave it unchanged
+   * @param options.isForEver - stores the meta without a TTL, which is needed while the job is paused
    */
   async changeMeta(
     id: string,
@@ -73,7 +73,7 @@ export class JobStore {
     const key = this.keys.meta(id);
     const seconds = options.isForEver === true ? 0 : this.keys.settings.metaSeconds;
     for (let tries = 0; tries < REPLACE_TRIES; tries += 1) {
-      // As bytes, so that the comparison also matches a value that is not UTF-8.
+      // Read raw bytes, so that the compare-and-set also works for a value that is not valid UTF-8.
       const found = await this.redis.commandBuffers('MGET', key, this.keys.legacyMeta(id));
       const [bytes, legacyBytes] = found as (Buffer | null)[];
       const current = tolerantly(key, textOf(bytes));
@@ -84,24 +84,24 @@ export class JobStore {
     throw new IllegalStateError(`${key} keeps being changed by other programs`);
   }
 
-  /** Writes some fields of a job's record, which then lives as long as its meta at least. */
+  /** Sets fields of a job's record, and extends the record's TTL to at least that of a meta. */
   async setRecord(id: string, fields: RecordFields): Promise<void> {
     const pairs = pairsOf(fields);
     if (pairs.length === 0) return;
     await NOTE.run(this.redis, this.keys, id, pairs);
   }
 
-  /** Makes the keys of a waiting job outlive a time, in Unix milliseconds. */
+  /** Extends the TTL of a waiting job's keys, so that they expire only after the given time (Unix milliseconds). */
   async keepBeyond(id: string, momentMs: number): Promise<void> {
     await KEEP.run(this.redis, this.keys, id, this.#secondsBeyond(momentMs));
   }
 
-  /** Notes that no worker runs the job. */
+  /** Records that no worker is running the job. */
   async leave(id: string): Promise<void> {
     await this.redis.command('HDEL', this.keys.record(id), FIELD.instance, FIELD.worker);
   }
 
-  /** The message that a job was sent with; null if it was not kept. @throws DecodeError if it is damaged. */
+  /** Returns the job's original message, or null if it was not stored. @throws DecodeError if the message is corrupt */
   async message(id: string): Promise<MessageRecord | null> {
     const key = this.keys.record(id);
     const fields = await this.redis.commandBuffers('HMGET', key, FIELD.message, FIELD.packedMessage);
@@ -110,7 +110,7 @@ export class JobStore {
     return packed == null ? null : unpackMessage(key, packed);
   }
 
-  /** As `message`; null for a damaged message too, so that the job can still be ended. */
+  /** Like `message`, but returns null for a corrupt message, so that the caller can still finish the job. */
   async messageIfSound(id: string): Promise<MessageRecord | null> {
     try {
       return await this.message(id);
@@ -121,10 +121,10 @@ export class JobStore {
     }
   }
 
-  /** Keeps a job's message, unless one is kept. */
+  /** Stores a job's message, unless one is already stored. */
   async keepMessage(id: string, message: MessageRecord): Promise<void> {
     const key = this.keys.record(id);
-    // Usually it is kept already, and packing and sending it again would be wasted.
+    // The message is usually stored already, so check first to avoid serializing and sending it again.
     const kept = await this.redis.pipeline([
       ['HEXISTS', key, FIELD.message],
       ['HEXISTS', key, FIELD.packedMessage],
@@ -137,53 +137,65 @@ export class JobStore {
     ]);
   }
 
-  /** Notes which worker runs a job, unless the job must not start. */
+  /** Records which worker is running a job, unless the job was canceled or already resumed under another id. */
   start(id: string, fields: RecordFields): Promise<Start> {
     return START.run(this.redis, this.keys, id, pairsOf(fields));
   }
 
   /**
-   * Stores the message of a paused job, and keeps everything that a resume needs.
+   * Shelves a paused job: stores its message, and removes the TTL from all keys that are needed to resume it.
    *
-   * @param given - the checkpoint that came with the message; null for none.
+   * @param given - the checkpoint that was passed in the message, or null if there was none
    */
   shelve(id: string, message: MessageRecord, given: unknown): Promise<Shelving> {
     const checkpoint = writeCheckpoint(message.task, given);
     return SHELVE.run(this.redis, this.keys, id, { time: nowText(), message: writeMessage(message), checkpoint });
   }
 
-  /** The job's successor: the candidate, or an earlier one. Null: the job was started or cancelled since it was read. */
+  /**
+   * Assigns the job's successor. Returns the candidate, or the successor that was assigned earlier. Returns null if the
+   * job was started or canceled after the caller read it.
+   */
   async nameSuccessor(id: string, candidate: Candidate): Promise<Pick<Candidate, 'id' | 'isSent'> | null> {
     const successor = await NAME_SUCCESSOR.run(this.redis, this.keys, id, candidate);
     return successor.id === '' ? null : successor;
   }
 
   /**
-   * The id under which an ended job runs again: `newId`, or that of an earlier caller.
+   * Assigns the id under which a finished job is rerun. Returns `newId`, or the id that an earlier caller assigned.
    *
-   * @param previous - the job's last rerun, which has ended.
+   * @param previous - id of the job's previous rerun, which has finished
    */
   nameRerun(id: string, newId: string, previous: string | null): Promise<string> {
     return NAME_RERUN.run(this.redis, this.keys, id, newId, previous);
   }
 
-  /** Asks a job to stop at its next pause point, or not to start. */
+  /** Sets the pause flag. A running job stops at its next pause point, and a queued job does not start. */
   async setPause(id: string, taskName: string): Promise<void> {
     await PAUSE.run(this.redis, this.keys, id, writeCheckpoint(taskName, null));
   }
 
-  /** From now on the job is not started, shelved or resumed. A run stops at its next pause point at the latest. */
+  /**
+   * Cancels a job, so that it can no longer be started, shelved or resumed. A running job stops at its next pause point
+   * at the latest.
+   */
   async cancel(id: string): Promise<void> {
     await this.changeMeta(id, (meta) => ({ ...meta, status: 'cancelled' }));
     await this.redis.command('SET', this.keys.pause(id), '1', 'EX', this.keys.settings.pauseSeconds);
   }
 
-  /** Withdraws the pause of a job that still runs or waits. False: the job is shelved or has a successor by now. */
+  /**
+   * Cancels the pause request of a job that is still running or queued. Returns false if the job is already shelved or
+   * has a successor.
+   */
   unpause(id: string): Promise<boolean> {
     return UNPAUSE.run(this.redis, this.keys, id);
   }
 
-  /** Reduces a job's meta to a mark that it must not start, for as long as its message may wait. */
+  /**
+   * Replaces a job's meta with a tombstone that keeps the job from starting. The tombstone lives as long as the job's
+   * message may still be queued.
+   */
   async bury(id: string, etaMs: number | null): Promise<void> {
     const meta = writeMeta({ status: 'cancelled', forgotten: true });
     await this.redis.command('SET', this.keys.meta(id), meta, 'EX', this.#secondsBeyond(etaMs));
@@ -198,7 +210,9 @@ export class JobStore {
     if (keys.length > 0) await this.redis.command('DEL', ...keys);
   }
 
-  /** Notes the end in the record, and gives every key of the job its ordinary time to live. */
+  /**
+   * Stores the final status in the job's record, deletes the pause flag, and restores the normal TTL of the job's keys.
+   */
   async release(id: string, end: { readonly status: JobStatus; readonly completedAt: string }): Promise<void> {
     const { keys } = this;
     await this.redis.pipeline([
@@ -230,12 +244,12 @@ function tolerantly(key: string, text: string | null): JobMeta | null {
   }
 }
 
-/** Now, as Python's `datetime.now(timezone.utc).isoformat()` has it. */
+/** Returns the current time in the format of Python's `datetime.now(timezone.utc).isoformat()`. */
 export function nowText(): string {
   return isoformat(Date.now());
 }
 
-/** Unix milliseconds of a time in a job's meta; a text without an offset is UTC. */
+/** Parses a timestamp from a job's meta to Unix milliseconds. A timestamp without an offset is read as UTC. */
 export function momentOf(text: unknown): number | null {
   return typeof text === 'string' ? (parseIso8601(text)?.epochMs ?? null) : null;
 }

@@ -1,35 +1,38 @@
-/** Reads the stored data of many jobs in one round trip. A damaged value is reported in `problems`, not thrown. */
+/**
+ * Reads the stored data of many jobs in one round trip. Corrupt values are reported in `problems` instead of being
+ * thrown.
+ */
 import type { RedisPort } from '../redis/base/port.ts';
 import type { JobKeys } from './keys.ts';
 import { mergeMeta, readMeta, type JobMeta } from './meta.ts';
 import { readRecord, type JobRecord } from './record.ts';
 import { READ, type Room } from './scripts.ts';
 
-/** What is stored of one job, its task's state apart. */
+/** The stored data of one job, not including the state of its task. */
 export interface StoredJob {
   readonly id: string;
-  /** The meta merged with the legacy meta; null if neither exists. */
+  /** The meta merged with the legacy meta, or null if neither exists. */
   readonly meta: JobMeta | null;
   readonly record: JobRecord | null;
   readonly isFlagged: boolean;
-  /** The value of the further key. */
+  /** Value of the additional key that the caller asked to read with the job. */
   readonly further: Buffer | null;
-  /** The keys that cannot be read, and why. */
+  /** The job's keys that could not be read, each with its error message. */
   readonly problems: readonly { readonly key: string; readonly message: string }[];
 }
 
-/** A job that was read with a limit on bytes. */
+/** A job that was read with a size limit. */
 export interface SizedJob extends StoredJob {
-  /** How long the further text is, where only its head is here. */
+  /** Full size of the additional value if it was truncated, otherwise null. */
   readonly furtherBytes: number | null;
-  /** The size of what was read. */
+  /** Number of bytes that were read for this job. */
   readonly bytes: number;
 }
 
 export interface ReadOptions {
-  /** Names a string key that is read along with each job. */
+  /** Returns the name of an additional string key to read with each job. */
   readonly furtherKey?: ((id: string) => string) | undefined;
-  /** Then as many of the first jobs are read as fit, but one at least. */
+  /** Size limits. Reading stops when the total is reached, but at least one job is always read. */
   readonly room?: Room;
 }
 

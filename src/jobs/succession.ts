@@ -1,6 +1,7 @@
 /**
- * Resuming: a new job, the successor, continues the work of an old one. The manager calls this before it sends the
- * successor's message. A worker calls it when it receives a successor that a Python manager sent. Every step may be repeated.
+ * Resumes a job: a new job, the successor, continues the work of an old job. The manager calls these functions before
+ * it sends the successor's message. A worker calls them when it receives a successor that a Python manager sent. Every
+ * step is idempotent.
  */
 import { readCheckpoint } from './checkpoint.ts';
 import { continuedJobs, ownerOf, withoutContinuation } from './continuation.ts';
@@ -12,24 +13,32 @@ import type { JobStore, StoredJob } from './store.ts';
 
 type Kwargs = MessageRecord['kwargs'];
 
-/** The old job, as the caller read it. */
+/** A snapshot of the old job that is being resumed. */
 export interface Predecessor {
   readonly stored: StoredJob;
-  /** Null if no worker or manager has kept it. */
+  /** The old job's message, or null if no worker or manager has stored it. */
   readonly message: MessageRecord | null;
-  /** Its outcome is stored, and its chord and chain have been told. False for a job that died with its worker. */
+  /**
+   * True if the old job's outcome is stored and its chord and chain were notified. False for a job whose worker died.
+   */
   readonly hasEnded: boolean;
 }
 
 export interface Successor {
-  /** The candidate's id, or that of a candidate who came first. */
+  /** Id of the successor: the caller's candidate, or a candidate that was assigned earlier. */
   readonly id: string;
   readonly isSent: boolean;
-  /** The jobs that get the successor's outcome, the latest first. A job that has ended keeps its own outcome. */
+  /**
+   * Ids of the earlier jobs under which the successor's outcome is also stored, newest first. A finished job is not
+   * included, because it keeps its own outcome.
+   */
   readonly continues: readonly string[];
 }
 
-/** Gives a job its only successor, with a copy of its progress. Null: the job was started or cancelled since it was read. */
+/**
+ * Assigns a job its only successor, which gets a copy of the job's progress. Returns null if the job was started or
+ * canceled after the caller read it.
+ */
 export async function nameSuccessor(
   store: JobStore,
   { stored, message, hasEnded }: Predecessor,
@@ -42,7 +51,10 @@ export async function nameSuccessor(
   return { ...named, continues: [stored.id, ...earlier] };
 }
 
-/** What a successor takes from the old message: the call, and the callbacks, chain and chord that still wait for it. */
+/**
+ * Returns the parts of the old message that a successor inherits: the task call and, unless the old job has finished,
+ * its callbacks, chain and chord.
+ */
 export function inheritedMessage(message: MessageRecord, hasEnded: boolean): MessageRecord {
   const call = withoutContinuation(message);
   if (!hasEnded) return call;
@@ -50,17 +62,19 @@ export function inheritedMessage(message: MessageRecord, hasEnded: boolean): Mes
   return { ...call, ...followers, rootId: null, parentId: null, groupId: null, groupIndex: null };
 }
 
-/** Gives the old job the status `resumed`, once the successor's message exists. */
+/** Sets the old job's status to `resumed`. Call this after the successor's message has been sent. */
 export async function noteResumed(store: JobStore, old: Predecessor, task: string, successorId: string): Promise<void> {
   if (old.hasEnded) return;
   await noteJob(store, old.stored.id, old.message ?? { task, headers: {}, kwargs: {} }, {
     status: 'resumed',
-    // A quick successor may have ended already, and the old job with it.
+    // Skip the update if a fast successor has already finished, because that also finished the old job.
     change: (meta) => (meta.completed_at == null ? { resumed_as: successorId, paused: false } : undefined),
   });
 }
 
-/** The data of a job's stored checkpoint; undefined for none. @throws DecodeError if it is damaged */
+/**
+ * Returns the data of a job's stored checkpoint, or undefined if there is none. @throws DecodeError if it is corrupt
+ */
 export async function savedCheckpoint(store: JobStore, id: string): Promise<unknown> {
   const key = store.keys.checkpoint(id);
   const text = (await store.redis.command('GET', key)) as string | null;
@@ -68,8 +82,8 @@ export async function savedCheckpoint(store: JobStore, id: string): Promise<unkn
 }
 
 /**
- * Adds a checkpoint to keyword arguments, under the keyword that the call used before or that the handler declares.
- * Without a checkpoint the call keeps the one that it had.
+ * Adds a checkpoint to the keyword arguments, under the keyword that the call already uses or that the handler
+ * declares. If `checkpoint` is undefined, the arguments are returned unchanged.
  */
 export function withCheckpoint(
   kwargs: Kwargs,

@@ -1,7 +1,7 @@
--- Extends the time to live of keys that have one.
+-- Extends the TTL of the given keys. Keys without a TTL are left unchanged.
 --
--- KEYS   any
--- ARGV   1 minimum seconds to live
+-- KEYS   the keys to extend
+-- ARGV   1 minimum TTL in seconds
 
 for _, key in ipairs(KEYS) do
   local rest = redis.call('TTL', key)

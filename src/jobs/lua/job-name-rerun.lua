@@ -1,7 +1,7 @@
--- Names the job that reruns an ended job. The first caller wins, and later callers get the winner's id.
+-- Records the id under which a finished job is rerun. The first caller wins, and later callers get the winner's id.
 --
--- KEYS   1 record of the ended job
--- ARGV   1 the new id, 2 the previous rerun, which has ended ('' for none), 3 minimum seconds to live
+-- KEYS   1 record of the finished job
+-- ARGV   1 the new id, 2 id of the previous, finished rerun ('' for none), 3 minimum TTL in seconds
 -- Reply  the id of the rerun
 
 local chosen = redis.call('HGET', KEYS[1], 'restarted_as') or ''

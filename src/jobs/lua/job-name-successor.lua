@@ -1,12 +1,12 @@
--- Names the successor of a job. The first caller wins, and later callers get the winner's id. The successor gets a copy
--- of the job's progress in the same step.
+-- Assigns a job its successor (the new job that resumes it), and atomically copies the job's progress to the successor.
+-- The first caller wins, and later callers get the winner's id.
 --
 -- KEYS   1 record, 2 pause flag, 3 meta, 4 checkpoint, 5 item results, 6 and 7 the successor's checkpoint and results.
---        Without 4 to 7 the successor starts from the beginning.
--- ARGV   1 the successor's id, 2 the instance that ran the job when the caller read it ('' for none),
---        3 seconds to live of the record, 4 of a checkpoint, 5 '1' if the successor's message has been sent
--- Reply  { the successor's id, '1' if its message has been sent }. The id is '' if the job was started or cancelled
---        since the caller read it.
+--        If keys 4 to 7 are omitted, the successor starts from the beginning.
+-- ARGV   1 the successor's id, 2 the instance that was running the job when the caller read it ('' for none),
+--        3 TTL of the record and 4 TTL of a checkpoint, in seconds, 5 '1' if the successor's message has been sent
+-- Reply  { the successor's id, '1' if its message has been sent }. The id is '' if the job was started or canceled
+--        after the caller read it.
 --- @include "jobs/lua/is-cancelled.lua"
 --- @include "jobs/lua/has-progress.lua"
 
@@ -15,9 +15,10 @@ if not chosen then
   if (redis.call('HGET', KEYS[1], 'instance') or '') ~= ARGV[2] or is_cancelled(KEYS[3]) then return { '', '' } end
   chosen = ARGV[1]
   redis.call('HSET', KEYS[1], 'resumed_as', chosen)
-  -- Lets another manager finish the restart if this caller dies.
+  -- Record that this is a restart from the beginning, so that another manager can complete it if the caller dies.
   if #KEYS == 3 then redis.call('HSET', KEYS[1], 'restarts', '1') end
-  -- If the old message still exists, the flag stays: it stops a Python worker that receives the message.
+  -- Delete the pause flag only if the job was shelved. Otherwise the old message still exists, and the flag must stop a
+  -- Python worker that receives it.
   if redis.call('HDEL', KEYS[1], 'held_at') == 1 then redis.call('DEL', KEYS[2]) end
   if redis.call('TTL', KEYS[1]) < 0 then redis.call('EXPIRE', KEYS[1], ARGV[3]) end
 end

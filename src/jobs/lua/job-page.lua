@@ -1,13 +1,13 @@
--- One page of job ids, the latest first: the members of the first set that are in all other sets too.
+-- Returns one page of job ids, newest first: the members of the first set that are also in all other sets.
 --
--- KEYS   1 the set to walk, 2... the other sets
--- ARGV   1 score and 2 id after which the page begins (no id: below that score), 3 lowest score, 4 page size,
---        5 most ids to examine, since Redis serves no other client meanwhile
+-- KEYS   1 the set to scan, 2... the other sets
+-- ARGV   1 score and 2 id after which the page starts (without an id: below that score), 3 minimum score, 4 page size,
+--        5 maximum number of ids to examine, because the script blocks other clients
 -- Reply  { { id, score, ... }, { id and score of the last id examined; empty at the end of the set } }
 
 local set, score, behind, lowest = KEYS[1], ARGV[1], ARGV[2], tonumber(ARGV[3])
 local wanted, most = tonumber(ARGV[4]), tonumber(ARGV[5])
--- Compares bytes, as sorted sets do. Lua's own comparison follows the server's locale.
+-- Compares two strings bytewise, as sorted sets do. Lua's `<` operator depends on the server's locale.
 local function is_less(a, b)
   for i = 1, math.min(#a, #b) do
     local x, y = string.byte(a, i), string.byte(b, i)
@@ -17,7 +17,7 @@ local function is_less(a, b)
 end
 local at = redis.call('ZCOUNT', set, score, '+inf')
 if behind ~= '' then
-  -- Among equal scores the greater id comes first.
+  -- Binary search for the cursor among the ids with the same score, which are in descending order.
   local low, high = redis.call('ZCOUNT', set, '(' .. score, '+inf'), at
   while low < high do
     local middle = math.floor((low + high) / 2)

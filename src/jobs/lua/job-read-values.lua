@@ -1,7 +1,7 @@
--- Reads every value of a job, for an export.
+-- Reads all keys of a job, for an export.
 --
 -- KEYS   every key that a job may have
--- Reply  for each key: { type ('none' if missing), milliseconds to live (negative: for ever), items }
+-- Reply  for each key: { type ('none' if missing), TTL in milliseconds (negative if there is none), items }
 
 local found = {}
 for i, key in ipairs(KEYS) do

@@ -1,11 +1,11 @@
--- Reads the stored data of jobs.
+-- Reads the stored data of several jobs.
 --
--- KEYS   for each job: meta, legacy meta, pause flag, record, and one further string key
--- ARGV   1 longest further string that is read whole (of a longer one, only the first bytes); 0: no limit
---        2 bytes after which no more jobs are read; 0: no limit
---        3... fields of the record
--- Reply  for each job that was read: { the four strings, and the length of the further string if it was cut },
---        then { the record's fields } or Redis' error message. A key that is not a string reads as nil.
+-- KEYS   for each job: meta, legacy meta, pause flag, record, and one extra string key
+-- ARGV   1 maximum size of the extra string (of a larger one, only the first 64 bytes are read); 0 for no limit
+--        2 total bytes after which no more jobs are read; 0 for no limit
+--        3... the fields to read from the record
+-- Reply  for each job that was read: { the four strings, and the full length of the extra string if it was truncated },
+--        then { the record's fields } or Redis' error message. A key of the wrong type is returned as nil.
 
 local longest, budget, bytes = tonumber(ARGV[1]), tonumber(ARGV[2]), 0
 local found = {}

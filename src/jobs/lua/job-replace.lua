@@ -1,8 +1,8 @@
--- Compare-and-set of a string.
+-- Sets a string key only if it has the expected value (compare-and-set).
 --
 -- KEYS   1 the key
--- ARGV   1 the expected value ('' for none), 2 the new value, 3 minimum seconds to live (0: for ever)
--- Reply  1, or 0 if the key has another value
+-- ARGV   1 the expected value ('' for none), 2 the new value, 3 minimum TTL in seconds (0 for no expiry)
+-- Reply  1, or 0 if the key has a different value
 
 local stored = redis.call('GET', KEYS[1]) or ''
 if stored ~= ARGV[1] then return 0 end

@@ -1,8 +1,9 @@
--- Shelves a paused job: stores its message, and keeps everything that a resume needs for as long as the pause lasts.
+-- Shelves a paused job: stores its message in its record, and removes the TTL from all keys that are needed to resume
+-- it.
 --
 -- KEYS   1 record, 2 pause flag, 3 checkpoint, 4 meta, 5 item results
--- ARGV   1 the time, 2 the message, 3 the checkpoint to store if the job has saved none
--- Reply  'shelved', 'copy', 'cancelled' or 'runs on': see Shelving in scripts.ts
+-- ARGV   1 the current time, 2 the message, 3 the checkpoint to store if the job has not saved one
+-- Reply  'shelved', 'copy', 'cancelled' or 'runs on' (see ShelveResult in scripts.ts)
 --- @include "jobs/lua/is-cancelled.lua"
 --- @include "jobs/lua/has-progress.lua"
 
@@ -11,9 +12,9 @@ if is_cancelled(KEYS[4]) then return 'cancelled' end
 if redis.call('HDEL', KEYS[1], 'unpaused') == 1 and redis.call('EXISTS', KEYS[2]) == 0 then return 'runs on' end
 redis.call('HSET', KEYS[1], 'message', ARGV[2], 'held_at', ARGV[1])
 redis.call('HDEL', KEYS[1], 'instance', 'worker', 'acks_late', 'message_z', 'ended', 'ended_as', 'ended_at')
--- celeriac needs no flag from now on, but Python's managers read it.
+-- celeriac does not need the pause flag of a shelved job, but Python job managers read it.
 redis.call('SET', KEYS[2], '1')
--- Python's managers refuse to resume a job that has no checkpoint.
+-- Python job managers cannot resume a job that has no checkpoint.
 if not has_progress(KEYS[3]) then redis.call('SET', KEYS[3], ARGV[3]) end
 for _, key in ipairs({ KEYS[1], KEYS[3], KEYS[4], KEYS[5] }) do redis.call('PERSIST', key) end
 return 'shelved'

@@ -1,8 +1,8 @@
--- Notes that a worker starts a job, unless the job has a successor or was cancelled.
+-- Records that a worker is starting a job, unless the job was canceled or already resumed under another id.
 --
 -- KEYS   1 record, 2 meta
--- ARGV   1 seconds to live, 2... fields and values of the record
--- Reply  'started', 'copy' or 'cancelled': see Start in scripts.ts
+-- ARGV   1 TTL in seconds, 2... fields and values of the record
+-- Reply  'started', 'copy' or 'cancelled' (see StartResult in scripts.ts)
 --- @include "jobs/lua/is-cancelled.lua"
 
 if redis.call('HEXISTS', KEYS[1], 'resumed_as') == 1 then return 'copy' end

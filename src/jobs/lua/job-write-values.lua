@@ -1,4 +1,4 @@
--- Writes every value of an imported job, unless one of its keys exists.
+-- Writes all keys of an imported job, unless any of them already exists.
 --
 -- KEYS   every key that a job may have
 -- ARGV   for each value: its index in KEYS, type, expiry in Unix milliseconds ('' for none), number of items, the items
