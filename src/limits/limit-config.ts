@@ -1,25 +1,32 @@
 /**
- * What limits allow. It is stored in Redis, so a change applies to all workers at once and to messages that already wait. A
- * starting worker writes what its code says, unless the code said the same before: a change at run time lasts until the code changes.
+ * Stores the config of concurrency and rate limits in Redis, so that a change applies immediately to all workers and to
+ * messages that are already waiting. On startup, a worker writes the config from its code, unless that config is the
+ * same as the one last declared. A change made at runtime therefore lasts until the code changes.
  */
 import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { DECLARE_LIMITS, LOOK_AT_LIMITS, OPEN_AGAIN } from './scripts.ts';
 
-/** Seconds. */
+/** The config of one limit. Durations are in seconds. */
 export interface Allowance {
-  /** The most tasks that run at once. */
+  /** Maximum number of tasks that may run at the same time. */
   readonly concurrency?: number;
-  /** As it was given, for people. */
+  /** The rate as the user specified it, for display only. */
   readonly rate?: string;
-  /** From one start to the next. */
+  /** Time between two task starts. */
   readonly interval?: number;
-  /** How much earlier than at the highest pace a task may start, so that a worker's late look costs no rate. */
+  /**
+   * How much earlier than the peak rate allows a task may start. This compensates for workers that poll slightly late,
+   * which would otherwise lower the effective rate.
+   */
   readonly tolerance?: number;
 }
 
-/** Writes the limits that Redis has lost, and leaves the others as they are. */
+/**
+ * Rewrites the limit configs that are missing from Redis, for example after data loss. Existing configs are not
+ * changed.
+ */
 export async function restoreLimits(
   redis: RedisPort,
   keys: BrokerKeys,
@@ -32,7 +39,7 @@ function textOf(allowance: Allowance): string {
   return JSON.stringify({ ...allowance, given: JSON.stringify(allowance) });
 }
 
-/** @returns the names of the limits that were different before. */
+/** Writes the limit configs from this worker's code to Redis. Returns the names of the existing limits that changed. */
 export async function declareLimits(
   redis: RedisPort,
   keys: BrokerKeys,
@@ -43,15 +50,15 @@ export async function declareLimits(
   return DECLARE_LIMITS.run(redis, keys, declared);
 }
 
-/** The names of all limits that any worker ever had. */
+/** Returns the names of all limits that any worker has ever declared. */
 export async function limitNames(redis: RedisPort, keys: BrokerKeys): Promise<string[]> {
   return (await redis.command('HKEYS', keys.limits)) as string[];
 }
 
 /**
- * Opens the lines of limits that have changed, and tells all workers.
+ * Re-evaluates the wait lists of limits whose config has changed, and notifies all workers.
  *
- * @param ended - limits that the code no longer has.
+ * @param ended - names of the limits that were removed from the code
  */
 export async function reopenLines(
   redis: RedisPort,
@@ -80,13 +87,13 @@ function nameOf(k: string): string {
   return colon === -1 ? k : k.slice(0, colon);
 }
 
-/** What a limit allows now; undefined: nobody knows one of that name. */
+/** Returns the current config of a limit, or undefined if no limit has this name. */
 export async function readAllowance(redis: RedisPort, keys: BrokerKeys, name: string): Promise<Allowance | undefined> {
   const text = (await redis.command('HGET', keys.limits, name)) as string | null;
   return text === null ? undefined : parse(text);
 }
 
-/** A damaged allowance allows everything, as it does in the scripts. */
+/** Parses a stored limit config. A corrupt config is treated as unlimited, as in the Lua scripts. */
 function parse(text: string): Allowance & { readonly given?: string } {
   try {
     const allowance: unknown = JSON.parse(text);
@@ -97,8 +104,8 @@ function parse(text: string): Allowance & { readonly given?: string } {
 }
 
 /**
- * Changes what a limit allows, for all workers and for what waits. Undefined takes that part of it away; null gives back
- * what the code says. False: nobody knows a limit of that name.
+ * Changes a limit's config for all workers and for messages that are already waiting. A property set to undefined is
+ * removed, and a `change` of null restores the config from the code. Returns false if no limit has this name.
  */
 export async function changeAllowance(
   redis: RedisPort,
@@ -119,13 +126,13 @@ export async function changeAllowance(
 export interface LimitFigures {
   readonly concurrency: number | null;
   readonly rate: string | null;
-  /** How many run now, over all workers, by key; `*` where a limit has none. */
+  /** Number of running tasks across all workers, by key. The key is `*` if the limit is not partitioned by key. */
   readonly running: Readonly<Record<string, number>>;
-  /** How many wait in this worker's queues. */
+  /** Number of tasks that are waiting for the limit in this worker's queues, by key. */
   readonly waiting: Readonly<Record<string, number>>;
 }
 
-/** Keys that are looked at for one answer. */
+/** Maximum number of limit keys that one inspection reports. */
 const MOST_KEYS = 200;
 
 export async function lookAtLimits(
@@ -133,7 +140,10 @@ export async function lookAtLimits(
   keys: BrokerKeys,
   instance: string,
   queues: readonly string[],
-  /** Whether this worker's code no longer has a limit. Such a limit is shown only while tasks count for it. */
+  /**
+   * Returns true if the limit was removed from this worker's code. A removed limit is reported only while tasks still
+   * count against it.
+   */
   isEnded: (name: string) => boolean,
 ): Promise<Record<string, LimitFigures>> {
   const [limits, counted] = await Promise.all([

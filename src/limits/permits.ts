@@ -1,6 +1,6 @@
 /**
- * The slots of one worker: what each of its tasks has taken from limits (lua/permits.lua). In memory a slot is called
- * `<instance>/<name>`, because a worker that loses its lease goes on as another instance.
+ * Tracks the permits of one worker. A permit records what a task has acquired from limits (lua/permits.lua). In memory,
+ * a permit is identified as `<instance>/<name>`, because a worker that loses its lease continues as a new instance.
  */
 import type { AnsweredCalls } from '../broker/holding/idempotent-calls.ts';
 import type { PlaceSettings } from '../broker/places/place.ts';
@@ -15,9 +15,9 @@ export interface SlotsOptions {
   readonly calls: AnsweredCalls;
   readonly instance: () => string;
   readonly queues: () => readonly string[];
-  /** Lines have opened in these queues, which are given as `BrokerKeys.lineName` writes them. */
+  /** Called when wait lists have opened in the given queues. The queue names are escaped as in Redis keys. */
   readonly opened: (lineNames: readonly string[]) => void;
-  /** Other workers took this one for dead, and have freed these slots. */
+  /** Called when other workers considered this worker dead and have released these permits. */
   readonly lost: (slots: ReadonlySet<string>) => void;
 }
 
@@ -34,16 +34,16 @@ const MAX_BATCH = 200;
 export class Slots {
   readonly #options: SlotsOptions;
   readonly #returns = new Gathering<Returning>(MAX_BATCH, (batch) => this.#giveBackAll(batch));
-  /** Slots of requests in this worker. */
+  /** The permits that requests in this worker currently use. */
   readonly #inUse = new Set<string>();
-  /** Names that Redis had and this worker did not know, at the last check. */
+  /** Names of the permits that existed in Redis at the last check, but were unknown to this worker. */
   #unknown: ReadonlySet<string> = new Set();
 
   constructor(options: SlotsOptions) {
     this.#options = options;
   }
 
-  /** A request has this slot from now on. */
+  /** Registers a permit that a request has acquired. */
   add(slot: string): void {
     if (slot !== '') this.#inUse.add(slot);
   }
@@ -53,18 +53,21 @@ export class Slots {
     this.#returns.add({ slot, use, done });
   }
 
-  /** Resolves when Redis has the slot back. */
+  /** Releases a permit, and resolves when Redis has processed the release. */
   giveBackNow(slot: string, use: Use): Promise<void> {
     return new Promise((resolve) => this.giveBack(slot, use, resolve));
   }
 
-  /** Frees the place that a task has kept for `keepOrder`, if it has one. */
+  /** Releases the permit that a task has retained for `keepOrder`, if it has one. */
   async freeKept(id: string, since: string | null = null): Promise<void> {
     const { redis, settings, calls, opened } = this.#options;
     opened(await calls.persist('free a kept place', () => FREE_KEPT.run(redis, settings.keys, id, since)));
   }
 
-  /** Frees what dead workers and vanished tasks had, and compares this worker's slots with those in Redis. */
+  /**
+   * Releases the permits of dead workers and of tasks whose message no longer exists. Also reconciles this worker's
+   * permits with those in Redis.
+   */
   async tidy(): Promise<void> {
     const { redis, settings, instance, queues } = this.#options;
     const owners = (await redis.command('SMEMBERS', settings.keys.slotOwners)) as string[];
@@ -73,7 +76,7 @@ export class Slots {
     for (const { id, since } of await abandonedPlaces(redis, settings, queues())) await this.freeKept(id, since);
   }
 
-  /** The worker leaves, and none of its tasks runs any more. */
+  /** Releases all remaining permits. Called at shutdown, when no tasks are running anymore. */
   async close(): Promise<void> {
     const { redis, settings, instance } = this.#options;
     await this.#returns.idle();
@@ -89,7 +92,8 @@ export class Slots {
     const gone = new Set(before.filter((slot) => this.#inUse.has(slot) && !stored.has(slot)));
     for (const slot of gone) this.#inUse.delete(slot);
     if (gone.size > 0) lost(gone);
-    // Unknown twice in a row: the reply that brought the slot was lost, or its message was refused.
+    // Release permits that were unknown in two consecutive checks. Either the reply that granted them was lost, or
+    // their message was rejected.
     const unknown = new Set(names.filter((name) => !this.#inUse.has(slotOf(instance, name))));
     const unused = [...unknown].filter((name) => this.#unknown.has(name)).slice(0, MAX_BATCH);
     this.#unknown = unknown;
@@ -108,7 +112,7 @@ export class Slots {
     try {
       for (const [instance, returns] of byInstance) await this.#giveBackOf(instance, returns, false);
     } catch {
-      // The next `tidy` gives them back: this worker's, or another's if this one has left.
+      // The next maintenance run releases these permits, in this worker or, if it has exited, in another one.
     }
     for (const { done } of batch) done?.();
   }
@@ -117,7 +121,10 @@ export class Slots {
     while ((await this.#giveBackOf(instance, [], mustBeDead)) > 0);
   }
 
-  /** Returns how many slots the instance still has; -1 if it must be dead and lives. */
+  /**
+   * Releases permits of an instance. Returns the number of its remaining permits, or -1 if `mustBeDead` is set and the
+   * instance is alive.
+   */
   async #giveBackOf(instance: string, returns: readonly SlotReturn[], mustBeDead: boolean): Promise<number> {
     const { redis, settings, calls } = this.#options;
     const { left, opened } = await calls.persist('give back slots', () =>
@@ -128,7 +135,10 @@ export class Slots {
   }
 }
 
-/** The name '' stands for a start that has nothing to give back. */
+/**
+ * Returns the in-memory id of a permit. An empty name means that the task started without a permit, and yields an empty
+ * id.
+ */
 export function slotOf(instance: string, name: string): string {
   return name === '' ? '' : `${instance}/${name}`;
 }

@@ -1,8 +1,8 @@
-/** Finds the Python workers of a queue, which know neither limits nor turns. */
+/** Finds the Python workers that consume a queue. They support neither celeriac's limits nor fair scheduling. */
 import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 
-/** Node names, as far as the workers know each other. */
+/** Returns the node names of the known workers that consume the queue and are not celeriac workers. */
 export async function foreignConsumers(redis: RedisPort, keys: BrokerKeys, queue: string): Promise<string[]> {
   const [time] = (await redis.command('TIME')) as [string];
   const [workers, instances] = (await redis.pipeline([
@@ -10,6 +10,6 @@ export async function foreignConsumers(redis: RedisPort, keys: BrokerKeys, queue
     ['ZRANGE', keys.consumers(queue), 0, -1],
   ])) as [string[], string[]];
   const nodes = await redis.pipeline(instances.map((instance) => ['HGET', keys.member(instance), 'node'] as const));
-  // A worker that heard the question and did not answer is remembered as "?".
+  // "?" is the placeholder for a worker that received the discovery request but did not reply.
   return workers.filter((name) => name !== '?' && !nodes.includes(name));
 }

@@ -1,6 +1,6 @@
 /**
- * Finds the places of `keepOrder` (lua/retained-permits.lua) whose task will never come: its message was purged, a Python worker has run it,
- * or it was lost with a worker that had acknowledged it early.
+ * Finds retained permits (`keepOrder`, see lua/retained-permits.lua) whose task will never arrive. This happens if the
+ * message was purged, was run by a Python worker, or was lost with a worker that had acknowledged it early.
  */
 import type { Found, PlaceSettings } from '../broker/places/place.ts';
 import { Places } from '../broker/places/places.ts';
@@ -9,11 +9,15 @@ import { CHECK_KEPT } from './scripts.ts';
 
 export interface KeptPlace {
   readonly id: string;
-  /** Tells this place from one that the same task keeps later. */
+  /** Time at which the permit was retained. Distinguishes it from a permit that the same task retains later. */
   readonly since: string;
 }
 
-/** @param consumed - queues to search besides those that the places name. */
+/**
+ * Returns the retained permits whose message no longer exists.
+ *
+ * @param consumed - queues to search in addition to those recorded in the permits
+ */
 export async function abandonedPlaces(
   redis: RedisPort,
   settings: PlaceSettings,
@@ -21,10 +25,11 @@ export async function abandonedPlaces(
 ): Promise<KeptPlace[]> {
   const { keys } = settings;
   let missing = await CHECK_KEPT.run(redis, keys, []);
-  // One search can miss a message that is on its way back to its list.
+  // Search twice, because a single search can miss a message that is being requeued at that moment.
   for (let search = 0; search < 2 && missing.length > 0; search += 1) {
     const queues = [...new Set([...consumed, ...missing.map(({ lineName }) => decodeURIComponent(lineName))])];
-    // A message in a line is left out: if it had resumed its place on the way there, the place would name it.
+    // Wait lists are not searched. A message that joined one correctly is already recorded in its permit, and any other
+    // message there would be blocked by its own permit.
     const { found } = await new Places(redis, settings).find(
       missing.map(({ id }) => id),
       { queues, otherQueues: true, places: ['queued', 'arriving', 'held', 'parked'] },

@@ -1,28 +1,31 @@
-/** The scripts of limits. lua/counts.lua and lua/wait-lists.lua describe what they store. Each does a bounded amount of work. */
+/**
+ * Typed wrappers for the Lua scripts of limits. Each script does a bounded amount of work. The stored data is described
+ * in lua/counts.lua and lua/wait-lists.lua.
+ */
 import type { BrokerKeys } from '../broker/base/keys.ts';
 import * as reply from '../redis/scripting/reply.ts';
 import { defineScript } from '../redis/scripting/script.ts';
 
-/** A message that asks whether it may start. */
+/** A message that needs permission from its limits to start. */
 export interface Applicant {
   readonly task: string;
   readonly id: string;
-  /** What it counts for, in the order turn, limit of the queue, limit of the task. */
+  /** The limit keys that the message counts against, in this order: `fairBy` key, queue limit, task limit. */
   readonly ks: readonly string[];
-  /** The one of `ks` that has `keepOrder`. */
+  /** The limit key that has `keepOrder` set, or null if there is none. */
   readonly ordered: string | null;
   readonly expiresAtMs: number | null;
-  /** It was delivered before, and goes to the front of a line. */
+  /** True if the message was delivered before. If it has to wait, it joins the front of the wait list. */
   readonly isFirst: boolean;
 }
 
 export interface SlotReturn {
   readonly name: string;
-  /** False gives back its share of a rate too. */
+  /** True if the task ran. If false, its start is also refunded to the rate limit. */
   readonly hasRun: boolean;
-  /** The task comes again, so with `keepOrder` it keeps its place. */
+  /** True if the task will be delivered again. With `keepOrder`, it then retains its permit. */
   readonly comesAgain: boolean;
-  /** The queue in which it comes again. @defaultValue the same */
+  /** The queue in which the task will be delivered again. @defaultValue the same queue */
   readonly queue?: string | undefined;
 }
 
@@ -32,7 +35,10 @@ const setOf = (names: readonly string[]): string =>
 const backlogsOf = (keys: BrokerKeys, queues: readonly string[]): string =>
   JSON.stringify(Object.fromEntries(queues.map((queue) => [keys.lineName(queue), keys.backlog(queue)])));
 
-/** `open`: it waits although its limits are open. Null: it waits for a limit, or the instance no longer holds it. */
+/**
+ * The admission result for one message: a permit if it may start, or `open` if it waits although its limits are open
+ * (the worker has no free slot). Null means that it waits for a limit, or that this instance no longer holds it.
+ */
 export type Verdict = { readonly slot: string } | 'open' | null;
 
 export const ADMIT = defineScript({
@@ -63,7 +69,10 @@ export const START = defineScript({
       queues: readonly string[];
       most: number;
       maxBytes: number;
-      /** By task, the most messages to take; false for a task that will be refused. Other tasks are left in their lines. */
+      /**
+       * Maximum number of messages to take per task name, or false for a task that the worker will reject. Tasks that
+       * are not listed stay in their wait lists.
+       */
       wanted: Readonly<Record<string, number | false>>;
       ended: readonly string[];
       shownQueues: readonly string[];

@@ -1,9 +1,9 @@
 /**
- * The worker's side of limits over all workers: it asks whether the messages that it has taken may start, and takes those whose
- * wait is over. All counts and lines are in Redis (scripts.ts).
+ * The worker's side of the limits that apply across all workers. It checks whether received messages may start, and
+ * takes waiting messages once their limits allow it. All counters and wait lists are in Redis (scripts.ts).
  *
- * A worker that frees a place first tries to start the next message itself. If it cannot, it tells the other workers by pub/sub,
- * so that none has to poll.
+ * A worker that releases a permit first tries to start the next message itself. If it cannot, it notifies the other
+ * workers through pub/sub, so that they do not have to poll.
  */
 import type { StartedEntry, Waiting } from '../broker/base/waiting.ts';
 import { AnsweredCalls } from '../broker/holding/idempotent-calls.ts';
@@ -23,49 +23,57 @@ export interface LinesOptions extends Pick<SlotsOptions, 'lost'> {
   readonly subscriber: SubscriberPort;
   readonly settings: PlaceSettings;
   readonly logger: Logger;
-  /** The worker's current instance. */
+  /** Returns the worker's current instance id. */
   readonly instance: () => string;
-  /** The queues that the worker consumes now. */
+  /** Returns the queues that the worker currently consumes. */
   readonly queues: () => readonly string[];
-  /** How many more tasks could start here at once. */
+  /** Returns the number of free slots in this worker. */
   readonly free: () => number;
-  /** How many more may wait here for a slot. */
+  /** Returns how many more messages this worker may prefetch while they wait for a slot. */
   readonly ahead: () => number;
-  /** The registered tasks, each with the most messages that the worker takes of it now. */
+  /** Returns the maximum number of messages that the worker can take now, for each registered task name. */
   readonly wanted: () => Record<string, number>;
-  /** Whether no worker runs a task that is not registered here. False while that is being found out. */
+  /**
+   * Returns true if no worker at all can run a task that is not registered in this worker. Returns false while task
+   * discovery is still in progress.
+   */
   readonly isNobodys: (queue: string, task: string) => boolean;
-  /** Limits that this worker's code no longer has. */
+  /** Names of the limits that were removed from this worker's code. */
   readonly ended: readonly string[];
-  /** What the limits of this worker's tasks and queues allow, by name. */
+  /** The configs of this worker's task and queue limits, by limit name. */
   readonly allowances?: ReadonlyMap<string, Allowance>;
-  /** Queues with `fairBy`. */
+  /** The queues that use fair scheduling (`fairBy`). */
   readonly fairQueues: readonly string[];
-  /** Queues that have a backlog list. */
+  /** The queues that have a backlog list, which exposes the number of waiting messages to tools that use LLEN. */
   readonly shownQueues: readonly string[];
   readonly isLimited: (task: string, queue: string) => boolean;
-  /** No waiting message may start now. */
+  /** Called when a poll of the wait lists did not start any message. */
   readonly declined: () => void;
-  /** A waiting message may be able to start here. */
+  /** Called when a waiting message may be able to start in this worker, so that the worker polls the wait lists. */
   readonly look: () => void;
 }
 
 export interface Admission extends Applicant {
   readonly delivery: Delivery;
-  /** True: it starts here, now. False: it waits in Redis, or this worker no longer holds it. */
+  /**
+   * Called with true if the message starts in this worker now. Called with false if it waits in Redis, or if this
+   * worker no longer holds it.
+   */
   readonly answer: (starts: boolean) => void;
 }
 
 const MAX_BATCH = 200;
-/** After one message of a task had to wait for a limit, the next ones are expected to for this long. */
+/**
+ * After a message had to wait for a limit, further messages of the same task are expected to wait too, for this long.
+ */
 const REFUSED_MS = 2000;
-/** After a message had to wait in Redis for a free slot, none are prefetched for this long. */
+/** After a message had to wait in Redis because the worker had no free slot, prefetching is paused for this long. */
 const FULL_MS = 5000;
-/** Lines that open within this time are announced together. */
+/** Delay before other workers are notified. Wait lists that open during this time share one notification. */
 const TELL_MS = 10;
-/** Between two looks at lines that open by the clock. At high rates several messages start at each look. */
+/** Minimum interval between polls of rate-limited wait lists. At high rates, each poll starts several messages. */
 const LEAST_PAUSE_MS = 10;
-/** A worker that has missed an announcement looks by itself. */
+/** Maximum interval between polls of the wait lists, in case the worker has missed a notification. */
 const LONGEST_PAUSE_MS = 5000;
 
 export class Lines implements Waiting {
@@ -74,9 +82,12 @@ export class Lines implements Waiting {
   readonly #calls: AnsweredCalls;
   readonly #closed = new AbortController();
   readonly #admissions = new Gathering<Admission>(MAX_BATCH, (batch) => this.#admitAll(batch));
-  /** Tasks of which a message had to wait, by until when the next ones are expected to. */
+  /** Maps the name of each task that recently hit a limit to the time until which its messages are expected to wait. */
   readonly #refused = new Map<string, number>();
-  /** Tasks in the lines that no worker runs. The next look takes their messages, so that they fail. */
+  /**
+   * Names of waiting tasks that no worker can run. The next poll takes their messages, so that they fail as
+   * unregistered.
+   */
   #nobodys: readonly string[] = [];
   #slotNumber = 0;
   #admitting = 0;
@@ -84,7 +95,7 @@ export class Lines implements Waiting {
   #sorted: ReadonlySet<string>;
   #fullUntil = 0;
   #dueAt = 0;
-  /** This worker has opened a line, and has not told the others. */
+  /** True if this worker has opened a wait list and has not notified the other workers. */
   #hasUntoldOpening = false;
   #isTelling = false;
 
@@ -113,12 +124,15 @@ export class Lines implements Waiting {
     return this.#sorting;
   }
 
-  /** Messages without an answer yet. Those of queues with turns are left out, because most of them will wait. */
+  /**
+   * Number of messages whose admission is pending. Messages from `fairBy` queues are not counted, because most of them
+   * will have to wait.
+   */
   get admitting(): number {
     return this.#admitting;
   }
 
-  /** A prefetched message would wait in Redis, and not here. */
+  /** True if the worker recently had no free slot, so a prefetched message would be moved to a wait list in Redis. */
   get isFull(): boolean {
     return Date.now() < this.#fullUntil;
   }
@@ -137,11 +151,12 @@ export class Lines implements Waiting {
   async start(): Promise<void> {
     const { subscriber, settings } = this.#options;
     subscriber.onMessage(() => this.look());
-    // Without this connection the worker still looks by itself, so it does not wait for one that Redis refuses.
+    // Do not block startup if Redis rejects the subscription. Without notifications, the worker still polls
+    // periodically.
     await Promise.race([subscriber.subscribe(settings.keys.opened), sleep(LONGEST_PAUSE_MS, this.#closed.signal)]);
   }
 
-  /** Asks whether a message may start. */
+  /** Requests permission for a message to start. The result is passed to the admission's callback. */
   admit(admission: Admission): void {
     admission.delivery.isAsking = true;
     if (this.#sorted.has(admission.delivery.queue)) this.#sorting += 1;
@@ -149,7 +164,7 @@ export class Lines implements Waiting {
     this.#admissions.add(admission);
   }
 
-  /** Resolves when each message that asked has its answer. */
+  /** Resolves when all pending admissions have been decided. */
   idle(): Promise<void> {
     return this.#admissions.idle();
   }
@@ -162,7 +177,7 @@ export class Lines implements Waiting {
     };
     const hadUntoldOpening = this.#hasUntoldOpening;
     this.#hasUntoldOpening = false;
-    // A `look` during the call resets this, so that its news is not lost.
+    // Set this before the call, so that a notification that arrives during the call resets it to 0 and is not lost.
     this.#dueAt = Infinity;
     const call = { instance, queues, most, maxBytes, wanted, ended, shownQueues };
     const { secondsToNext, taken, unknown, hasLeftSome } = await START.run(redis, settings.keys, call).catch(
@@ -184,13 +199,16 @@ export class Lines implements Waiting {
     }));
   }
 
-  /** A waiting message may be able to start here by now. */
+  /** Schedules an immediate poll of the wait lists, because a waiting message may now be able to start. */
   look(): void {
     this.#dueAt = 0;
     this.#options.look();
   }
 
-  /** Called regularly, and when Redis may have lost its data. */
+  /**
+   * Restores missing limit configs, releases orphaned permits and maintains the wait lists. Called periodically, and
+   * when Redis may have lost its data.
+   */
   async tidy(): Promise<void> {
     const { redis, settings, queues, ended, shownQueues, allowances } = this.#options;
     if (allowances !== undefined) await restoreLimits(redis, settings.keys, allowances);
@@ -211,7 +229,7 @@ export class Lines implements Waiting {
     }
   }
 
-  /** The worker leaves, and none of its tasks runs any more. */
+  /** Releases all permits and unsubscribes. Called at shutdown, when no tasks are running anymore. */
   async close(): Promise<void> {
     await this.#admissions.idle();
     await this.slots.close();
@@ -255,7 +273,8 @@ export class Lines implements Waiting {
     try {
       return await this.#calls.persist('admit', () => ADMIT.run(redis, settings.keys, worker, messages));
     } catch (error) {
-      // If the worker has left, others recover what it holds. Otherwise nobody would run these tasks.
+      // If this worker has shut down, other workers recover its messages. Otherwise, run the tasks without limits,
+      // because no other worker would run them.
       if (this.#closed.signal.aborted) return [];
       const tasks = [...new Set(batch.map(({ task }) => task))].join(', ');
       logger.error(`Redis cannot tell what limits allow, and these tasks run without theirs: ${tasks}`, { error });
@@ -263,7 +282,10 @@ export class Lines implements Waiting {
     }
   }
 
-  /** Turns are off while a Python worker consumes the queue, because that worker would find the list empty. */
+  /**
+   * Disables fair scheduling for queues that a Python worker also consumes. Fair scheduling moves all messages to wait
+   * lists, so the Python worker would always find the queue empty.
+   */
   async #lookForPythonWorkers(): Promise<void> {
     const { redis, settings, logger, fairQueues } = this.#options;
     const sorted = new Set<string>();

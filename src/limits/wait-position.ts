@@ -1,4 +1,4 @@
-/** For which limit a message waits, and where it stands in the line. Only reads. */
+/** Finds the limit that a message is waiting for, and its position in the wait list. Read-only. */
 import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import * as reply from '../redis/scripting/reply.ts';
@@ -8,15 +8,18 @@ import type { Allowance } from './limit-config.ts';
 export interface Standing {
   readonly name: string;
   readonly key: string | null;
-  /** Both are null for a turn of `fairBy`. */
+  /** `concurrency` and `rate` are both null if the message waits only for fair scheduling (`fairBy`). */
   readonly concurrency: number | null;
   readonly rate: string | null;
   readonly running: number;
-  /** Items before it in its line. An item of a removed message counts until the line reaches it. */
+  /**
+   * Number of items ahead of the message in its wait list. Items of removed messages are counted until they reach the
+   * front.
+   */
   readonly ahead: number;
 }
 
-/** One call reads at most so many positions of so many lines. */
+/** Maximum number of positions per wait list, and of wait lists, that one script call reads. */
 const POSITIONS = 200;
 const LINES = 100;
 
@@ -26,7 +29,7 @@ const FIND_IN_LINES = defineScript({
   reply: reply.record({ number: reply.integer, position: reply.integer, hasMore: reply.flag }),
 });
 
-/** Null if the message has left its line meanwhile. */
+/** Returns the limit and position of a waiting message, or null if the message is no longer in a wait list. */
 export async function standingOf(
   redis: RedisPort,
   keys: BrokerKeys,
@@ -57,13 +60,16 @@ async function limitOf(redis: RedisPort, keys: BrokerKeys, line: string): Promis
   return { name: decodeURIComponent(name), key, concurrency, rate, running: Number(running) };
 }
 
-/** Under a limit, each key of `fairBy` has a line of its own: `behind/<bytes of the limit>:<limit><turn>`. */
+/**
+ * Returns the limit key of a wait list. Under a limit, each `fairBy` key has its own overflow list, named `behind/<byte
+ * length of the limit key>:<limit key><fairBy key>`.
+ */
 function countedIn(line: string): string {
   const [, bytes, rest] = /^behind\/(\d+):(.*)$/su.exec(line) ?? [];
   return rest === undefined ? line : Buffer.from(rest).subarray(0, Number(bytes)).toString();
 }
 
-/** A damaged allowance limits nothing. */
+/** Parses a stored limit config. A corrupt config is treated as unlimited. */
 function allowanceIn(text: unknown): Allowance {
   try {
     return (JSON.parse(String(text)) as Allowance | null) ?? {};

@@ -1,11 +1,13 @@
--- Decides for each of some held messages whether it starts now or waits in a line. Can be repeated after a lost reply.
+-- Decides for each message in a batch whether it starts now or joins a wait list. The messages must be held by the
+-- calling instance. Safe to repeat after a lost reply.
 --
--- KEYS  1 unacked_index, 2 held:<instance>, 3 slots:<instance>, 4 slot-owners
--- ARGV  1 prefix, 2 instance, 3 the worker's free slots, 4 how many more may wait in the worker if their limits are roomy,
---       5 JSON: backlog keys by q, 6... for each message: field, slot, q, '1' to go first in a line, task, expiry or '',
---       task id, ordered k or '', the number of k, k...
--- Returns for each message its slot; '' if it starts without one; 0 if it waits although its limits are open; nil if it
--- waits for a limit, or if the instance no longer holds it.
+-- KEYS  1 unacked_index, 2 held:<instance>, 3 slots:<instance> (its permits), 4 slot-owners
+-- ARGV  1 prefix, 2 instance, 3 the worker's free slots,
+--       4 how many more messages the worker may prefetch if their limits have headroom, 5 JSON: backlog keys by queue,
+--       6... for each message: field, permit name, queue, '1' to join the front of a wait list, task name,
+--       expiry or '', task id, the limit key with `keepOrder` or '', the number of limit keys, the limit keys
+-- Returns for each message: its permit name; '' if it starts without a permit; 0 if it waits although its limits are
+-- open; nil if it waits for a limit, or if the instance no longer holds it.
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
@@ -21,7 +23,8 @@ while at <= #ARGV do
   local field, slot, q, first, task, expires, id, ordered, size = unpack(ARGV, at, at + 8)
   local item = { field, unpack(ARGV, at + 9, at + 8 + tonumber(size)) }
   item.task = task
-  -- If only Redis' clock says that it has expired, the worker would send it back here again and again.
+  -- Omit an expiry that has already passed by Redis' clock. The worker's clock disagrees, so the message would bounce
+  -- between the worker and the wait list.
   if expires ~= '' and tonumber(expires) > clock then item.expires = tonumber(expires) end
   if ordered ~= '' then item.id, item.ordered = id, ordered end
   local n = #messages + 1
@@ -29,7 +32,7 @@ while at <= #ARGV do
   at = at + 9 + tonumber(size)
 end
 
--- Whether all limits of an item are open, and whether all are roomy.
+-- Returns whether all limits of an item allow a start now, and whether all of them have headroom (see counts.lua).
 local function look_at(item)
   local is_open, is_roomy = true, true
   for i = 2, #item do

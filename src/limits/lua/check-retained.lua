@@ -1,8 +1,9 @@
--- Checks the kept places that are due for it. A place is sound if its message is still in `unacked` under the known field.
+-- Checks the retained permits (`keepOrder`) that are due for a check. A permit is valid if its task's message is still
+-- in `unacked` under the recorded field.
 --
 -- KEYS  1 kept, 2 kept-checks, 3 unacked
--- ARGV  1 prefix, 2... triples of task id, `since` and field, for messages that the caller has found
--- Returns { task id, `since`, q, ... } of the places whose message the caller must search for.
+-- ARGV  1 prefix, 2... task id, `since` and field of each message that the caller has located
+-- Returns { task id, `since`, queue, ... } for the permits whose message the caller must search for.
 
 --- @include "limits/lua/retained-permits.lua"
 --- @include "redis/lua/full-memory.lua"
@@ -24,7 +25,8 @@ for i = 2, #ARGV, 3 do
 end
 if #ARGV > 1 then return {} end
 
--- A message that got into a line without resuming its place would wait for itself.
+-- Returns true if the permit's message is still in `unacked`. A message that joined a wait list without reclaiming its
+-- permit does not count, because it would wait forever for its own permit.
 local function is_sound(place)
   if not place.field or redis.call('HEXISTS', unacked_key, place.field) == 0 then return false end
   return place.in_line or not redis.call('ZSCORE', key_waiting(prefix, place.q), place.field)

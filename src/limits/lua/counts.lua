@@ -1,11 +1,11 @@
--- What limits allow and what they have counted. A script reads each count once, changes it in memory, and ends with
--- `write_counts`.
+-- Reads limit configs and tracks their usage. A script reads each counter once, changes it in memory, and calls
+-- `write_counts` at the end.
 --
--- `k` is one thing that a limit counts: the limit's name and, after a colon, a key (`tasks.export:acme`).
+-- A limit key identifies one counter: the limit's name, optionally followed by a colon and a key (`tasks.export:acme`).
 --
---   limits      name -> JSON of `concurrency`, `interval` and `tolerance` (seconds)
---   running:k   how many tasks have a place in k
---   rate:k      when the next start is due at the even pace, and at the highest pace, which makes up for late starts
+--   limits               name -> JSON with `concurrency`, `interval` and `tolerance` (seconds)
+--   running:<limit key>  number of permits in use
+--   rate:<limit key>     when the next start is due at the steady rate, and at the peak rate used to catch up
 --
 -- ARGV  1 the prefix of celeriac's keys
 
@@ -13,24 +13,29 @@
 --- @include "redis/lua/clock.lua"
 
 local prefix, clock = ARGV[1], tonumber(now)
--- A limit that opens within a millisecond is open: the turns that one call gives out are spread over that time.
+-- A limit that opens within a millisecond counts as open, because the round-robin scores that one call assigns to wait
+-- lists are spread over that millisecond.
 local soon = clock + 0.001
 
--- From this concurrency on, a limit that is less than half used lets tasks overtake its line. Below it they keep their order.
+-- A limit has headroom if its concurrency is at least this high and less than half of it is in use. New tasks may then
+-- bypass its wait list. Smaller limits keep tasks in order.
 local ROOMY = 20
--- Starts that are up to this many seconds late are made up for, with pauses of this share of the interval.
+-- A rate limit catches up on starts that are up to MAX_LATENESS seconds late. While it catches up, the time between
+-- starts is PEAK_INTERVAL_RATIO times the normal interval.
 local LATENESS, FASTEST = 1, 0.96
 
 local allowances, counts = {}, {}
 
 local function name_of(k) return string.match(k, '^[^:]*') end
 
--- Treats limits that the caller's code no longer has as allowing everything. `names` is a JSON object.
+-- Treats the given limits as unlimited, because they were removed from the caller's code. `names` is a JSON object
+-- whose keys are the limit names.
 local function ignore_limits(names)
   for name in pairs(cjson.decode(names)) do allowances[name] = {} end
 end
 
--- A damaged allowance allows everything, until a worker that has the limit starts.
+-- Reads a limit's config. A corrupt config is treated as unlimited until a worker that declares the limit starts and
+-- rewrites it.
 local function read_allowance(name)
   local is_whole, limit = pcall(cjson.decode, redis.call('HGET', key_limits(prefix), name) or '{}')
   if not is_whole or type(limit) ~= 'table' then return {} end
@@ -51,7 +56,7 @@ local function count_of(k)
   if limit.interval then
     local due, peak = string.match(redis.call('GET', key_rate(prefix, k)) or '', '^(%S+) (%S+)$')
     count.due, count.peak = tonumber(due) or clock, tonumber(peak) or clock
-    -- Further ahead than one start can put it: the rate was lower then, or the clock was set back.
+    -- The next start is more than one interval away, so the rate was raised or the clock was set back. Reset it.
     if count.due > soon + limit.interval then
       count.due, count.peak, count.is_paced = clock + limit.interval, clock, true
     end
@@ -60,7 +65,8 @@ local function count_of(k)
   return count
 end
 
--- When one more task of k may start; math.huge if it must wait for a place. Also whether the limit is roomy.
+-- Returns the time at which the next task may start under a limit key, or math.huge if all permits are in use. The
+-- second result is true if the limit has headroom.
 local function opens(k)
   local count = count_of(k)
   local limit, running = count.limit, count.running
@@ -69,14 +75,14 @@ local function opens(k)
   return 0, running ~= nil and limit.concurrency >= ROOMY and running * 2 < limit.concurrency
 end
 
--- Takes (1) or frees (-1) a place.
+-- Acquires (`by` = 1) or releases (`by` = -1) a concurrency permit.
 local function change_running(k, by)
   local count = count_of(k)
   count.change, count.is_freed = count.change + by, count.is_freed or by < 0
   if count.running then count.running = math.max(count.running + by, 0) end
 end
 
--- Counts one start against the rate of k. Returns what `undo_start` needs.
+-- Counts one task start against the rate limit. Returns the state that `undo_start` needs to revert it.
 local function count_start(k)
   local count = count_of(k)
   local due, peak, interval = count.due, count.peak, count.limit.interval
@@ -86,14 +92,15 @@ local function count_start(k)
   return { due, peak, count.due }
 end
 
--- The task did not run. Once another has started after it, undoing would put two starts too close together.
+-- Reverts `count_start` for a task that did not run. Does nothing if another task has started since, because two starts
+-- could then be too close together.
 local function undo_start(k, start)
   local count = count_of(k)
   if not count.due or math.abs(count.due - start[3]) > 0.000002 then return end
   count.due, count.peak, count.is_paced, count.is_freed = start[1], start[2], true, true
 end
 
--- Returns the k that allow more than before.
+-- Writes the changed counters to Redis. Returns the limit keys for which capacity was released.
 local function write_counts()
   local freed = {}
   for k, count in pairs(counts) do

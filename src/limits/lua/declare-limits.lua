@@ -1,7 +1,8 @@
--- Writes what a worker's code says about its limits, unless the code said the same before.
+-- Writes the limit configs from a worker's code, except for those that are unchanged since they were last declared.
 --
--- KEYS  1 limits    ARGV  triples: name, what the code says, the allowance with that text as its field `given`
--- Returns the names of the limits that were different before.
+-- KEYS  1 limits
+-- ARGV  for each limit: its name, the declared config, and the config to store (with the declared one in `given`)
+-- Returns the names of the existing limits that changed.
 
 --- @include "redis/lua/full-memory.lua"
 

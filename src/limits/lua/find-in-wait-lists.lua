@@ -1,7 +1,8 @@
--- Looks for a message in a part of each of some lines.
+-- Searches for a message in the same range of positions of several wait lists.
 --
--- KEYS  lines    ARGV  1 field, 2 first position, 3 how many positions
--- Returns { number of the line or 0, position in it, whether a line has more positions }.
+-- KEYS  the wait lists
+-- ARGV  1 the message's field in `unacked`, 2 first position, 3 number of positions
+-- Returns { index in KEYS or 0 if not found, position in that wait list, 1 if a wait list may have more items }.
 
 local field, first, count = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 

@@ -1,7 +1,9 @@
--- What limits count now, for the tasks that an instance runs and for the first lines of its queues.
+-- Reports the current usage of limits. Covers the limit keys of the tasks that an instance is running, and those of the
+-- first wait lists of its queues.
 --
--- KEYS  1 slots:<instance>    ARGV  1 prefix, 2 the most k, 3... q
--- Returns { k, how many have a place, how many wait, ... }.
+-- KEYS  1 slots:<instance> (its permits)
+-- ARGV  1 prefix, 2 maximum number of limit keys, 3... queues
+-- Returns { limit key, permits in use, waiting messages, ... }.
 
 --- @include "limits/lua/wait-lists.lua"
 

@@ -1,9 +1,10 @@
--- Regular care of a queue's lines. Renews the scores of waiting messages before a sweep could restore them, and checks some
--- closed lines: one that should be open would otherwise wait for the next task of its key.
+-- Periodic maintenance of a queue's wait lists. Renews the scores of waiting messages before the visibility timeout
+-- sweep could restore them. Also rechecks a sample of closed wait lists, because a list that is wrongly closed would
+-- stay blocked until the next task with its key arrives.
 --
--- KEYS  1 unacked_index, 2 waiting:q, 3 lines:q, 4 backlog:<queue>
--- ARGV  1 prefix, 2 q, 3 JSON: limits to ignore, 4 '1' if the backlog may be created
--- Returns { 1 if there is more to do, 1 if a line has opened }.
+-- KEYS  1 unacked_index, 2 waiting:<queue>, 3 lines:<queue>, 4 backlog:<queue>
+-- ARGV  1 prefix, 2 queue, 3 JSON: limits to ignore, 4 '1' if the backlog list may be created
+-- Returns { 1 if there is more to do, 1 if a wait list has opened }.
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
@@ -27,7 +28,9 @@ end
 
 local leaders = {}
 
--- A worker of an earlier release takes an item without moving up the one behind it. A long line is not searched for that.
+-- Returns true if the limit's wait list has an item that will promote the next item of the overflow list when it
+-- leaves. That item can be missing, because workers of earlier releases take items without promoting. Long wait lists
+-- are not searched and are assumed to have one.
 local function has_leader(behind, k)
   if not leaders[k] then
     local items = redis.call('LRANGE', key_line(prefix, q, k), 0, LONGEST_LINE - 1)

@@ -1,7 +1,8 @@
--- Lets an item start, or makes it wait. A slot records what one start has taken from limits, so that it can be given back.
+-- Starts a wait list item or makes it wait. A permit records what one task start has acquired from limits, so that it
+-- can be released later.
 --
---   slots:instance   slot -> MessagePack of { the k in which it has a place... }, with `starts` by k for rates, and with
---                    `id`, `ordered` and `q` for `keepOrder`
+--   slots:<instance>   permit name -> MessagePack list of the limit keys whose concurrency it uses. For rate limits it
+--                      also has `starts`, by limit key. For `keepOrder` it has `id`, `ordered` and `q` (the queue).
 
 --- @include "limits/lua/retained-permits.lua"
 --- @include "limits/lua/wait-lists.lua"
@@ -9,7 +10,8 @@
 
 local new_slots = {}
 
--- Frees the place that the item has kept, so that it can take it again at once. Returns whether it had one.
+-- Releases the permit that the item's task has retained for `keepOrder`, so that the item can reacquire it immediately.
+-- Returns true if there was one.
 local function resume_place(item)
   return item.ordered ~= nil and free_place(item.id) == item.ordered
 end
@@ -19,7 +21,7 @@ local function make_wait(q, k, item, is_first, has_place)
   join_line(q, k, item, is_first or (has_place and item.ordered == k))
 end
 
--- Returns `slot`, or '' if there is nothing to give back.
+-- Acquires all limits of an item. Returns the permit name, or '' if there will be nothing to release.
 local function let_start(q, item, slot)
   local taken = {}
   for i = 2, #item do

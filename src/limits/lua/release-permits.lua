@@ -1,9 +1,11 @@
--- Gives back slots of an instance, and opens the lines that waited for them. Can be repeated after a lost reply.
+-- Releases permits of an instance, and opens the wait lists that were waiting for them. Safe to repeat after a lost
+-- reply.
 --
--- KEYS  1 slots:<instance>, 2 members, 3 slot-owners
--- ARGV  1 prefix, 2 the instance if it must be dead, else '', 3... for each slot: its name, '1' if its task has run, '1' if
---       its message comes again, the q in which it does or '' for the same. Without slots: the first 500, as run and coming
--- Returns { how many slots are left, or -1 if the instance lives; the q in which a line has opened }.
+-- KEYS  1 slots:<instance> (its permits), 2 members, 3 slot-owners
+-- ARGV  1 prefix, 2 the instance if its permits may be released only when it is dead, otherwise '',
+--       3... for each permit: its name, '1' if the task ran, '1' if the task will be delivered again, and the queue
+--       of that delivery ('' for the same queue). If no permits are given, the first 500 are released with both flags.
+-- Returns { number of remaining permits, or -1 if the instance is alive; the queues in which a wait list has opened }.
 
 --- @include "limits/lua/retained-permits.lua"
 --- @include "limits/lua/wait-lists.lua"
@@ -13,7 +15,8 @@ local slots_key, members_key, owners_key, dead = KEYS[1], KEYS[2], KEYS[3], ARGV
 if dead ~= '' and tonumber(redis.call('ZSCORE', members_key, dead) or 0) > now_seconds then return { -1, {} } end
 allow_when_full(slots_key)
 
--- A message that was put back may be in its line already. A kept place would then close the line before it.
+-- Returns true if the permit's task is already at the front of its wait list, which can happen after a requeue.
+-- Retaining the permit would then block the task itself.
 local function is_first_in_line(taken)
   local packed = redis.call('LINDEX', key_line(prefix, taken.q, taken.ordered), 0)
   return packed and cmsgpack.unpack(packed).id == taken.id

@@ -1,7 +1,8 @@
--- Frees the place that a task has kept for `keepOrder`.
+-- Releases the permit that a task has retained for `keepOrder`.
 --
--- KEYS  1 kept    ARGV  1 prefix, 2 task id, 3 `since` of the place, or '' for any
--- Returns the q in which a line has opened.
+-- KEYS  1 kept
+-- ARGV  1 prefix, 2 task id, 3 the permit's `since` value, or '' to match any
+-- Returns the queues in which a wait list has opened.
 
 --- @include "limits/lua/retained-permits.lua"
 --- @include "limits/lua/wait-lists.lua"

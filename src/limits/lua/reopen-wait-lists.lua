@@ -1,6 +1,7 @@
--- Opens lines whose limit allows more than before.
+-- Opens the wait lists whose limit has been raised or removed.
 --
--- KEYS  1 lines:q    ARGV  1 prefix, 2 q, 3 JSON: limits to ignore, 4... k
+-- KEYS  1 lines:<queue>
+-- ARGV  1 prefix, 2 queue, 3 JSON: limits to ignore, 4... limit keys
 
 --- @include "limits/lua/wait-lists.lua"
 --- @include "redis/lua/full-memory.lua"

@@ -1,8 +1,10 @@
--- `keepOrder`: a task that is first for its key keeps its place in the limit while it does not run: between two attempts,
--- after the death of its worker, or in the line of another limit. The place counts in `running:k`.
+-- Implements retained permits for `keepOrder`. The first task of a key retains its permit while it is not running:
+-- between two attempts, after its worker died, or while it waits for another limit. A retained permit is counted in
+-- `running:<limit key>`.
 --
---   kept          task id -> JSON of `k`, `q`, `since`, and if known the message's `field` and whether it is `in_line`
---   kept-checks   task ids, by when a worker next checks that their message still exists (retained-permits.ts)
+--   kept          task id -> JSON with `k` (limit key), `q` (queue), `since` and, if known, the message's `field` and
+--                 `in_line` (true if the message is in a wait list)
+--   kept-checks   task ids, scored by when a worker next checks that their message still exists (retained-permits.ts)
 
 --- @include "limits/lua/counts.lua"
 
@@ -16,7 +18,8 @@ local function keep_place(id, k, q, field)
   change_running(k, 1)
 end
 
--- Returns the k of the place, or nil if the task had none. With `since`, frees only the place that was kept at that time.
+-- Releases a task's retained permit. Returns its limit key, or nil if the task had none. If `since` is given, the
+-- permit is released only if it was retained at that time.
 local function free_place(id, since)
   local text = redis.call('HGET', key_kept(prefix), id)
   local place = text and cjson.decode(text)

@@ -1,11 +1,13 @@
--- Takes messages whose lines are open, one from each line in turn, and holds them for the instance.
+-- Takes messages from the open wait lists, round-robin, and makes the calling instance their owner.
 --
 -- KEYS  1 unacked, 2 unacked_index, 3 held:<instance>, 4 member:<instance>, 5 slots:<instance>, 6 slot-owners
--- ARGV  1 prefix, 2 instance, 3 the most messages, 4 bytes after which no more are taken, 5 JSON: by task, the most messages
---       of it, or false for a task that the worker will refuse; 6 JSON: limits to ignore, 7 JSON: backlog keys by q, 8... q
--- Returns { seconds until the next line opens or nil, { number of the q, field, slot, entry, ... },
---           { number of the q, a task that ARGV 5 does not name, ... }, 1 if an open line was left to other workers }.
--- The slot is nil for a message that will not run, and has used no limit.
+-- ARGV  1 prefix, 2 instance, 3 maximum number of messages, 4 total bytes after which no more are taken,
+--       5 JSON: the maximum number of messages per task name, or false for a task that the worker will reject,
+--       6 JSON: limits to ignore, 7 JSON: backlog keys by queue, 8... queues
+-- Returns { seconds until the next wait list opens or nil, { queue number, field, permit name, entry, ... },
+--           { queue number, name of a task missing from ARGV 5, ... }, 1 if an open wait list was left to other workers
+--           }.
+-- The permit name is nil for a message that will not run and has therefore not acquired any limit.
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
@@ -20,7 +22,7 @@ if refusal then return refusal end
 allow_when_full(held_key)
 redis.call('SADD', owners_key, ARGV[2])
 
--- The most items that one call looks at, and that it looks past in one line.
+-- Maximum number of items that one call examines in total, and that it skips in a single wait list.
 local MOST_LOOKS, MOST_SKIPPED = 1000, 100
 local most, max_bytes = tonumber(ARGV[3]), tonumber(ARGV[4])
 local wanted, backlogs = cjson.decode(ARGV[5]), cjson.decode(ARGV[7])
@@ -30,7 +32,8 @@ local unknown, is_reported = {}, {}
 
 local function has_budget() return count < most and bytes < max_bytes and looks < MOST_LOOKS end
 
--- An item of an earlier release names no task. Nil if the text of the message does not show it plainly either.
+-- Returns the task name of an item. Items written by earlier releases lack it, so it is then extracted from the raw
+-- message. Returns nil if that fails too.
 local function task_of(item)
   return item.task or string.match(redis.call('HGET', unacked_key, item[1]) or '', '"task":%s*"([^"\\]*)"')
 end
@@ -43,7 +46,8 @@ local function is_wanted(number, task)
   return left == false or (left ~= nil and left > 0)
 end
 
--- An item has reached the front of the open line of k. Returns whether it was taken.
+-- Handles the item at the front of an open wait list: takes its message, or moves the item to the wait list of another
+-- limit that blocks it. Returns true if the message was taken.
 local function start_or_move(number, q, k, item, task)
   local field, slot = item[1], false
   local will_run = wanted[task or ''] ~= false and not (item.expires and item.expires < clock)
@@ -67,10 +71,11 @@ local function start_or_move(number, q, k, item, task)
   return true
 end
 
--- Takes up to `share` messages from the line of k. Returns true if the line stays in front for other workers.
+-- Takes up to `share` messages from one wait list. Returns true if the list is open but has only tasks for other
+-- workers. Such a list keeps its position in the round-robin order.
 local function serve(number, q, k, share)
   local line_key, waiting_key = key_line(prefix, q, k), key_waiting(prefix, q)
-  -- With a concurrency of 1 tasks run in their order, so no item may pass one that this worker does not take.
+  -- With a concurrency of 1, tasks must run in order. Stop at the first item that this worker cannot take.
   local most_skipped = count_of(k).limit.concurrency == 1 and 1 or MOST_SKIPPED
   local served, skipped = 0, {}
   while opens(k) <= soon and served < share and #skipped < most_skipped and has_budget() do
@@ -103,7 +108,8 @@ local function serve(number, q, k, share)
   return false
 end
 
--- Returns how many open lines stay in front.
+-- Takes messages from the open wait lists of one queue. Returns the number of open lists that were left for other
+-- workers.
 local function serve_queue(number, q)
   local lines_key, passed = key_lines(prefix, q), 0
   while has_budget() do
@@ -115,7 +121,8 @@ local function serve_queue(number, q)
       looks = looks + 1
       local limit_ahead = limit_ahead_of(k)
       if limit_ahead then
-        -- maintain-wait-lists.lua or a worker of an earlier release has opened it.
+        -- This is an overflow list, which is normally closed. maintain-wait-lists.lua or a worker of an earlier release
+        -- has opened it, so close it again and promote its next item.
         redis.call('ZADD', lines_key, '+inf', k)
         move_up(q, limit_ahead, k)
       elseif serve(number, q, k, #open == 1 and most - count or 1) then

@@ -1,28 +1,34 @@
--- The lines in which messages wait for a limit or a turn. `q` is a queue's name as BrokerKeys.lineName escapes it.
+-- The wait lists, in which messages wait for a limit or for fair scheduling (`fairBy`). In these scripts, `queue` is a
+-- queue name that is escaped for use in keys (see broker/base/keys.ts).
 --
---   line:q:k    the items that wait for k, in order
---   lines:q     the k that have a line, by when its next item may start; +inf: when a place is freed
---   queues:k    the q in which k has a line
---   waiting:q   the fields of all these messages. It is their owner for the fence, so an item whose field is missing
---               there is stale, and is dropped when the line reaches it
+--   line:<queue>:<limit key>  the wait list: the items that wait for the limit key, in order
+--   lines:<queue>             the limit keys that have a wait list, scored by when the next item may start
+--                             (+inf: when a permit is released)
+--   queues:<limit key>        the queues in which the limit key has a wait list
+--   waiting:<queue>           the `unacked` fields of all waiting messages. This set is their owner for the fence. An
+--   item
+--                             whose field is missing here is stale, and is dropped when it reaches the front.
 --
--- An item is MessagePack of { field, k... }, in the order turn, limit of the queue, limit of the task. It may also have
--- `task`, `expires` (Unix seconds), and for `keepOrder` the task's `id` and the k that is `ordered`. Workers of earlier
--- releases write none of these, and ignore them.
+-- An item is a MessagePack list of { field, limit keys... }. The limit keys are in the order: `fairBy` key, queue
+-- limit, task limit. An item may also have `task`, `expires` (Unix seconds) and, for `keepOrder`, the task's `id` and
+-- the `ordered` limit key. Workers of earlier releases neither write nor read these extra fields.
 --
--- Turns under a limit: the line of k has one item of each turn. The turn's other items wait in a closed line `behind/...`,
--- and the next of them goes to the end of k's line when the one before it leaves.
+-- To combine `fairBy` with a limit, the limit's wait list contains only one item per `fairBy` key. The other items of
+-- that key wait in a closed overflow list, named `behind/...`. When an item leaves the wait list, the next item of its
+-- overflow list is promoted to the end of the wait list.
 
 --- @include "limits/lua/counts.lua"
 
--- How far ahead of the clock a waiting message is scored, so that no sweep restores it. maintain-wait-lists.lua renews the score.
+-- Waiting messages are scored this far in the future, so that the visibility timeout sweep does not restore them.
+-- maintain-wait-lists.lua renews the scores.
 local AHEAD_SECONDS = 3600
 
 local function waiting_score() return string.format('%.6f', clock + AHEAD_SECONDS) end
 
 local turns_given = 0
 
--- The score in `lines:q` of a line that opens at this time. An open line goes behind all other open ones.
+-- Returns the score in `lines:<queue>` for a wait list that opens at the given time. A list that is already open is
+-- placed after all other open lists, which results in round-robin order.
 local function line_score(at)
   if at == math.huge then return '+inf' end
   turns_given = math.min(turns_given + 1, 999)
@@ -39,7 +45,7 @@ local function push(q, k, packed, command)
   local count = count_of(k)
   count.has_line = true
   if redis.call(command, key_line(prefix, q, k), packed) == 1 then redis.call('SADD', key_queues_of(prefix, k), q) end
-  -- An existing line keeps its turn.
+  -- NX keeps the round-robin position of a wait list that already exists.
   if count.listed_in ~= q then redis.call('ZADD', key_lines(prefix, q), 'NX', line_score((opens(k))), k) end
   count.listed_in = q
 end
@@ -50,20 +56,23 @@ local function remove_line(q, k)
   redis.call('SREM', key_queues_of(prefix, k), q)
 end
 
--- The name of the line behind this item in the line of k; nil if the item takes no turns there.
+-- Returns the name of the overflow list for the item's `fairBy` key under this limit key, or nil if fair scheduling
+-- does not apply to the item there.
 local function behind_name(item, k)
   local turn = item[2]
   if turn == k or item.ordered == k or string.sub(turn, 1, 6) ~= 'turns/' then return nil end
   return 'behind/' .. #k .. ':' .. k .. turn
 end
 
--- The k that a line `behind/...` waits for; nil for other lines.
+-- Returns the limit key that an overflow list (`behind/...`) belongs to, or nil if the name is that of an ordinary wait
+-- list.
 local function limit_ahead_of(name)
   local size, rest = string.match(name, '^behind/(%d+):(.*)$')
   return size and string.sub(rest, 1, tonumber(size))
 end
 
--- Puts an item in the line of k.
+-- Adds an item to the wait list of a limit key, or to an overflow list if an item with the same `fairBy` key is already
+-- waiting.
 local function join_line(q, k, item, is_first)
   local packed, behind = cmsgpack.pack(item), not is_first and behind_name(item, k)
   if behind and redis.call('ZADD', key_lines(prefix, q), 'NX', '+inf', behind) == 0 then
@@ -73,7 +82,8 @@ local function join_line(q, k, item, is_first)
   end
 end
 
--- Moves the next item of a line `behind/...` to the line of k. Skips some stale items, so that they cost no turns.
+-- Moves the next item of an overflow list to the limit's wait list. Skips up to 99 stale items, so that they do not use
+-- up the key's round-robin share.
 local function move_up(q, k, behind)
   for left = 99, 0, -1 do
     local packed = redis.call('LPOP', key_line(prefix, q, behind))
@@ -84,8 +94,9 @@ local function move_up(q, k, behind)
   end
 end
 
--- The k for which an item must wait, or nil. It waits for a closed limit, and overtakes no line that it has yet to pass.
--- `from` is the line that it is leaving, if any. With `has_place` it is ahead of the line of its ordered k.
+-- Returns the limit key that an item must wait for, or nil if the item can start. An item waits if a limit is closed,
+-- or if a limit that it has not yet passed already has a wait list. `from` is the wait list that the item is leaving,
+-- if any. With `has_retained` (it had a retained permit), the item bypasses the wait list of its `keepOrder` limit.
 local function waits_for(item, from, has_place)
   local ordered = item.ordered
   if ordered and ordered ~= from then
@@ -104,7 +115,7 @@ local function waits_for(item, from, has_place)
   return nil
 end
 
--- Gives a line an earlier score if its limit opens earlier than that. Returns whether it did.
+-- Lowers the score of a wait list if its limit now opens earlier than scheduled. Returns true if the score changed.
 local function reopen(q, k)
   local score = tonumber(redis.call('ZSCORE', key_lines(prefix, q), k) or 0)
   if score <= soon or opens(k) + 0.001 >= score then return false end
@@ -112,7 +123,8 @@ local function reopen(q, k)
   return true
 end
 
--- Ends a script that has changed counts. Returns the q in which a line has opened.
+-- Writes the changed counters and reopens the affected wait lists. Call this at the end of a script. Returns the queues
+-- in which a wait list has opened.
 local function commit()
   local opened, is_listed = {}, {}
   for _, k in ipairs(write_counts()) do

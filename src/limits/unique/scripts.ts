@@ -1,25 +1,28 @@
-/** The scripts of the option `unique`. lua/records.lua describes what they store. Each may be repeated after a lost reply. */
+/**
+ * Typed wrappers for the Lua scripts of the task option `unique`. Each script is safe to repeat after a lost reply. The
+ * stored data is described in lua/records.lua.
+ */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import { replyError } from '../../redis/base/errors.ts';
 import type { RedisArgument } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript, type ScriptCall, type TypedScript } from '../../redis/scripting/script.ts';
 
-/** What becomes of a call whose key another call has. */
+/** Determines how a call is handled if another call already holds its unique key. */
 export type OnDuplicate = 'skip' | 'join' | 'after';
 
-/** A message of a unique task. */
+/** Identifies a message of a unique task. */
 export interface UniqueMessage {
-  /** The task's name, a colon and the value of `by`. */
+  /** The unique key: the task name, a colon and the value of `by`. */
   readonly key: string;
   readonly id: string;
-  /** Its field in `unacked`, which normally is the delivery tag. */
+  /** The message's field in `unacked`, which is normally its delivery tag. */
   readonly tag: string;
 }
 
-/** A message that a worker has received. */
+/** A message of a unique task that a worker has received. */
 export interface UniqueCall extends UniqueMessage {
-  /** The worker's instance; '' if this worker did not take the key itself. */
+  /** The worker's instance id, or '' if this worker did not acquire the key itself. */
   readonly instance: string;
   readonly onDuplicate: OnDuplicate;
   readonly isUntilStarted: boolean;
@@ -27,33 +30,33 @@ export interface UniqueCall extends UniqueMessage {
 
 export interface EnteringCall extends UniqueCall {
   readonly queue: string;
-  /** Unix seconds by Redis' clock, if the sender wrote them. */
+  /** Send time in Unix seconds by Redis' clock, if the sender recorded it. */
   readonly sentAt?: string | undefined;
   readonly etaMs?: number | null;
   readonly expiresAtMs?: number | null;
   readonly isRedelivered?: boolean;
-  /** It has the id of a task that called `replace`. */
+  /** True if the message replaces a task that called `replace`, and therefore has that task's id. */
   readonly isReplacement?: boolean;
-  /** A retry or a resumed job. It is never a duplicate, and waits if another call has the key. */
+  /** True for a retry or a resumed job. Such a call is never a duplicate, and waits if another call holds the key. */
   readonly continues?: boolean;
-  /** The job that this one has resumed. */
+  /** Id of the job that this call resumes. */
   readonly predecessor?: string | undefined;
-  /** Redis was away, so an expired lease does not prove that a worker is dead. */
+  /** True after a Redis outage, when an expired lease does not prove that a worker is dead. */
   readonly isUnsure?: boolean;
-  /** The verdict on the holder that the last answer asked to search for. */
+  /** Result of the search for the holder's message, if the script's previous reply requested one. */
   readonly searched?: { readonly token: string; readonly isFound: boolean };
-  /** The outcome that the last answer named was never stored. */
+  /** True if the joined task from the script's previous reply never stored an outcome. */
   readonly hasNoOutcome?: boolean;
 }
 
 export interface BeginningCall extends UniqueCall {
-  /** Its message is about to be acknowledged. */
+  /** True if the message is about to be acknowledged, before the task runs. */
   readonly isAcknowledged: boolean;
   readonly storesOutcome: boolean;
 }
 
 export interface ReleasingCall extends UniqueCall {
-  /** Null: it has not done its work, so its duplicates may run instead. */
+  /** How the task's run finished. Null if the task did not do its work, in which case a duplicate may run instead. */
   readonly run: 'ended' | 'terminated' | null;
   readonly storesOutcome: boolean;
 }
@@ -62,37 +65,46 @@ export interface OutgoingMessage extends UniqueMessage {
   readonly queue: string;
   readonly list: string;
   readonly expiresAtMs: number | null;
-  /** Of a first attempt, the parts before and after the time of sending. Of a retry, the whole message. */
+  /**
+   * The serialized message. For a first attempt, it is split at the position where the script inserts the send time.
+   * For a retry, `head` is the whole message.
+   */
   readonly text: readonly [head: string, tail?: string];
 }
 
-/** A holder whose message is not in `unacked`. */
+/**
+ * The holder of a unique key whose message is not in `unacked`. Only a search of the queues can show whether the
+ * message still exists.
+ */
 export interface UnseenHolder {
   readonly id: string;
   readonly queue: string;
-  /** Names the holder in the verdict of a search. */
+  /** Identifies the holder when the search result is passed back to the script. */
   readonly token: string;
 }
 
-/** How long to park a message, and until when by Redis' clock. */
+/** How long to park a message: the delay in seconds, and the wake-up time by Redis' clock. */
 export interface Pause {
   readonly seconds: number;
   readonly until: number;
 }
 
 export type Entrance =
-  /** It has the key, or needs none. It runs now, or at its ETA. */
+  /** The call holds the key or does not need it. It runs now (`run`) or at its ETA (`later`). */
   | { readonly kind: 'run' | 'later' }
-  /** A duplicate with the same id as the call that replaces it. */
+  /** The call is a duplicate with the same task id as the call that runs instead, so it must not store a result. */
   | { readonly kind: 'copy' }
   | { readonly kind: 'duplicate'; readonly of: string }
   | ({ readonly kind: 'wait'; readonly hasWoken: boolean } & Pause)
-  /** The call that it joined has ended. If the outcome is not stored yet, it may be after the pause; never if that is 0. */
+  /**
+   * The joined call has finished. If its outcome is not stored yet, check again after `seconds`. If `seconds` is 0, the
+   * outcome will never be stored.
+   */
   | ({ readonly kind: 'ended'; readonly of: string; readonly isStored: boolean } & Pause);
 
 type Search = { readonly kind: 'search' } & UnseenHolder;
 
-/** A script that handles many calls, and answers each one with a value or an error. */
+/** A script that processes a batch of calls, and returns a value or an error for each call. */
 export type BatchScript<Call, Answer> = TypedScript<[BrokerKeys, readonly Call[]], (Answer | Error)[]>;
 
 function withRecords(keys: BrokerKeys, ...args: RedisArgument[]): ScriptCall {
@@ -101,7 +113,7 @@ function withRecords(keys: BrokerKeys, ...args: RedisArgument[]): ScriptCall {
 
 function defineBatch<Call, Answer>(definition: {
   readonly file: string;
-  /** In the order of the script's FIELDS. False, null and undefined arrive as nil. */
+  /** Returns a call's arguments in the order of the script's FIELDS. False, null and undefined become nil in Lua. */
   readonly values: (call: Call) => readonly (string | number | boolean | null | undefined)[];
   readonly answer: (words: readonly string[]) => Answer;
 }): BatchScript<Call, Answer> {
@@ -142,7 +154,7 @@ export const ENTER_UNIQUE = defineBatch({
   },
 });
 
-/** @returns for each message, whether it is due now */
+/** Returns, for each parked message, whether it was woken in the meantime and is already due. */
 export const PARKED_UNIQUE = defineBatch({
   file: 'limits/unique/lua/unique-parked.lua',
   values: ({ key, id, tag }: UniqueMessage) => [key, id, tag],
@@ -155,7 +167,7 @@ export const BEGIN_UNIQUE = defineBatch({
   answer: ([word]) => ({ mayStart: word !== 'lost', isAwaited: word === 'awaited' }),
 });
 
-/** @returns for each call, whether waiters should be woken */
+/** Releases unique keys. Returns, for each call, whether the key's waiters should be woken. */
 export const RELEASE_UNIQUE = defineBatch({
   file: 'limits/unique/lua/unique-release.lua',
   values: (call: ReleasingCall) => [...callValues(call), call.run, call.storesOutcome],
@@ -171,7 +183,7 @@ export const SEND_UNIQUE = defineBatch({
   answer: () => undefined,
 });
 
-/** @returns the next cursor */
+/** Wakes one page of a key's waiters. Returns the next cursor. */
 export const WAKE_UNIQUE = defineScript({
   file: 'limits/unique/lua/unique-wake.lua',
   call: (keys: BrokerKeys, key: string, cursor: string, joined: string) => withRecords(keys, key, cursor, joined),

@@ -1,6 +1,7 @@
 /**
- * Sends messages of unique tasks. Redis puts a message into its list and gives it its key in one step, if the key is free.
- * A message is sent either way: a worker decides what becomes of it.
+ * Sends messages of unique tasks. One script atomically pushes a message to its queue and acquires its unique key, if
+ * the key is free. The message is sent even if the key is taken; the worker that receives it decides whether it is a
+ * duplicate.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { RedisPort } from '../../redis/base/port.ts';

@@ -1,9 +1,10 @@
 /**
- * The keys of the option `unique`, for workers. docs/write/unique.md states the rule, and lua/unique-enter.lua applies it.
+ * Manages the keys of the task option `unique` for a worker. The rules are in docs/write/unique.md, and
+ * lua/unique-enter.lua implements them.
  *
- * A key is not a lock. Its holder has it only while the holder's message is in some place, or its run goes on. So a message
- * that was purged, or that a Python worker has run, blocks nothing. A search that wrongly misses a message does no harm either:
- * the next call takes the key, and the overlooked call finds it taken when it arrives.
+ * A key is not a lock. It is held only while the holder's message exists in Redis or its task is running, so a message
+ * that was purged or run by a Python worker blocks nothing. A search that wrongly misses a message is also harmless:
+ * the next call acquires the key, and the missed call finds the key taken when it arrives.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Place, PlaceSettings } from '../../broker/places/place.ts';
@@ -15,19 +16,19 @@ import { SWEEP_UNIQUE, UNIQUE_BLOCKER, UNIQUE_HOLDERS, WAKE_UNIQUE } from './scr
 import type { BatchScript, EnteringCall, Entrance, UnseenHolder } from './scripts.ts';
 
 const MAX_BATCH = 100;
-/** About how many keys `inspect limits` shows. */
+/** Approximate maximum number of keys that `inspect limits` shows. */
 const MOST_SHOWN = 200;
 const LIVE_PLACES: readonly Place[] = ['queued', 'arriving', 'held', 'parked', 'limited'];
 
 export class Uniques {
-  /** A holder starts. */
+  /** Records that the holder of a key is starting to run. */
   readonly begin;
-  /** A message ends. Resolves to whether waiters should be woken. */
+  /** Releases the key of a finished message. Resolves to true if the key's waiters should be woken. */
   readonly release;
-  /** Must follow the parking of a waiter. Resolves to whether the message is due already. */
+  /** Must be called after a waiting call's message has been parked. Resolves to true if the message is already due. */
   readonly parked;
   readonly #enter;
-  /** Resolves to whether the holder's message exists. Calls that ask at the same time share one search. */
+  /** Checks whether a holder's message still exists. Concurrent checks share one search. */
   readonly #search: Batcher<UnseenHolder, boolean>;
   readonly #redis: RedisPort;
   readonly #keys: BrokerKeys;
@@ -53,7 +54,7 @@ export class Uniques {
     this.#search = new Batcher({ maxItems: 1000, maxInFlight: 1, run: (holders) => this.#exist(holders) });
   }
 
-  /** Decides what becomes of a message that a worker has received. */
+  /** Decides whether a received message runs, waits for its key, or is a duplicate. */
   async enter(call: EnteringCall): Promise<Entrance> {
     let answer = await this.#enter(call);
     while (answer.kind === 'search') {
@@ -63,22 +64,29 @@ export class Uniques {
     return answer;
   }
 
-  /** Makes the waiters of a key due. @param joined - leaves those that have joined another task than this one */
+  /**
+   * Makes the parked messages that wait for a key due immediately.
+   *
+   * @param joined - a task id. If given, waiters that have joined a different task are not woken.
+   */
   async wake(key: string, joined = ''): Promise<void> {
     let cursor = '0';
     do cursor = await WAKE_UNIQUE.run(this.#redis, this.#keys, key, cursor, joined);
     while (cursor !== '0');
   }
 
-  /** Deletes holders that are gone and whose keys no call asks for. Goes on to the next page while it finds some. */
+  /**
+   * Deletes holders whose message or run no longer exists, for keys that no later call requests. Continues with the
+   * next page as long as it finds holders to delete.
+   */
   async sweep(isUnsure: boolean): Promise<void> {
     for (let deleted = 1; deleted > 0;) {
       const page = await SWEEP_UNIQUE.run(this.#redis, this.#keys, this.#sweepCursor, isUnsure, []);
       const { unseen } = page;
       const counts =
         unseen.length === 0 ? null : await this.#places.count([...new Set(unseen.map(({ queue }) => queue))]);
-      // While a queue has messages its holders are most likely among them, and a search would be long. Holders of earlier
-      // releases name no queue.
+      // Search only if the holder is old or its queue is empty. In a non-empty queue the message most likely still
+      // exists, and the search would be slow. Holders written by earlier releases have no queue name.
       const doubtful = unseen.filter(({ queue, isOld }) => isOld || (queue !== '' && counts?.get(queue)?.queued === 0));
       const exist = await this.#exist(doubtful);
       const missing = doubtful.filter((_, i) => exist[i] === false);
@@ -92,7 +100,7 @@ export class Uniques {
   async #exist(holders: readonly UnseenHolder[]): Promise<boolean[]> {
     const missing = new Set(holders.map(({ id }) => id));
     const queues = [...new Set(holders.map(({ queue }) => queue))];
-    // Twice, because a search can miss a message that goes back to its list meanwhile.
+    // Search twice, because a single search can miss a message that is being requeued at that moment.
     for (let round = 0; round < 2 && missing.size > 0; round += 1) {
       const { found } = await this.#places.find(missing, { queues, places: LIVE_PLACES });
       for (const { taskId } of found) missing.delete(taskId ?? '');
@@ -101,7 +109,10 @@ export class Uniques {
   }
 }
 
-/** The key that a parked message waits for, and the task that it waits for. Null if the message waits for no key. */
+/**
+ * Returns the unique key that a parked message waits for, and the id of the task that blocks it. Returns null if the
+ * message is not waiting for a key.
+ */
 export function blockerOf(
   redis: RedisPort,
   keys: BrokerKeys,
@@ -110,7 +121,10 @@ export function blockerOf(
   return UNIQUE_BLOCKER.run(redis, keys, message.taskId ?? '', message.field);
 }
 
-/** For each task, as `unique/imports.run`: the ids of the holders by the value of `by`, or by `*` without that option. */
+/**
+ * Returns the held keys, grouped by task under names such as `unique/imports.run`. Each group maps the value of `by`
+ * (or `*` without that option) to the holder's task id.
+ */
 export async function takenKeys(
   redis: RedisPort,
   keys: BrokerKeys,

@@ -1,14 +1,15 @@
 --- @include "limits/unique/lua/records.lua"
 
--- Identifies one message of a holder in the verdict of a search.
+-- Returns a token that identifies the holder's current message, so that a search result can be matched to it.
 local function token_of(holder) return (holder.tag or '') .. ' ' .. holder.id end
 
--- A key is not a lock: a holder has it only while its message or its run exists. Returns
---   'alive'
---   'ending'  it is revoked or has expired, but may be running
---   'gone'
---   'unseen'  its message is in a list or an inbox, or it was lost: only a search can tell
--- `is_unsure`: Redis was away, so the leases of living workers may have run out.
+-- Returns the liveness of the call that holds a unique key. A key is not a lock: it is held only while the holder's
+-- message exists or its task is running. The result is one of:
+--   'alive'   the message is in `unacked`, or the task is running
+--   'ending'  the task is revoked or has expired, but may still be running
+--   'gone'    the holder no longer has the key
+--   'unseen'  the message is in a queue list or an inbox, or it was lost; only a search can determine which
+-- `is_unsure` is true after a Redis outage, when the leases of live workers may have expired.
 local function life_of(holder, is_unsure)
   if holder.early then
     local lease = redis.call('ZSCORE', KEYS[3], holder.by)
@@ -16,7 +17,7 @@ local function life_of(holder, is_unsure)
   end
   local has_expired = holder.expires and holder.expires < clock
   if has_expired or redis.call('ZSCORE', key_revoked(prefix), holder.id) then
-    -- A score in the future belongs to a message that waits for its ETA or a limit.
+    -- A score in the future means that the message is waiting for its ETA or for a limit, so the task is not running.
     local score = holder.tag and redis.call('ZSCORE', KEYS[2], holder.tag)
     return (holder.early or (score and tonumber(score) <= clock)) and 'ending' or 'gone'
   end

@@ -1,41 +1,44 @@
--- What Redis stores for the option `unique`, as MessagePack. Workers of earlier releases read and write the same records.
--- A key is the task's name, a colon and the value of `by`: `imports.run:shop 5`.
+-- The MessagePack records that implement the task option `unique`. Workers of earlier releases use the same records.
+-- A unique key consists of the task name, a colon and the value of `by`, for example `imports.run:shop 5`.
 --
--- holder, in the hash `uniques` under the key: the call that has the key
---   id, tag, queue  its task id, and the delivery tag and the queue of its message
---   since           when it was sent, or first received if its sender wrote no time
+-- holder, in the hash `uniques` under the key: the call that currently holds the key
+--   id, tag, queue  its task id, and the delivery tag and queue of its message
+--   since           when it was sent, or first received if the sender did not add a timestamp
 --   expires         when its message expires
---   list            set until a worker receives it
---   by              the instance that received it
---   early           it runs although its message is acknowledged, so it lives as long as that instance
+--   list            the queue list, set until a worker receives the message
+--   by              the instance that received the message
+--   early           set if it runs after an early acknowledgment; it is then alive as long as that instance
 --   seen            when a search last found its message
---   next            'after': the call that gets the key next
---   ahead           it overtook an older call, which may arrive until then
--- last, in `unique:<key>`: the last holder that ran
+--   next            in 'after' mode, the call that gets the key next
+--   ahead           set if it overtook an older call: the time until which that call may still arrive
+-- last, in `unique:<key>`: the most recent holder that ran
 --   id, tag, ahead  as above
---   at              calls sent until then are its duplicates
---   ended, stored   when it gave up the key, and '1' if it stores an outcome
---   goes_on         it has only started
--- waiter, in the hash `waiting-unique:<key>`: a parked call
+--   at              calls sent up to this time are its duplicates
+--   ended, stored   when it released the key, and '1' if it stores an outcome
+--   goes_on         set if it released the key when it started, and may still be running
+-- waiter, in the hash `waiting-unique:<key>`: a parked call that waits for the key
 --   since, tag, queue
---   of              the holder that it has joined
---   woken           it was woken before its worker had parked it
--- `awaited-unique:<tag>` names the key of a waiter, for `celeriac why`.
+--   of              task id of the holder that it has joined
+--   woken           set if it was woken before its worker had parked it
+-- `awaited-unique:<tag>` contains the key that a waiter waits for. It is used by `celeriac why`.
 --
--- With 'join' and `until: 'started'`, a call that starts moves its record to the name of its run, and leaves a `last` there.
+-- With 'join' and `until: 'started'`, a starting call moves its holder record to a per-run name (see `run_name`), and
+-- later leaves its `last` record under that name.
 --
 -- KEYS   1 unacked, 2 unacked_index, 3 members
--- ARGV   1 BrokerKeys.own
+-- ARGV   1 the prefix of celeriac's keys
 --- @include "redis/lua/clock.lua"
 --- @include "broker/lua/keys.lua"
 
 local prefix = ARGV[1]
 local holders_key = key_uniques(prefix)
 local DAY = 86400
--- Advances by a microsecond for each call of a batch, so that no two calls have the same age.
+-- The current time. It advances by a microsecond for each call in a batch, so that no two calls have the same
+-- timestamp.
 local clock = tonumber(now)
 
--- A damaged record counts as missing. Earlier releases append the message to a holder.
+-- Decodes a record, or returns nil if it is corrupt. Only the first MessagePack value is read, because earlier releases
+-- append the message to a holder record.
 local function decode(packed)
   if type(packed) ~= 'string' then return nil end
   local is_whole, _, record = pcall(cmsgpack.unpack_one, packed)
@@ -46,11 +49,12 @@ local function load_holder(name) return decode(redis.call('HGET', holders_key, n
 local function save_holder(name, holder) redis.call('HSET', holders_key, name, cmsgpack.pack(holder)) end
 local function load_last(name) return decode(redis.call('GET', key_unique(prefix, name))) end
 
--- No task name begins with a colon.
+-- Returns the record name for a single run. The leading colon avoids collisions with unique keys, because no task name
+-- starts with a colon.
 local function run_name(id, key) return ':' .. id .. ':' .. key end
 
--- Runs `handle` for each call in ARGV[2...], whose values have the given names; an empty value is nil. Returns the answers.
--- A call that fails answers { 'error', message } and does not affect the others.
+-- Splits ARGV[2...] into calls with the fields in `names` (an empty value becomes nil), runs `handle` for each call,
+-- and returns the replies. A call that fails gets the reply { 'error', message } and does not affect the other calls.
 local function each_call(names, handle)
   local answers = {}
   for first = 2, #ARGV, #names do

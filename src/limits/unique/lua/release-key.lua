@@ -1,7 +1,8 @@
 --- @include "limits/unique/lua/records.lua"
 
--- The name and the record of the key, or else the run, that this message holds. A worker that lost its lease holds nothing
--- once another worker has received the message.
+-- Returns the name and the holder record that belong to this call's message, under the unique key or else under its
+-- per-run name. Returns nothing if another worker has received the message since, for example after this worker lost
+-- its lease.
 local function held_by(call)
   for _, name in ipairs({ call.key, call.is_joined_run and run_name(call.id, call.key) }) do
     local holder = load_holder(name)
@@ -14,10 +15,11 @@ local function pass_on(name, holder)
   if holder.next then save_holder(name, holder.next) else redis.call('HDEL', holders_key, name) end
 end
 
--- Remembers a holder that ran, for duplicates that no worker has received yet. `last` has `at`, `stored` and `goes_on`.
+-- Records the holder that ran last, so that duplicates that are still queued can be recognized later. The caller sets
+-- `at`, `stored` and `goes_on` in `last`.
 local function remember_last(name, holder, last)
   last.id, last.tag, last.ahead, last.ended = holder.id, holder.tag, holder.ahead, clock
-  -- Duplicates in the same queue wait about as long as the holder did.
+  -- Scale the TTL with the holder's age, because duplicates in the same queue wait about as long as the holder did.
   local seconds = math.min(60 + 2 * math.max(0, clock - holder.since), DAY)
   seconds = math.ceil(math.max(seconds, (holder.ahead or 0) - clock))
   redis.call('SET', key_unique(prefix, name), cmsgpack.pack(last), 'EX', seconds)

@@ -1,9 +1,9 @@
--- A holder starts. With `until: 'started'` it gives up its key. Otherwise it keeps the key for as long as its worker lives,
--- if its message is about to be acknowledged.
+-- Called when the holder of a unique key starts to run. With `until: 'started'`, the key is released. Otherwise, if the
+-- message is about to be acknowledged, the key stays held for as long as the worker is alive.
 --
 -- KEYS   as in records.lua
 -- ARGV   2... for each call, the values in FIELDS (BeginningCall in scripts.ts)
--- Reply  for each call: { 'lost' } if it must not start, { 'awaited' } if waiters should be woken, else { 'done' }
+-- Reply  for each call: { 'lost' } if it must not start, { 'awaited' } if waiters should be woken, otherwise { 'done' }
 --- @include "redis/lua/full-memory.lua"
 --- @include "limits/unique/lua/release-key.lua"
 
@@ -22,7 +22,7 @@ local function begin(call)
   remember_last(name, holder, { at = at, stored = call.stored or '', goes_on = call.is_joined_run })
   pass_on(name, holder)
   if call.is_joined_run then
-    -- An earlier run may have had the same id.
+    -- Delete any `last` record that an earlier run with the same task id left behind.
     redis.call('DEL', key_unique(prefix, run_name(call.id, name)))
     save_holder(run_name(call.id, name), holder)
   end

@@ -1,8 +1,8 @@
--- Decides about messages that a worker has received: which one takes its key, and what becomes of the others.
+-- Decides for each received message of a unique task whether it acquires its key, waits, or is a duplicate.
 --
 -- KEYS   as in records.lua
 -- ARGV   2... for each call, the values in FIELDS (EnteringCall in scripts.ts)
--- Reply  for each call, one of (Entrance in scripts.ts)
+-- Reply  for each call, one of the following (EnterResult in scripts.ts):
 --        { 'run' }, { 'later' }, { 'copy' }, { 'duplicate', id }, { 'search', id, queue, token },
 --        { 'wait', seconds, time, '1' if another message was woken }, { 'ended', seconds, time, id, '1' if stored }
 --- @include "redis/lua/full-memory.lua"
@@ -13,11 +13,13 @@ local FIELDS = {
   'key', 'id', 'tag', 'instance', 'mode', 'until_started', 'queue', 'sent_at', 'eta', 'expires',
   'is_redelivered', 'is_replacement', 'continues', 'predecessor', 'is_unsure', 'found', 'missing', 'has_no_outcome',
 }
--- A waiter asks again after this time, in case the holder was lost. Many waiters ask less often: 100 a second together.
+-- Interval at which a waiting call rechecks the key, in case the holder was lost. With many waiters the interval grows,
+-- so that they make at most 100 checks per second in total.
 local RECHECK_SECONDS = 5
--- A holder's message is searched for at most this often.
+-- Minimum interval between two searches for a holder's message.
 local SEARCH_SECONDS = 1
--- A holder gives up its key before it stores its outcome. Joined calls poll for the outcome for this long.
+-- A holder releases its key before it stores its outcome. Joined calls therefore poll for the outcome every
+-- POLL_SECONDS, for up to STORING_SECONDS.
 local STORING_SECONDS, POLL_SECONDS = 30, 0.5
 
 local function pause(kind, seconds, ...)
@@ -32,18 +34,20 @@ local function wait(call, seconds)
   return pause('wait', seconds or math.max(RECHECK_SECONDS, redis.call('HLEN', waiting_key) / 100), call.woke)
 end
 
--- A duplicate with the id of the call that replaces it must store nothing, since both have one result.
+-- Returns the reply that rejects a call as a duplicate of task `id`. If the call has the same task id as that task or
+-- as the holder, the reply is 'copy': both share one result key, so the duplicate must not store a result.
 local function refuse(call, id, holder)
   if call.id == id or (holder and call.id == holder.id) then return { 'copy' } end
   return { 'duplicate', id }
 end
 
--- `life_of` for a call that wants the holder's key. For an unseen holder that is still undecided, returns nil and the answer
--- to the call.
+-- Returns the holder's liveness (see `liveness_of`) for a call that wants its key. If the holder's message must be
+-- searched for first, returns nil and the reply for the call ('search' or 'wait').
 local function judge(call, name, holder)
   if call.predecessor == holder.id then return 'gone' end
   if holder.list then
-    -- A call that no worker has received gives way to an older one, and with 'after' to any.
+    -- No worker has received the holder's message yet. The holder yields its key to an older call, to any call in
+    -- 'after' mode, or if its queue has no live consumer.
     local gives_way = call.mode == 'after' or call.since < holder.since
     local consumers_key = key_consumers(prefix, holder.queue)
     if gives_way or (not call.is_unsure and redis.call('ZCOUNT', consumers_key, clock, '+inf') == 0) then
@@ -53,7 +57,7 @@ local function judge(call, name, holder)
   end
   local life = life_of(holder, call.is_unsure)
   if life ~= 'unseen' then return life end
-  -- A search for this call's own id would find this call.
+  -- Do not search if the holder has this call's task id, because the search would only find this call's own message.
   if holder.id == call.id or call.missing == token_of(holder) then return 'gone' end
   if call.found == token_of(holder) then
     holder.seen = clock
@@ -66,7 +70,8 @@ local function judge(call, name, holder)
   return nil, wait(call, math.ceil(rest * 1000) / 1000)
 end
 
--- 'join': the answer for a call that belongs to the run of task `id`; nil if that run will have no outcome.
+-- In 'join' mode, returns the reply for a call that shares the outcome of task `id`. Returns nil if that task will have
+-- no outcome.
 local function join(call, id, last)
   local name = run_name(id, call.key)
   local ended = load_last(name) or (last and last.id == id and not last.goes_on and last)
@@ -81,7 +86,8 @@ local function join(call, id, last)
   return answer or (life ~= 'gone' and wait(call) or nil)
 end
 
--- The answer for a call that was sent before an earlier holder gave up the key; nil for any other call.
+-- Returns the reply for a call that was sent before a previous holder released the key, and is therefore its duplicate.
+-- Returns nil for any other call.
 local function answer_of_the_past(call, holder, last)
   local is_covered = last and call.since <= last.at
   if is_covered and (call.mode ~= 'join' or last.id == call.id) then return refuse(call, last.id, holder) end
@@ -90,10 +96,12 @@ local function answer_of_the_past(call, holder, last)
   return (has_joined and join(call, call.of, last)) or (is_covered and join(call, last.id, last)) or nil
 end
 
--- The answers to the calls of this batch that wait as `next`, by tag. One that is replaced at once need not be parked.
+-- The replies for the calls in this batch that wait as a holder's `next`, by delivery tag. If a later call in the batch
+-- replaces such a call, its reply is changed in place, so its message is never parked.
 local unparked = {}
 
--- 'after': the newest call waits as the holder's `next`, and the call that it replaces is woken to be refused.
+-- In 'after' mode, makes the newest call wait as the holder's `next`. The call that it replaces is woken, and is then
+-- rejected as a duplicate.
 local function wait_as_next(call, holder, life)
   if call.since < holder.since then return life == 'alive' and refuse(call, holder.id) or wait(call) end
   local rival = holder.next
@@ -117,7 +125,7 @@ local function wait_as_next(call, holder, life)
   return unparked[call.tag]
 end
 
--- The answer for a call whose key another call has; nil if that holder is gone.
+-- Returns the reply for a call whose key is held by another call, or nil if that holder is gone.
 local function answer_of_the_holder(call, holder)
   local life, answer = judge(call, call.key, holder)
   if life == nil or life == 'gone' then return answer end
@@ -145,14 +153,15 @@ local function enter(call)
   call.since = (is_holder and holder.since) or tonumber(call.sent_at) or (waiter and waiter.since) or clock
   call.ahead = (is_holder and holder.ahead) or (last and last.ahead)
 
-  -- A call that has started before needs the key no more.
+  -- With `until: 'started'`, a retry or a redelivered call has already started once, and no longer needs the key.
   if call.until_started and not is_holder and not waiter and (call.continues or call.is_redelivered) then
     local name = run_name(call.id, call.key)
     local run = call.mode == 'join' and load_holder(name)
     if run then save_holder(name, holder_from(call, run)) end
     return go_on
   end
-  -- A call is no duplicate of itself: when its worker died before the acknowledgement, or when it has replaced itself.
+  -- A call must not be treated as a duplicate of itself. That could happen when it is redelivered because its worker
+  -- died before the acknowledgment, or when the task has replaced itself.
   local was_last = last and last.id == call.id
   call.continues = call.continues
     or (call.is_redelivered and was_last and (last.tag or call.tag) == call.tag)
@@ -160,7 +169,7 @@ local function enter(call)
   local answer = not is_holder and not call.continues and answer_of_the_past(call, holder, last)
   while not answer and holder and holder.tag ~= call.tag do
     answer = answer_of_the_holder(call, holder)
-    -- A later attempt or a resumed job inherits the record, and with it the call that is next.
+    -- A retry or a resumed job inherits the holder record, including the call that is waiting as `next`.
     if answer or (call.continues and (holder.id == call.id or holder.id == call.predecessor)) then break end
     holder = holder.next
   end

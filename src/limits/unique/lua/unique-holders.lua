@@ -1,7 +1,7 @@
--- Lists keys that are taken.
+-- Lists the unique keys that are currently held.
 --
 -- KEYS   as in records.lua
--- ARGV   2 about how many at most
+-- ARGV   2 approximate maximum number of keys
 -- Reply  { key, the holder's task id, ... }
 --- @include "limits/unique/lua/records.lua"
 

@@ -1,4 +1,5 @@
--- Follows the parking of a waiter: makes its message due if it was woken in the meantime.
+-- Called after a waiting call's message has been parked. Makes the message due immediately if the call was woken in the
+-- meantime.
 --
 -- KEYS   as in records.lua
 -- ARGV   2... for each call: key, id, tag

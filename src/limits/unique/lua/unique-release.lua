@@ -1,8 +1,9 @@
--- A message ends: its call gives up the key, or waits for it no more.
+-- Called when a message of a unique task is finished. Releases the call's key, or removes the call from the key's
+-- waiters.
 --
 -- KEYS   as in records.lua
 -- ARGV   2... for each call, the values in FIELDS (ReleasingCall in scripts.ts)
--- Reply  for each call: { 'awaited' } if waiters should be woken, else { 'done' }
+-- Reply  for each call: { 'awaited' } if waiters should be woken, otherwise { 'done' }
 --- @include "redis/lua/full-memory.lua"
 --- @include "limits/unique/lua/release-key.lua"
 --- @include "limits/unique/lua/waiters.lua"
@@ -15,7 +16,7 @@ local function release(call)
   if waiter then delete_waiter(call, field) end
   local name, holder = held_by(call)
   if holder then
-    -- With 'after', and after a termination, calls that were sent during the run still have work to do.
+    -- In 'after' mode, or if the task was terminated, calls sent during the run are not duplicates and must still run.
     local at = (call.mode == 'after' or call.run == 'terminated') and holder.since or clock
     if call.run then remember_last(name, holder, { at = at, stored = call.stored or '' }) end
     pass_on(name, holder)
@@ -26,7 +27,8 @@ local function release(call)
       save_holder(call.key, other)
     end
   end
-  -- The end of a duplicate wakes no other. A call that ran also wakes when it is repeated after a lost reply.
+  -- A finished duplicate does not wake the waiters. A call that ran always does, even if it no longer holds the key
+  -- because this script is being repeated after a lost reply.
   local is_awaited = (holder or call.run) and redis.call('EXISTS', key_waiting_unique(prefix, call.key)) == 1
   return { is_awaited and 'awaited' or 'done' }
 end

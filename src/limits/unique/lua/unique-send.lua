@@ -1,19 +1,20 @@
--- Puts messages into their lists. A first attempt gets the time of sending, and takes its key if the key is free. A retry
--- becomes the message of the holder with its id.
+-- Pushes messages of unique tasks to their queue lists. A first attempt is stamped with the send time, and acquires its
+-- key if the key is free. For a retry, the holder record with the same task id is updated to point to the new message.
 --
 -- KEYS   as in records.lua
--- ARGV   2... for each message, the values in FIELDS (UniqueMessage in scripts.ts)
+-- ARGV   2... for each message, the values in FIELDS (OutgoingMessage in scripts.ts)
 -- Reply  for each message, { 'done' }
 --- @include "limits/unique/lua/records.lua"
 
 local FIELDS = { 'key', 'id', 'tag', 'queue', 'list', 'expires', 'head', 'tail' }
--- Workers of earlier releases do not search for a retry's message. They trust it to exist until `kept`.
+-- Workers of earlier releases do not search for a retry's message. They assume that it exists until the time in the
+-- holder's `kept` field, which is set this far ahead.
 local KEPT_SECONDS = 600
 
--- A message is sent even if the hash of holders cannot be read.
+-- Reads a holder with pcall, so that the message is sent even if the hash of holders cannot be read.
 local function find_holder(name) return decode(redis.pcall('HGET', holders_key, name)) end
 
--- Returns a name, the record to write there once the message is sent (if any), and the record that is there now.
+-- Returns the record name, the holder record to write after the message is sent (if any), and the existing record.
 local function record_for(call, sent_at)
   local record = { id = call.id, tag = call.tag, queue = call.queue, expires = tonumber(call.expires) }
   if call.tail then
@@ -34,7 +35,7 @@ end
 return each_call(FIELDS, function(call)
   local sent_at = string.format('%.6f', clock)
   local name, record, former = record_for(call, sent_at)
-  -- This call is a repetition after a lost reply.
+  -- The message was already sent: the client is repeating the call after a lost reply.
   if former and former.tag == call.tag then return { 'done' } end
   local pushed = redis.pcall('LPUSH', call.list, call.tail and call.head .. sent_at .. call.tail or call.head)
   if type(pushed) == 'table' then return { 'error', pushed.err } end

@@ -1,8 +1,8 @@
--- Deletes the holders of one page that are gone, for keys that no other call asks for.
+-- Scans one page of holders and deletes those that are gone. This cleans up keys that no later call requests.
 --
 -- KEYS   as in records.lua
--- ARGV   2 cursor, 3 '1' if leases say nothing now, 4... tokens of holders whose message a search did not find
--- Reply  { next cursor, number deleted, { id, queue, token, 1 if older than a day, ... } of the unseen holders }
+-- ARGV   2 cursor, 3 '1' if leases are unreliable after an outage, 4... tokens of holders that a search did not find
+-- Reply  { next cursor, number deleted, { id, queue, token, 1 if older than a day, ... } for the 'unseen' holders }
 --- @include "redis/lua/full-memory.lua"
 --- @include "limits/unique/lua/release-key.lua"
 --- @include "limits/unique/lua/holder-liveness.lua"

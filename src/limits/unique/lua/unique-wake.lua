@@ -1,8 +1,8 @@
--- Wakes one page of the waiters of a key.
+-- Wakes one page of the calls that are waiting for a unique key.
 --
 -- KEYS   as in records.lua
--- ARGV   2 the key, 3 cursor, 4 a task id: leave the waiters that have joined another task; '': wake all
--- Reply  the next cursor; '0' after the last page
+-- ARGV   2 the key, 3 cursor, 4 a task id to skip the waiters that have joined a different task, or '' to wake all
+-- Reply  the next cursor, or '0' after the last page
 --- @include "redis/lua/full-memory.lua"
 --- @include "limits/unique/lua/waiters.lua"
 

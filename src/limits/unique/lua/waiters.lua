@@ -1,7 +1,8 @@
 --- @include "limits/unique/lua/records.lua"
 --- @include "broker/lua/fence.lua"
 
--- Returns a call's waiter, if it has one, and its field: the task id, or the tag if another message has the same id.
+-- Returns a call's waiter record (or nil) and its hash field. The field is the task id, or the delivery tag if another
+-- waiting message has the same id.
 local function load_waiter(call)
   local found = redis.call('HMGET', key_waiting_unique(prefix, call.key), call.id, call.tag)
   local by_id, by_tag = decode(found[1]), decode(found[2])
@@ -18,7 +19,8 @@ local function delete_waiter(call, field)
   redis.call('DEL', key_awaited_unique(prefix, call.tag))
 end
 
--- Makes a waiter's message due. If its worker has not parked it yet, unique-parked.lua does this afterwards.
+-- Makes a waiter's parked message due immediately. If its worker has not parked the message yet, sets `woken`, and
+-- unique-parked.lua makes it due later.
 local function wake(key, field, waiter)
   local parked_key = key_parked(prefix, waiter.queue)
   if owns(KEYS[2], parked_key, waiter.tag) then return set_owner(KEYS[2], parked_key, waiter.tag, now) end
