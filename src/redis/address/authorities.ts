@@ -1,9 +1,12 @@
-/** The certificate authorities that TLS trusts. Counterpart: Python's ssl.create_default_context and load_verify_locations. */
+/**
+ * Loads the certificate authorities (CAs) that TLS connections trust. Counterpart: Python's ssl.create_default_context
+ * and load_verify_locations.
+ */
 import { readdir, readFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import tls from 'node:tls';
 
-/** Where Debian, Red Hat, SUSE, and Alpine or macOS keep the authorities of the system. */
+/** Paths of the system CA bundle on Debian, Red Hat, SUSE, and Alpine or macOS. */
 const SYSTEM_FILES = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/tls/certs/ca-bundle.crt',
@@ -11,19 +14,19 @@ const SYSTEM_FILES = [
   '/etc/ssl/cert.pem',
 ];
 
-/** The names that `openssl rehash` gives certificates. OpenSSL reads no other file of a folder. */
+/** Matches the file names that `openssl rehash` creates. OpenSSL ignores all other files in a CA directory. */
 const HASHED_NAME = /^[0-9a-f]{8}\.\d+$/u;
 
 const CERTIFICATE = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END (?:TRUSTED )?CERTIFICATE-----/gu;
 
 let known: Promise<readonly string[]> | undefined;
 
-/** Those of Node.js and those of the system, as PEM; read once. */
+/** Returns the CA certificates of Node.js and of the system, in PEM format. They are read only once. */
 export function knownAuthorities(): Promise<readonly string[]> {
   return (known ??= readKnown());
 }
 
-/** Rejects if the folder cannot be read. */
+/** Reads the CA certificates in a directory. Rejects if the directory cannot be read. */
 export async function authoritiesIn(folder: string): Promise<string[]> {
   const names = (await readdir(folder)).filter((name) => HASHED_NAME.test(name));
   return Promise.all(names.map((name) => readFirst([join(folder, name)])));
@@ -31,7 +34,7 @@ export async function authoritiesIn(folder: string): Promise<string[]> {
 
 async function readKnown(): Promise<readonly string[]> {
   const { SSL_CERT_FILE: file, SSL_CERT_DIR: folders, NODE_EXTRA_CA_CERTS: extra } = process.env;
-  // From Node.js 22.15 on; it follows --use-system-ca and its like.
+  // Available since Node.js 22.15. Unlike `tls.rootCertificates`, it respects flags such as --use-system-ca.
   const { getCACertificates } = tls as { readonly getCACertificates?: () => string[] };
   const texts = await Promise.all([
     readFirst(file ? [file] : SYSTEM_FILES),
@@ -39,11 +42,14 @@ async function readKnown(): Promise<readonly string[]> {
     ...(folders?.split(delimiter) ?? []).map((folder) => authoritiesIn(folder).catch(() => [])),
   ]);
   const all = [...(getCACertificates?.() ?? tls.rootCertificates), ...texts.flat()].join('\n').match(CERTIFICATE) ?? [];
-  // Most are in both lists, in lines of different lengths.
+  // Remove duplicates, ignoring whitespace. Most certificates are in both the Node.js and the system list, with
+  // different line lengths.
   return [...new Map(all.map((pem) => [pem.replace(/\s/gu, ''), pem])).values()];
 }
 
-/** '' if none can be read: OpenSSL passes over such files too. */
+/**
+ * Returns the content of the first readable file, or '' if none is readable. OpenSSL also ignores unreadable CA files.
+ */
 async function readFirst(paths: readonly string[]): Promise<string> {
   for (const path of paths) {
     const text = await readFile(path, 'utf8').catch(() => null);

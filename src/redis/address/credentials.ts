@@ -1,8 +1,10 @@
 /**
- * Credentials that change, from a file or a function. Counterpart: redis-py's CredentialProvider, as kombu 5.7 uses it.
+ * Provides rotating credentials from a file or a function. Counterpart: redis-py's CredentialProvider, as used by kombu
+ * 5.7.
  *
- * A source is plain data, so that it crosses to other threads. A function stays in the thread that gave it and answers the
- * others over a BroadcastChannel. If that thread is blocked, they use the function's last answer.
+ * A credential source is plain data, so that it can be passed to other threads. A provider function stays in the thread
+ * that registered it, and serves other threads over a BroadcastChannel. If that thread is blocked, the other threads
+ * use the function's last result.
  */
 import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -15,35 +17,41 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import { asError } from '../base/errors.ts';
 
 export interface CredentialSource {
-  /** For errors. */
+  /** Name of the setting, for error messages. */
   readonly setting: string;
   readonly from: { readonly file: string } | { readonly channel: string };
-  /** For credentials that name no user. */
+  /** The username to use if the provided credentials do not include one. */
   readonly username: string | null;
-  /** How often an open connection looks for new credentials, at least. */
+  /** Maximum interval at which an open connection checks for new credentials. */
   readonly checkMs: number;
 }
 
 export interface Credentials {
   readonly username: string | null;
   readonly password: string;
-  /** Unix milliseconds. */
+  /** Expiry time of the credentials in Unix milliseconds, or null if it is unknown. */
   readonly expiresAtMs: number | null;
 }
 
-/** kombu's `reauth_check_interval`. */
+/** Default interval for rereading a credentials file. Matches kombu's `reauth_check_interval`. */
 const FILE_CHECK_MS = 10_000;
-/** A function may make a new token at each call, and every subscriber reconnects for a new token. */
+/**
+ * Default interval for calling a provider function. It is long because each call may create a new token, and every
+ * subscriber connection must reconnect for a new token.
+ */
 const FUNCTION_CHECK_MS = 300_000;
-/** How long a function may take. */
+/** Timeout for one call of a provider function. */
 const FUNCTION_PATIENCE_MS = 30_000;
-/** How long a thread that has a last answer waits for a new one. A lease may be waiting. */
+/**
+ * How long another thread waits for fresh credentials before it uses the previous ones. It is short because a lease
+ * renewal may be waiting for the connection.
+ */
 const THREAD_PATIENCE_MS = 1_000;
 
 const ASK = 'ask';
 
 const channelOf = new WeakMap<CredentialProvider, string>();
-/** The functions of this thread, by channel. */
+/** The provider functions that were registered in this thread, by channel name. */
 const functions = new Map<string, () => Promise<Credentials>>();
 
 export function credentialSource(
@@ -62,7 +70,11 @@ export function credentialSource(
   };
 }
 
-/** @throws ConfigError for a file that cannot be read; BrokerConnectionError for what may work at the next try. */
+/**
+ * Returns the current credentials from a source.
+ *
+ * @throws ConfigError if the file cannot be read; BrokerConnectionError for failures that may be temporary.
+ */
 export async function currentCredentials({ setting, from, username }: CredentialSource): Promise<Credentials> {
   try {
     const found = await ('file' in from
@@ -79,7 +91,10 @@ export function authArguments({ username, password }: Pick<Credentials, 'usernam
   return username === null ? [password] : [username, password];
 }
 
-/** The password alone, or JSON as a function would return it. */
+/**
+ * Reads a credentials file. It contains either the bare password, or JSON in the format that a provider function
+ * returns.
+ */
 async function fromFile(path: string): Promise<Credentials> {
   const text = await readFile(path, 'utf8').catch((cause: unknown) => {
     throw new ConfigError(`cannot read "${path}" (${String((cause as NodeJS.ErrnoException).code)})`, { cause });
@@ -89,7 +104,7 @@ async function fromFile(path: string): Promise<Credentials> {
   try {
     value = JSON.parse(text);
   } catch {
-    // The error of JSON.parse quotes the text.
+    // Do not pass on the error from JSON.parse, because it quotes the file's content, which is secret.
     throw new Error(`"${path}" begins as JSON and is none`);
   }
   return checked(value);
@@ -104,7 +119,10 @@ function checked(given: unknown): Credentials {
   return { username: username || null, password, expiresAtMs };
 }
 
-/** Makes a function available to all threads; returns the name of its channel. Calls at the same time share one answer. */
+/**
+ * Makes a provider function available to all threads, and returns the name of its channel. Concurrent requests share
+ * one call of the function.
+ */
 function serve(provider: CredentialProvider): string {
   const name = `celeriac:credentials:${randomUUID()}`;
   let underway: Promise<Credentials> | undefined;
@@ -130,7 +148,7 @@ async function fromThread(name: string): Promise<Credentials> {
   const last = getEnvironmentData(name) as Credentials | undefined;
   const channel = new BroadcastChannel(name);
   channel.unref();
-  // It stays open for a late answer, which is the last one at the next call.
+  // Keep the channel open after the short timeout, so that a late response is still cached for the next call.
   const closing = setTimeout(() => channel.close(), FUNCTION_PATIENCE_MS).unref();
   const answer = new Promise<Credentials>((resolve, reject) => {
     channel.onmessage = (event) => {

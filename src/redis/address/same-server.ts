@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { RedisServer } from './url.ts';
 
-/** Whether two addresses name one server with the same credentials, in whatever database. */
+/** Returns true if both refer to the same server with the same credentials. The database number is ignored. */
 export function isOneServer(one: RedisServer, other: RedisServer): boolean {
   return isDeepStrictEqual(withoutName(one), withoutName(other));
 }

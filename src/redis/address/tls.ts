@@ -1,8 +1,10 @@
 /**
- * TLS as Celery names it: the `ssl_*` keys of `broker_use_ssl`, `redis_backend_use_ssl` and of a rediss:// URL.
- * Counterpart: redis-py's SSLConnection. Differs from Celery: where ssl_cert_reqs is missing the certificate is always
- * checked, also for the result backend, which Celery refuses to start. And without the check of the host's name only the given
- * authorities count: anybody can get a certificate from a public one.
+ * Parses Celery's TLS options: the `ssl_*` keys of `broker_use_ssl`, `redis_backend_use_ssl` and rediss:// URLs.
+ * Counterpart: redis-py's SSLConnection.
+ *
+ * Differs from Celery: if `ssl_cert_reqs` is missing, the certificate is always verified. This includes the result
+ * backend, which Celery refuses to start in that case. Also, if the hostname check is disabled, only the configured CAs
+ * are trusted, because anyone can get a certificate from a public CA.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -12,7 +14,7 @@ import { nearestName } from '../../util/values/nearest.ts';
 import { authoritiesIn, knownAuthorities } from './authorities.ts';
 
 export interface TlsSettings {
-  /** Whether the server must show a certificate that a known authority signed. */
+  /** True if the server's certificate must be signed by a trusted CA. */
   readonly verify: boolean;
   readonly checkHostname: boolean;
   readonly caFile: string | null;
@@ -40,7 +42,10 @@ export const SSL_KEYS = [
 
 type SslKey = (typeof SSL_KEYS)[number];
 
-/** What ssl_cert_reqs may be: its names in URLs, and the numbers Python's ssl constants have in a JSON settings file. */
+/**
+ * Accepted values of `ssl_cert_reqs`: the names used in URLs, and the numeric values of Python's `ssl` constants, which
+ * appear in JSON settings files.
+ */
 const CERT_REQS: Readonly<Record<string, 'none' | 'optional' | 'required'>> = {
   cert_none: 'none',
   none: 'none',
@@ -61,8 +66,10 @@ const MIN_VERSIONS: Readonly<Record<string, SecureVersion>> = {
 };
 
 /**
- * Reads a dict of `ssl_*` keys (`ssl: true` beside them is ignored). `source` names the setting in errors.
- * @throws ConfigError for an unknown key or value.
+ * Parses an object of `ssl_*` options. An additional `ssl: true` is ignored. `source` is the setting's name for error
+ * messages.
+ *
+ * @throws ConfigError if a key or value is unknown.
  */
 export function parseTls(options: Readonly<Record<string, unknown>>, source: string, warnings: string[]): TlsSettings {
   for (const key of Object.keys(options)) {
@@ -100,7 +107,7 @@ export function parseTls(options: Readonly<Record<string, unknown>>, source: str
   const hostname = options.ssl_check_hostname ?? true;
 
   return {
-    // To a client, Python's CERT_OPTIONAL is CERT_REQUIRED: the server always shows a certificate.
+    // For a client, Python treats CERT_OPTIONAL as CERT_REQUIRED, because a server always presents a certificate.
     verify: requirement !== 'none',
     checkHostname: requirement !== 'none' && asText(hostname) !== 'false',
     caFile: text('ssl_ca_certs'),
@@ -114,12 +121,17 @@ export function parseTls(options: Readonly<Record<string, unknown>>, source: str
   };
 }
 
-/** The last context for each settings, with what it was made of. Making one of all known authorities takes tens of milliseconds. */
+/**
+ * Caches the latest secure context for each set of TLS settings, along with the certificates and key it was built from.
+ * Building a context with all system CAs takes tens of milliseconds.
+ */
 const contexts = new Map<string, { readonly material: string; readonly context: SecureContext }>();
 
 /**
- * What tls.connect takes. The given files are read anew for each connection, so that renewed certificates are picked up.
- * @throws ConfigError when a file cannot be read or used.
+ * Returns the options for `tls.connect`. The configured files are reread for each connection, so that renewed
+ * certificates are picked up.
+ *
+ * @throws ConfigError if a file cannot be read or used.
  */
 export async function tlsOptions(tls: TlsSettings): Promise<ConnectionOptions> {
   const text = (path: string): Promise<string> => readFile(path, 'utf8');
@@ -163,7 +175,7 @@ function contextOf(tls: TlsSettings, ca: string[], cert: string | undefined, key
   }
 }
 
-/** A word, number or boolean of a settings file in lower case; '' for anything else. */
+/** Converts a string, number or boolean setting to a lowercase string. Returns '' for any other type. */
 function asText(value: unknown): string {
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
     ? String(value).toLowerCase()

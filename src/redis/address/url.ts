@@ -1,7 +1,9 @@
 /**
- * Connection URLs to where Redis is: every form kombu and Celery's Redis backend read, for broker and result backend.
+ * Parses Redis connection URLs for the broker and the result backend, in every format that kombu and Celery's Redis
+ * backend accept. Passwords must never appear in `displayUrl` or in error messages.
+ *
  * Counterparts: kombu/utils/url.py and kombu/transport/redis.py _connparams, 5.6.2; celery/backends/redis.py
- * _params_from_url, 5.6.3. Invariant: no password reaches `displayUrl` or the text of an error.
+ * _params_from_url, 5.6.3.
  */
 
 import type { CredentialProvider } from '../../config/kinds.ts';
@@ -17,48 +19,48 @@ export interface RedisAddress {
   readonly port: number;
 }
 
-/** How to ask Sentinels which server is the master. */
+/** Settings for discovering the master through Redis Sentinel. */
 export interface SentinelSettings {
   readonly masterName: string;
   readonly sentinels: readonly RedisAddress[];
-  /** A Sentinel's word counts only when it sees at least this many others. */
+  /** A Sentinel's reply is trusted only if that Sentinel sees at least this many other Sentinels. */
   readonly minOtherSentinels: number;
   readonly username: string | null;
   readonly password: string | null;
-  /** TLS to the Sentinels themselves. */
+  /** TLS settings for the connections to the Sentinels, as opposed to the master. */
   readonly tls: TlsSettings | null;
-  /** Of `sentinel_kwargs`. @defaultValue the time that a connection to the master may take */
+  /** `socket_timeout` from `sentinel_kwargs`. @defaultValue the connect timeout for the master */
   readonly replyTimeoutMs?: number | undefined;
-  /** @defaultValue `replyTimeoutMs` */
+  /** `socket_connect_timeout` from `sentinel_kwargs`. @defaultValue `replyTimeoutMs` */
   readonly connectTimeoutMs?: number | undefined;
 }
 
-/** One server, or one set of Sentinels that knows it. */
+/** A single Redis server, or a group of Sentinels through which the server is discovered. */
 export interface RedisServer {
-  /** Where it listens; with `sentinel` set this is only the first Sentinel's address, for display. */
+  /** The server's address. If `sentinel` is set, this is the first Sentinel's address and is used only for display. */
   readonly address: RedisAddress;
-  /** Unix socket; instead of the address. */
+  /** Path of a Unix socket. If set, it is used instead of `address`. */
   readonly socketPath: string | null;
   readonly sentinel: SentinelSettings | null;
   readonly username: string | null;
   readonly password: string | null;
-  /** Credentials that change; `username` and `password` are null then. */
+  /** Source of rotating credentials. If set, `username` and `password` are null. */
   readonly credentialSource?: CredentialSource | undefined;
   readonly tls: TlsSettings | null;
   readonly displayUrl: string;
 }
 
-/** Where to connect: the servers in the order to try them (failover), all with the same data in the same database. */
+/** A connection target: the servers in failover order. All servers must have the same data in the same database. */
 export interface RedisTarget {
   readonly servers: readonly [RedisServer, ...RedisServer[]];
   readonly db: number;
-  /** `global_keyprefix`. With a hash tag in it, the servers may be nodes of a cluster. */
+  /** The `global_keyprefix` option. If it contains a hash tag, the servers may be Redis Cluster nodes. */
   readonly keyPrefix?: string;
-  /** Without passwords, as Celery's "Connected to ..." shows it. */
+  /** The URL with passwords masked, as in Celery's "Connected to ..." log line. */
   readonly displayUrl: string;
-  /** Connection options given in the URL's query, seconds and names as redis-py has them. */
+  /** Connection options from the URL's query string. They follow redis-py's options, with durations in seconds. */
   readonly query: RedisQuery;
-  /** Things the user should know and that do not prevent a start. */
+  /** Warnings for the user that do not prevent startup. */
   readonly warnings: readonly string[];
 }
 
@@ -67,20 +69,28 @@ export interface RedisQuery {
   readonly socketConnectTimeoutSeconds?: number;
   readonly healthCheckIntervalSeconds?: number;
   readonly clientName?: string;
-  /** `decode_responses`: Python members of this URL can read nothing but text. */
+  /**
+   * Set if the URL has `decode_responses`, in which case Python processes that use this URL cannot read binary values.
+   */
   readonly readsText?: true;
 }
 
 export interface TargetOptions {
-  /** The setting the URL stands in, and where that was given, for errors. @defaultValue 'broker_url' */
+  /** Name and origin of the setting that contains the URL, for error messages. @defaultValue 'broker_url' */
   readonly setting?: string;
-  /** `broker_transport_options` or `result_backend_transport_options`: master_name, sentinel_kwargs, min_other_sentinels. */
+  /**
+   * The value of `broker_transport_options` or `result_backend_transport_options`, for options such as `master_name`,
+   * `sentinel_kwargs` and `min_other_sentinels`.
+   */
   readonly transportOptions?: Readonly<Record<string, unknown>>;
-  /** `broker_use_ssl` or `redis_backend_use_ssl`: a dict of ssl_* keys; true is TLS with the system's authorities. */
+  /**
+   * The value of `broker_use_ssl` or `redis_backend_use_ssl`: an object of `ssl_*` options, or true for TLS with the
+   * system CAs.
+   */
   readonly useSsl?: boolean | Readonly<Record<string, unknown>> | null;
-  /** Credentials that change, instead of the password in the URL, and the name of their setting. */
+  /** Rotating credentials that replace the password in the URL, and the name of the setting that provides them. */
   readonly credentials?: { readonly setting: string; readonly from: CredentialProvider | string | null };
-  /** What holds where the URL says nothing: `redis_username`, `redis_password`, `redis_db`. */
+  /** Fallbacks for values that are missing from the URL: `redis_username`, `redis_password` and `redis_db`. */
   readonly defaults?: {
     readonly username?: string | null;
     readonly password?: string | null;
@@ -94,7 +104,10 @@ const DEFAULT_SENTINEL_PORT = 26379;
 const HOW_TO =
   'give redis://[user:password@]host[:6379][/db], rediss://... (TLS), redis+socket:///path/to.sock?virtual_host=0 or sentinel://host:26379;sentinel://host2:26379';
 
-/** Query options of redis-py that mean nothing here: how its pool, its retries and its texts work. */
+/**
+ * redis-py query options that are accepted but ignored. They configure its connection pool, retries and string
+ * encoding.
+ */
 const IGNORED_QUERY = new Set([
   'socket_keepalive',
   'retry_on_timeout',
@@ -103,7 +116,7 @@ const IGNORED_QUERY = new Set([
   'timeout',
   'protocol',
   'encoding',
-  // Names a class in Python: see credentialsOf.
+  // This option names a Python class. `credentialsOf` rejects it unless celeriac has its own credential source.
   'credential_provider',
 ]);
 const KNOWN_QUERY = [
@@ -125,14 +138,15 @@ interface UrlParts {
   readonly password: string | null;
   readonly host: string | null;
   readonly port: number | null;
-  /** Without its leading slash, percent-decoded. */
+  /** The percent-decoded path, without its leading slash. */
   readonly path: string;
   readonly query: Query;
 }
 
 /**
- * Reads one URL, several joined by `;`, or a list of them.
- * @throws ConfigError when a URL is malformed, names another kind of broker, or the URLs do not fit together.
+ * Parses one URL, several URLs joined by `;`, or an array of URLs.
+ *
+ * @throws ConfigError if a URL is malformed or is not a Redis URL, or if the URLs are inconsistent with each other.
  */
 export function parseRedisTarget(urls: string | readonly string[], options: TargetOptions = {}): RedisTarget {
   const setting = options.setting ?? 'broker_url';
@@ -244,7 +258,10 @@ function sentinelServer(
   };
 }
 
-/** The Sentinels' own user, password, TLS and time-outs, by the names redis-py's Sentinel connections take them. */
+/**
+ * Parses `sentinel_kwargs`: the username, password, TLS options and timeouts for the Sentinels, under redis-py's option
+ * names.
+ */
 function sentinelKwargs(
   given: unknown,
   source: string,
@@ -310,7 +327,7 @@ function tlsOf(part: UrlParts, setting: string, options: TargetOptions, warnings
     if (Object.keys(fromQuery).length === 0) return null;
     throw new ConfigError(`${setting}: ssl_* options need a rediss:// URL, not ${part.scheme}://`);
   }
-  // Celery's backend refuses TLS options with redis://; its broker connects with TLS then, and so do we.
+  // As in Celery, TLS options with a redis:// URL are an error for the result backend, but enable TLS for the broker.
   if (part.scheme === 'redis' && setting.startsWith('result')) {
     throw new ConfigError(`${setting}: redis_backend_use_ssl is set, so the URL must be rediss://, not redis://`);
   }
@@ -361,12 +378,12 @@ function connectionQuery(query: Query, setting: string): RedisQuery {
   };
 }
 
-/** What redis-py takes for false; all else is true. */
+/** The strings that redis-py parses as false. Any other string is true. */
 const NO = new Set(['', '0', 'F', 'FALSE', 'N', 'NO']);
 
 const SCHEMES = new Set(['redis', 'rediss', 'redis+socket', 'socket', 'sentinel']);
 
-/** How other programs call them. */
+/** Maps URL schemes that other tools use to the equivalent supported scheme. */
 const OTHER_SCHEMES: Readonly<Record<string, string>> = {
   tcp: 'redis',
   valkey: 'redis',
@@ -381,7 +398,10 @@ const OTHER_SCHEMES: Readonly<Record<string, string>> = {
 
 const SEPARATE = 'write a semicolon between several URLs: redis://host:6379/0;redis://host2:6379/0';
 
-/** Splits as Python's urlparse does, so that what works there works here: user part up to the last @ before the path. */
+/**
+ * Splits a URL like Python's `urlparse`, so that the same URLs work in both. The userinfo extends to the last `@`
+ * before the path.
+ */
 function parseUrl(text: string, setting: string): UrlParts {
   const shape = /^([A-Za-z][A-Za-z0-9+.-]*):\/\/([^/?#]*)([^?#]*)(?:\?([^#]*))?/s.exec(text);
   if (!shape) throw noUrl(text, setting);
@@ -404,7 +424,8 @@ function parseUrl(text: string, setting: string): UrlParts {
   const hostAndPort = /^(\[[^\]]*\]|[^:]*)(?::(.*))?$/s.exec(authority.slice(at + 1));
   const portText = hostAndPort?.[2] ?? '';
   const port = portText === '' ? null : Number(portText);
-  // Never show what stood there: an unencoded / in a password makes the rest of it look like a port.
+  // Never include the invalid port in the error. If a password contains an unencoded `/`, part of the password is
+  // parsed as the port.
   if (!hostAndPort || (port !== null && !(/^\d+$/.test(portText) && port > 0 && port < 65536)))
     throw noAddress(text, authority, setting);
   const host = (hostAndPort[1] as string).replace(/^\[|\]$/g, '');
@@ -428,8 +449,8 @@ function parseUrl(text: string, setting: string): UrlParts {
 }
 
 /**
- * Whether an unencoded `/`, `?` or `#` cut a password in two: then the `@` behind it stands where none can. In the query it
- * can, in a value, unless the query does not begin as one.
+ * Returns true if an unencoded `/`, `?` or `#` has split a password. In that case, the `@` after the password ends up
+ * in the path, the fragment or the first query key. An `@` in a query value is valid.
  */
 function isTornPassword(text: string, read: string, authority: string, scheme: string): boolean {
   const [path = '', query = ''] = read.slice(read.indexOf('://') + 3 + authority.length).split(/\?(.*)/s);
@@ -438,7 +459,10 @@ function isTornPassword(text: string, read: string, authority: string, scheme: s
   return inPath || /^[^=&]*@/.test(query) || text.slice(read.length).includes('@');
 }
 
-/** Without a scheme the text may begin with a password, or be the rest of one with a semicolon. */
+/**
+ * Creates the error for a string that is not a URL. Anything before an `@` is masked, because it may be a password, or
+ * the rest of a password that contains a semicolon.
+ */
 function noUrl(text: string, setting: string): ConfigError {
   const address = text.slice(text.lastIndexOf('@') + 1);
   const shown = text === address || text.includes('://') ? maskUrl(text) : `**@${address}`;
@@ -449,7 +473,8 @@ function noUrl(text: string, setting: string): ConfigError {
 
 function noHost(host: string, setting: string): ConfigError {
   if (host.includes(',')) return new ConfigError(`${setting}: ${SEPARATE}`);
-  // Anything else may be a password whose @host is missing.
+  // Show the host only if it is an unexpanded placeholder. Any other value may be a password whose `@host` part is
+  // missing.
   const isPlaceholder = /^(?:\$\{?\w+\}?|\{\{.*\}\}|<\w+>)$/u.test(host);
   const what = isPlaceholder
     ? `${host} was not replaced by its value`

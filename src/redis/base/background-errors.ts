@@ -1,15 +1,16 @@
 /**
- * Trouble of connections that no caller hears of, because they try again by themselves: one that opens late and is refused,
- * a login that cannot be renewed, sends that wait for replicas. A worker logs it.
+ * Reports connection errors that no caller sees, because the connection retries on its own. Examples are an additional
+ * connection that Redis rejects, credentials that cannot be renewed, and sends that wait for replicas. The worker logs
+ * these errors.
  */
 
-/** The same text is passed on once in this time, however many connections have the trouble. */
+/** The same message is reported at most once in this interval, regardless of how many connections have the error. */
 const QUIET_MS = 60_000;
 
 const listeners = new Set<(text: string) => void>();
 const toldAt = new Map<string, number>();
 
-/** @returns what ends the listening */
+/** Registers a listener for background errors. Returns a function that removes the listener. */
 export function onUnheardTrouble(listener: (text: string) => void): () => void {
   listeners.add(listener);
   return () => void listeners.delete(listener);

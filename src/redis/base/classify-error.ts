@@ -1,8 +1,11 @@
-/** Tells Redis' refusals from a connection's trouble, and those that heal by waiting from those that do not. */
+/** Distinguishes Redis error replies from connection errors, and transient errors from permanent ones. */
 import { BrokerConnectionError, RedisReplyError } from '../../errors.ts';
 import { wordOf } from './errors.ts';
 
-/** The server is up but can't write now: full, a replica after a failover, loading, failing to save, busy. */
+/**
+ * Error codes of a server that is running but temporarily cannot accept writes: it is out of memory, a replica after a
+ * failover, loading, failing to persist, or busy.
+ */
 const HEALING = new Set([
   'OOM',
   'READONLY',
@@ -17,22 +20,34 @@ const HEALING = new Set([
 
 const RIGHTS = new Set(['NOPERM', 'NOAUTH']);
 
-/** Whether an error reply, or the text of one that a script passes on, goes away by itself or by an operator's hand. */
+/**
+ * Returns true if an error reply is transient, meaning that it clears on its own or after an operator intervenes. Also
+ * accepts an error message that a script has passed on.
+ */
 export function heals(reply: string): boolean {
   return HEALING.has(wordOf(reply));
 }
 
-/** The same, or an administrator may mend it while we wait: he has taken away a right that we need. */
+/**
+ * Returns true if an error reply is transient, or is a permission error that an administrator can fix while the caller
+ * retries.
+ */
 export function mayBeMended(reply: string): boolean {
   return heals(reply) || RIGHTS.has(wordOf(reply));
 }
 
-/** Whether the same command may succeed later: anything but a lasting refusal, the loss of the connection included. */
+/**
+ * Returns true if the command may succeed on a retry. That is the case for every error, including a lost connection,
+ * except a permanent error reply.
+ */
 export function mayHeal(error: unknown): boolean {
   return !(error instanceof RedisReplyError) || heals(error.reply);
 }
 
-/** Whether Redis is away, or up and can't serve now: the same command is worth repeating, and nothing else is at fault. */
+/**
+ * Returns true if Redis is unreachable or temporarily unable to serve commands. The command itself is not at fault and
+ * can be retried.
+ */
 export function isOutage(error: unknown): boolean {
   return error instanceof BrokerConnectionError || (error instanceof RedisReplyError && heals(error.reply));
 }

@@ -1,6 +1,6 @@
 /**
- * What went wrong between Redis and us, in words that say what to do. The one place that knows how sockets, TLS, ioredis
- * and Redis name their errors.
+ * Translates Redis and connection errors into actionable messages. This is the only module that interprets the error
+ * codes and messages of sockets, TLS, ioredis and Redis.
  */
 
 import { isNativeError } from 'node:util/types';
@@ -8,8 +8,9 @@ import { CeleriacError, ConfigError, RedisReplyError } from '../../errors.ts';
 import { NEEDS_HASH_TAG } from './hash-tag.ts';
 
 /**
- * A refusal explained. `final`: trying again cannot help before somebody changes a setting or the server; `ofServer`: the
- * server alone may be changed, while we wait.
+ * A user-facing description of an error. `final` is true if retrying cannot succeed until a setting or the server is
+ * changed. `ofServer` is true if a change on the server alone can fix the error, so it may clear while the client keeps
+ * retrying.
  */
 export interface Explanation {
   readonly message: string;
@@ -27,10 +28,16 @@ const CERTIFICATE_CODES = new Set([
   'CERT_REJECTED',
 ]);
 
-/** Replies that mean "not this server, or not now": reconnecting finds the new master or waits until it serves again. */
+/**
+ * Error codes of a server that cannot serve commands at the moment. Reconnecting either finds the new master or waits
+ * until this server is ready again.
+ */
 const STALE_SERVER = new Set(['READONLY', 'LOADING', 'MASTERDOWN', 'UNBLOCKED', 'BUSY']);
 
-/** What was thrown as an Error; Node's own may come from another realm, where instanceof does not know them. */
+/**
+ * Converts a thrown value to an Error. Also checks `isNativeError`, because errors from another realm fail
+ * `instanceof`.
+ */
 export function asError(thrown: unknown): Error {
   return thrown instanceof Error || isNativeError(thrown) ? thrown : new Error(String(thrown));
 }
@@ -39,14 +46,17 @@ export function isReplyError(error: unknown): error is Error {
   return isNativeError(error) && error.name === 'ReplyError';
 }
 
-/** What Redis says, 7.0 and earlier and later, when a script's user lacks the right to one of its commands. */
+/**
+ * Matches the error that Redis returns when the user lacks permission for a command in a script. The wording differs
+ * between Redis 7.0 or earlier and later versions.
+ */
 const REFUSED_IN_SCRIPT = /The user executing the script can't|ACL failure in script/;
 
 /**
- * An error as the command gave it, without what a script around it adds. Redis 6.2 puts the script before it, once or twice
- * (`ERR Error running script (call to f_...): @user_script:1: @user_script: 1: -OOM command not allowed ...`), later ones
- * its digest and line behind it. That says nothing to a reader, makes one trouble many, and hides the word that tells what
- * to do.
+ * Strips the script context from an error message. Redis 6.2 prepends it once or twice (`ERR Error running script (call
+ * to f_...): @user_script:1: @user_script: 1: -OOM command not allowed ...`), and later versions append the script's
+ * digest and line number. The context is of no use to a reader, makes identical errors look different, and hides the
+ * error code.
  */
 export function withoutScript(message: string): string {
   return message
@@ -55,7 +65,10 @@ export function withoutScript(message: string): string {
     .replace(/ script: (?:[0-9a-f]{40}, )?on @user_script:\d+\.$/, '');
 }
 
-/** The first word of an error reply: `WRONGTYPE Operation against ...` is WRONGTYPE. */
+/**
+ * Returns the error code, which is the first word of an error reply. For example, `WRONGTYPE Operation against ...`
+ * yields `WRONGTYPE`.
+ */
 export function wordOf(message: string): string {
   if (REFUSED_IN_SCRIPT.test(message)) return 'NOPERM';
   return /^-?(\S*)/.exec(withoutScript(message))?.[1] ?? '';
@@ -65,7 +78,10 @@ export function replyWord(error: Error): string {
   return wordOf(error.message);
 }
 
-/** Whether a command is not for us: the user lacks the right to it, or the server hides it from everybody. */
+/**
+ * Returns true if the error means that a command is unavailable: the user lacks permission for it, or the server has
+ * disabled it.
+ */
 export function isWithheld(message: string): boolean {
   return /NOPERM|unknown command/.test(message);
 }
@@ -75,18 +91,24 @@ export function isStaleServer(error: Error): boolean {
   return STALE_SERVER.has(replyWord(error)) || error.message.startsWith('ERR WAIT cannot be used with replica');
 }
 
-/** Somebody's script runs for so long that the server refuses all else, also a new connection's first questions. */
+/**
+ * Returns true for a BUSY reply. While a slow script is running, the server rejects all other commands, including the
+ * handshake of a new connection.
+ */
 export function isBusy(error: unknown): boolean {
   return isReplyError(error) && replyWord(error) === 'BUSY';
 }
 
-/** The error without the command that ioredis hangs on it: its arguments hold passwords and whole messages. */
+/**
+ * Removes the `command` property that ioredis attaches to an error, because its arguments can contain passwords and
+ * entire messages.
+ */
 export function withoutArguments(error: Error): Error {
   delete (error as { command?: unknown }).command;
   return error;
 }
 
-/** An error reply in our own class; its text as Redis gave it, with advice where Redis gives none. */
+/** Wraps an error reply in a RedisReplyError. The message is that of Redis, with advice added for known errors. */
 export function replyError(error: Error, context = ''): RedisReplyError {
   const word = replyWord(error);
   const text = withoutScript(error.message);
@@ -94,7 +116,7 @@ export function replyError(error: Error, context = ''): RedisReplyError {
   return new RedisReplyError(word, `${context}${advice ?? text}`, { cause: withoutArguments(error) });
 }
 
-/** Why a try to connect failed. */
+/** Describes why a connection attempt failed, and whether a retry can help. */
 export function explain(error: Error | null): Explanation {
   if (error === null) {
     return {
@@ -103,7 +125,7 @@ export function explain(error: Error | null): Explanation {
       final: false,
     };
   }
-  // A broken setting found while connecting: an unreadable certificate file.
+  // Some invalid settings are detected only while connecting, such as an unreadable certificate file.
   if (error instanceof ConfigError) return { message: error.message, final: true };
   if (error instanceof CeleriacError) return { message: error.message, final: false };
   if (isReplyError(error)) {
@@ -168,7 +190,7 @@ function explainReply(word: string, message: string): Explanation | null {
   }
   const [, unknown] = /unknown command ['`"]?(\w+)/i.exec(message) ?? [];
   if (unknown !== undefined) {
-    // What follows in the message are arguments.
+    // Report only the command name. The rest of Redis' message contains the command's arguments.
     const name = unknown.toUpperCase();
     const advice = name === 'SELECT' ? 'use database 0' : 'celeriac needs it';
     return {
@@ -176,7 +198,7 @@ function explainReply(word: string, message: string): Explanation | null {
       final: true,
     };
   }
-  // Redis 7 does not name it.
+  // For an unknown command inside a script, Redis 7 does not include the command's name.
   if (/unknown redis command called from/i.test(message)) {
     return {
       message: `the server lacks or hides a command that celeriac's scripts call: remove rename-command from its configuration, but for commands of administrators (${message})`,
@@ -191,7 +213,8 @@ function explainReply(word: string, message: string): Explanation | null {
 
 function explainSocket(error: Error & { code?: unknown; errors?: unknown }): Explanation {
   const code = typeof error.code === 'string' ? error.code : '';
-  // Node tries every address of a name; what it throws then has no text of its own.
+  // If all addresses of a hostname fail, Node.js throws an AggregateError with an empty message. Use the first nested
+  // error.
   const nested = Array.isArray(error.errors) ? (error.errors as unknown[]).find(isNativeError) : null;
   const text = error.message || nested?.message || code;
   if (CERTIFICATE_CODES.has(code)) {

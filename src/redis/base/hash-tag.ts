@@ -1,13 +1,21 @@
-/** Hash tags and slots, as the specification of Redis Cluster defines them, and what to tell a user who has no tag. */
+/**
+ * Computes hash tags and hash slots according to the Redis Cluster specification. Also contains the advice for users
+ * whose key prefix has no hash tag.
+ */
 
 const SLOTS = 16_384;
 
-/** The text between the first `{` and the next `}`; null if there is none, or it is empty. */
+/**
+ * Returns the hash tag of a key: the substring between the first `{` and the next `}`. Returns null if it is missing or
+ * empty.
+ */
 export function hashTagOf(key: string): string | null {
   return /^[^{]*\{([^}]+)\}/u.exec(key)?.[1] ?? null;
 }
 
-/** CRC-16/XMODEM of the hash tag, or of the whole key if it has none. */
+/**
+ * Returns the hash slot of a key: the CRC-16/XMODEM of its hash tag, or of the whole key if it has none, modulo 16384.
+ */
 export function slotOf(key: string): number {
   let crc = 0;
   for (const byte of Buffer.from(hashTagOf(key) ?? key)) {
@@ -17,7 +25,7 @@ export function slotOf(key: string): number {
   return crc % SLOTS;
 }
 
-/** Puts `prefix` before a key that does not have its hash tag yet. */
+/** Prepends `prefix` to a key, unless the key already has the same hash tag. */
 export function inSlotOf(prefix: string, key: string): string {
   return prefix === '' || hashTagOf(key) === hashTagOf(prefix) ? key : prefix + key;
 }

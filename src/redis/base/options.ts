@@ -1,60 +1,71 @@
-/** How a connection behaves; what openRedis and openSubscriber take beside the target. */
+/** Connection options for `openRedis` and `openSubscriber`. */
 
 import { type BackoffPolicy } from '../../util/async/backoff.ts';
 
 export interface RedisOptions {
-  /** CLIENT SETNAME. @defaultValue none */
+  /** The connection name, set with CLIENT SETNAME. @defaultValue none */
   readonly clientName?: string | null;
-  /** Time for one try to reach the server, TLS included. @defaultValue 4000 (broker_connection_timeout) */
+  /** Timeout for one connection attempt, including the TLS handshake. @defaultValue 4000 (broker_connection_timeout) */
   readonly connectTimeoutMs?: number;
   /**
-   * Silence of the server while a command waits for its reply after which the connection counts as dead and is made
-   * anew. A blocking read gets `longestBlockMs` on top. null: wait for ever. @defaultValue 60000
+   * How long the server may stay silent while a command is pending, before the connection is considered dead and is
+   * reopened. For blocking reads, `longestBlockMs` is added. Null disables the timeout. @defaultValue 60000
    */
   readonly replyTimeoutMs?: number | null;
   /**
-   * Silence after which the server is asked on a new connection. If it answers there, this one is dead and made anew: long
-   * before `replyTimeoutMs`, which is for servers that are slow. @defaultValue 5000
+   * How long the server may stay silent before it is probed on a new connection. If the probe succeeds, this connection
+   * is dead and is reopened. This detects dead connections long before `replyTimeoutMs`, which has to allow for slow
+   * servers. @defaultValue 5000
    */
   readonly probeAfterMs?: number;
-  /** Give it on a connection for blocking reads: the longest one asks Redis to wait; Infinity for ever. @defaultValue 0 */
+  /**
+   * The longest timeout of any blocking read on this connection, or Infinity if reads can block forever. @defaultValue
+   * 0
+   */
   readonly longestBlockMs?: number;
-  /** PING after this much idle time. null: never. @defaultValue 25000 (health_check_interval) */
+  /** Idle time after which a PING is sent. Null disables health checks. @defaultValue 25000 (health_check_interval) */
   readonly healthCheckMs?: number | null;
-  /** Whether the first connection is tried again when it fails. @defaultValue true */
+  /** Whether to retry if the initial connection fails. @defaultValue true */
   readonly retryOnConnect?: boolean;
-  /** Whether a connection that was usable is made again when it is lost. @defaultValue true */
+  /** Whether to reconnect after an established connection is lost. @defaultValue true */
   readonly retryOnLoss?: boolean;
   /**
-   * Whether the first connection is tried again although the server refused us: asked for a password, did not know the
-   * one given, lacked a permission. An administrator may mend that while we wait. @defaultValue false
+   * Whether to retry the initial connection after an authentication or permission error, which an administrator may fix
+   * in the meantime. @defaultValue false
    */
   readonly retryRefusals?: boolean;
-  /** Tries in a row before giving up; null or 0 for ever. @defaultValue null */
+  /** Maximum number of consecutive retries before giving up. Null or 0 retries forever. @defaultValue null */
   readonly maxRetries?: number | null;
   /**
-   * How long a server is waited for that is there and serves nobody, since it loads its data or runs somebody's script. After
-   * that each look at it is a failed try. null: for ever. @defaultValue null
+   * How long to wait for a server that is reachable but is loading its data or running a slow script. After this time,
+   * each further check counts as a failed attempt. Null waits forever. @defaultValue null
    */
   readonly busyLimitMs?: number | null;
-  /** Pauses between tries. @defaultValue 0 s, then 2 s more each time up to 30 s, as Celery; plus up to a quarter */
+  /**
+   * Delays between connection attempts. @defaultValue as in Celery: 0 s, then 2 s more each time up to 30 s, plus up to
+   * 25% jitter
+   */
   readonly backoff?: BackoffPolicy;
   /**
-   * Whether commands that had no reply when the connection was lost are sent again: so they must be idempotent, or
-   * scripts that find out whether they already ran. false: they reject with BrokerConnectionError, for destructive reads.
-   * @defaultValue true
+   * Whether to resend commands that were awaiting a reply when the connection was lost. Such commands must be
+   * idempotent, or be scripts that detect whether they already ran. Set this to false for destructive reads: pending
+   * commands then reject with BrokerConnectionError. @defaultValue true
    */
   readonly resend?: boolean;
   /**
-   * false: an idle connection does not keep the process from ending. It does while a reply or a message is awaited. When it
-   * is lost idle, the next command opens it again. @defaultValue true
+   * Whether an idle connection keeps the process alive. If false, the socket is referenced only while a reply or a
+   * pub/sub message is awaited, and a connection that is lost while idle is reopened by the next command. @defaultValue
+   * true
    */
   readonly holdsProcess?: boolean;
-  /** `broker_failover_strategy`: which of several URLs comes next. @defaultValue 'round-robin' */
+  /** The order in which multiple URLs are tried (`broker_failover_strategy`). @defaultValue 'round-robin' */
   readonly failover?: 'round-robin' | 'shuffle';
 }
 
-/** Celery: kombu's Connection.ensure_connection, interval_step 2, interval_max 30; the first retry comes at once. */
+/**
+ * Matches kombu's Connection.ensure_connection as Celery uses it (interval_step 2, interval_max 30). The first retry is
+ * immediate.
+ */
 export const DEFAULT_BACKOFF: BackoffPolicy = { startMs: 0, stepMs: 2_000, maxMs: 30_000, jitter: 0.25 };
 
 export type CompleteOptions = {
@@ -82,7 +93,10 @@ export function withDefaults(options: RedisOptions): CompleteOptions {
   };
 }
 
-/** For connections beside a program's main one: they never give up by themselves, whatever the main one does. */
+/**
+ * Returns options that retry forever. Used for secondary connections, which must not give up regardless of the main
+ * connection's retry settings.
+ */
 export function untiring(options: RedisOptions): RedisOptions {
   return {
     ...options,

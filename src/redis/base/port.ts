@@ -1,21 +1,27 @@
 /**
- * What celeriac needs of a Redis client, in a dozen members, so that the client library can be exchanged (ADR 4) and
- * nothing but src/redis knows its name. One port is one socket: a blocking read or a subscription owns its own.
+ * The small Redis client interface that celeriac depends on. It keeps the client library replaceable (ADR 4) and
+ * confined to src/redis. Each port is one socket, so blocking reads and subscriptions need their own port.
  */
 
 export type RedisArgument = string | number | Buffer;
 export type RedisCommand = readonly [name: string, ...args: RedisArgument[]];
 
-/** A Lua script. Its text documents KEYS, ARGV and what it returns; run by digest, sent whole once per server. */
+/**
+ * A Lua script. Its source documents its KEYS, ARGV and reply. It is run by its SHA-1 digest, and the source is sent
+ * once per server.
+ */
 export interface Script {
   readonly name: string;
   readonly lua: string;
 }
 
 /**
- * `ready`: usable (first time or again). `lost`: the socket went away. `retrying`: the next try comes in `delayMs`,
- * or the next look at a server that is loading.
- * `gaveUp`: no further try comes by itself, as the options say; the next command begins anew.
+ * Events of a connection:
+ *
+ * - `ready`: the connection is usable, for the first time or after a reconnect.
+ * - `lost`: the socket was closed.
+ * - `retrying`: the next attempt, or the next check of a server that is loading, follows in `delayMs`.
+ * - `gaveUp`: the options allow no further retries. The next command starts a new series of attempts.
  */
 export interface RedisEvents {
   ready: () => void;
@@ -25,52 +31,70 @@ export interface RedisEvents {
 }
 
 /**
- * Replies are as RESP2 gives them, whatever the case of the command's name: HGETALL is a flat list, nil is null. A refusal
- * of Redis rejects with RedisReplyError, a lost connection with BrokerConnectionError. Commands issued while the connection
- * is down wait for it; those without a reply when it was lost are sent again (see RedisOptions.resend), so they must be
- * idempotent.
+ * A connection for regular commands. Replies are raw RESP2 values, regardless of the case of the command name: HGETALL
+ * returns a flat array, and nil is null. An error reply rejects with RedisReplyError, and a lost connection with
+ * BrokerConnectionError.
+ *
+ * Commands issued while disconnected are queued. Commands that were awaiting a reply when the connection was lost are
+ * resent (see RedisOptions.resend), so they must be idempotent.
  */
 export interface RedisPort {
-  /** The URL as Celery logs it, redis://host:port/db; a password is `**`. */
+  /** The URL as Celery logs it (redis://host:port/db), with any password replaced by `**`. */
   readonly displayUrl: string;
   readonly isReady: boolean;
   /**
-   * What stands before the keys that have no `global_keyprefix` elsewhere, those of jobs and redbeat: on a cluster that prefix,
-   * else ''. Null while that is not known: see {@link clusterPrefixOf}.
+   * The prefix for keys that normally have no `global_keyprefix`, namely those of jobs and RedBeat. It is the
+   * `global_keyprefix` on Redis Cluster, and '' otherwise. Null until the server type is known; see {@link
+   * clusterPrefixOf}.
    */
   readonly clusterPrefix?: string | null | undefined;
 
-  /** Settles when the connection is usable; rejects with BrokerConnectionError when it gave up or was refused for good. */
+  /**
+   * Resolves when the connection is usable. Rejects with BrokerConnectionError if the retries are exhausted or the
+   * error is permanent.
+   */
   connect(): Promise<void>;
   command(...command: RedisCommand): Promise<unknown>;
-  /** As `command`, bulk strings of the reply as Buffers: for bytes that need not be UTF-8. */
+  /** Like `command`, but returns bulk strings as Buffers, for data that may not be valid UTF-8. */
   commandBuffers(...command: RedisCommand): Promise<unknown>;
   run(script: Script, keys: readonly string[], args: readonly RedisArgument[]): Promise<unknown>;
   runBuffers(script: Script, keys: readonly string[], args: readonly RedisArgument[]): Promise<unknown>;
-  /** Sends all in one write; the reply of each, or its Error, in order. Rejects only when the connection is lost. */
+  /**
+   * Sends all commands in one write. Resolves to the reply or the Error of each command, in order. Rejects only if the
+   * connection is lost.
+   */
   pipeline(commands: readonly RedisCommand[]): Promise<unknown[]>;
-  /** MULTI ... EXEC in one write; rejects when any command was refused. */
+  /** Sends the commands in a MULTI/EXEC block, in one write. Rejects if any command fails. */
   transaction(commands: readonly RedisCommand[]): Promise<unknown[]>;
 
   on<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void;
   off<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void;
 
-  /** Waits for what was sent (5 s at most; so rather destroy() a blocking read), then closes. Idempotent. */
+  /**
+   * Waits up to 5 s for pending replies, then closes the connection. Idempotent. Use `destroy()` to interrupt a
+   * blocking read.
+   */
   close(): Promise<void>;
-  /** Drops the socket at once; whatever waits is rejected. */
+  /** Closes the socket immediately and rejects all pending commands. */
   destroy(): void;
 }
 
-/** Connects only if the prefix has a hash tag and no server has answered yet. */
+/**
+ * Returns the port's `clusterPrefix`. Connects first only if the key prefix has a hash tag and the server type is not
+ * yet known.
+ */
 export async function clusterPrefixOf(redis: RedisPort): Promise<string> {
   if (redis.clusterPrefix === null) await redis.connect();
   return redis.clusterPrefix ?? '';
 }
 
-/** Called with the bytes published; `pattern` is null for a plain subscription. */
+/**
+ * Called with the raw payload of each published message. `pattern` is null unless the message matched a pattern
+ * subscription.
+ */
 export type MessageListener = (channel: string, payload: Buffer, pattern: string | null) => void;
 
-/** A connection in subscriber mode. Subscriptions are made again after a reconnect, before `ready` is emitted. */
+/** A connection in subscriber mode. After a reconnect, its subscriptions are restored before `ready` is emitted. */
 export interface SubscriberPort {
   readonly isReady: boolean;
   connect(): Promise<void>;

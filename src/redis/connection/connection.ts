@@ -1,7 +1,9 @@
 /**
- * A connection to Redis as celeriac uses it: RedisPort over ioredis. Each call makes one ioredis command and one promise
- * handler, nothing else; what a connection's life needs is in link.ts. Replies are as RESP2 gives them: HGETALL is a flat
- * list, a nil is null, integers are numbers, whatever the case of the command's name.
+ * Implements RedisPort on top of ioredis. To keep the overhead low, each call creates only one ioredis command and one
+ * promise handler. The connection lifecycle is handled in link.ts.
+ *
+ * Replies are raw RESP2 values, regardless of the case of the command name: HGETALL returns a flat array, nil is null,
+ * and integers are numbers.
  */
 
 import { createHash } from 'node:crypto';
@@ -13,7 +15,7 @@ import { type RedisOptions } from '../base/options.ts';
 import { type RedisArgument, type RedisCommand, type RedisEvents, type RedisPort, type Script } from '../base/port.ts';
 import { type RedisTarget } from '../address/url.ts';
 
-/** Opens nothing yet: connect() or the first command does. */
+/** Creates a lazy connection. The socket is opened by `connect()` or by the first command. */
 export function openRedis(target: RedisTarget, options: RedisOptions = {}): RedisPort {
   return new RedisConnection(target, options);
 }
@@ -23,10 +25,10 @@ type Reply = 'text' | 'bytes';
 const TEXT = { replyEncoding: 'utf8' } as const;
 const BYTES = { replyEncoding: null } as const;
 
-/** ioredis' words for a MULTI whose replies came only in part. */
+/** The error message of ioredis for a MULTI block that received only some of its replies. */
 const ABORTED = 'Command aborted due to connection close';
 
-/** Often enough for a failover to settle. */
+/** Maximum number of attempts per transaction, which is enough to get through a failover. */
 const TRANSACTION_TRIES = 4;
 
 const digests = new WeakMap<Script, string>();
@@ -42,7 +44,10 @@ function digestOf(script: Script): string {
 
 const guardedScripts = new WeakMap<Script, Script>();
 
-/** The script for calls that have `Slot.absentKey` as their last key. Its lines keep their numbers. */
+/**
+ * Returns a variant of the script for Redis Cluster calls, which pass the hash slot's `absentKey` as an extra last key.
+ * The variant removes that key again. The added code is on the first line, so line numbers in errors do not change.
+ */
 function guarded(script: Script): Script {
   const known = guardedScripts.get(script) ?? { name: script.name, lua: `table.remove(KEYS);${script.lua}` };
   guardedScripts.set(script, known);
@@ -57,8 +62,9 @@ class RedisConnection implements RedisPort {
   readonly #link: RedisLink;
   readonly #resend: boolean;
   /**
-   * SCRIPT LOADs under way, by digest, so that many calls at once load a script once. Calls made meanwhile wait for its answer:
-   * those made before, which found the script missing, have been sent again by then, and all keep their order.
+   * Pending SCRIPT LOAD commands by digest, so that concurrent calls load a script only once. New calls wait for the
+   * pending load. By the time it completes, the earlier calls that got NOSCRIPT have been resent, so the order of calls
+   * is preserved.
    */
   readonly #loading = new Map<string, Promise<unknown>>();
   readonly #reject: (error: unknown) => never;
@@ -147,7 +153,8 @@ class RedisConnection implements RedisPort {
   }
 
   #send(name: string, args: readonly RedisArgument[], reply: Reply): Promise<unknown> {
-    // Upper case, because ioredis reshapes the replies of commands it knows by their lower-case names.
+    // Use uppercase to get raw replies. ioredis transforms the replies of commands that it recognizes by their
+    // lowercase name.
     return this.#dispatch(new Command(name.toUpperCase(), args as RedisArgument[], reply === 'text' ? TEXT : BYTES));
   }
 
@@ -166,7 +173,8 @@ class RedisConnection implements RedisPort {
     const { slot } = this.#link;
     if (slot === null || slot.isCluster === false) return this.#call(script, keys, args, reply);
     return this.#call(guarded(script), [...keys, slot.absentKey], args, reply).catch((error: unknown) => {
-      // It was sent before the server was known to be no cluster, and the user has no right to the added key.
+      // The call was sent before the server turned out not to be a cluster, and the user has no permission for the
+      // extra key. Retry without that key.
       const { cause } = error as Error;
       if (slot.isCluster === false && isReplyError(cause) && cause.message.startsWith('NOPERM'))
         return this.#call(script, keys, args, reply);
@@ -180,7 +188,7 @@ class RedisConnection implements RedisPort {
     const loading = this.#loading.size > 0 ? this.#loading.get(digest) : undefined;
     if (loading) return this.#loadAndEvaluate(script, call, reply, loading);
     const command = new Command('EVALSHA', [], reply === 'text' ? TEXT : BYTES);
-    // Not given to the constructor, which would flatten them: that takes longer than all the rest of it.
+    // Assign the arguments directly. The constructor would flatten them, which takes longer than the rest of this call.
     command.args = call;
     command.stringifyArguments();
     return this.#dispatch(command).catch((error: unknown) => {
@@ -189,7 +197,10 @@ class RedisConnection implements RedisPort {
     });
   }
 
-  /** @param isTheirTurn - given by a call that found the script being loaded. */
+  /**
+   * Loads a script and runs it. @param pendingLoad - a load that is already in progress, to wait for instead of
+   * starting another
+   */
   async #loadAndEvaluate(
     script: Script,
     call: readonly RedisArgument[],
@@ -199,10 +210,11 @@ class RedisConnection implements RedisPort {
     try {
       if (isTheirTurn === undefined) this.#load(script);
       else await isTheirTurn;
-      // It does not wait for the answer to the load, which is sent before it: a way over a slow line less.
+      // Send EVALSHA right after SCRIPT LOAD without waiting for its reply, which saves a round trip.
       return await this.#send('EVALSHA', call, reply).catch((error: unknown) => {
         if (!isNoScript(error)) throw error;
-        // Forgotten again, or a failover led to a server that does not know it either. A call with the text can't miss it.
+        // The script cache was flushed again, or a failover led to a server without the script. EVAL includes the
+        // source, so it cannot fail with NOSCRIPT.
         return this.#send('EVAL', [script.lua, ...call.slice(1)], reply);
       });
     } catch (error) {
@@ -213,7 +225,7 @@ class RedisConnection implements RedisPort {
   #load(script: Script): void {
     const digest = digestOf(script);
     if (this.#loading.has(digest)) return;
-    // Where that is refused, the call finds it missing and brings the text itself.
+    // Ignore an error reply to SCRIPT LOAD. The call then gets NOSCRIPT and falls back to EVAL.
     const isLoaded = this.#send('SCRIPT', ['LOAD', script.lua], 'text').catch((error: unknown) => {
       if (!isReplyError(error)) throw error;
     });
@@ -224,7 +236,8 @@ class RedisConnection implements RedisPort {
 
   async #transact(commands: readonly RedisCommand[]): Promise<unknown[]> {
     const exec = new Command('exec', [], TEXT);
-    // Lower case and numbered, because ioredis finds half-answered transactions by these after a loss.
+    // Use lowercase `multi` and `exec`, and set `pipelineIndex`. ioredis relies on both to detect partially completed
+    // transactions after a disconnect.
     const frame = [
       new Command('multi', [], TEXT),
       ...commands.map(([name, ...args]) => new Command(name.toUpperCase(), args, TEXT)),
@@ -238,14 +251,18 @@ class RedisConnection implements RedisPort {
       }),
     );
     const outcomes = await Promise.allSettled(replies);
-    // A command refused before EXEC tells more than EXEC's own "discarded because of previous errors".
+    // Throw the first error. The error of a queued command is more specific than EXEC's "discarded because of previous
+    // errors".
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
     const results = (outcomes.at(-1) as PromiseFulfilledResult<unknown[]>).value;
     for (const result of results) if (isReplyError(result)) throw result;
     return results;
   }
 
-  /** All that `write` sends goes out in one write, where a socket is there; else it waits in order. */
+  /**
+   * Corks the socket, so that all commands sent by `write` go out in a single write. While disconnected, they are
+   * queued in order.
+   */
   #together<T>(write: () => T): T {
     const stream = this.#link.isReady ? this.#link.client.stream : null;
     stream?.cork();

@@ -1,13 +1,13 @@
 /**
- * The life of one connection, whatever is spoken on it: tries and pauses, failover, loss, giving up, closing.
- * Counterpart: kombu's Connection.ensure_connection, 5.6.2.
+ * Manages the lifecycle of one connection, for both commands and subscriptions: retries and backoff, failover,
+ * disconnects, giving up and closing. Counterpart: kombu's Connection.ensure_connection, 5.6.2.
  *
- * States, changed only in #enter:
- *   dormant     nothing was opened yet, or it gave up: the next connect() or command begins anew
- *   connecting  a try is under way or its pause runs; commands wait in ioredis' offline queue
+ * The state is changed only in #enter:
+ *   dormant     not opened yet, or gave up; the next connect() or command starts connecting
+ *   connecting  an attempt or a backoff delay is in progress; commands wait in ioredis' offline queue
  *   ready       usable
- *   closed      close() or destroy(): for ever
- * dormant -> connecting -> ready -> connecting ...; connecting -> dormant when it gives up; any -> closed.
+ *   closed      close() or destroy() was called; this state is final
+ * Transitions: dormant -> connecting -> ready -> connecting ...; connecting -> dormant on giving up; any -> closed.
  */
 
 import { EventEmitter } from 'node:events';
@@ -34,73 +34,89 @@ import { setTimeout } from '../../util/async/timers.ts';
 
 type State = 'dormant' | 'connecting' | 'ready' | 'closed';
 
-/** A connection that lived this long was sound: pauses start small again. Else a server that drops us at once is hammered. */
+/**
+ * The backoff is reset only after a connection has lasted this long. Otherwise, a server that drops every connection
+ * immediately would be flooded with reconnects.
+ */
 const SOUND_AFTER_MS = 2_000;
 
-/** Then it is asked on another one: what forgot the old connection may have forgotten the new one, too. */
+/**
+ * Timeout for a probe. After it, a new probe is started, because the firewall or proxy that dropped the original
+ * connection may have dropped the probe's connection too.
+ */
 const PROBE_PATIENCE_MS = 20_000;
 
-/** How long close() waits for outstanding replies. */
+/** Maximum time that `close()` waits for pending replies. */
 const CLOSE_PATIENCE_MS = 5_000;
 
 /**
- * Servers and proxies end the connection when a command is larger than they allow (client-query-buffer-limit and
- * proto-max-bulk-len are a megabyte or more). Sent again and again, it would hold up all behind it for ever.
+ * Minimum size at which a command is suspected of causing disconnects. Servers and proxies close the connection if a
+ * command exceeds their limit (client-query-buffer-limit and proto-max-bulk-len are at least 1 MB). Resending such a
+ * command forever would block all commands behind it.
  */
 const LARGE_BYTES = 512 * 1024;
-/** No more than a client tries by default, so that it hears the reason. */
+/**
+ * Number of disconnects after which a large command is rejected. It does not exceed a client's default number of
+ * attempts, so the caller gets the real reason before it gives up.
+ */
 const MOST_LOSSES = 4;
 const SHORTEST_PROBATION_MS = 500;
 const LONGEST_PROBATION_MS = 5_000;
 
-/** All that this process has and may use again. */
+/** All links in this process that have not been closed. */
 const links = new Set<RedisLink>();
 
 export class RedisLink {
   readonly displayUrl: string;
   readonly client: Redis;
-  /** Null: the keys have no hash tag, so the server must not be a cluster. */
+  /**
+   * The Redis Cluster hash slot of the keys. Null if the keys have no hash tag, in which case the server must not be a
+   * cluster.
+   */
   readonly slot: Slot | null;
   readonly #servers: readonly RedisServer[];
   readonly #options: CompleteOptions;
   readonly #emitter = new EventEmitter();
   readonly #watchdog: Watchdog;
-  /** What to do on a usable socket before `ready` is told; for subscriptions. */
+  /** Runs on each new socket before `ready` is emitted. Used to restore subscriptions. */
   readonly #prepare: (() => Promise<unknown>) | null;
 
   #state: State = 'dormant';
   #serverIndex = 0;
-  /** Failed tries since the connection was last sound. */
+  /** Number of failed attempts since the connection was last stable. */
   #attempt = 0;
-  /** Since when the server is there and serves nobody. */
+  /** Time since which the server has been reachable but busy or loading. */
   #busySince: number | null = null;
   #wasEverReady = false;
   #readySince = 0;
   #lastError: Error | null = null;
   #gaveUpWith: BrokerConnectionError | null = null;
-  /** The outcome of the present round of tries. */
+  /** Settles when the current series of connection attempts succeeds or fails. */
   #outcome: Deferred<void> | null = null;
   readonly #ended: Deferred<void> = deferred();
   #closing = false;
-  /** Replies and subscriptions that somebody waits for; counted only where the connection does not hold the process. */
+  /**
+   * Number of pending replies and active subscriptions. Counted only if an idle connection must not keep the process
+   * alive.
+   */
   #awaited = 0;
   #isLetGo = false;
   /**
-   * The large command that was to be answered next when the connection was lost, how often in a row, and how long the last
-   * connection lived. Before it is sent for the last time, a connection has to live for longer without it: else the network is
-   * at fault.
+   * The large command that was next in line for a reply when the connection was lost, the number of consecutive
+   * disconnects, and the lifetime of the last connection. Before the final resend, a new connection must survive longer
+   * than that without the command. If it does not, the network is at fault and the command is cleared of suspicion.
    */
   #suspect: { readonly command: unknown; readonly losses: number; readonly livedMs: number } | null = null;
   #isOnProbation = false;
-  /** The connection ends because of what was sent on it. */
+  /** True if the current disconnect was caused by a command, not by the server or the network. */
   #isCommandAtFault = false;
-  /** Of the present socket, where credentials change. */
+  /** The credentials of the current socket. Null unless rotating credentials are configured. */
   #login: Login | null = null;
   #stopRenewingLogin: (() => void) | undefined;
 
   constructor(target: RedisTarget, options: RedisOptions, prepare: (() => Promise<unknown>) | null = null) {
     this.#options = withDefaults(options);
-    // Each command that waits for the connection listens for itself, and there may be thousands.
+    // Each command that waits for the connection adds its own listener, and there may be thousands.
     this.#emitter.setMaxListeners(0);
     this.#prepare = prepare;
     this.displayUrl = target.displayUrl;
@@ -152,7 +168,7 @@ export class RedisLink {
     this.#emitter.on(event, listener);
   }
 
-  /** Tells `ready` once more, for whoever then looks after what it has missed. */
+  /** Emits `ready` again, so that listeners can catch up on anything that they missed. */
   tellReady(): void {
     if (this.isReady) this.#emit('ready');
   }
@@ -161,7 +177,7 @@ export class RedisLink {
     this.#emitter.off(event, listener);
   }
 
-  /** Settles with the present round of tries, and begins one where none is under way. */
+  /** Starts connecting if necessary, and settles when the current series of attempts succeeds or fails. */
   connect(): Promise<void> {
     if (this.#state === 'closed' || this.#closing) return Promise.reject(this.closedError());
     if (this.#state === 'ready') return Promise.resolve();
@@ -169,14 +185,14 @@ export class RedisLink {
     return (this.#outcome as Deferred<void>).promise;
   }
 
-  /** Starts a round of tries; a command on a dormant link does so too. */
+  /** Starts a new series of connection attempts. Also called when a command is sent on a dormant link. */
   begin(): void {
     this.#enter('connecting');
     this.#attempt = 0;
     this.#busySince = null;
     this.#gaveUpWith = null;
     this.#lastError = null;
-    // The failure of each try arrives through nextTry.
+    // Ignore the rejection, because each failed attempt is handled by the retry strategy.
     this.client.connect().catch(() => undefined);
   }
 
@@ -184,7 +200,9 @@ export class RedisLink {
     return this.#options.holdsProcess;
   }
 
-  /** Something is awaited that comes over this connection; until {@link release}. */
+  /**
+   * Keeps the process alive while a reply or a pub/sub message is awaited. Each call must be paired with {@link unref}.
+   */
   hold(): void {
     this.#awaited += 1;
     if (this.#awaited === 1) (this.client.stream as Socket | undefined)?.ref();
@@ -199,13 +217,16 @@ export class RedisLink {
     if (!this.holdsProcess && this.#awaited === 0) (this.client.stream as Socket | undefined)?.unref();
   }
 
-  /** What a command rejects with when the connection, not Redis, failed it. */
+  /** Returns the error for a command that failed because of the connection, as opposed to an error reply from Redis. */
   connectionError(): BrokerConnectionError {
     if (this.#state === 'closed' || this.#closing) return this.closedError();
     return this.#gaveUpWith ?? this.#failure(`the connection to ${this.displayUrl} was lost before the reply came`);
   }
 
-  /** Whether a command did not run because this server does not serve it now, and a new connection finds the one that does. */
+  /**
+   * Returns true if a command was rejected because this server cannot serve it now, and reconnecting will find the
+   * right server.
+   */
   isStale(error: Error): boolean {
     return isStaleServer(error) || this.slot?.isRedirect(error) === true;
   }
@@ -219,7 +240,7 @@ export class RedisLink {
     if (!this.#closing) {
       this.#closing = true;
       if (this.#state === 'ready') {
-        // Replies come in order, so the answer to this PING comes after those of all commands sent before.
+        // Replies arrive in order, so the reply to this PING means that all earlier commands have completed.
         const patience = setTimeout(() => this.destroy(), CLOSE_PATIENCE_MS);
         await this.client.ping().catch(() => undefined);
         clearTimeout(patience);
@@ -237,12 +258,13 @@ export class RedisLink {
     const { status } = this.client;
     this.client.disconnect();
     if (status === 'reconnecting') {
-      // ioredis forgets its queue when told to stop during a pause; a last try that fails at once makes it end properly.
+      // If ioredis is disconnected during a retry delay, it never rejects its queued commands. One more attempt, which
+      // fails immediately, makes it shut down properly.
       this.client.connect().catch(() => undefined);
     } else if (wasDormant) {
       this.#ended.resolve();
     } else {
-      // May be absent while the first try still dials.
+      // The stream is undefined while the first attempt is still opening its socket.
       (this.client.stream as Socket | undefined)?.destroy();
     }
   }
@@ -260,14 +282,20 @@ export class RedisLink {
     return this.client.status === 'ready' || this.client.status === 'connect';
   }
 
-  /** The handshake is held to the time for connecting; afterwards a blocking read may be silent as long as it asked for. */
+  /**
+   * Returns the current reply timeout. The handshake uses the connect timeout. After that, the maximum blocking time is
+   * added to the reply timeout.
+   */
   #replyLimitMs(): number | null {
     const { connectTimeoutMs, replyTimeoutMs, longestBlockMs } = this.#options;
     if (this.client.status === 'connect') return connectTimeoutMs;
     return replyTimeoutMs === null || longestBlockMs === Infinity ? null : replyTimeoutMs + longestBlockMs;
   }
 
-  /** Not during the handshake, which has less time; nor where the user wants no limit at all. */
+  /**
+   * Returns how long the server may be silent before it is probed. Returns null (no probe) during the handshake, which
+   * has a shorter timeout, and if the reply timeout is disabled.
+   */
   #probeAfterMs(isDoubted: boolean): number | null {
     const { replyTimeoutMs, longestBlockMs, probeAfterMs } = this.#options;
     if (this.client.status !== 'ready' || replyTimeoutMs === null || longestBlockMs === Infinity) return null;
@@ -297,7 +325,7 @@ export class RedisLink {
     this.#stopRenewingLogin?.();
     if (state === 'connecting') {
       this.#outcome = deferred();
-      // Nobody need wait for it; whoever does gets its own rejection.
+      // Prevent an unhandled rejection if no caller awaits this promise. Callers that do await it still get the error.
       this.#outcome.promise.catch(() => undefined);
     } else if (state === 'ready') {
       this.#outcome?.resolve();
@@ -313,7 +341,10 @@ export class RedisLink {
     return socket;
   }
 
-  /** ioredis asks when the socket is gone: the moment of loss, and where failover and giving up are decided. */
+  /**
+   * The retry strategy, which ioredis calls whenever the socket closes. Handles disconnects and failover. Returns the
+   * delay before the next attempt, or null to give up.
+   */
   #nextTry(): number | null {
     if (!this.#options.resend) this.#rejectUnanswered();
     if (this.#closing || this.#state === 'closed') return null;
@@ -324,14 +355,14 @@ export class RedisLink {
       this.#isCommandAtFault = false;
       this.#enter('connecting');
       this.#emit('lost', error && (isReplyError(error) ? this.#asConnectionError(error) : error));
-      // Nobody waits for it, and the pauses between tries would hold the process.
+      // Do not reconnect an idle, unreferenced connection, because the retry timers would keep the process alive.
       this.#isLetGo = !this.holdsProcess && this.#awaited === 0;
       if (this.#isLetGo) return null;
     }
     if (this.#isOnProbation) this.#suspect = null;
     this.#isOnProbation = false;
     if ((isBusy(error) || error instanceof SlotNotServedError) && !this.#isBusyForTooLong()) {
-      // Another seed may be in the part of the cluster that works.
+      // Try the next seed URL, which may be in a healthy part of the cluster.
       if (error instanceof SlotNotServedError) this.#failOver();
       this.#lastError = null;
       this.#emit('retrying', LOOK_AGAIN_MS, this.#attempt, error && this.#asConnectionError(error));
@@ -342,7 +373,7 @@ export class RedisLink {
     const explanation = explain(error);
     const { maxRetries, retryOnConnect, retryOnLoss, retryRefusals } = this.#options;
     const isRefused = explanation.final && !(retryRefusals && explanation.ofServer === true);
-    // Of several servers each gets its turn before a refusal is final.
+    // With several servers, try each of them once before treating an error as permanent.
     const isHopeless = this.#wasEverReady
       ? !retryOnLoss && this.slot?.isRedirect(error) !== true
       : (isRefused || !retryOnConnect) && this.#attempt >= this.#servers.length;
@@ -351,7 +382,7 @@ export class RedisLink {
       return null;
     }
     this.#failOver();
-    // Celery pauses once per round of all the servers, and goes on to the next of them at once.
+    // As in Celery, fail over to the next server immediately, and back off only after all servers have been tried.
     const round = Math.ceil(this.#attempt / this.#servers.length);
     const isRoundDone = this.#attempt % this.#servers.length === 0;
     const delayMs = isRoundDone ? backoffMs(this.#options.backoff, round) : 0;
@@ -362,8 +393,9 @@ export class RedisLink {
   }
 
   /**
-   * A connection with listeners logs an outage. Nobody would log that Redis refuses only new connections (a new password,
-   * maxclients), or the only connection of a pool's child.
+   * Reports a connection failure that would otherwise not be logged. Outages are normally logged by a connection that
+   * has `retrying` listeners. That does not cover a server that rejects only new connections (changed password,
+   * maxclients), or the only connection of a pool child.
    */
   #reportIfUnheard(reason: string, isRefusal: boolean): void {
     const isHeard = (link: RedisLink): boolean => link.#emitter.listenerCount('retrying') > 0;
@@ -381,7 +413,7 @@ export class RedisLink {
   #failOver(): void {
     if (this.#servers.length === 1) return;
     this.#serverIndex = (this.#serverIndex + 1) % this.#servers.length;
-    // ioredis reads these anew for each connection.
+    // ioredis rereads these options for each new connection.
     const { username, password } = this.#server;
     Object.assign(this.client.options, { username, password });
   }
@@ -455,10 +487,11 @@ export class RedisLink {
 
   #onError(error: Error & { command?: { name?: string } }): void {
     const wasSelect = isReplyError(error) && error.command?.name === 'select';
-    // Of several errors the first tells, but NOAUTH may be no more than the echo of an AUTH that was refused.
+    // Keep the first error, which is usually the cause. The exception is NOAUTH, which may only be a consequence of a
+    // rejected AUTH.
     const isEcho = isReplyError(this.#lastError) && replyWord(this.#lastError) === 'NOAUTH';
     if (this.#lastError === null || isEcho) this.#lastError = withoutArguments(error);
-    // ioredis would go on in database 0 when SELECT was refused.
+    // Reconnect if SELECT was rejected, because ioredis would otherwise continue in database 0.
     if (wasSelect) this.client.disconnect(true);
   }
 
@@ -468,7 +501,8 @@ export class RedisLink {
       try {
         await this.#prepare();
       } catch (error) {
-        // Refused (an ACL, say) or lost meanwhile: the retry that follows tells which.
+        // The setup was rejected (by an ACL, for example) or the connection was lost. The retry that follows reports
+        // the cause.
         if (isReplyError(error)) this.#lastError = withoutArguments(error);
         this.client.disconnect(true);
         return;
@@ -488,13 +522,13 @@ export class RedisLink {
     this.#emit('ready');
   }
 
-  /** A subscriber may send no AUTH, so it connects anew. */
+  /** Reauthenticates with new credentials. A subscriber connection cannot send AUTH, so it reconnects instead. */
   async #logIn(args: readonly string[]): Promise<void> {
     if (this.#prepare === null) await this.client.call('AUTH', ...args);
     else this.client.disconnect(true);
   }
 
-  /** ioredis stopped: because we closed, or because nextTry gave up. */
+  /** Called when ioredis stops reconnecting, because the link was closed or the retry strategy gave up. */
   #onEnd(): void {
     if (this.#closing || this.#state === 'closed') {
       this.#stopWatching();
@@ -524,7 +558,7 @@ export class RedisLink {
   }
 
   #emit<E extends keyof RedisEvents>(event: E, ...args: Parameters<RedisEvents[E]>): void {
-    // Later, because this may run in the middle of ioredis' own state change.
+    // Defer the event, because this method may be called in the middle of an ioredis state change.
     process.nextTick(() => this.#emitter.emit(event, ...args));
   }
 }
@@ -533,12 +567,17 @@ function bytesOf(args: readonly unknown[]): number {
   return args.reduce<number>((sum, arg) => sum + (Buffer.isBuffer(arg) ? arg.length : String(arg).length), 0);
 }
 
-/** What the system has not taken yet. Node counts it as written, and shows the rest to its own time-outs only. */
+/**
+ * Returns the number of bytes that the operating system has not yet accepted. Node.js counts them as written, and
+ * exposes the remainder only on the internal handle that it uses for socket timeouts.
+ */
 function unsentBytes(socket: Socket): number {
   return (socket as { _handle?: { writeQueueSize?: number } | null })._handle?.writeQueueSize ?? 0;
 }
 
-/** A quarter of the shortest time that is watched, within reason. */
+/**
+ * Returns the watchdog's check interval: a quarter of the shortest monitored timeout, clamped to between 10 ms and 1 s.
+ */
 function lookEveryMs({ connectTimeoutMs, replyTimeoutMs, healthCheckMs, probeAfterMs }: CompleteOptions): number {
   const shortest = Math.min(connectTimeoutMs, replyTimeoutMs ?? Infinity, healthCheckMs ?? Infinity, probeAfterMs);
   return Math.min(Math.max(shortest / 4, 10), 1_000);

@@ -1,6 +1,7 @@
 /**
- * Writes that count as done when replicas have them (WAIT). Redis replicates asynchronously, so a failover loses the last
- * writes otherwise. WAIT blocks its connection, which therefore must not carry leases or acknowledgements.
+ * Makes writes wait until replicas have confirmed them (WAIT). Redis replicates asynchronously, so a failover could
+ * otherwise lose the latest writes. WAIT blocks its connection, so that connection must not be used for leases or
+ * acknowledgments.
  */
 import { RedisReplyError } from '../../errors.ts';
 import { Batcher } from '../../util/async/batcher.ts';
@@ -10,16 +11,20 @@ import { reportTrouble } from '../base/background-errors.ts';
 export interface ReplicaWait {
   readonly replicas: number;
   readonly timeoutMs: number;
-  /** Waits on after the time-out, where a caller that repeated the write would send a task twice. @defaultValue false */
+  /**
+   * If true, keeps waiting after the timeout instead of rejecting. Use this if the caller would retry the write and
+   * send a task twice. @defaultValue false
+   */
   readonly isPatient?: boolean;
 }
 
-/** Of one WAIT: the watchdog takes a connection that is silent for long for dead. */
+/** Maximum duration of a single WAIT, because the watchdog treats a connection that is silent for too long as dead. */
 const LONGEST_WAIT_MS = 1_000;
 
 /**
- * The same connection, on which scripts, pipelines and transactions settle only when replicas have their writes. Those that
- * end in the same turn share one WAIT. After the time-out they reject with NOREPLICAS, though the primary has the write.
+ * Wraps a connection so that scripts, pipelines and transactions resolve only after replicas have confirmed their
+ * writes. Writes that complete in the same event loop iteration share one WAIT. After the timeout they reject with
+ * NOREPLICAS, although the primary has applied the write.
  */
 export function waitingForReplicas(
   redis: RedisPort,
@@ -32,14 +37,17 @@ export function waitingForReplicas(
     maxItems: Infinity,
     maxInFlight: 1,
     run: async (callers) => {
-      // 0 would wait for ever.
+      // Use at least 1 ms, because a timeout of 0 makes WAIT block forever.
       const ms = Math.max(1, Math.min(Math.ceil(timeoutMs), LONGEST_WAIT_MS));
       const count = Number(await redis.command('WAIT', replicas, ms));
       return callers.map(() => count);
     },
   });
 
-  /** False: the connection was lost. WAIT knows only the writes of its own connection, and the server may be another. */
+  /**
+   * Waits for the replicas. Returns false if the connection was lost, so that the write must be repeated: WAIT covers
+   * only writes on its own connection, and the new connection may lead to another server.
+   */
   const isConfirmed = async (): Promise<boolean> => {
     const [lossesAtWrite, writtenAt] = [losses, performance.now()];
     for (;;) {
@@ -71,7 +79,7 @@ export function waitingForReplicas(
     run: (...call) => confirmed(() => redis.run(...call)),
     runBuffers: (...call) => confirmed(() => redis.runBuffers(...call)),
     transaction: (commands) => confirmed(() => redis.transaction(commands)),
-    // Broadcasts and commands for workers are not stored.
+    // Skip the WAIT for broadcasts and remote control commands, because PUBLISH stores nothing.
     pipeline: (commands) =>
       commands.every(([name]) => name === 'PUBLISH')
         ? redis.pipeline(commands)

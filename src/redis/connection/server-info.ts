@@ -1,29 +1,32 @@
-/** What kind of server answers, and whether celeriac can work with it. */
+/** Reads the type and version of a Redis server, and checks whether celeriac supports it. */
 
 import { ConfigError, RedisReplyError } from '../../errors.ts';
 import { isWithheld } from '../base/errors.ts';
 import { type RedisPort } from '../base/port.ts';
 
 export interface ServerInfo {
-  /** redis_version as told, '7.0.15'; null where the user may not ask (ACL) or the server does not tell. */
+  /** The `redis_version`, such as '7.0.15'. Null if the ACL forbids INFO or the server does not report a version. */
   readonly version: string | null;
   readonly mode: 'standalone' | 'sentinel' | 'cluster' | 'unknown';
   readonly clusterEnabled: boolean;
   readonly role: 'master' | 'replica' | 'unknown';
-  /** Of this run of this server alone, by whatever address it is reached; null as for `version`. */
+  /**
+   * The `run_id`, which identifies this server process regardless of the address used to reach it. Null if it is not
+   * available.
+   */
   readonly runId: string | null;
-  /** `maxmemory_policy` of a server that has a limit of memory and throws keys away when it is reached; else null. */
+  /** The `maxmemory_policy` if the server has a memory limit and evicts keys when it is reached, otherwise null. */
   readonly evictionPolicy: string | null;
 }
 
-/** Redis' first version with LMOVE, BLMOVE, GETDEL, ZADD GT, which the broker's scripts need. */
+/** The first Redis version with LMOVE, BLMOVE, GETDEL and ZADD GT, which the broker's scripts need. */
 const OLDEST_VERSION = '6.2';
 
 export async function serverInfo(port: RedisPort): Promise<ServerInfo> {
   return readInfo(await infoText(port));
 }
 
-/** What INFO answers; empty where the user may not ask. */
+/** Returns the output of INFO, or '' if the command is not permitted. */
 export async function infoText(port: RedisPort): Promise<string> {
   try {
     const text = await port.command('INFO');
@@ -34,7 +37,7 @@ export async function infoText(port: RedisPort): Promise<string> {
   }
 }
 
-/** The fields of INFO's text, by name. */
+/** Parses the output of INFO into a map of field names to values. */
 export function infoFields(text: string): ReadonlyMap<string, string> {
   return new Map(
     text.split(/\r?\n/).flatMap((line) => {
@@ -44,10 +47,10 @@ export function infoFields(text: string): ReadonlyMap<string, string> {
   );
 }
 
-/** Reads the text of INFO. */
+/** Extracts the server's properties from the output of INFO. */
 export function readInfo(text: string): ServerInfo {
   const fields = infoFields(text);
-  // Valkey 9 has no other name for it.
+  // Valkey 9 reports the mode only as `server_mode`.
   const mode = fields.get('redis_mode') ?? fields.get('server_mode');
   const role = fields.get('role');
   return {
@@ -65,7 +68,10 @@ function evictionPolicy(fields: ReadonlyMap<string, string>): string | null {
   return policy === 'noeviction' || Number(fields.get('maxmemory') ?? 0) === 0 ? null : policy;
 }
 
-/** What a server that evicts keys would lose, and the cure; undefined where it evicts none. */
+/**
+ * Returns a warning about the data that key eviction can lose, and how to prevent it. Returns undefined if the server
+ * does not evict keys.
+ */
 export function evictionWarning(
   { evictionPolicy: policy }: ServerInfo,
   holds: 'tasks' | 'results' = 'tasks',
@@ -76,8 +82,9 @@ export function evictionWarning(
 }
 
 /**
- * Refuses a server celeriac cannot work with, before anything is written to it.
- * @throws ConfigError that says what to use instead.
+ * Verifies that celeriac supports the server, before anything is written to it.
+ *
+ * @throws ConfigError if the server is unsupported. The message explains what to use instead.
  */
 export async function requireServer(port: RedisPort): Promise<ServerInfo> {
   const info = await serverInfo(port);

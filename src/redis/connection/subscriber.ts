@@ -1,9 +1,10 @@
 /**
- * A connection in subscriber mode: SubscriberPort over ioredis. It keeps the list of what is subscribed and subscribes
- * anew on each new socket before `ready` is told, so nothing published after `ready` is missed.
+ * Implements SubscriberPort on top of ioredis. It tracks its subscriptions and restores them on each new socket before
+ * `ready` is emitted, so no message published after `ready` is missed.
  *
- * Redis 8.8 subscribes nobody while it is out of memory, and only whoever goes on frees some; none does while it runs
- * somebody's script. What was refused so is asked for again until it is had, and then `ready` is told once more.
+ * Redis rejects subscriptions while it runs a slow script, and Redis 8.8 also while it is out of memory. The caller
+ * must not be blocked by this, because memory is only freed if it keeps working. Rejected subscriptions are therefore
+ * retried in the background, and `ready` is emitted again once they succeed.
  */
 
 import { BrokerConnectionError } from '../../errors.ts';
@@ -16,7 +17,7 @@ import { type RedisTarget } from '../address/url.ts';
 
 const ASK_AGAIN_MS = 1000;
 
-/** Opens nothing yet: connect() or the first subscription does. */
+/** Creates a lazy subscriber connection. The socket is opened by `connect()` or by the first subscription. */
 export function openSubscriber(target: RedisTarget, options: RedisOptions = {}): SubscriberPort {
   return new Subscriber(target, options);
 }
@@ -29,7 +30,7 @@ class Subscriber implements SubscriberPort {
   #willAskAgain = false;
 
   constructor(target: RedisTarget, options: RedisOptions) {
-    // Not sent again by ioredis: the new socket is subscribed from our own lists.
+    // Disable resending in ioredis, because this class restores the subscriptions on each new socket itself.
     this.#link = new RedisLink(target, { ...options, resend: false }, () => this.#subscribeAgain());
   }
 
@@ -78,7 +79,9 @@ class Subscriber implements SubscriberPort {
     this.#link.destroy();
   }
 
-  /** Whoever subscribes waits for messages. */
+  /**
+   * Keeps the process alive while there is at least one subscription, because the caller is then waiting for messages.
+   */
   #holdWhileSubscribed(): void {
     if (this.#link.holdsProcess) return;
     const isSubscribed = this.#channels.size + this.#patterns.size > 0;
@@ -88,7 +91,10 @@ class Subscriber implements SubscriberPort {
     else this.#link.release();
   }
 
-  /** False: some of it later. */
+  /**
+   * Resubscribes to all channels and patterns. Returns false if Redis rejected some of them temporarily and a retry is
+   * scheduled.
+   */
   async #subscribeAgain(): Promise<boolean> {
     const { client } = this.#link;
     const isDone = await Promise.all([
@@ -110,19 +116,22 @@ class Subscriber implements SubscriberPort {
     }
   }
 
-  /** Never rejects. */
+  /** Retries the subscriptions that Redis rejected temporarily. Never rejects. */
   async #askAgain(): Promise<void> {
     this.#willAskAgain = false;
-    // The next socket is subscribed anyway.
+    // No retry is needed while disconnected, because the reconnect restores all subscriptions.
     if (this.#link.client.status !== 'ready') return;
     try {
       if (await this.#subscribeAgain()) this.#link.tellReady();
     } catch {
-      // Lost meanwhile, or refused for good: the next socket tells.
+      // The connection was lost or the error is permanent. The next reconnect subscribes again and reports any error.
     }
   }
 
-  /** Done when the server answered; a loss on the way is made good by the next socket. */
+  /**
+   * Adds subscriptions, and resolves when the server has replied. If the connection is lost first, the reconnect
+   * subscribes to them.
+   */
   async #add(list: Set<string>, names: readonly string[], send: () => Promise<unknown>): Promise<void> {
     if (names.length === 0) return;
     for (const name of names) list.add(name);
@@ -150,7 +159,7 @@ class Subscriber implements SubscriberPort {
       await send();
     } catch (error) {
       if (isReplyError(error)) throw replyError(error);
-      // Lost with the connection: the next one is not subscribed.
+      // A lost connection can be ignored, because the next connection does not subscribe to these names.
       if (!(error instanceof Error)) throw new BrokerConnectionError(String(error));
     }
   }

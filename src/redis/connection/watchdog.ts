@@ -1,60 +1,68 @@
 /**
- * Finds connections that are dead and do not know it (a firewall forgot them, a host vanished): costs nothing per command,
- * it only looks now and then whether bytes still come. Counterpart: redis-py's socket_timeout and health_check_interval.
+ * Detects half-open connections, for example after a firewall dropped them or a host disappeared. It adds no cost per
+ * command, because it only checks periodically whether bytes are still arriving. Counterpart: redis-py's socket_timeout
+ * and health_check_interval.
  *
- * A server may be silent for long because it is busy. So after a shorter silence it is asked on a new connection: if it
- * answers there, the old one is dead. The others to that server are looked at then, too: what forgot one has mostly forgotten
- * all, and each would cost its next user as long.
+ * A busy server can also be silent for a long time. After a shorter silence, the watchdog therefore probes the server
+ * on a new connection. If the server replies there, the old connection is dead. The other connections to that server
+ * are then checked too, because they were usually dropped together, and each would otherwise cause the same delay when
+ * next used.
  */
 
 import { BrokerConnectionError } from '../../errors.ts';
 import { sharedInterval } from '../../util/async/shared-interval.ts';
 
-/** What the watchdog sees of a connection. */
+/** The interface through which the watchdog monitors a connection. */
 export interface Watched {
-  /** Bytes received on the present socket; null while there is no usable one. */
+  /** Returns the number of bytes received on the current socket, or null if there is no usable socket. */
   bytesRead(): number | null;
-  /** Commands without a reply. */
+  /** Returns the number of commands that are awaiting a reply. */
   pending(): number;
-  /** The size of these commands. */
+  /** Returns the total size of the commands that are awaiting a reply. */
   pendingBytes(): number;
-  /** Bytes that the system has not taken yet, since it has to send others first. */
+  /** Returns the number of written bytes that the operating system has not yet accepted into its send buffer. */
   unsentBytes(): number;
-  /** Silence with a command waiting after which the connection is dropped; null for ever. */
+  /**
+   * Returns how long the server may be silent with a command pending before the connection is dropped, or null for no
+   * limit.
+   */
   replyLimitMs(): number | null;
-  /** Silence after which the server is asked on a new connection; null: never. Less where there is a doubt. */
+  /**
+   * Returns how long the server may be silent before it is probed on a new connection, or null to never probe. The time
+   * is shorter if another connection to the same server is already silent.
+   */
   probeAfterMs(isDoubted: boolean): number | null;
-  /** Whether the server answers on a new connection. Never rejects. */
+  /** Resolves to true if the server replies on a new connection. Never rejects. */
   probe(): Promise<boolean>;
   ping(): void;
-  /** Ends the socket; the reconnect follows from that. */
+  /** Destroys the socket, which triggers a reconnect. */
   drop(reason: BrokerConnectionError): void;
 }
 
 export interface Watchdog {
-  /** One look; the timer does it. */
+  /** Runs one check. Called by the watchdog's timer. */
   look(nowMs: number): void;
-  /** Another connection to this server is silent. */
+  /** Marks this connection as suspect, because another connection to the same server is silent. */
   doubt(): void;
   stop(): void;
 }
 
-/** So many bytes at most lie in the system's buffers, and nobody sees them leave. */
+/** Upper bound for the data in the operating system's send buffers, whose progress cannot be observed. */
 const MOST_BUFFERED_BYTES = 4_194_304;
-/** A slow line of 400 kbit/s. */
+/** The slowest network throughput that is allowed for: 400 kbit/s. */
 const SLOWEST_BYTES_PER_MS = 50;
 
 export function startWatchdog(watched: Watched, healthCheckMs: number | null, lookEveryMs: number): Watchdog {
   let lastBytes: number | null = null;
   let lastUnsent = 0;
   let lastChange = performance.now();
-  /** Since when a command waits without a byte arriving; null when none does. */
+  /** Time since which a command has been pending without any bytes arriving. Null if no command is pending. */
   let waitingSince: number | null = null;
-  /** The last look found its limit passed. */
+  /** True if the previous check already found the timeout exceeded. */
   let isOverdue = false;
-  /** Until something arrives. */
+  /** True if another connection to the same server is silent. Reset when data arrives on this connection. */
   let isDoubted = false;
-  /** Of this silence: whether the server was asked on a new connection, and answered there. */
+  /** State of the probe on a new connection during the current silence. Null if no probe has been started. */
   let probe: { isUnderWay: boolean; isAnswered: boolean } | null = null;
 
   const ask = (): void => {
@@ -92,11 +100,12 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, lo
     const probeAfterMs = watched.probeAfterMs(isDoubted);
     const waitedMs = nowMs - waitingSince;
     if (waitedMs < Math.min(limitMs ?? Infinity, probeAfterMs ?? Infinity)) return;
-    // What was sent needs its time on a slow line, too.
+    // Subtract the time that the pending commands would need to be sent over a slow network.
     const silentMs = waitedMs - Math.min(watched.pendingBytes(), MOST_BUFFERED_BYTES) / SLOWEST_BYTES_PER_MS;
     const isLimitPassed = limitMs !== null && silentMs >= limitMs;
     if (isLimitPassed || probe?.isAnswered === true) {
-      // Where this process itself stood still, the reply may be here and not be read yet: the next look decides.
+      // If this process was blocked, the reply may have arrived without being read yet. Wait for one more check before
+      // dropping the connection.
       if (!isOverdue) {
         isOverdue = true;
         return;

@@ -1,7 +1,7 @@
 /**
- * The only `new Redis`: ioredis with its own dialling, retrying, key prefixes and reply shapes switched off or replaced,
- * so that what a port does is decided in this folder. RESP2 always: the replies are the same for every server and proxy,
- * and nothing here needs RESP3 (ADR 4).
+ * Creates all ioredis clients. The built-in dialing, retries, key prefixes and reply transformers of ioredis are
+ * disabled or replaced, so that src/redis controls this behavior. RESP2 is always used, because its replies are the
+ * same for every server and proxy, and celeriac needs no RESP3 features (ADR 4).
  */
 
 import { Socket } from 'node:net';
@@ -14,36 +14,52 @@ export interface ClientOptions {
   readonly password: string | null;
   readonly db: number;
   readonly clientName: string | null;
-  /** Opens the socket of the next try; a rejection counts as a failed try. */
+  /** Opens the socket for the next connection attempt. A rejection counts as a failed attempt. */
   dial(signal: AbortSignal): Promise<Socket>;
-  /** The pause before the next try in milliseconds, or null to give up. Called once per lost connection or failed try. */
+  /**
+   * Returns the delay before the next attempt in milliseconds, or null to give up. Called once per disconnect or failed
+   * attempt.
+   */
   nextTry(): number | null;
-  /** What to do with a command that was answered with this error: reconnect and send it again, reconnect, or neither. */
+  /** Decides how to handle an error reply: reconnect and resend the command, only reconnect, or do neither. */
   onReplyError(error: Error): 'reconnect-and-resend' | 'reconnect' | 'none';
-  /** The server was reached, but still loads its data; it is asked again in so many milliseconds, unless this gives an error. */
+  /**
+   * Called when the server is reachable but still loading its data. The server is checked again after the given delay,
+   * unless this returns an error.
+   */
   onLoading(askAgainMs: number): Error | undefined;
-  /** How long a connection that is made has to last before commands are sent on it; milliseconds. */
+  /** Returns how long a new connection must stay open before commands are sent on it, in milliseconds. */
   probationMs(): number;
-  /** Whether the server just reached may be used, by its INFO. */
+  /** Returns true if the server may be used, based on its INFO fields. */
   accepts(info: Readonly<Record<string, string>>): boolean;
 }
 
-/** Between two looks at a server that is there and serves nobody yet. ioredis would wait as long as a loading one thinks it needs. */
+/**
+ * Interval between checks of a server that is reachable but not ready. By default, ioredis would wait for the server's
+ * entire estimated loading time.
+ */
 export const LOOK_AGAIN_MS = 1_000;
 
-/** How long the server may take to close its side. */
+/** Time that the server gets to close its side of the socket before the socket is destroyed. */
 const END_PATIENCE_MS = 2_000;
 
 class Client extends Redis {
-  /** Sentry makes a trace of each command that ioredis reports: one a second for each queue of an idle worker. */
+  /**
+   * Marks each command as already traced. Otherwise, Sentry would create a trace for every command, which is one per
+   * second for each queue of an idle worker.
+   */
   override sendCommand(...[command, stream]: Parameters<Redis['sendCommand']>): unknown {
     command.isTraced = true;
     return super.sendCommand(command, stream);
   }
 
-  /** ioredis rejects all waiting commands when a handshake fails; here they wait for the tries to end. */
+  /**
+   * Keeps commands queued when a handshake fails, until the retries are exhausted. By default, ioredis would reject
+   * them all.
+   */
   override recoverFromFatalError(...[commandError, error, flush]: Parameters<Redis['recoverFromFatalError']>): void {
-    // `flush` is given only for bytes that are no RESP: then the replies of what was sent are lost for good.
+    // ioredis passes `flush` only if it received invalid RESP. The pending replies are then unrecoverable, so use the
+    // default handling.
     if ((flush as unknown) !== undefined) {
       super.recoverFromFatalError(commandError, error, flush);
       return;
@@ -52,7 +68,7 @@ class Client extends Redis {
     this.disconnect(true);
   }
 
-  /** One command of a MULTI must never be sent again alone, outside it. */
+  /** Prevents ioredis from resending a single command of a MULTI block outside its transaction. */
   override handleReconnection(...[error, item]: Parameters<Redis['handleReconnection']>): void {
     if (!('inTransaction' in item.command && item.command.inTransaction)) {
       super.handleReconnection(error, item);
@@ -64,10 +80,13 @@ class Client extends Redis {
 }
 
 export function createClient(options: ClientOptions): Redis {
-  /** ioredis takes a class: it makes one connector per client and asks it for each new socket. */
+  /** A custom ioredis connector. ioredis creates one instance per client, and calls it for each new socket. */
   class Connector extends AbstractConnector {
     #abort: AbortController | null = null;
-    /** Each of many commands that were refused asks for its end. */
+    /**
+     * The socket that is already being closed. Every rejected command calls `disconnect`, but the socket must be ended
+     * only once.
+     */
     #ending: Socket | null = null;
 
     constructor() {
@@ -82,7 +101,8 @@ export function createClient(options: ClientOptions): Redis {
         socket.once('error', (error) => (this.firstError = error));
         this.stream = socket;
       } catch (error) {
-        // A rejection would end the client for good; a dead socket with its error is a failed try like any other.
+        // Throwing here would stop the client permanently. Return a destroyed socket instead, which ioredis treats as a
+        // normal failed attempt.
         this.firstError = asError(error);
         this.stream = new Socket();
         this.stream.destroy();
@@ -129,14 +149,16 @@ export function createClient(options: ClientOptions): Redis {
     },
   });
   client.on('end', () => rejectUnanswered(client));
-  // Only ioredis' own look at a fresh connection goes this way; it keeps to itself that the server is loading.
+  // Intercept `info()`, which only ioredis' ready check calls. ioredis has no other way to report that the server is
+  // loading.
   const info = client.info.bind(client) as (callback: InfoCallback) => Promise<string>;
   client.info = ((callback: InfoCallback) =>
     info((error, text) => {
       const isLoading = typeof text === 'string' && /^loading:1/m.test(text);
       const tooLong = isLoading ? options.onLoading(LOOK_AGAIN_MS) : undefined;
       const proceed = (): void => {
-        // A user who may not ask gets in all the same; of its own ioredis would complain on the program's console.
+        // If INFO is not permitted, continue with an empty reply. Otherwise, ioredis would print a warning to the
+        // application's console.
         if (tooLong) callback(tooLong);
         else if (error && isWithheld(error.message)) callback(null, '');
         else callback(error, text);
@@ -149,9 +171,9 @@ export function createClient(options: ClientOptions): Redis {
 }
 
 /**
- * What had no answer on the last usable connection, ioredis sends again on the next one. When it stops trying on one that was
- * made and never became usable, it forgets these commands: their callers would wait for ever, or until they are sent with
- * somebody else's.
+ * Rejects the commands that ioredis saved for resending after a disconnect. If ioredis gives up on a connection that
+ * never became ready, it does not reject them. Their callers would then wait forever, or until a later command reopens
+ * the connection.
  */
 function rejectUnanswered(client: Redis): void {
   const { prevCommandQueue: queue } = client as { prevCommandQueue?: Redis['commandQueue'] | null };

@@ -1,15 +1,16 @@
 /**
- * What follows when a connection has reached a node of a cluster.
+ * Runs after a connection has reached a Redis Cluster node, and moves subscribers to the same node.
  *
- * No node redirects a subscriber, and it hears everything wherever it is. But PUBLISH counts only the subscribers of its own
- * node, and workers learn from that count whether they are alone. So subscribers follow the other connections of their thread.
+ * The cluster never redirects a subscriber, because messages reach it on any node. However, PUBLISH counts only the
+ * subscribers on its own node, and workers use that count to detect whether they have peers. Subscribers therefore
+ * follow the other connections of their thread.
  */
 import { type Redis } from 'ioredis';
 import { nameOf, type Slot } from './cluster.ts';
 
-/** The node that each client was last connected to. */
+/** The node to which each client was last connected. */
 const nodes = new WeakMap<Redis, string>();
-/** Subscribers that are connected now. */
+/** The currently connected subscribers, each with its hash slot. */
 const subscribers = new Map<Redis, Slot>();
 
 export function arrive(slot: Slot, client: Redis, isSubscriber: boolean): void {
@@ -25,7 +26,7 @@ export function arrive(slot: Slot, client: Redis, isSubscriber: boolean): void {
   client
     .call('CLUSTER', 'SLOTS')
     .then((reply) => slot.learnNodes(reply, { host, port }))
-    // A user who may not ask still has the seeds.
+    // If CLUSTER SLOTS is not permitted, the seed nodes from the URL are still available.
     .catch(() => undefined);
   for (const [subscriber, its] of subscribers) {
     if (its === slot && nodes.get(subscriber) === before) subscriber.disconnect(true);

@@ -1,9 +1,10 @@
 /**
- * Redis Cluster with all keys of an app in one slot, by a hash tag in `global_keyprefix`. A connection goes to the node that
- * owns the slot, as it goes to the master behind Sentinel, and is made anew when that node redirects a command. While no node
- * serves the whole slot (an election, a migration key by key) there is no connection, as in an outage. ASKING is never sent.
+ * Supports Redis Cluster by keeping all keys of an app in one hash slot, through a hash tag in `global_keyprefix`. A
+ * connection goes to the node that owns the hash slot, much like a Sentinel connection goes to the master, and
+ * reconnects when that node redirects a command. While no node serves the whole hash slot (during an election or a
+ * key-by-key migration), the connection is down, as in an outage. ASKING is never sent.
  *
- * A single server with such a prefix answers the same questions, and is the owner.
+ * A standalone server with such a prefix passes the same checks and is treated as the owner.
  */
 import { type Socket } from 'node:net';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
@@ -12,20 +13,29 @@ import { asError, explain, isReplyError, replyWord, withoutScript } from '../bas
 import { hashTagOf, slotOf } from '../base/hash-tag.ts';
 import { type RedisAddress, type RedisTarget } from '../address/url.ts';
 
-/** Opens a socket to a node and sends commands; with the error of each, or null. */
+/**
+ * Opens a socket to a node and sends the commands. Resolves to the socket and to each command's error, or null if it
+ * succeeded.
+ */
 export type Visit = (
   node: RedisAddress,
   commands: readonly (readonly string[])[],
 ) => Promise<{ readonly socket: Socket; readonly replies: readonly (Error | null)[] }>;
 
-/** The cluster answers, and no node serves the slot now. It is worth waiting for. */
+/**
+ * The cluster is reachable, but no node currently serves the hash slot. This is temporary, so the connection keeps
+ * retrying.
+ */
 export class SlotNotServedError extends BrokerConnectionError {}
 
 const REDIRECTS = new Set(['MOVED', 'ASK', 'TRYAGAIN', 'CLUSTERDOWN']);
 
 const slots = new Map<string, Slot>();
 
-/** The same object for all connections of this thread to one target; null if its prefix has no hash tag. */
+/**
+ * Returns the hash slot object that all connections of this thread to the target share, or null if the key prefix has
+ * no hash tag.
+ */
 export function slotFor({ displayUrl, keyPrefix = '' }: RedisTarget): Slot | null {
   if (hashTagOf(keyPrefix) === null) return null;
   const name = `celeriac:slot:${keyPrefix} ${displayUrl}`;
@@ -38,11 +48,12 @@ export class Slot {
   readonly prefix: string;
   readonly number: number;
   /**
-   * A key of the slot that never exists. While the slot migrates, Redis refuses a command with a missing key before it runs.
-   * Without it, a script could stop halfway, at the first key that has moved, is new or was just emptied.
+   * A key in this hash slot that never exists, and is passed to every script. During a slot migration, Redis rejects a
+   * command with a missing key before running it. Without this key, a script could fail halfway, at the first key that
+   * has moved, is new or was just emptied.
    */
   readonly absentKey: string;
-  /** Null until a server has answered. */
+  /** Whether the server is a Redis Cluster. Null until a server has replied. */
   isCluster: boolean | null = null;
   readonly #name: string;
   #owner: RedisAddress | null = null;
@@ -54,19 +65,25 @@ export class Slot {
     this.absentKey = `${prefix}celeriac:absent`;
   }
 
-  /** Where the slot was last served; null on a single server. */
+  /** The node that last served the hash slot, or null on a standalone server. */
   get owner(): RedisAddress | null {
     return this.#owner;
   }
 
-  /** Whether a command did not run because this node does not serve the slot now. Keys of other slots are the caller's fault. */
+  /**
+   * Returns true if a command was rejected because this node does not currently serve the hash slot. A redirect for a
+   * different hash slot does not count, because it means that the caller used a wrong key.
+   */
   isRedirect(error: unknown): boolean {
     if (!isReplyError(error) || !REDIRECTS.has(replyWord(error))) return false;
     const [, slot] = /^(?:MOVED|ASK) (\d+)/u.exec(withoutScript(error.message)) ?? [];
     return slot === undefined || Number(slot) === this.number;
   }
 
-  /** Remembers the nodes in a reply of CLUSTER SLOTS, for when the owner is gone. Threads that start later inherit them. */
+  /**
+   * Stores the nodes from a CLUSTER SLOTS reply as fallbacks in case the owner fails. Threads that start later inherit
+   * the list.
+   */
   learnNodes(reply: unknown, from: RedisAddress): void {
     const ranges = reply as readonly (readonly [first: number, last: number, ...[string | null, number][]])[];
     const nodes = ranges.flatMap(([, , ...servers]) => servers.map(([host, port]) => announced(host, port, from)));
@@ -74,8 +91,10 @@ export class Slot {
   }
 
   /**
-   * A socket to the node that serves the slot. Asks the last owner, the seed and the other known nodes, and follows MOVED.
-   * @throws SlotNotServedError, or the seed's error if no node of a cluster answered.
+   * Opens a socket to the node that serves the hash slot. Tries the last owner, the seed and the other known nodes, and
+   * follows MOVED redirects.
+   *
+   * @throws SlotNotServedError, or the seed's error if no cluster node replied.
    */
   async reachOwner(seed: RedisAddress, visit: Visit, signal: AbortSignal): Promise<Socket> {
     const known = getEnvironmentData(this.#name) as readonly RedisAddress[] | undefined;
@@ -103,19 +122,21 @@ export class Slot {
     const ofOwner = this.#owner && failures.get(nameOf(this.#owner));
     if (reason === undefined && ![...failures.values()].some((error) => this.isRedirect(error)))
       throw failures.get(nameOf(seed)) as Error;
-    // Waiting does not mend a password or a certificate.
+    // Throw permanent errors such as a wrong password or an invalid certificate directly, because waiting does not fix
+    // them.
     if (ofOwner && explain(ofOwner).final && !this.isRedirect(ofOwner)) throw ofOwner;
     reason ??= `its owner ${nameOf(this.#owner as RedisAddress)} fails: ${explain(ofOwner ?? null).message}`;
     throw new SlotNotServedError(`the cluster does not serve slot ${this.number}: ${reason}`);
   }
 
   async #ask(node: RedisAddress, isSeed: boolean, visit: Visit): Promise<Socket> {
-    // Keys of two slots: a cluster refuses them, also behind a proxy whose INFO tells of a single server.
+    // Detect a cluster with a command whose keys are in two hash slots. A cluster rejects it, even behind a proxy whose
+    // INFO reports a standalone server.
     const otherKey = slotOf('celeriac:absent') === this.number ? 'celeriac:absent:2' : 'celeriac:absent';
     const twoSlots = this.isCluster === false ? [] : [['SINTER', this.absentKey, otherKey]];
     const { socket, replies } = await visit(node, [['EXISTS', this.absentKey], ...twoSlots]);
     const [ofSlot = null, ofTwoSlots = null] = replies;
-    // The address of a node that has left may be another server's by now.
+    // The address of a removed node may now belong to an unrelated server that is not part of a cluster.
     const isStranger = !isSeed && ofTwoSlots === null;
     if (isStranger || this.isRedirect(ofSlot)) {
       socket.destroy();
@@ -127,7 +148,9 @@ export class Slot {
   }
 }
 
-/** A node that does not know the name of another means its own. */
+/**
+ * Returns the address that a node has announced. An empty or unknown host (`?`) means the host of the replying node.
+ */
 function announced(host: string | null, port: number, from: RedisAddress): RedisAddress {
   return { host: host === null || host === '' || host === '?' ? from.host : host.replace(/^\[|\]$/gu, ''), port };
 }

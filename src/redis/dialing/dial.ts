@@ -1,6 +1,6 @@
 /**
- * Opens a socket to the server that serves now: the one in the URL, the master that Sentinel names, or the owner of the slot
- * in a cluster. With credentials that change, the socket is logged in already.
+ * Opens a socket to the active server: the server in the URL, the master that Sentinel reports, or the cluster node
+ * that owns the hash slot. With rotating credentials, the returned socket is already authenticated.
  */
 
 import { type Socket } from 'node:net';
@@ -14,7 +14,10 @@ import { type RedisServer } from '../address/url.ts';
 
 export interface Dialled {
   readonly socket: Socket;
-  /** Null: the credentials are those of the URL, and ioredis logs in. */
+  /**
+   * The rotating credentials that were used. Null if the credentials come from the URL, in which case ioredis
+   * authenticates.
+   */
   readonly login: Login | null;
 }
 
@@ -44,7 +47,9 @@ export async function dial(
   return { socket: (await visit(address, [])).socket, login };
 }
 
-/** Whoever closes a connection does not wait for the user's function. */
+/**
+ * Rejects as soon as the signal aborts, so that closing a connection does not wait for the user's credential provider.
+ */
 function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });

@@ -1,19 +1,20 @@
 /**
- * Commands on a new socket before ioredis gets it: the login with credentials that change, which ioredis reads before it asks
- * for a socket, and the questions that tell whether this is the right node of a cluster.
+ * Sends commands on a new socket before it is handed to ioredis. This is needed for AUTH with rotating credentials,
+ * because ioredis reads its credentials before it requests a socket, and for checking that a cluster node owns the hash
+ * slot.
  */
 import { type Socket } from 'node:net';
 import { BrokerConnectionError } from '../../errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
-/** An error reply, as `isReplyError` knows those of ioredis. */
+/** An error reply with the same `name` as those of ioredis, so that `isReplyError` recognizes it. */
 class ReplyError extends Error {
   override readonly name = 'ReplyError';
 }
 
 /**
- * Sends commands whose replies have one line each. Returns the error of each command, or null where it succeeded.
- * Rejects, and destroys the socket, if the replies do not come.
+ * Sends commands that have single-line replies. Resolves to each command's error, or null if it succeeded. If the
+ * replies do not arrive, destroys the socket and rejects.
  */
 export function greet(
   socket: Socket,
@@ -40,7 +41,8 @@ export function greet(
       if (isSettled) return;
       settle();
       socket.destroy();
-      // A server without room says so, and closes.
+      // Prefer the server's error reply, if any. A server that has reached `maxclients` sends one before it closes the
+      // socket.
       reject(replies()[0] ?? error);
     };
     const read = (chunk: Buffer): void => {
@@ -53,7 +55,8 @@ export function greet(
       fail(new BrokerConnectionError('the server closed the connection (if the port speaks TLS, use rediss://)'));
     const abort = (): void => fail(new BrokerConnectionError('connecting was given up'));
     const expire = (): void => fail(new BrokerConnectionError(`no answer within ${timeoutMs / 1000} s`));
-    // If this process itself stood still, the answer may be here and not be read yet.
+    // Defer the timeout until pending I/O is processed. If this process was blocked, the reply may have arrived without
+    // being read yet.
     const timer = setTimeout(() => setImmediate(expire), timeoutMs);
     signal.addEventListener('abort', abort, { once: true });
     socket.on('data', read).on('error', fail).on('close', closed);

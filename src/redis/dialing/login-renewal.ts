@@ -1,4 +1,4 @@
-/** Logs an open connection in again when its credentials have changed, before the old ones expire. */
+/** Reauthenticates an open connection when its credentials change, before the old credentials expire. */
 import { setTimeout } from '../../util/async/timers.ts';
 import { authArguments, currentCredentials, type Credentials, type CredentialSource } from '../address/credentials.ts';
 import { asError, explain } from '../base/errors.ts';
@@ -13,8 +13,10 @@ export interface Login {
 }
 
 /**
- * @param logIn - sends AUTH with these arguments. If Redis refuses them, the connection keeps its old login.
- * @returns what ends the renewals, for when the socket is gone
+ * Starts checking periodically for new credentials.
+ *
+ * @param logIn - sends AUTH with the given arguments. If Redis rejects them, the connection keeps its previous login.
+ * @returns a function that stops the checks. Call it when the socket closes.
  */
 export function renewLogin(
   { source, credentials }: Login,

@@ -1,7 +1,7 @@
 /**
- * Whether a server answers on a new connection while an old one is silent. If it does, something between has forgotten the
- * old one; if not, the server itself is slow, and a new connection would help nobody. The connections of a process to one
- * server share a probe: while a server stands still, it is not to be flooded.
+ * Checks whether a server replies on a new connection while an existing connection is silent. If it does, a firewall or
+ * proxy has dropped the old connection. If it does not, the server itself is slow, and reconnecting would not help. All
+ * connections of a process to one server share a probe, so that a stalled server is not flooded.
  */
 
 import { type Socket } from 'node:net';
@@ -10,7 +10,10 @@ import { setTimeout } from '../../util/async/timers.ts';
 
 const underway = new Map<string, Promise<boolean>>();
 
-/** Never rejects. `name`: the same for all that would ask the same server. */
+/**
+ * Resolves to true if the server replies on a new connection. Never rejects. Concurrent calls with the same `name`
+ * share one probe.
+ */
 export function answersAnew(
   name: string,
   options: Pick<ClientOptions, 'username' | 'password' | 'dial'>,
@@ -43,7 +46,8 @@ async function ask(
   const timer = setTimeout(() => client.disconnect(), patienceMs);
   timer.unref();
   try {
-    // After a standstill the server answers all in turn: whatever had reached it before the first is answered by the second.
+    // Ping twice. A server that recovers from a stall replies to all clients in turn, so by the second reply it has
+    // also replied to every command that arrived before the first ping.
     await client.ping();
     await client.ping();
     return true;

@@ -1,6 +1,6 @@
 /**
- * Asks Sentinels for the master's address. Counterpart: redis-py sentinel.py discover_master, 6.4: the first Sentinel
- * counts that knows the master, holds it for alive and sees enough others.
+ * Discovers the master's address through Sentinel. Uses the first Sentinel that knows the master, considers it alive,
+ * and sees enough other Sentinels. Counterpart: redis-py sentinel.py discover_master, 6.4.
  */
 
 import { type Socket } from 'node:net';
@@ -11,12 +11,14 @@ import { openSocket } from './socket.ts';
 import { type RedisAddress, type SentinelSettings } from '../address/url.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
-/** The index of the Sentinel that last named the master, for each list of Sentinels. */
+/** For each list of Sentinels, the index of the Sentinel that last returned the master's address. */
 const answered = new Map<string, number>();
 
 /**
- * The master's address, asked anew for every connection, first of the Sentinel that last named it.
- * @throws BrokerConnectionError that tells what each Sentinel said.
+ * Returns the master's address. Called for every new connection, and starts with the Sentinel that last returned an
+ * address.
+ *
+ * @throws BrokerConnectionError with the reason why each Sentinel failed.
  */
 export async function discoverMaster(
   settings: SentinelSettings,
@@ -48,7 +50,7 @@ export async function discoverMaster(
   );
 }
 
-/** The address, or why this answer does not count. */
+/** Returns the master's address from a Sentinel's reply, or a string that explains why the reply is not usable. */
 function masterAddress(state: ReadonlyMap<string, string>, settings: SentinelSettings): RedisAddress | string {
   const flags = (state.get('flags') ?? '').split(',');
   const down = flags.find((flag) => flag === 's_down' || flag === 'o_down');

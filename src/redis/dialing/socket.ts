@@ -1,4 +1,4 @@
-/** Opens one socket: TCP, TLS or Unix socket, with a time limit and an abort that leave nothing behind. */
+/** Opens a TCP, TLS or Unix socket. A timeout or an abort destroys the socket and removes its timer and listeners. */
 
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect as connectTls, type ConnectionOptions } from 'node:tls';
@@ -11,13 +11,16 @@ export interface Endpoint {
   readonly address: RedisAddress;
   readonly socketPath: string | null;
   readonly tls: TlsSettings | null;
-  /** The host in the URL of a cluster. Nodes announce addresses, and their certificates may have only this name. */
+  /**
+   * The hostname from the Redis Cluster URL. Nodes announce their own addresses, but their certificates may be valid
+   * only for this name.
+   */
   readonly seedHost?: string | undefined;
 }
 
 /**
- * A socket ready for the first byte (TLS done). Rejects with what the operating system or OpenSSL said, with
- * BrokerConnectionError when `timeoutMs` passed, or with the signal's reason.
+ * Resolves to a connected socket, after the TLS handshake if there is one. Rejects with the error from the operating
+ * system or OpenSSL, with BrokerConnectionError after `timeoutMs`, or with the signal's reason.
  */
 export async function openSocket(endpoint: Endpoint, timeoutMs: number, signal: AbortSignal): Promise<Socket> {
   const { host, port } = endpoint.address;
@@ -62,10 +65,12 @@ export async function openSocket(endpoint: Endpoint, timeoutMs: number, signal: 
         ),
       );
     };
-    // Where this process itself stood still, the server's answer may be here and not be read yet: that comes first.
+    // Defer the timeout until pending I/O is processed. If this process was blocked, the server's response may have
+    // arrived without being read yet.
     const timer = setTimeout(() => setImmediate(expire), timeoutMs);
     signal.addEventListener('abort', abort, { once: true });
-    // Stays for the socket's life: an error between here and the client's own listener must not end the process.
+    // This listener is never removed, so that an error cannot crash the process before the client adds its own
+    // listener.
     socket.on('error', fail);
     socket.once('close', closed);
     socket.once(tls ? 'secureConnect' : 'connect', succeed);

@@ -1,4 +1,4 @@
-/** A lock that is taken with `SET key token NX PX ms`. */
+/** Releases a lock that was acquired with `SET key token NX PX ms`, if it still has the caller's token. */
 import * as reply from './reply.ts';
 import { defineScript } from './script.ts';
 

@@ -1,4 +1,4 @@
-/** Resolves `--- @include "broker/lua/fence.lua"` in a Lua file. Paths start below `src`. */
+/** Resolves directives such as `--- @include "broker/lua/fence.lua"` in Lua files. Paths are relative to `src`. */
 import { readLua } from './lua-files.ts';
 
 const INCLUDE = /^--- @include "(.+)"\r?$/gmu;
@@ -8,7 +8,9 @@ export interface LuaFile {
   readonly text: string;
 }
 
-/** The files that make up a script, each once and after the files it includes. The script's own file is last. */
+/**
+ * Returns the files that make up a script, in dependency order and without duplicates. The script's own file is last.
+ */
 export function withIncludes(file: string, seen = new Set<string>()): LuaFile[] {
   if (seen.has(file)) return [];
   seen.add(file);

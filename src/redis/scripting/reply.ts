@@ -1,6 +1,6 @@
-/** Readers that check the reply of a script and give it a type. Use as `import * as reply`. */
+/** Readers that validate the reply of a Lua script and convert it to a typed value. Import with `import * as reply`. */
 
-/** Throws a TypeError when the reply has another shape. */
+/** Converts a reply to a typed value. Throws a TypeError if the reply has an unexpected shape. */
 export type Reader<T> = (reply: unknown) => T;
 
 type Fields<Shape> = { readonly [Name in keyof Shape]: Reader<Shape[Name]> };
@@ -18,22 +18,22 @@ export const ignored: Reader<void> = () => undefined;
 
 export const integer: Reader<number> = (reply) => (typeof reply === 'number' ? reply : mismatch('an integer', reply));
 
-/** 1 is true; 0 and nil, which is what Redis makes of Lua's `false`, are false. */
+/** Reads a boolean: 1 is true, and 0 and nil are false. Redis converts Lua's `false` to nil. */
 export const flag: Reader<boolean> = (reply) => reply !== null && integer(reply) !== 0;
 
-/** Also decodes a string of a script with `binary: true`. */
+/** Reads a string. Also decodes the Buffers that scripts with `binary: true` return. */
 export const text: Reader<string> = (reply) => {
   if (typeof reply === 'string') return reply;
   return Buffer.isBuffer(reply) ? reply.toString() : mismatch('a string', reply);
 };
 
-/** A number sent as a string, because Redis cuts the fraction off a Lua number. */
+/** Reads a number that the script returned as a string, because Redis truncates Lua numbers to integers. */
 export const decimal: Reader<number> = (reply) => Number(text(reply).replace('inf', 'Infinity'));
 
-/** Needs `binary: true`. */
+/** Reads a Buffer. The script must be defined with `binary: true`. */
 export const bytes: Reader<Buffer> = (reply) => (Buffer.isBuffer(reply) ? reply : mismatch('bytes', reply));
 
-/** Nil, or a missing item at the end of a list, is null. */
+/** Wraps a reader so that it returns null for nil, or for an item that is missing at the end of a list. */
 export function optional<T>(read: Reader<T>): Reader<T | null> {
   return (reply) => (reply === null || reply === undefined ? null : read(reply));
 }
@@ -42,13 +42,16 @@ export function list<T>(read: Reader<T>): Reader<T[]> {
   return (reply) => asList(reply).map((item) => read(item));
 }
 
-/** Names the positions of a list, in the order of `fields`: `{ 3, 'a' }` becomes `{ count: 3, name: 'a' }`. */
+/**
+ * Reads a list as an object, assigning its items in the order of `fields`. For example, `{ 3, 'a' }` becomes `{ count:
+ * 3, name: 'a' }`.
+ */
 export function record<Shape extends object>(fields: Fields<Shape>): Reader<Shape> {
   const readAt = recordReader(fields);
   return (reply) => readAt(asList(reply), 0);
 }
 
-/** A flat list of records: `{ 3, 'a', 4, 'b' }` becomes two. */
+/** Reads a flat list as an array of objects. With two fields, `{ 3, 'a', 4, 'b' }` becomes two objects. */
 export function rows<Shape extends object>(fields: Fields<Shape>): Reader<Shape[]> {
   const readAt = recordReader(fields);
   const width = Object.keys(fields).length;

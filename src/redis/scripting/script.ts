@@ -1,4 +1,7 @@
-/** The typed wrapper of a Lua script: the only code that knows the positions of its KEYS, its ARGV and its reply. */
+/**
+ * Typed wrappers for Lua scripts. A script's wrapper is the only code that depends on the layout of its KEYS, ARGV and
+ * reply.
+ */
 import { basename } from 'node:path';
 import { RedisReplyError } from '../../errors.ts';
 import { withIncludes } from './lua-includes.ts';
@@ -11,11 +14,11 @@ export interface ScriptCall {
 }
 
 export interface ScriptDefinition<Input extends readonly unknown[], Output> {
-  /** Path of the `.lua` file below `src`. The file name without its ending names the script in errors. */
+  /** Path of the `.lua` file, relative to `src`. Its base name identifies the script in error messages. */
   readonly file: string;
   readonly call: (...input: Input) => ScriptCall;
   readonly reply: Reader<Output>;
-  /** Strings of the reply arrive as Buffers, for bytes that need not be UTF-8. */
+  /** If true, strings in the reply are returned as Buffers, for data that may not be valid UTF-8. */
   readonly binary?: boolean;
 }
 
@@ -35,7 +38,7 @@ export class TypedScript<Input extends readonly unknown[], Output> implements Sc
       .join(''));
   }
 
-  /** Sends the call before it returns, so calls reach Redis in the order they were made. */
+  /** Runs the script. The command is sent synchronously, so calls reach Redis in the order in which they were made. */
   run(redis: Pick<RedisPort, 'run' | 'runBuffers'>, ...input: Input): Promise<Output> {
     const { keys, args = [] } = this.#definition.call(...input);
     const sent = this.#definition.binary === true ? redis.runBuffers(this, keys, args) : redis.run(this, keys, args);
