@@ -1,6 +1,6 @@
 /*
- * Packages that most programs never need, loaded where their first function is called. Only CommonJS can do that at once,
- * without a promise, and bundlers follow it too.
+ * Lazily loads packages that most programs never need. This file is CommonJS because only `require` loads a package
+ * synchronously, and bundlers can still resolve it.
  */
 
 /**

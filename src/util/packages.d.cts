@@ -1,8 +1,8 @@
-/** Each gives the package whole; the first call loads it. */
+/** Each function loads its package on the first call and returns the package's exports. */
 export function acorn(): typeof import('acorn', { with: { 'resolution-mode': 'import' } });
 export function msgpackr(): typeof import('msgpackr', { with: { 'resolution-mode': 'import' } });
 export function suncalc(): typeof import('suncalc', { with: { 'resolution-mode': 'import' } });
-/** winston's declarations lack the class `Transport` that it exports. */
+/** Adds the `Transport` class, which winston exports but omits from its type declarations. */
 export function winston(): typeof import('winston') & {
   Transport: new (options: { log(info: never, next: () => void): void }) => import('winston').transport;
 };

@@ -1,5 +1,5 @@
 /**
- * Where promises go that nobody awaits: none is lost, a rejection is reported, and a shutdown can wait for all of them.
+ * Tracks promises that no caller awaits, so that their rejections are reported and a shutdown can wait for all of them.
  */
 export class Background {
   readonly #onError: (what: string, error: unknown) => void;
@@ -22,7 +22,7 @@ export class Background {
     this.#running.add(watched);
   }
 
-  /** Settles when nothing runs any more, also what was added meanwhile. */
+  /** Resolves when all tracked promises have settled, including those that are added while waiting. */
   async idle(): Promise<void> {
     while (this.#running.size > 0) await Promise.all(this.#running);
   }

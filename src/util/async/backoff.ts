@@ -1,24 +1,26 @@
-/** Growing pauses between attempts, for everything in celeriac that tries again. */
+/** Computes increasing delays between attempts. Shared by celeriac's retry loops. */
 
 export interface BackoffPolicy {
-  /** The pause before the first retry, in milliseconds. */
+  /** Delay before the first retry, in milliseconds. */
   readonly startMs: number;
-  /** Each further retry adds so many milliseconds. @defaultValue 0 */
+  /** Milliseconds added to the delay for each further retry. @defaultValue 0 */
   readonly stepMs?: number;
-  /** Each further retry multiplies the pause by this. @defaultValue 1 */
+  /** Factor by which the delay is multiplied for each further retry. @defaultValue 1 */
   readonly factor?: number;
-  /** The longest pause, before jitter. */
+  /** Maximum delay, before jitter is added. */
   readonly maxMs: number;
-  /** Up to this share of the pause (0 to 1) is added at random, so that many clients do not return at the same instant. */
+  /**
+   * Maximum fraction of the delay (0 to 1) that is added at random, so that many clients do not retry at the same time.
+   */
   readonly jitter: number;
 }
 
-/** The jitter of a pause of 0 is a share of this. */
+/** Base for the jitter when the delay is 0. */
 const ZERO_SPREAD_MS = 200;
-/** Keeps the power finite. */
+/** Caps the exponent, so that the exponential term does not overflow to Infinity. */
 const LARGEST_EXPONENT = 64;
 
-/** The pause before retry number `attempt` (from 1), in milliseconds. */
+/** Returns the delay before a retry, in milliseconds. `attempt` starts at 1. */
 export function backoffMs(policy: BackoffPolicy, attempt: number, random: () => number = Math.random): number {
   const { startMs, stepMs = 0, factor = 1, maxMs, jitter } = policy;
   const earlier = attempt - 1;

@@ -1,16 +1,17 @@
 /**
- * Collects what is asked for in one turn of the event loop and carries it out in one call, a few calls at a time.
- * While calls are under way new items gather, so batches grow with load and an idle system pays no waiting.
+ * Collects the items that are added during one event loop iteration and processes them in one call, with a limit on
+ * concurrent calls. New items accumulate while calls are in flight, so batches grow with the load, and an idle system
+ * has no added delay.
  */
 
 export interface BatcherOptions<Item, Result> {
   readonly maxItems: number;
-  /** How many calls may be under way at once. 1 keeps the order of batches. @defaultValue 2 */
+  /** Maximum number of concurrent calls. Use 1 to preserve the order of batches. @defaultValue 2 */
   readonly maxInFlight?: number;
-  /** With `maxBytes`: the weight of an item; a batch is closed before it grows over the limit. */
+  /** Returns the size of an item. A batch is closed before its total size would exceed `maxBytes`. */
   readonly weigh?: (item: Item) => number;
   readonly maxBytes?: number;
-  /** Carries out a batch; the result of each item in its place, or an Error for that item alone. */
+  /** Processes a batch. Resolves to one result per item, in order. An Error as a result rejects only that item. */
   readonly run: (items: Item[]) => Promise<(Result | Error)[]>;
 }
 
@@ -42,7 +43,7 @@ export class Batcher<Item, Result> {
     });
   }
 
-  /** Settles when nothing waits and nothing is under way. */
+  /** Resolves when no items are queued and no calls are in flight. */
   async idle(): Promise<void> {
     if (this.isIdle) return;
     await new Promise<void>((resolve) => this.#idleListeners.push(resolve));
@@ -51,7 +52,8 @@ export class Batcher<Item, Result> {
   #schedule(): void {
     if (this.#scheduled || this.#inFlight >= (this.#options.maxInFlight ?? 2)) return;
     this.#scheduled = true;
-    // An immediate, not a microtask: all items that the replies of this turn cause join the same batch.
+    // Use setImmediate instead of a microtask, so that all items caused by this iteration's I/O callbacks join the same
+    // batch.
     setImmediate(() => {
       this.#scheduled = false;
       this.#flush();

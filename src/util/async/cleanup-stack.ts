@@ -1,5 +1,6 @@
 /**
- * What was acquired, in order; `release` undoes it backwards, once, keeps going past an error and throws the first one.
+ * A stack of cleanup functions. `release` runs each of them once, in reverse order. It continues after an error, and
+ * throws the first error at the end.
  */
 export class Releasers {
   #undo: (() => unknown)[] = [];

@@ -1,10 +1,13 @@
-/** Time as a port, so that what waits can be tested without waiting. */
+/** An injectable clock, so that time-dependent code can be tested without real delays. */
 import { setTimeout } from './timers.ts';
 
 export interface Clock {
-  /** Milliseconds that only grow, from any start. */
+  /** Returns monotonic time in milliseconds, from an arbitrary origin. */
   now(): number;
-  /** Calls `run` once after so many milliseconds, however many; the returned function calls it off. */
+  /**
+   * Calls `run` once after `ms` milliseconds, with no upper limit on the delay. Returns a function that cancels the
+   * call.
+   */
   after(ms: number, run: () => void): () => void;
 }
 

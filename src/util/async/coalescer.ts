@@ -1,6 +1,7 @@
 /**
- * Hands items on together: all of one turn of the event loop, and then what came while the call before was under way. As
- * Batcher, without an answer for each: where thousands come a second, a promise for each of them tells.
+ * Passes items to a callback in batches: first the items from one event loop iteration, then those that arrived during
+ * the previous call. Unlike Batcher, it creates no promise per item, which is a measurable cost at thousands of items
+ * per second.
  */
 export class Gathering<Item> {
   readonly #mostItems: number;
@@ -8,7 +9,7 @@ export class Gathering<Item> {
   #items: Item[] = [];
   #done: Promise<void> | undefined;
 
-  /** @param run - one call at a time, in order; must not reject. */
+  /** @param run - processes a batch. Calls are sequential and in order. Must not reject. */
   constructor(mostItems: number, run: (items: readonly Item[]) => Promise<void>) {
     this.#mostItems = mostItems;
     this.#run = run;
@@ -19,7 +20,7 @@ export class Gathering<Item> {
     this.#done ??= this.#handOn();
   }
 
-  /** Settles when nothing waits and nothing is under way. */
+  /** Resolves when no items are queued and no call is in flight. */
   async idle(): Promise<void> {
     while (this.#done !== undefined) await this.#done;
   }

@@ -1,6 +1,6 @@
 /**
- * Tells a trouble that is met again and again: aloud once for each reason, quietly each further time, aloud when it is over.
- * So a log shows one line for an outage, not one for each try, also where the tries go to several servers in turn.
+ * Logs a recurring error once per cause, logs repeats at debug level, and logs the recovery. An outage therefore
+ * produces one log line instead of one per attempt, even if the attempts alternate between several servers.
  */
 export interface TroubleLog {
   error(message: string): void;
@@ -8,7 +8,10 @@ export interface TroubleLog {
   info(message: string): void;
 }
 
-/** Reasons that name something new each time must not fill the log. */
+/**
+ * Maximum number of distinct causes that are logged as errors, so that a cause with changing details cannot flood the
+ * log.
+ */
 const MOST_REASONS = 10;
 
 export class LastingTrouble {
@@ -24,7 +27,12 @@ export class LastingTrouble {
     return this.#reasons.size > 0;
   }
 
-  /** @param reason - what tells one trouble from another; `line` says it, and may name what differs each time. */
+  /**
+   * Logs a failure.
+   *
+   * @param reason - identifies the cause, for deduplication
+   * @param line - the message to log, which may include details that change each time
+   */
   met(reason: string, line: string): void {
     if (!this.isOn) this.#since = performance.now();
     if (this.#reasons.has(reason) || this.#reasons.size === MOST_REASONS) this.#log.debug(line);
@@ -32,7 +40,10 @@ export class LastingTrouble {
     if (this.#reasons.size < MOST_REASONS) this.#reasons.add(reason);
   }
 
-  /** @param line - for a trouble that lasted so many seconds. */
+  /**
+   * Logs the recovery, if an outage was in progress. @param line - builds the message from the outage's duration in
+   * seconds
+   */
   over(line: (seconds: string) => string): void {
     if (!this.isOn) return;
     this.#reasons.clear();

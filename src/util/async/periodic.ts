@@ -1,8 +1,9 @@
 import { sleep } from './sleep.ts';
 
 /**
- * Runs `task` every `seconds` (a little jittered, so that a cluster does not act in step) until the signal fires; armed
- * again only after the task is done. Settles when the last run has ended. Errors go to `onError`, never further.
+ * Runs `task` every `seconds` until the signal aborts. The interval has 10% jitter, so that workers do not all act at
+ * the same time, and starts only after the previous run has finished. Errors are passed to `onError` and are not
+ * rethrown. Resolves after the last run.
  */
 export async function periodic(
   seconds: number,

@@ -1,9 +1,14 @@
-/** Regular looks that need no time of their own: all of one length share a timer, so that an idle process wakes once for all. */
+/**
+ * Periodic callbacks with the same interval share one timer, so that an idle process wakes up only once for all of
+ * them.
+ */
 import { setInterval } from './timers.ts';
 
 const running = new Map<number, { readonly timer: NodeJS.Timeout; readonly looks: Set<() => void> }>();
 
-/** Does not keep the process alive. @returns what stops it */
+/**
+ * Calls a function every `ms` milliseconds, without keeping the process alive. Returns a function that stops the calls.
+ */
 export function sharedInterval(look: () => void, ms: number): () => void {
   let shared = running.get(ms);
   if (shared === undefined) {

@@ -1,4 +1,4 @@
-/** Settles after `ms`, or at once when the signal fires; never rejects. The timer does not hold the process. */
+/** Resolves after `ms`, or as soon as the signal aborts. Never rejects. The timer does not keep the process alive. */
 import { setMaxListeners } from 'node:events';
 import { setTimeout } from './timers.ts';
 
@@ -6,14 +6,14 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return waitFor(ms, signal, false);
 }
 
-/** The same on behalf of somebody who waits for what comes after it: the timer holds the process. */
+/** Like `sleep`, but the timer keeps the process alive. Use it when a caller is waiting for the work that follows. */
 export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   return waitFor(ms, signal, true);
 }
 
 function waitFor(ms: number, signal: AbortSignal | undefined, holdsProcess: boolean): Promise<void> {
   if (signal?.aborted === true) return Promise.resolve();
-  // Many may wait for one end. Node would warn of a leak.
+  // Many timers may share one signal, which would trigger Node's MaxListenersExceededWarning.
   if (signal !== undefined) setMaxListeners(Infinity, signal);
   return new Promise((resolve) => {
     const done = (): void => {

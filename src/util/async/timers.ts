@@ -1,11 +1,11 @@
 /**
- * All timers of celeriac: those of Node count no further than 24.8 days, and fire at once when asked for more. A lint rule
- * keeps everybody to these.
+ * Timers that support long delays. The built-in timers of Node.js fire immediately if the delay exceeds 24.8 days. A
+ * lint rule ensures that celeriac uses these functions instead.
  */
 
 const LONGEST_MS = 2 ** 31 - 1;
 
-/** As the global function of that name, for however long; Infinity never fires. */
+/** Like the global `setTimeout`, but supports any delay. A delay of Infinity never fires. */
 export function setTimeout(run: () => void, ms = 0): NodeJS.Timeout {
   if (!(ms > LONGEST_MS)) return globalThis.setTimeout(run, ms);
   const { parts, partMs } = inParts(ms);
@@ -18,7 +18,7 @@ export function setTimeout(run: () => void, ms = 0): NodeJS.Timeout {
   return timer;
 }
 
-/** The same for setInterval. */
+/** Like the global `setInterval`, but supports any interval. */
 export function setInterval(run: () => void, ms: number): NodeJS.Timeout {
   if (!(ms > LONGEST_MS)) return globalThis.setInterval(run, ms);
   const { parts, partMs } = inParts(ms);

@@ -1,6 +1,6 @@
 /**
- * So many a second, evenly: a bucket that fills at a rate and gives out whole tokens. Counterpart: kombu/utils/limits.py
- * TokenBucket, 5.6. Pure: the time comes from outside, in milliseconds.
+ * A token bucket rate limiter, which refills at a constant rate and hands out whole tokens. It does not read the clock:
+ * the caller passes the time in milliseconds. Counterpart: kombu/utils/limits.py TokenBucket, 5.6.
  */
 export class TokenBucket {
   readonly perSecond: number;
@@ -8,7 +8,7 @@ export class TokenBucket {
   #tokens: number;
   #filledAt: number;
 
-  /** Full at first. @param perSecond - above 0. */
+  /** Creates a full bucket. @param perSecond - the refill rate, which must be greater than 0 */
   constructor(perSecond: number, nowMs: number, capacity = 1) {
     this.perSecond = perSecond;
     this.#capacity = capacity;
@@ -16,7 +16,7 @@ export class TokenBucket {
     this.#filledAt = nowMs;
   }
 
-  /** Takes a token if there is one. */
+  /** Takes a token. Returns false if none is available. */
   take(nowMs: number): boolean {
     this.#fill(nowMs);
     if (this.#tokens < 1) return false;
@@ -24,7 +24,10 @@ export class TokenBucket {
     return true;
   }
 
-  /** Milliseconds until there is one, whole and at least 1 where there is none, so that a timer never comes too early. */
+  /**
+   * Returns the milliseconds until a token is available, or 0 if one is available now. The value is rounded up, so that
+   * a timer never fires too early.
+   */
   wait(nowMs: number): number {
     this.#fill(nowMs);
     return this.#tokens >= 1 ? 0 : Math.max(1, Math.ceil(((1 - this.#tokens) / this.perSecond) * 1000));

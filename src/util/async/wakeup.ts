@@ -1,4 +1,4 @@
-/** Wakes one waiting loop. A nudge given while nobody waits is kept for the next wait. */
+/** Wakes up a single waiting loop. If the loop is not waiting, the wakeup is remembered for its next wait. */
 import { setTimeout } from './timers.ts';
 
 export class Nudge {
@@ -10,7 +10,10 @@ export class Nudge {
     this.#wake?.();
   }
 
-  /** Settles at the next nudge, at once when one was kept, or after `ms`. @returns whether it was nudged */
+  /**
+   * Waits for a wakeup, or until `ms` has passed. Resolves immediately if a wakeup is pending. Returns false on
+   * timeout.
+   */
   async wait(ms?: number): Promise<boolean> {
     if (!this.#given) {
       await new Promise<void>((resolve) => {

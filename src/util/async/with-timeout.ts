@@ -1,6 +1,9 @@
 import { setTimeout } from './timers.ts';
 
-/** Waits for `work`, but no longer than `ms`. Never rejects: for last steps whose failure changes nothing. */
+/**
+ * Waits for `work` to settle, for at most `ms`. Never rejects, so it is suited to final cleanup steps whose failure can
+ * be ignored.
+ */
 export function within(ms: number, work: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, ms);

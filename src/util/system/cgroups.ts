@@ -1,6 +1,6 @@
 /**
- * Linux's control groups: where the limits of a container, a pod or a service stand. Node.js reads some of them, but only those of the
- * innermost group, and no CPU quota before version 24.
+ * Reads Linux control groups (cgroups), which define the resource limits of a container, pod or service. Node.js reads
+ * some of these limits itself, but only from the innermost group, and it ignores the CPU quota before version 24.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path/posix';
@@ -11,11 +11,11 @@ export type ReadText = (path: string) => string | null;
 
 export interface ControlGroup {
   readonly version: 1 | 2;
-  /** The text of one of its files; '' where there is none. */
+  /** Returns the content of one of the group's files, or '' if the file does not exist. */
   readonly text: (file: string) => string;
 }
 
-/** The groups that hold this process for that controller, from its own to the outermost. */
+/** Returns the cgroups that contain this process for the given controller, from the innermost to the outermost. */
 export function controlGroups(controller: 'cpu' | 'memory', read: ReadText = readText): ControlGroup[] {
   return (read('/proc/self/cgroup') ?? '0::/').split('\n').flatMap((line) => {
     const [, controllers, path] = /^\d+:([^:]*):(.*)$/u.exec(line) ?? [];
@@ -32,13 +32,16 @@ export function controlGroups(controller: 'cpu' | 'memory', read: ReadText = rea
   });
 }
 
-/** The least that one of the groups allows; null: none of them has a limit. */
+/** Returns the smallest of the groups' limits, or null if no group has a limit. */
 export function leastOf(limits: readonly (number | null)[]): number | null {
   const least = Math.min(...limits.filter((limit) => limit !== null));
   return Number.isFinite(least) ? least : null;
 }
 
-/** The group and those above it. In a container the path is often the host's, and only `/` is there. */
+/**
+ * Returns the path of a group and of all its ancestors. Inside a container, the path often refers to the host's
+ * hierarchy, and only `/` exists.
+ */
 function around(path: string): string[] {
   const whole = join('/', path);
   return whole === '/' ? ['/'] : [whole, ...around(dirname(whole))];

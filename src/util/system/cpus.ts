@@ -1,17 +1,17 @@
 /**
- * How many CPUs this process may use: Node 20 knows of its CPU mask, but not of the quota that containers have. Counterpart:
- * cpu_budget of celery/utils/sysinfo.py, 5.7.0.
+ * Determines how many CPUs this process may use. Node.js 20 respects the CPU affinity mask, but not a container's CPU
+ * quota. Counterpart: cpu_budget of celery/utils/sysinfo.py, 5.7.0.
  */
 import { availableParallelism } from 'node:os';
 import { controlGroups, leastOf, type ReadText } from './cgroups.ts';
 
-/** A part of a CPU counts as one, so that a quota is used up. */
+/** Returns the number of usable CPUs. A fractional quota is rounded up, so that it can be fully used. */
 export function usableCpus(read?: ReadText): number {
   const quota = cpuQuota(read);
   return quota === null ? availableParallelism() : Math.min(availableParallelism(), Math.max(1, Math.ceil(quota)));
 }
 
-/** The least quota of this process's control group and those around it, in CPUs; null: there is none. */
+/** Returns the smallest CPU quota of this process's cgroup and its ancestors, in CPUs, or null if there is none. */
 export function cpuQuota(read?: ReadText): number | null {
   return leastOf(
     controlGroups('cpu', read).map(({ version, text }) =>
@@ -20,7 +20,7 @@ export function cpuQuota(read?: ReadText): number | null {
   );
 }
 
-/** `150000 100000` is one and a half; `max` (version 2) and `-1` (version 1) stand for no quota. */
+/** Parses a quota and period: `150000 100000` is 1.5 CPUs. `max` (cgroup v2) and `-1` (cgroup v1) mean no quota. */
 function quotaOf(text: string): number | null {
   const [quota = NaN, period = NaN] = text.trim().split(/\s+/u).map(Number);
   return quota > 0 && period > 0 ? quota / period : null;

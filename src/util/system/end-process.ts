@@ -1,16 +1,16 @@
-/** Ends this process from any of its threads, when its event loop answers nobody any more. */
+/** Kills this process from any of its threads. Used when the main event loop is unresponsive. */
 import { setFlagsFromString } from 'node:v8';
 
-/** Returns only where even that did not end it. */
+/** Kills the process immediately. Returns only if every method has failed. */
 export function endProcess(): void {
   process.kill(process.pid, 'SIGKILL');
-  // Process 1 of a container without an init is still here: the kernel drops signals that it sends to itself. A trap of the
-  // processor it does not drop, and V8 has one for debuggers.
+  // If this line is reached, the process is PID 1 in a container without an init, and the kernel ignored the signal
+  // that it sent to itself. The kernel does not ignore a CPU trap, so trigger V8's debugger trap.
   try {
     setFlagsFromString('--allow-natives-syntax');
     // oxlint-disable-next-line typescript/no-implied-eval, typescript/no-unsafe-call -- no other syntax reaches it
     new Function('%SystemBreak()')();
   } catch {
-    // This V8 has none.
+    // This version of V8 does not support `%SystemBreak`.
   }
 }

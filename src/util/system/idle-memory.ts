@@ -1,17 +1,26 @@
 /**
- * Gives back the memory of a burst of work. V8 collects garbage only while a program allocates, so an idle process
- * would keep the heap of its busiest moment. The setting `celeriac_collect_when_idle` turns this off.
+ * Releases memory after a burst of work. V8 collects garbage only while a program allocates, so an idle process would
+ * otherwise keep its peak heap size. The setting `celeriac_collect_when_idle` can disable this.
  */
 import { getHeapStatistics } from 'node:v8';
 import { setInterval } from '../async/timers.ts';
 
 const INTERVAL_MS = 10_000;
-/** A process is idle if it uses less CPU time than this in one interval. Heartbeats and lease renewals stay below. */
+/**
+ * The process counts as idle if it uses less CPU time than this in one interval. Heartbeats and lease renewals stay
+ * below this threshold.
+ */
 const IDLE_CPU_MS = 250;
-/** The collection stops the event loop, for longer the larger the heap is. */
+/**
+ * Larger heaps are not collected, because the collection blocks the event loop for a time that grows with the heap
+ * size.
+ */
 const LARGEST_HEAP_BYTES = 128 * 1024 * 1024;
 
-/** Collects garbage once in the first idle interval after the start or after work. @returns a function that stops it */
+/**
+ * Runs one garbage collection in the first idle interval after startup or after a busy period. Returns a function that
+ * stops the monitoring.
+ */
 export function collectWhenIdle(collect: () => unknown = collectGarbage): () => void {
   let before = process.cpuUsage();
   let hasWorked = true;
@@ -21,7 +30,7 @@ export function collectWhenIdle(collect: () => unknown = collectGarbage): () => 
     if ((user + system) / 1000 > IDLE_CPU_MS) hasWorked = true;
     else if (hasWorked) {
       hasWorked = false;
-      // The CPU time of the collection itself is not work.
+      // Reset the baseline, so that the CPU time of the collection does not count as work.
       void Promise.resolve(collect()).then(() => (before = process.cpuUsage()));
     }
   }, INTERVAL_MS);
@@ -29,7 +38,10 @@ export function collectWhenIdle(collect: () => unknown = collectGarbage): () => 
   return () => clearInterval(timer);
 }
 
-/** Uses an inspector session inside this process, which needs no V8 flag and opens no port. Never rejects. */
+/**
+ * Forces a garbage collection through an in-process inspector session, which needs no V8 flag and opens no port. Never
+ * rejects.
+ */
 export async function collectGarbage(largestHeapBytes = LARGEST_HEAP_BYTES): Promise<void> {
   if (getHeapStatistics().used_heap_size > largestHeapBytes) return;
   try {
@@ -41,6 +53,6 @@ export async function collectGarbage(largestHeapBytes = LARGEST_HEAP_BYTES): Pro
     await new Promise(setImmediate);
     session.disconnect();
   } catch {
-    // This Node.js was built without the inspector, or its permission model forbids it. The memory stays.
+    // Node.js was built without the inspector, or the permission model forbids it. Skip the collection.
   }
 }

@@ -1,18 +1,21 @@
-/** The memory that the control groups of this process allow it, and whether the kernel has killed for it. */
+/** Reads the cgroup memory limit of this process, and the number of out-of-memory kills. */
 import { controlGroups, leastOf, type ReadText } from './cgroups.ts';
 
-/** In bytes, the least of this process's group and those around it; null: there is no limit. */
+/** Returns the smallest memory limit of this process's cgroup and its ancestors, in bytes, or null if there is none. */
 export function memoryLimit(read?: ReadText): number | null {
   return leastOf(
     controlGroups('memory', read).map(({ version, text }) => {
       const bytes = Number(text(version === 2 ? 'memory.max' : 'memory.limit_in_bytes') || NaN);
-      // Version 1 has a number for no limit: the largest multiple of a page.
+      // cgroup v1 represents "no limit" as a huge number: the largest multiple of the page size.
       return bytes > 0 && bytes < Number.MAX_SAFE_INTEGER ? bytes : null;
     }),
   );
 }
 
-/** How many processes of its own group the kernel has killed because memory had run out; null: nobody knows. */
+/**
+ * Returns the number of processes in this cgroup that the kernel's OOM killer has killed, or null if it is not
+ * available.
+ */
 export function killedForMemory(read?: ReadText): number | null {
   for (const { version, text } of controlGroups('memory', read)) {
     const [, count] = /^oom_kill (\d+)$/mu.exec(text(version === 2 ? 'memory.events' : 'memory.oom_control')) ?? [];

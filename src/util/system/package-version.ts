@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs';
 import { ConfigError } from '../../errors.ts';
 
 /**
- * The version in package.json, which lies three folders up, in src as in dist.
+ * Returns the version from celeriac's package.json, which is three directories up in both src and dist.
  *
- * @throws ConfigError in a bundle. Workers ask for the version as they are loaded, so a bundled one says at once what is
- * wrong, and not when it starts its first thread.
+ * @throws ConfigError if celeriac was bundled. The worker reads the version at load time, so a bundled worker fails
+ * immediately with a clear message, instead of later when it starts its first thread.
  */
 export function packageVersion(): string {
   const { name, version } = ownPackage();

@@ -1,12 +1,12 @@
-/** Process signals by name and number. */
+/** Helpers for the names and numbers of process signals. */
 import { constants } from 'node:os';
 
-/** 0 for a name that is none here. */
+/** Returns the number of a signal, or 0 if the name is unknown on this platform. */
 export function signalNumber(name: string): number {
   return (constants.signals as Readonly<Record<string, number>>)[name] ?? 0;
 }
 
-/** How a process ended, as billiard puts it (human_status): `signal 9 (SIGKILL)`, `exitcode 1`. */
+/** Formats a process's exit status like billiard's `human_status`: `signal 9 (SIGKILL)` or `exitcode 1`. */
 export function exitStatus({ exitCode, signal }: { exitCode: number | null; signal: string | null }): string {
   return signal === null ? `exitcode ${exitCode ?? 'unknown'}` : `signal ${signalNumber(signal)} (${signal})`;
 }

@@ -11,18 +11,22 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 
-/** The folder takes no new file, the file is another user's, or a mount point, as a single file in a container. */
+/**
+ * Error codes after which the file is overwritten in place: the directory is not writable, the file belongs to another
+ * user, or the file is a mount point (such as a single file mounted into a container).
+ */
 const IN_PLACE = new Set(['EACCES', 'EBUSY', 'EPERM', 'EROFS']);
-/** Linux follows no more. */
+/** Maximum number of symbolic links to follow, the same as on Linux. */
 const MOST_LINKS = 40;
 
 /**
- * Writes a file that only its owner may read; one that is there keeps its owner and its rights. Whoever reads it meanwhile, and
- * after a loss of power, finds the old text or the new one, never a part, unless it can only be written in its place.
+ * Replaces a file atomically, so that readers see either the old or the new content, even after a power failure. A new
+ * file is readable only by its owner, and an existing file keeps its owner and permissions. If the file cannot be
+ * replaced, it is overwritten in place, which is not atomic.
  */
 export function replaceFile(given: string, text: string): void {
   const path = fileBehind(given);
-  // `/dev/null` stays what it is.
+  // Write directly to special files such as `/dev/null`, which must not be replaced.
   if (isSpecial(path)) {
     writeFileSync(path, text);
     return;
@@ -43,7 +47,7 @@ export function replaceFile(given: string, text: string): void {
   }
 }
 
-/** What links lead to, also where nothing is there yet. */
+/** Follows symbolic links and returns the final path, even if the target does not exist yet. */
 export function fileBehind(path: string): string {
   let file = path;
   for (let links = 0; links < MOST_LINKS; links++) {
@@ -53,7 +57,7 @@ export function fileBehind(path: string): string {
   return path;
 }
 
-/** A device, a pipe, a socket: nothing to replace or to remove. */
+/** Returns true for a device, pipe or socket, which must not be replaced or removed. */
 export function isSpecial(path: string): boolean {
   const found = statSync(path, { throwIfNoEntry: false });
   return found !== undefined && !found.isFile() && !found.isDirectory();

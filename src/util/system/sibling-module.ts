@@ -1,6 +1,6 @@
 /**
- * The built file of a module that a thread or a child process starts from: threads and children run JavaScript, also
- * when the caller itself was loaded from TypeScript source (tests), in which case the build in dist/ is used.
+ * Returns the URL of the compiled entry module for a thread or child process. Threads and children always run
+ * JavaScript, so if the caller was loaded from TypeScript source (in tests), the file in dist/ is used.
  */
 export function siblingModule(name: string, callerUrl: string): URL {
   const url = new URL(`${name}.js`, callerUrl);

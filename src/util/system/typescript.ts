@@ -1,7 +1,8 @@
 /**
- * Modules in TypeScript: tsx runs them where the module's project has it, looked up from the module, so that its project's
- * version is taken. Else Node.js does it if it can: newer versions strip the types, but know no enum, and no import that names
- * a module in TypeScript by the `.js` it will be, so a project with tsx would not run on each of them.
+ * Loads user modules that are written in TypeScript. If the module's project has tsx, that is used. It is resolved from
+ * the module, so that the project's own version applies. Otherwise, the built-in type stripping of newer Node.js
+ * versions is used. tsx is preferred because type stripping supports neither enums nor importing a `.ts` file by its
+ * `.js` name.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -13,13 +14,16 @@ export function isTypeScript(file: string): boolean {
   return /\.[mc]?ts$/u.test(file);
 }
 
-/** If told nothing else. */
+/** True if this Node.js process runs TypeScript without a loader. */
 const isNative = Boolean(Reflect.get(process.features, 'typescript'));
 
-/** Whether `import` will take the module: JavaScript always, TypeScript where Node.js or the project's tsx runs it. */
+/**
+ * Returns true if `import` can load the file. JavaScript always works, and TypeScript needs native support or tsx in
+ * the project.
+ */
 export const canImport = (file: string): boolean => isNative || !isTypeScript(file) || find('tsx', file) !== null;
 
-/** Before `import`. To load it twice, or after `--import tsx`, changes nothing. */
+/** Prepares a file for `import` by loading tsx if needed. Loading tsx twice, or after `--import tsx`, has no effect. */
 export async function prepareImport(file: string): Promise<void> {
   if (!isTypeScript(file)) return;
   const loader = find('tsx', file);
@@ -31,8 +35,9 @@ export async function prepareImport(file: string): Promise<void> {
 }
 
 /**
- * What `import` runs as CommonJS can't require ES modules such as this package, with tsx on Node.js 20 and without it on 22.
- * Where `require` has run it before, `import` takes what is there.
+ * Returns true if the file is CommonJS and must be loaded with `require` first. A CommonJS file that is loaded through
+ * `import` cannot require ES modules such as celeriac (with tsx on Node.js 20, and without tsx on 22). After `require`
+ * has loaded the file, `import` uses the cached module.
  */
 function isCommonJs(file: string, hasTsx: boolean): boolean {
   if (file.endsWith('.cts')) return true;
@@ -41,7 +46,10 @@ function isCommonJs(file: string, hasTsx: boolean): boolean {
 
 let isThreadPrepared = false;
 
-/** On its own tsx serves the main thread only, where Node.js is older than 24.11; its API serves any that asks. */
+/**
+ * Registers tsx in a worker thread through its API. Before Node.js 24.11, importing tsx registers it only in the main
+ * thread.
+ */
 async function prepareThread(file: string): Promise<void> {
   const manifest = find('tsx/package.json', file);
   if (isThreadPrepared || manifest === null) return;
@@ -52,12 +60,17 @@ async function prepareThread(file: string): Promise<void> {
   register();
 }
 
-/** `require` would be given another file than `import`. */
+/**
+ * The part of tsx's package.json that locates its ESM API. `require.resolve` would return the CommonJS file instead.
+ */
 interface Manifest {
   readonly exports: { readonly './esm/api': { readonly import: { readonly default: string } } };
 }
 
-/** Before `require`, which takes a file it cannot run for JavaScript. @returns whether it can run it. */
+/**
+ * Prepares a file for `require` by loading tsx if needed. Without a loader, `require` would parse TypeScript as
+ * JavaScript. Returns true if the file can be loaded.
+ */
 export function prepareRequire(file: string): boolean {
   const require = createRequire(file);
   // oxlint-disable-next-line typescript/no-deprecated -- loaders of TypeScript still tell that way that they are there
@@ -68,14 +81,16 @@ export function prepareRequire(file: string): boolean {
   return true;
 }
 
-/** What is to be done where Node.js has refused one. */
+/** Advice for the user when Node.js cannot load a TypeScript file. */
 export const TYPESCRIPT_ADVICE =
   'this Node.js does not run TypeScript by itself; install tsx in the project, or compile the module first';
 
 /**
- * What is to be done where Node.js itself could not run TypeScript that tsx runs.
+ * Returns advice if an import failed because Node.js cannot run TypeScript that tsx could run. Returns undefined for
+ * any other error.
  *
- * @param error - of `import` @param folder - the project's @returns undefined where it failed for another reason
+ * @param error - the error thrown by `import`
+ * @param folder - the project's directory
  */
 export function adviceOn(error: unknown, folder: string): string | undefined {
   if (!(error instanceof Error) || find('tsx', join(folder, 'any.js')) !== null) return undefined;

@@ -1,4 +1,4 @@
-/** Without members that are undefined: what is spread over defaults must not hide them. */
+/** Returns a copy without the undefined properties, so that spreading it over defaults does not overwrite them. */
 export function definedOnly<T extends object>(options: T): Partial<T> {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Partial<T>;
 }

@@ -1,4 +1,7 @@
-/** A shell pattern (`*`, `?`, `[seq]`, `[!seq]`) as a regular expression for the whole text, as Python's fnmatch reads it. */
+/**
+ * Converts a glob pattern (`*`, `?`, `[seq]`, `[!seq]`) to a regular expression that matches the whole string, like
+ * Python's fnmatch.
+ */
 export function globToRegExp(pattern: string): RegExp {
   let source = '';
   for (let i = 0; i < pattern.length; i += 1) {
@@ -17,7 +20,10 @@ export function globToRegExp(pattern: string): RegExp {
   return new RegExp(`^${source}$`);
 }
 
-/** What stands between the brackets, as a class. A range that runs backwards is empty, and so may be the class. */
+/**
+ * Converts the content of a glob's brackets to a character class. A reversed range such as `z-a` is dropped, so the
+ * class may be empty.
+ */
 function classOf(body: string): string {
   const isNegated = body.startsWith('!');
   const literal = (character: string): string => character.replace(/[\\\]^-]/, '\\$&');
@@ -28,7 +34,7 @@ function classOf(body: string): string {
   return `[${isNegated ? '^' : ''}${members}]`;
 }
 
-/** A text as a pattern of Redis that matches nothing else. */
+/** Escapes a string for use as a literal in a Redis glob pattern. */
 export function globSafe(text: string): string {
   return text.replace(/[\\*?[\]^]/g, '\\$&');
 }

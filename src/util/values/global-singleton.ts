@@ -1,7 +1,8 @@
 /**
- * What all copies of the package in a process share: a worker installed globally runs tasks that import a local one.
+ * Returns an object that is shared by all copies of celeriac in the process. Several copies exist when, for example, a
+ * globally installed worker runs tasks that import a local installation.
  *
- * @param name - of what is shared; its form must stay the same over releases
+ * @param name - identifies the shared object, whose shape must stay compatible across releases
  */
 export function oneForAllCopies<Shared extends object>(name: string, make: () => Shared): Shared {
   const place = Symbol.for(`celeriac.${name}`);

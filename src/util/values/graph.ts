@@ -1,19 +1,19 @@
-/** A directed graph as text for people: the language DOT, or an indented tree. Counterpart: celery/utils/graph.py, 5.6.3. */
+/** Renders a directed graph in the DOT language or as an indented tree. Counterpart: celery/utils/graph.py, 5.6.3. */
 
 export interface GraphNode {
   readonly label: string;
-  /** Drawn lighter: nothing comes after it, or nothing is known of it yet. */
+  /** True if the node has no successors, or none are known yet. Leaves are drawn in a lighter color. */
   readonly isLeaf?: boolean;
 }
 
 export interface GraphEdge {
   readonly from: string;
   readonly to: string;
-  /** What the arrow means, where it is not the ordinary one. */
+  /** Label for a special kind of edge, which is drawn dashed. Ordinary edges have no label. */
   readonly label?: string;
 }
 
-/** Celery's colours, so that its users know where they are. */
+/** The same colors as in Celery's graphs, so that the output looks familiar. */
 const HEAD = 'bgcolor="mintcream"';
 const NODE = 'shape="box", style="filled", fillcolor="palegreen3", color="palegreen4"';
 const LEAF = 'shape="box", style="filled", fillcolor="palegreen1", color="palegreen2"';
@@ -43,7 +43,7 @@ export class Graph {
   }
 }
 
-/** A line each, what belongs below another one indented. */
+/** A node of a tree that `treeText` renders with one line per node, indenting children under their parent. */
 export interface TreeNode {
   readonly label: string;
   readonly children: readonly TreeNode[];

@@ -1,4 +1,6 @@
-/** JSON of whatever is stored, to compare and to measure: whole numbers beyond doubles are in it as texts. */
+/**
+ * Serializes any stored value to JSON, for comparing values and measuring their size. BigInts are written as strings.
+ */
 export function jsonText(value: unknown): string {
   const text = JSON.stringify(value, (_key, item: unknown) => (typeof item === 'bigint' ? String(item) : item)) as
     | string

@@ -1,12 +1,14 @@
 /**
- * A logical clock: whatever happens after a message was heard is numbered higher than the message. One per process, shared
- * by all it sends. Counterpart: kombu/clocks.py LamportClock, 5.6.
+ * A Lamport clock: anything that happens after a message is received gets a higher timestamp than that message. Each
+ * process has one clock for everything it sends. Counterpart: kombu/clocks.py LamportClock, 5.6.
  *
- * Differs from kombu: a time that is no whole number, or further off than any cluster gets in centuries, moves it one step
- * as if none had been told. Once taken over it could not be counted up any more.
+ * Differs from kombu: a received timestamp is ignored if it is not an integer, or is larger than workers could reach in
+ * centuries. The clock then advances by one. Adopting such a value could make further increments impossible.
  */
 
-/** Leaves as much again to count up. */
+/**
+ * Largest timestamp that is adopted from a message. It leaves another 2^52 increments within the safe integer range.
+ */
 const FURTHEST = 2 ** 52;
 
 export class LamportClock {
@@ -20,13 +22,13 @@ export class LamportClock {
     return this.#value;
   }
 
-  /** Before each message that is sent: its time. */
+  /** Advances the clock and returns the timestamp for an outgoing message. */
   forward(): number {
     this.#value += 1;
     return this.#value;
   }
 
-  /** For each message that was heard, with its time. */
+  /** Advances the clock past the timestamp of a received message, and returns the new value. */
   adjust(other: unknown): number {
     if (typeof other === 'number' && other > this.#value && other <= FURTHEST && Number.isInteger(other)) {
       this.#value = other;

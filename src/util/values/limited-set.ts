@@ -1,12 +1,12 @@
 /**
- * Ids with the time each was added; the oldest go when there are too many, all go after a while.
- * Counterpart: celery/utils/collections.py LimitedSet, 5.6.3. Times are seconds of whatever clock the caller uses.
+ * A set of ids with a maximum size and an expiry time. When the set is full, the oldest ids are evicted. Times are in
+ * seconds, from the clock that the caller provides. Counterpart: celery/utils/collections.py LimitedSet, 5.6.3.
  */
 export class LimitedSet {
   readonly maxSize: number;
   readonly expiresSeconds: number;
   readonly #now: () => number;
-  // A Map keeps the order of insertion: re-adding moves an id to the end.
+  // A Map preserves insertion order, so the oldest id is first. Adding an id again moves it to the end.
   readonly #addedAt = new Map<string, number>();
 
   constructor(maxSize: number, expiresSeconds: number, now: () => number) {
@@ -42,7 +42,7 @@ export class LimitedSet {
     }
   }
 
-  /** Ids with the time each was added, oldest first. */
+  /** Yields each id with the time at which it was added, oldest first. */
   *entries(): IterableIterator<[string, number]> {
     this.purge();
     yield* this.#addedAt.entries();

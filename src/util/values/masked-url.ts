@@ -1,14 +1,23 @@
-/** Connection URLs as people and logs may see them. Counterpart: kombu/utils/url.py sanitize_url, 5.6.2. */
+/**
+ * Masks secrets in connection URLs and settings, for display and logging. Counterpart: kombu/utils/url.py sanitize_url,
+ * 5.6.2.
+ */
 
 const MASK = '**';
 
-/** What Celery hides in `celery report` and `inspect conf`, by the name of the setting (app/utils.py HIDDEN_SETTINGS). */
+/**
+ * Matches the names of settings that Celery hides in `celery report` and `inspect conf` (app/utils.py HIDDEN_SETTINGS).
+ */
 const SECRET_NAME = /(?:^|[._-])api|token|key|secret|pass|signature|credential/i;
 
-/** Names that match, and whose values are no secrets: names of keys in Redis, routing keys, paths of key files. */
+/**
+ * Exceptions to SECRET_NAME whose values are not secret, such as Redis key names, routing keys and paths of key files.
+ */
 const NO_SECRET = /key_?prefix|routing_?key|unacked_|keyfile|keepalive|pass(?:es|ed|ing)/i;
 
-/** The URL (or several, joined by `;`) with every password replaced by `**`; any other text comes back as it is. */
+/**
+ * Replaces every password in a URL, or in several URLs joined by `;`, with `**`. Other strings are returned unchanged.
+ */
 export function maskUrl(text: string): string {
   if (!text.includes('://')) return text;
   return text.split(';').map(maskOne).join(';');
@@ -20,10 +29,11 @@ function maskOne(url: string): string {
   const queryAt = url.indexOf('?', start);
   const query = queryAt < 0 ? '' : maskQuery(url.slice(queryAt));
   const main = queryAt < 0 ? url : url.slice(0, queryAt);
-  // The last @ ends the user part, even where a password with a bare / or @ was not percent-encoded.
+  // Use the last `@` as the end of the userinfo, because a password may contain an unencoded `/` or `@`.
   const at = main.lastIndexOf('@');
   if (at < start) {
-    // An unencoded ? in the password moves the @ behind it: hide all of it rather than show half a password.
+    // If the password contains an unencoded `?`, the `@` appears to be in the query. Mask everything up to it, so that
+    // no part of the password is shown.
     const late = url.lastIndexOf('@');
     return late > start ? `${url.slice(0, start)}${MASK}${url.slice(late)}` : main + query;
   }
@@ -36,12 +46,15 @@ function maskQuery(query: string): string {
   return query.replace(/([?&](?:[^=&]*(?:password|secret|token)[^=&]*)=)[^&]*/gi, `$1${MASK}`);
 }
 
-/** Whether a setting or option of this name holds a secret. */
+/** Returns true if the name of a setting or option suggests that its value is a secret. */
 export function isSecretName(name: string): boolean {
   return SECRET_NAME.test(name) && !NO_SECRET.test(name);
 }
 
-/** A copy of any settings value that may be shown: URLs masked, and whatever stands under a secret's name hidden. */
+/**
+ * Returns a copy of a settings value that is safe to display. Passwords in URLs and values with secret names are
+ * masked.
+ */
 export function maskSecrets(value: unknown, name = '', depth = 0): unknown {
   if (value === null || value === undefined || typeof value === 'boolean') return value;
   if (isSecretName(name)) return '********';

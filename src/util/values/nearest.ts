@@ -1,6 +1,6 @@
-/** "Did you mean ...?": the known name nearest to a mistyped one. */
+/** Finds the known name closest to a mistyped one, for "Did you mean ...?" hints. */
 
-/** The nearest of `known` by edit distance, or null when none is near enough to be what was meant. */
+/** Returns the name in `known` with the smallest edit distance, or null if none is close enough to be a likely typo. */
 export function nearestName(name: string, known: Iterable<string>): string | null {
   let best: string | null = null;
   let bestDistance = Math.max(2, Math.floor(name.length / 3)) + 1;
@@ -15,12 +15,12 @@ export function nearestName(name: string, known: Iterable<string>): string | nul
   return best;
 }
 
-/** Whether `name` is within two edits of a known name. */
+/** Returns true if `name` is within two edits of a known name. */
 export function isTypoOf(name: string, known: readonly string[]): boolean {
   return known.some((candidate) => Math.abs(candidate.length - name.length) <= 2 && editDistance(name, candidate) <= 2);
 }
 
-/** Levenshtein's distance: insertions, deletions and substitutions that turn `a` into `b`. */
+/** Returns the Levenshtein distance: the number of insertions, deletions and substitutions that turn `a` into `b`. */
 export function editDistance(a: string, b: string): number {
   let previous = Array.from({ length: b.length + 1 }, (_, column) => column);
   for (let row = 1; row <= a.length; row++) {

@@ -1,19 +1,26 @@
-/** Which objects a value from elsewhere may be, and what it is as a list. */
+/** Type guards and conversions for values from external sources. */
 
-/** An object of no class: a literal, or what readers of JSON, YAML and msgpack make. No array, no Date, no Map. */
+/**
+ * Returns true for a plain object, such as a literal or the output of a JSON, YAML or msgpack parser. Arrays, Dates,
+ * Maps and other class instances are not plain.
+ */
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
-  // The last: `Object.prototype` of another realm, where a settings module ran in a vm.
+  // The last condition accepts the `Object.prototype` of another realm, for settings modules that were run in a `vm`
+  // context.
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
-/** Whatever has named fields: an instance of a class too, but no array. */
+/** Returns true for any non-null object that is not an array, including class instances. */
 export function isObjectNotArray(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** One thing or a list of it, as a list of its own; none is an empty one. Celery: maybe_list. */
+/**
+ * Converts a single value or an array to a new array. Null and undefined become an empty array. Counterpart: Celery's
+ * maybe_list.
+ */
 export function listOf(value: unknown): unknown[] {
   if (value === undefined || value === null) return [];
   return Array.isArray(value) ? [...(value as unknown[])] : [value];

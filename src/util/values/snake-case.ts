@@ -1,9 +1,12 @@
-/** `versionId` as Python would write it: `version_id`. */
+/** Converts a camelCase name to snake_case: `versionId` becomes `version_id`. */
 export function snakeCase(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
 
-/** A copy for the wire, with the keys of all nested objects in snake_case. Only for objects whose keys are ours. */
+/**
+ * Returns a deep copy with all object keys in snake_case, for serialization. Do not use it on user data, whose keys
+ * must not change.
+ */
 export function snakeCaseKeys(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(snakeCaseKeys);
   if (value instanceof Date) return value.toISOString();

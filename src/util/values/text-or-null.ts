@@ -1,4 +1,4 @@
-/** A text that says something; what is empty, or no text at all, says nothing. */
+/** Returns the value if it is a non-empty string, otherwise null. */
 export function textOrNull(value: unknown): string | null {
   return typeof value === 'string' && value !== '' ? value : null;
 }
