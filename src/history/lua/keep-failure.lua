@@ -7,7 +7,7 @@
 
 local hash, index = KEYS[1], KEYS[2]
 local id, facts, message = ARGV[1], ARGV[2], ARGV[3]
-local most_ms, most_tasks, most_bytes = tonumber(ARGV[4]), tonumber(ARGV[5]), tonumber(ARGV[6])
+local max_age_ms, max_tasks, max_bytes = tonumber(ARGV[4]), tonumber(ARGV[5]), tonumber(ARGV[6])
 local now_ms = math.floor(tonumber(now) * 1000)
 
 -- When Redis is out of memory, it checks only the first write of a script. Start with a write that it rejects in that
@@ -17,7 +17,7 @@ redis.call('HINCRBY', hash, 'bytes', 0)
 if redis.call('HLEN', hash) == 1 then
   redis.call('DEL', index)
 end
-forget_failed(hash, index, id)
+delete_failure(hash, index, id)
 
 redis.call('HSET', hash, 'f:' .. id, facts)
 if message ~= '' then
@@ -31,10 +31,10 @@ while true do
   if #oldest == 0 then
     return
   end
-  if bytes <= most_bytes and redis.call('ZCARD', index) <= most_tasks and tonumber(oldest[2]) > now_ms - most_ms then
+  if bytes <= max_bytes and redis.call('ZCARD', index) <= max_tasks and tonumber(oldest[2]) > now_ms - max_age_ms then
     break
   end
-  bytes = forget_failed(hash, index, oldest[1])
+  bytes = delete_failure(hash, index, oldest[1])
 end
-redis.call('PEXPIRE', hash, most_ms)
-redis.call('PEXPIRE', index, most_ms)
+redis.call('PEXPIRE', hash, max_age_ms)
+redis.call('PEXPIRE', index, max_age_ms)

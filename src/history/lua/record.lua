@@ -10,7 +10,7 @@
 
 local recorder, events = KEYS[1], KEYS[2]
 local batch, tasks = ARGV[5], tonumber(ARGV[6])
-local most_ms, most_tasks, most_bytes = tonumber(ARGV[7]), tonumber(ARGV[8]), tonumber(ARGV[9])
+local max_age_ms, max_tasks, max_bytes = tonumber(ARGV[7]), tonumber(ARGV[8]), tonumber(ARGV[9])
 local now_ms = math.floor(tonumber(now) * 1000)
 
 local state = redis.call('HMGET', recorder, 'token', 'batch', 'bytes', 'tasks')
@@ -24,14 +24,14 @@ redis.call('HSET', recorder, 'batch', ARGV[2], 'lease', now_ms + tonumber(ARGV[3
 
 -- The size totals are valid only if both the recorder hash and the stream exist. If Redis has evicted either key, start
 -- over with an empty stream.
-local all_bytes, all_tasks = tonumber(state[3]), tonumber(state[4])
-if all_bytes == nil or redis.call('EXISTS', events) == 0 then
+local total_bytes, total_tasks = tonumber(state[3]), tonumber(state[4])
+if total_bytes == nil or redis.call('EXISTS', events) == 0 then
   redis.call('DEL', events)
-  all_bytes, all_tasks = 0, 0
+  total_bytes, total_tasks = 0, 0
 end
 if batch ~= '' then
   redis.call('XADD', events, '*', 'tasks', tasks, 'batch', batch)
-  all_bytes, all_tasks = all_bytes + #batch, all_tasks + tasks
+  total_bytes, total_tasks = total_bytes + #batch, total_tasks + tasks
 end
 
 -- Delete at most 100 entries per call, so that Redis is not blocked after a limit has been lowered.
@@ -40,17 +40,17 @@ for _ = 1, 100 do
   if not oldest then
     break
   end
-  local id, its_tasks, its_bytes = oldest[1], tonumber(oldest[2][2]), #oldest[2][4]
-  local is_old = tonumber(string.match(id, '^%d+')) <= now_ms - most_ms
-  if not (is_old or all_bytes > most_bytes or all_tasks - its_tasks >= most_tasks) then
+  local id, entry_tasks, entry_bytes = oldest[1], tonumber(oldest[2][2]), #oldest[2][4]
+  local is_old = tonumber(string.match(id, '^%d+')) <= now_ms - max_age_ms
+  if not (is_old or total_bytes > max_bytes or total_tasks - entry_tasks >= max_tasks) then
     break
   end
   redis.call('XDEL', events, id)
-  all_bytes, all_tasks = all_bytes - its_bytes, all_tasks - its_tasks
+  total_bytes, total_tasks = total_bytes - entry_bytes, total_tasks - entry_tasks
 end
-redis.call('HSET', recorder, 'bytes', all_bytes, 'tasks', all_tasks)
-redis.call('PEXPIRE', recorder, math.max(most_ms, tonumber(ARGV[3]) * 2))
-redis.call('PEXPIRE', events, most_ms)
+redis.call('HSET', recorder, 'bytes', total_bytes, 'tasks', total_tasks)
+redis.call('PEXPIRE', recorder, math.max(max_age_ms, tonumber(ARGV[3]) * 2))
+redis.call('PEXPIRE', events, max_age_ms)
 
 for i = 3, #KEYS do
   redis.call('HINCRBY', KEYS[i], ARGV[5 + 2 * i], ARGV[6 + 2 * i])

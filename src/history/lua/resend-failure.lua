@@ -11,5 +11,5 @@ end
 for i = 3, #KEYS do
   redis.call('LPUSH', KEYS[i], ARGV[3])
 end
-forget_failed(KEYS[1], KEYS[2], ARGV[1])
+delete_failure(KEYS[1], KEYS[2], ARGV[1])
 return 1

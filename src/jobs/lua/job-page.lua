@@ -5,8 +5,8 @@
 --        5 maximum number of ids to examine, because the script blocks other clients
 -- Reply  { { id, score, ... }, { id and score of the last id examined; empty at the end of the set } }
 
-local set, score, behind, lowest = KEYS[1], ARGV[1], ARGV[2], tonumber(ARGV[3])
-local wanted, most = tonumber(ARGV[4]), tonumber(ARGV[5])
+local set, score, after_id, min_score = KEYS[1], ARGV[1], ARGV[2], tonumber(ARGV[3])
+local page_size, max_scanned = tonumber(ARGV[4]), tonumber(ARGV[5])
 -- Compares two strings bytewise, as sorted sets do. Lua's `<` operator depends on the server's locale.
 local function is_less(a, b)
   for i = 1, math.min(#a, #b) do
@@ -16,33 +16,33 @@ local function is_less(a, b)
   return #a < #b
 end
 local at = redis.call('ZCOUNT', set, score, '+inf')
-if behind ~= '' then
+if after_id ~= '' then
   -- Binary search for the cursor among the ids with the same score, which are in descending order.
   local low, high = redis.call('ZCOUNT', set, '(' .. score, '+inf'), at
   while low < high do
     local middle = math.floor((low + high) / 2)
-    if is_less(redis.call('ZREVRANGE', set, middle, middle)[1], behind) then high = middle else low = middle + 1 end
+    if is_less(redis.call('ZREVRANGE', set, middle, middle)[1], after_id) then high = middle else low = middle + 1 end
   end
   at = low
 end
-local found, last, looked = {}, {}, 0
-local chunk = math.min(most, math.max(wanted, 50))
-while looked < most do
+local found, last, scanned = {}, {}, 0
+local chunk = math.min(max_scanned, math.max(page_size, 50))
+while scanned < max_scanned do
   local ids = redis.call('ZREVRANGE', set, at, at + chunk - 1, 'WITHSCORES')
   if #ids == 0 then return { found, {} } end
   for i = 1, #ids, 2 do
-    if tonumber(ids[i + 1]) < lowest then return { found, {} } end
+    if tonumber(ids[i + 1]) < min_score then return { found, {} } end
     last = { ids[i], ids[i + 1] }
-    local is_everywhere = true
+    local is_in_all_sets = true
     for k = 2, #KEYS do
-      if not redis.call('ZSCORE', KEYS[k], ids[i]) then is_everywhere = false; break end
+      if not redis.call('ZSCORE', KEYS[k], ids[i]) then is_in_all_sets = false; break end
     end
-    if is_everywhere then
+    if is_in_all_sets then
       found[#found + 1], found[#found + 2] = ids[i], ids[i + 1]
-      if #found >= 2 * wanted then return { found, last } end
+      if #found >= 2 * page_size then return { found, last } end
     end
   end
   at = at + chunk
-  looked = looked + chunk
+  scanned = scanned + chunk
 end
 return { found, last }

@@ -7,21 +7,21 @@
 -- Reply  for each job that was read: { the four strings, and the full length of the extra string if it was truncated },
 --        then { the record's fields } or Redis' error message. A key of the wrong type is returned as nil.
 
-local longest, budget, bytes = tonumber(ARGV[1]), tonumber(ARGV[2]), 0
+local max_extra_bytes, budget, bytes = tonumber(ARGV[1]), tonumber(ARGV[2]), 0
 local found = {}
 for i = 1, #KEYS, 5 do
-  local length = longest > 0 and redis.pcall('STRLEN', KEYS[i + 4]) or 0
-  local texts
-  if type(length) == 'number' and length > longest then
-    texts = redis.call('MGET', KEYS[i], KEYS[i + 1], KEYS[i + 2])
-    texts[4], texts[5] = redis.call('GETRANGE', KEYS[i + 4], 0, 63), length
+  local length = max_extra_bytes > 0 and redis.pcall('STRLEN', KEYS[i + 4]) or 0
+  local strings
+  if type(length) == 'number' and length > max_extra_bytes then
+    strings = redis.call('MGET', KEYS[i], KEYS[i + 1], KEYS[i + 2])
+    strings[4], strings[5] = redis.call('GETRANGE', KEYS[i + 4], 0, 63), length
   else
-    texts = redis.call('MGET', KEYS[i], KEYS[i + 1], KEYS[i + 2], KEYS[i + 4])
+    strings = redis.call('MGET', KEYS[i], KEYS[i + 1], KEYS[i + 2], KEYS[i + 4])
   end
-  found[#found + 1] = texts
+  found[#found + 1] = strings
   local fields = redis.pcall('HMGET', KEYS[i + 3], unpack(ARGV, 3))
   found[#found + 1] = fields.err or fields
-  for t = 1, 4 do bytes = bytes + (texts[t] and #texts[t] or 0) end
+  for t = 1, 4 do bytes = bytes + (strings[t] and #strings[t] or 0) end
   if budget > 0 and bytes >= budget then break end
 end
 return found

@@ -14,13 +14,13 @@
 --- @include "limits/lua/permits.lua"
 --- @include "redis/lua/full-memory.lua"
 
-local index_key, held_key, slots_key, owners_key = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
+local index_key, held_key, permits_key, owners_key = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
 local free, ahead = tonumber(ARGV[3]), tonumber(ARGV[4])
 allow_when_full(held_key)
 
-local messages, fields, slots, at = {}, {}, {}, 6
+local messages, fields, permit_names, at = {}, {}, {}, 6
 while at <= #ARGV do
-  local field, slot, q, first, task, expires, id, ordered, size = unpack(ARGV, at, at + 8)
+  local field, permit_name, queue, first, task, expires, id, ordered, size = unpack(ARGV, at, at + 8)
   local item = { field, unpack(ARGV, at + 9, at + 8 + tonumber(size)) }
   item.task = task
   -- Omit an expiry that has already passed by Redis' clock. The worker's clock disagrees, so the message would bounce
@@ -28,53 +28,53 @@ while at <= #ARGV do
   if expires ~= '' and tonumber(expires) > clock then item.expires = tonumber(expires) end
   if ordered ~= '' then item.id, item.ordered = id, ordered end
   local n = #messages + 1
-  messages[n], fields[n], slots[n] = { item = item, q = q, is_first = first == '1' }, field, slot
+  messages[n], fields[n], permit_names[n] = { item = item, queue = queue, is_first = first == '1' }, field, permit_name
   at = at + 9 + tonumber(size)
 end
 
 -- Returns whether all limits of an item allow a start now, and whether all of them have headroom (see counts.lua).
-local function look_at(item)
-  local is_open, is_roomy = true, true
+local function check_limits(item)
+  local is_open, has_headroom = true, true
   for i = 2, #item do
-    local time, has_room = opens(item[i])
-    is_open, is_roomy = is_open and time <= soon, is_roomy and has_room
+    local time, key_has_headroom = opens_at(item[i])
+    is_open, has_headroom = is_open and time <= soon, has_headroom and key_has_headroom
   end
-  return is_open, is_roomy
+  return is_open, has_headroom
 end
 
 local waiting, released, score = {}, {}, waiting_score()
 
-local function decide(message, slot)
-  local item, q = message.item, message.q
-  local has_place = resume_place(item)
-  local is_open, is_roomy = look_at(item)
-  local k = waits_for(item, nil, has_place)
-  if not k and free <= 0 and not (is_roomy and ahead > 0) then k = item[2] end
-  if not k then
+local function decide(message, permit_name)
+  local item, queue = message.item, message.queue
+  local has_retained = reclaim_permit(item)
+  local is_open, has_headroom = check_limits(item)
+  local limit_key = blocking_limit(item, nil, has_retained)
+  if not limit_key and free <= 0 and not (has_headroom and ahead > 0) then limit_key = item[2] end
+  if not limit_key then
     if free > 0 then free = free - 1 else ahead = ahead - 1 end
-    return let_start(q, item, slot)
+    return acquire_permit(queue, item, permit_name)
   end
-  make_wait(q, k, item, message.is_first, has_place)
-  local scored = waiting[q] or {}
-  waiting[q], scored[#scored + 1], scored[#scored + 2] = scored, score, item[1]
+  make_wait(queue, limit_key, item, message.is_first, has_retained)
+  local scored = waiting[queue] or {}
+  waiting[queue], scored[#scored + 1], scored[#scored + 2] = scored, score, item[1]
   released[#released + 1] = item[1]
   return is_open and 0
 end
 
-local admitted, owned = redis.call('HMGET', slots_key, unpack(slots)), owns_each(index_key, held_key, fields)
+local admitted, owned = redis.call('HMGET', permits_key, unpack(permit_names)), owns_each(index_key, held_key, fields)
 local replies = {}
 for n, message in ipairs(messages) do
-  replies[n] = admitted[n] and slots[n] or (owned[n] and decide(message, slots[n])) or false
+  replies[n] = admitted[n] and permit_names[n] or (owned[n] and decide(message, permit_names[n])) or false
 end
 
 local backlogs = cjson.decode(ARGV[5])
-for q, scored in pairs(waiting) do
+for queue, scored in pairs(waiting) do
   call_in_batches('ZADD', index_key, scored)
-  call_in_batches('ZADD', key_waiting(prefix, q), scored)
-  if backlogs[q] then show_backlog(backlogs[q], key_waiting(prefix, q), true) end
+  call_in_batches('ZADD', key_waiting(prefix, queue), scored)
+  if backlogs[queue] then show_backlog(backlogs[queue], key_waiting(prefix, queue), true) end
 end
 call_in_batches('ZREM', held_key, released)
 commit()
-write_slots(slots_key)
+write_permits(permits_key)
 redis.call('SADD', owners_key, ARGV[2])
 return replies

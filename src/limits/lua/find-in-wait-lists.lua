@@ -7,8 +7,8 @@
 local field, first, count = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 
 local has_more = 0
-for number, line_key in ipairs(KEYS) do
-  local items = redis.call('LRANGE', line_key, first, first + count - 1)
+for number, list_key in ipairs(KEYS) do
+  local items = redis.call('LRANGE', list_key, first, first + count - 1)
   if #items == count then has_more = 1 end
   for i, item in ipairs(items) do
     if string.find(item, field, 1, true) and cmsgpack.unpack(item)[1] == field then

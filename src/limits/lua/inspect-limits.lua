@@ -7,25 +7,27 @@
 
 --- @include "limits/lua/wait-lists.lua"
 
-local most, ks, waiting = tonumber(ARGV[2]), {}, {}
+local max_count, limit_keys, waiting = tonumber(ARGV[2]), {}, {}
 
-local function note(k, size)
-  if not waiting[k] and #ks < most then ks[#ks + 1], waiting[k] = k, 0 end
-  if waiting[k] then waiting[k] = waiting[k] + size end
+local function add_waiting(limit_key, size)
+  if not waiting[limit_key] and #limit_keys < max_count then
+    limit_keys[#limit_keys + 1], waiting[limit_key] = limit_key, 0
+  end
+  if waiting[limit_key] then waiting[limit_key] = waiting[limit_key] + size end
 end
 
 for _, packed in ipairs(redis.call('HVALS', KEYS[1])) do
-  for _, k in ipairs(cmsgpack.unpack(packed)) do note(k, 0) end
+  for _, limit_key in ipairs(cmsgpack.unpack(packed)) do add_waiting(limit_key, 0) end
 end
 for i = 3, #ARGV do
-  for _, name in ipairs(redis.call('ZRANGE', key_lines(prefix, ARGV[i]), 0, most - 1)) do
-    note(limit_ahead_of(name) or name, redis.call('LLEN', key_line(prefix, ARGV[i], name)))
+  for _, name in ipairs(redis.call('ZRANGE', key_lines(prefix, ARGV[i]), 0, max_count - 1)) do
+    add_waiting(parent_limit_of(name) or name, redis.call('LLEN', key_line(prefix, ARGV[i], name)))
   end
 end
 
 local reply = {}
-for i, k in ipairs(ks) do
-  local running = tonumber(redis.call('GET', key_running(prefix, k))) or 0
-  reply[i * 3 - 2], reply[i * 3 - 1], reply[i * 3] = k, running, waiting[k]
+for i, limit_key in ipairs(limit_keys) do
+  local running = tonumber(redis.call('GET', key_running(prefix, limit_key))) or 0
+  reply[i * 3 - 2], reply[i * 3 - 1], reply[i * 3] = limit_key, running, waiting[limit_key]
 end
 return reply

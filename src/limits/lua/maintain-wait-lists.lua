@@ -11,8 +11,8 @@
 --- @include "limits/lua/wait-lists.lua"
 --- @include "redis/lua/full-memory.lua"
 
-local index_key, waiting_key, lines_key, backlog_key, q = KEYS[1], KEYS[2], KEYS[3], KEYS[4], ARGV[2]
-local PAGE, LONGEST_LINE = 500, 200
+local index_key, waiting_key, wait_lists_key, backlog_key, queue = KEYS[1], KEYS[2], KEYS[3], KEYS[4], ARGV[2]
+local PAGE, MAX_SCAN_LENGTH = 500, 200
 allow_when_full(waiting_key)
 ignore_limits(ARGV[3])
 
@@ -31,19 +31,21 @@ local leaders = {}
 -- Returns true if the limit's wait list has an item that will promote the next item of the overflow list when it
 -- leaves. That item can be missing, because workers of earlier releases take items without promoting. Long wait lists
 -- are not searched and are assumed to have one.
-local function has_leader(behind, k)
-  if not leaders[k] then
-    local items = redis.call('LRANGE', key_line(prefix, q, k), 0, LONGEST_LINE - 1)
-    leaders[k] = { is_long = #items == LONGEST_LINE }
-    for _, packed in ipairs(items) do leaders[k][behind_name(cmsgpack.unpack(packed), k) or ''] = true end
+local function has_leader(overflow, limit_key)
+  if not leaders[limit_key] then
+    local items = redis.call('LRANGE', key_line(prefix, queue, limit_key), 0, MAX_SCAN_LENGTH - 1)
+    leaders[limit_key] = { is_long = #items == MAX_SCAN_LENGTH }
+    for _, packed in ipairs(items) do
+      leaders[limit_key][overflow_name(cmsgpack.unpack(packed), limit_key) or ''] = true
+    end
   end
-  return leaders[k].is_long or leaders[k][behind]
+  return leaders[limit_key].is_long or leaders[limit_key][overflow]
 end
 
 local has_opened = 0
-for _, name in ipairs(redis.call('ZRANDMEMBER', lines_key, 100)) do
-  local k = limit_ahead_of(name)
-  if not (k and has_leader(name, k)) and reopen(q, name) then has_opened = 1 end
+for _, name in ipairs(redis.call('ZRANDMEMBER', wait_lists_key, 100)) do
+  local limit_key = parent_limit_of(name)
+  if not (limit_key and has_leader(name, limit_key)) and reopen(queue, name) then has_opened = 1 end
 end
 local is_short = show_backlog(backlog_key, waiting_key, ARGV[4] == '1')
 return { (#old == PAGE * 2 or is_short) and 1 or 0, has_opened }

@@ -8,40 +8,40 @@
 --- @include "limits/lua/wait-lists.lua"
 --- @include "redis/lua/batches.lua"
 
-local new_slots = {}
+local new_permits = {}
 
 -- Releases the permit that the item's task has retained for `keepOrder`, so that the item can reacquire it immediately.
 -- Returns true if there was one.
-local function resume_place(item)
-  return item.ordered ~= nil and free_place(item.id) == item.ordered
+local function reclaim_permit(item)
+  return item.ordered ~= nil and release_retained(item.id) == item.ordered
 end
 
-local function make_wait(q, k, item, is_first, has_place)
-  if item.ordered and item.ordered ~= k then keep_place(item.id, item.ordered, q, item[1]) end
-  join_line(q, k, item, is_first or (has_place and item.ordered == k))
+local function make_wait(queue, limit_key, item, is_first, has_retained)
+  if item.ordered and item.ordered ~= limit_key then retain_permit(item.id, item.ordered, queue, item[1]) end
+  enqueue(queue, limit_key, item, is_first or (has_retained and item.ordered == limit_key))
 end
 
 -- Acquires all limits of an item. Returns the permit name, or '' if there will be nothing to release.
-local function let_start(q, item, slot)
+local function acquire_permit(queue, item, permit_name)
   local taken = {}
   for i = 2, #item do
-    local k = item[i]
-    local limit = count_of(k).limit
+    local limit_key = item[i]
+    local limit = count_of(limit_key).limit
     if limit.concurrency then
-      change_running(k, 1)
-      taken[#taken + 1] = k
-      if k == item.ordered then taken.id, taken.ordered, taken.q = item.id, k, q end
+      change_running(limit_key, 1)
+      taken[#taken + 1] = limit_key
+      if limit_key == item.ordered then taken.id, taken.ordered, taken.q = item.id, limit_key, queue end
     end
     if limit.interval then
       taken.starts = taken.starts or {}
-      taken.starts[k] = count_start(k)
+      taken.starts[limit_key] = count_start(limit_key)
     end
   end
   if not next(taken) then return '' end
-  new_slots[#new_slots + 1], new_slots[#new_slots + 2] = slot, cmsgpack.pack(taken)
-  return slot
+  new_permits[#new_permits + 1], new_permits[#new_permits + 2] = permit_name, cmsgpack.pack(taken)
+  return permit_name
 end
 
-local function write_slots(slots_key)
-  call_in_batches('HSET', slots_key, new_slots)
+local function write_permits(permits_key)
+  call_in_batches('HSET', permits_key, new_permits)
 end

@@ -11,23 +11,23 @@
 --- @include "limits/lua/wait-lists.lua"
 --- @include "redis/lua/full-memory.lua"
 
-local slots_key, members_key, owners_key, dead = KEYS[1], KEYS[2], KEYS[3], ARGV[2]
+local permits_key, members_key, owners_key, dead = KEYS[1], KEYS[2], KEYS[3], ARGV[2]
 if dead ~= '' and tonumber(redis.call('ZSCORE', members_key, dead) or 0) > now_seconds then return { -1, {} } end
-allow_when_full(slots_key)
+allow_when_full(permits_key)
 
 -- Returns true if the permit's task is already at the front of its wait list, which can happen after a requeue.
 -- Retaining the permit would then block the task itself.
-local function is_first_in_line(taken)
+local function is_at_front(taken)
   local packed = redis.call('LINDEX', key_line(prefix, taken.q, taken.ordered), 0)
   return packed and cmsgpack.unpack(packed).id == taken.id
 end
 
-local function give_back(packed, has_run, comes_again, q)
+local function release(packed, has_run, is_requeued, queue)
   local taken = cmsgpack.unpack(packed)
-  for _, k in ipairs(taken) do change_running(k, -1) end
-  for k, start in pairs(not has_run and taken.starts or {}) do undo_start(k, start) end
-  if comes_again and taken.ordered and not is_first_in_line(taken) then
-    keep_place(taken.id, taken.ordered, q ~= '' and q or taken.q)
+  for _, limit_key in ipairs(taken) do change_running(limit_key, -1) end
+  for limit_key, start in pairs(not has_run and taken.starts or {}) do undo_start(limit_key, start) end
+  if is_requeued and taken.ordered and not is_at_front(taken) then
+    retain_permit(taken.id, taken.ordered, queue ~= '' and queue or taken.q)
   end
 end
 
@@ -35,14 +35,14 @@ local names, returns = {}, {}
 for i = 3, #ARGV, 4 do
   names[#names + 1], returns[#returns + 1] = ARGV[i], { ARGV[i + 1] == '1', ARGV[i + 2] == '1', ARGV[i + 3] }
 end
-if #names == 0 then names = { unpack(redis.call('HKEYS', slots_key), 1, 500) } end
+if #names == 0 then names = { unpack(redis.call('HKEYS', permits_key), 1, 500) } end
 if #names > 0 then
-  for i, packed in ipairs(redis.call('HMGET', slots_key, unpack(names))) do
-    if packed then give_back(packed, unpack(returns[i] or { true, true, '' })) end
+  for i, packed in ipairs(redis.call('HMGET', permits_key, unpack(names))) do
+    if packed then release(packed, unpack(returns[i] or { true, true, '' })) end
   end
-  redis.call('HDEL', slots_key, unpack(names))
+  redis.call('HDEL', permits_key, unpack(names))
 end
 
-local opened, left = commit(), redis.call('HLEN', slots_key)
+local opened, left = commit(), redis.call('HLEN', permits_key)
 if left == 0 and dead ~= '' then redis.call('SREM', owners_key, dead) end
 return { left, opened }

@@ -7,5 +7,5 @@
 --- @include "limits/lua/retained-permits.lua"
 --- @include "limits/lua/wait-lists.lua"
 
-free_place(ARGV[2], ARGV[3] ~= '' and ARGV[3] or nil)
+release_retained(ARGV[2], ARGV[3] ~= '' and ARGV[3] or nil)
 return commit()

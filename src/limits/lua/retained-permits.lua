@@ -10,22 +10,22 @@
 
 local CHECK_SECONDS = 5
 
-local function keep_place(id, k, q, field)
-  if not count_of(k).limit.concurrency then return end
-  local place = cjson.encode({ k = k, q = q, since = now, field = field, in_line = field and true })
-  if redis.call('HSETNX', key_kept(prefix), id, place) == 0 then return end
+local function retain_permit(id, limit_key, queue, field)
+  if not count_of(limit_key).limit.concurrency then return end
+  local permit = cjson.encode({ k = limit_key, q = queue, since = now, field = field, in_line = field and true })
+  if redis.call('HSETNX', key_kept(prefix), id, permit) == 0 then return end
   redis.call('ZADD', key_kept_checks(prefix), now_seconds + CHECK_SECONDS, id)
-  change_running(k, 1)
+  change_running(limit_key, 1)
 end
 
 -- Releases a task's retained permit. Returns its limit key, or nil if the task had none. If `since` is given, the
 -- permit is released only if it was retained at that time.
-local function free_place(id, since)
+local function release_retained(id, since)
   local text = redis.call('HGET', key_kept(prefix), id)
-  local place = text and cjson.decode(text)
-  if not place or (since and place.since ~= since) then return nil end
+  local permit = text and cjson.decode(text)
+  if not permit or (since and permit.since ~= since) then return nil end
   redis.call('HDEL', key_kept(prefix), id)
   redis.call('ZREM', key_kept_checks(prefix), id)
-  change_running(place.k, -1)
-  return place.k
+  change_running(permit.k, -1)
+  return permit.k
 end

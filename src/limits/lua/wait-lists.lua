@@ -25,71 +25,75 @@ local AHEAD_SECONDS = 3600
 
 local function waiting_score() return string.format('%.6f', clock + AHEAD_SECONDS) end
 
-local turns_given = 0
+local score_offset = 0
 
 -- Returns the score in `lines:<queue>` for a wait list that opens at the given time. A list that is already open is
 -- placed after all other open lists, which results in round-robin order.
-local function line_score(at)
+local function wait_list_score(at)
   if at == math.huge then return '+inf' end
-  turns_given = math.min(turns_given + 1, 999)
-  return string.format('%.6f', at > soon and at or clock + turns_given / 1000000)
+  score_offset = math.min(score_offset + 1, 999)
+  return string.format('%.6f', at > soon and at or clock + score_offset / 1000000)
 end
 
-local function has_line(k)
-  local count = count_of(k)
-  if count.has_line == nil then count.has_line = redis.call('EXISTS', key_queues_of(prefix, k)) == 1 end
+local function has_wait_list(limit_key)
+  local count = count_of(limit_key)
+  if count.has_line == nil then count.has_line = redis.call('EXISTS', key_queues_of(prefix, limit_key)) == 1 end
   return count.has_line
 end
 
-local function push(q, k, packed, command)
-  local count = count_of(k)
+local function push(queue, limit_key, packed, command)
+  local count = count_of(limit_key)
   count.has_line = true
-  if redis.call(command, key_line(prefix, q, k), packed) == 1 then redis.call('SADD', key_queues_of(prefix, k), q) end
+  if redis.call(command, key_line(prefix, queue, limit_key), packed) == 1 then
+    redis.call('SADD', key_queues_of(prefix, limit_key), queue)
+  end
   -- NX keeps the round-robin position of a wait list that already exists.
-  if count.listed_in ~= q then redis.call('ZADD', key_lines(prefix, q), 'NX', line_score((opens(k))), k) end
-  count.listed_in = q
+  if count.listed_in ~= queue then
+    redis.call('ZADD', key_lines(prefix, queue), 'NX', wait_list_score((opens_at(limit_key))), limit_key)
+  end
+  count.listed_in = queue
 end
 
-local function remove_line(q, k)
-  if counts[k] then counts[k].listed_in, counts[k].has_line = nil, nil end
-  redis.call('ZREM', key_lines(prefix, q), k)
-  redis.call('SREM', key_queues_of(prefix, k), q)
+local function remove_wait_list(queue, limit_key)
+  if counts[limit_key] then counts[limit_key].listed_in, counts[limit_key].has_line = nil, nil end
+  redis.call('ZREM', key_lines(prefix, queue), limit_key)
+  redis.call('SREM', key_queues_of(prefix, limit_key), queue)
 end
 
 -- Returns the name of the overflow list for the item's `fairBy` key under this limit key, or nil if fair scheduling
 -- does not apply to the item there.
-local function behind_name(item, k)
-  local turn = item[2]
-  if turn == k or item.ordered == k or string.sub(turn, 1, 6) ~= 'turns/' then return nil end
-  return 'behind/' .. #k .. ':' .. k .. turn
+local function overflow_name(item, limit_key)
+  local fair_key = item[2]
+  if fair_key == limit_key or item.ordered == limit_key or string.sub(fair_key, 1, 6) ~= 'turns/' then return nil end
+  return 'behind/' .. #limit_key .. ':' .. limit_key .. fair_key
 end
 
 -- Returns the limit key that an overflow list (`behind/...`) belongs to, or nil if the name is that of an ordinary wait
 -- list.
-local function limit_ahead_of(name)
+local function parent_limit_of(name)
   local size, rest = string.match(name, '^behind/(%d+):(.*)$')
   return size and string.sub(rest, 1, tonumber(size))
 end
 
 -- Adds an item to the wait list of a limit key, or to an overflow list if an item with the same `fairBy` key is already
 -- waiting.
-local function join_line(q, k, item, is_first)
-  local packed, behind = cmsgpack.pack(item), not is_first and behind_name(item, k)
-  if behind and redis.call('ZADD', key_lines(prefix, q), 'NX', '+inf', behind) == 0 then
-    redis.call('RPUSH', key_line(prefix, q, behind), packed)
+local function enqueue(queue, limit_key, item, is_first)
+  local packed, overflow = cmsgpack.pack(item), not is_first and overflow_name(item, limit_key)
+  if overflow and redis.call('ZADD', key_lines(prefix, queue), 'NX', '+inf', overflow) == 0 then
+    redis.call('RPUSH', key_line(prefix, queue, overflow), packed)
   else
-    push(q, k, packed, is_first and 'LPUSH' or 'RPUSH')
+    push(queue, limit_key, packed, is_first and 'LPUSH' or 'RPUSH')
   end
 end
 
 -- Moves the next item of an overflow list to the limit's wait list. Skips up to 99 stale items, so that they do not use
 -- up the key's round-robin share.
-local function move_up(q, k, behind)
+local function promote(queue, limit_key, overflow)
   for left = 99, 0, -1 do
-    local packed = redis.call('LPOP', key_line(prefix, q, behind))
-    if not packed then return remove_line(q, behind) end
-    if left == 0 or redis.call('ZSCORE', key_waiting(prefix, q), cmsgpack.unpack(packed)[1]) then
-      return push(q, k, packed, 'RPUSH')
+    local packed = redis.call('LPOP', key_line(prefix, queue, overflow))
+    if not packed then return remove_wait_list(queue, overflow) end
+    if left == 0 or redis.call('ZSCORE', key_waiting(prefix, queue), cmsgpack.unpack(packed)[1]) then
+      return push(queue, limit_key, packed, 'RPUSH')
     end
   end
 end
@@ -97,29 +101,29 @@ end
 -- Returns the limit key that an item must wait for, or nil if the item can start. An item waits if a limit is closed,
 -- or if a limit that it has not yet passed already has a wait list. `from` is the wait list that the item is leaving,
 -- if any. With `has_retained` (it had a retained permit), the item bypasses the wait list of its `keepOrder` limit.
-local function waits_for(item, from, has_place)
+local function blocking_limit(item, from, has_retained)
   local ordered = item.ordered
   if ordered and ordered ~= from then
-    if opens(ordered) > soon or (not from and not has_place and has_line(ordered)) then return ordered end
+    if opens_at(ordered) > soon or (not from and not has_retained and has_wait_list(ordered)) then return ordered end
   end
   local is_ahead = not from or from == ordered
   for i = 2, #item do
-    local k = item[i]
-    if k == from then
+    local limit_key = item[i]
+    if limit_key == from then
       is_ahead = true
-    elseif k ~= ordered then
-      local at, is_roomy = opens(k)
-      if at > soon or (is_ahead and not is_roomy and has_line(k)) then return k end
+    elseif limit_key ~= ordered then
+      local at, has_headroom = opens_at(limit_key)
+      if at > soon or (is_ahead and not has_headroom and has_wait_list(limit_key)) then return limit_key end
     end
   end
   return nil
 end
 
 -- Lowers the score of a wait list if its limit now opens earlier than scheduled. Returns true if the score changed.
-local function reopen(q, k)
-  local score = tonumber(redis.call('ZSCORE', key_lines(prefix, q), k) or 0)
-  if score <= soon or opens(k) + 0.001 >= score then return false end
-  redis.call('ZADD', key_lines(prefix, q), line_score((opens(k))), k)
+local function reopen(queue, limit_key)
+  local score = tonumber(redis.call('ZSCORE', key_lines(prefix, queue), limit_key) or 0)
+  if score <= soon or opens_at(limit_key) + 0.001 >= score then return false end
+  redis.call('ZADD', key_lines(prefix, queue), wait_list_score((opens_at(limit_key))), limit_key)
   return true
 end
 
@@ -127,9 +131,9 @@ end
 -- in which a wait list has opened.
 local function commit()
   local opened, is_listed = {}, {}
-  for _, k in ipairs(write_counts()) do
-    for _, q in ipairs(redis.call('SMEMBERS', key_queues_of(prefix, k))) do
-      if reopen(q, k) and not is_listed[q] then opened[#opened + 1], is_listed[q] = q, true end
+  for _, limit_key in ipairs(write_counts()) do
+    for _, queue in ipairs(redis.call('SMEMBERS', key_queues_of(prefix, limit_key))) do
+      if reopen(queue, limit_key) and not is_listed[queue] then opened[#opened + 1], is_listed[queue] = queue, true end
     end
   end
   return opened

@@ -10,7 +10,7 @@ local function token_of(holder) return (holder.tag or '') .. ' ' .. holder.id en
 --   'gone'    the holder no longer has the key
 --   'unseen'  the message is in a queue list or an inbox, or it was lost; only a search can determine which
 -- `is_unsure` is true after a Redis outage, when the leases of live workers may have expired.
-local function life_of(holder, is_unsure)
+local function liveness_of(holder, is_unsure)
   if holder.early then
     local lease = redis.call('ZSCORE', KEYS[3], holder.by)
     if not is_unsure and (not lease or tonumber(lease) <= clock) then return 'gone' end

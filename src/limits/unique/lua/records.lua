@@ -41,8 +41,8 @@ local clock = tonumber(now)
 -- append the message to a holder record.
 local function decode(packed)
   if type(packed) ~= 'string' then return nil end
-  local is_whole, _, record = pcall(cmsgpack.unpack_one, packed)
-  return is_whole and type(record) == 'table' and record or nil
+  local is_valid, _, record = pcall(cmsgpack.unpack_one, packed)
+  return is_valid and type(record) == 'table' and record or nil
 end
 
 local function load_holder(name) return decode(redis.call('HGET', holders_key, name)) end
@@ -56,7 +56,7 @@ local function run_name(id, key) return ':' .. id .. ':' .. key end
 -- Splits ARGV[2...] into calls with the fields in `names` (an empty value becomes nil), runs `handle` for each call,
 -- and returns the replies. A call that fails gets the reply { 'error', message } and does not affect the other calls.
 local function each_call(names, handle)
-  local answers = {}
+  local replies = {}
   for first = 2, #ARGV, #names do
     local call = {}
     for i, name in ipairs(names) do
@@ -64,8 +64,8 @@ local function each_call(names, handle)
     end
     call.id = call.id or ''
     clock = clock + 0.000001
-    local is_done, answer = pcall(handle, call)
-    answers[#answers + 1] = is_done and answer or { 'error', type(answer) == 'table' and answer.err or answer }
+    local is_done, reply = pcall(handle, call)
+    replies[#replies + 1] = is_done and reply or { 'error', type(reply) == 'table' and reply.err or reply }
   end
-  return answers
+  return replies
 end

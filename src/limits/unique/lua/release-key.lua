@@ -11,7 +11,7 @@ local function held_by(call)
   end
 end
 
-local function pass_on(name, holder)
+local function hand_over(name, holder)
   if holder.next then save_holder(name, holder.next) else redis.call('HDEL', holders_key, name) end
 end
 

@@ -20,7 +20,7 @@ local function begin(call)
   end
   local at = call.mode == 'after' and holder.since or clock
   remember_last(name, holder, { at = at, stored = call.stored or '', goes_on = call.is_joined_run })
-  pass_on(name, holder)
+  hand_over(name, holder)
   if call.is_joined_run then
     -- Delete any `last` record that an earlier run with the same task id left behind.
     redis.call('DEL', key_unique(prefix, run_name(call.id, name)))

@@ -22,7 +22,7 @@ local SEARCH_SECONDS = 1
 -- POLL_SECONDS, for up to STORING_SECONDS.
 local STORING_SECONDS, POLL_SECONDS = 30, 0.5
 
-local function pause(kind, seconds, ...)
+local function park_reply(kind, seconds, ...)
   return { kind, tostring(seconds), string.format('%.3f', clock + seconds), ... }
 end
 
@@ -31,32 +31,32 @@ local function wait(call, seconds)
   save_waiter(call.key, call.field, { since = call.since, queue = call.queue, tag = call.tag, of = call.of })
   redis.call('EXPIRE', waiting_key, DAY)
   redis.call('SET', key_awaited_unique(prefix, call.tag), call.key, 'EX', DAY)
-  return pause('wait', seconds or math.max(RECHECK_SECONDS, redis.call('HLEN', waiting_key) / 100), call.woke)
+  return park_reply('wait', seconds or math.max(RECHECK_SECONDS, redis.call('HLEN', waiting_key) / 100), call.woke)
 end
 
 -- Returns the reply that rejects a call as a duplicate of task `id`. If the call has the same task id as that task or
 -- as the holder, the reply is 'copy': both share one result key, so the duplicate must not store a result.
-local function refuse(call, id, holder)
+local function reject(call, id, holder)
   if call.id == id or (holder and call.id == holder.id) then return { 'copy' } end
   return { 'duplicate', id }
 end
 
 -- Returns the holder's liveness (see `liveness_of`) for a call that wants its key. If the holder's message must be
 -- searched for first, returns nil and the reply for the call ('search' or 'wait').
-local function judge(call, name, holder)
+local function check_holder(call, name, holder)
   if call.predecessor == holder.id then return 'gone' end
   if holder.list then
     -- No worker has received the holder's message yet. The holder yields its key to an older call, to any call in
     -- 'after' mode, or if its queue has no live consumer.
-    local gives_way = call.mode == 'after' or call.since < holder.since
+    local must_yield = call.mode == 'after' or call.since < holder.since
     local consumers_key = key_consumers(prefix, holder.queue)
-    if gives_way or (not call.is_unsure and redis.call('ZCOUNT', consumers_key, clock, '+inf') == 0) then
+    if must_yield or (not call.is_unsure and redis.call('ZCOUNT', consumers_key, clock, '+inf') == 0) then
       call.ahead = clock + DAY
       return 'gone'
     end
   end
-  local life = life_of(holder, call.is_unsure)
-  if life ~= 'unseen' then return life end
+  local liveness = liveness_of(holder, call.is_unsure)
+  if liveness ~= 'unseen' then return liveness end
   -- Do not search if the holder has this call's task id, because the search would only find this call's own message.
   if holder.id == call.id or call.missing == token_of(holder) then return 'gone' end
   if call.found == token_of(holder) then
@@ -77,20 +77,20 @@ local function join(call, id, last)
   local ended = load_last(name) or (last and last.id == id and not last.goes_on and last)
   if ended then
     if call.has_no_outcome then return nil end
-    return pause('ended', clock - ended.ended < STORING_SECONDS and POLL_SECONDS or 0, ended.id, ended.stored)
+    return park_reply('ended', clock - ended.ended < STORING_SECONDS and POLL_SECONDS or 0, ended.id, ended.stored)
   end
   local run = load_holder(name)
   if not run then return nil end
   call.of = id
-  local life, answer = judge(call, name, run)
-  return answer or (life ~= 'gone' and wait(call) or nil)
+  local liveness, reply = check_holder(call, name, run)
+  return reply or (liveness ~= 'gone' and wait(call) or nil)
 end
 
 -- Returns the reply for a call that was sent before a previous holder released the key, and is therefore its duplicate.
 -- Returns nil for any other call.
-local function answer_of_the_past(call, holder, last)
+local function reply_for_past_holder(call, holder, last)
   local is_covered = last and call.since <= last.at
-  if is_covered and (call.mode ~= 'join' or last.id == call.id) then return refuse(call, last.id, holder) end
+  if is_covered and (call.mode ~= 'join' or last.id == call.id) then return reject(call, last.id, holder) end
   if call.mode ~= 'join' then return nil end
   local has_joined = call.of and not (holder and holder.id == call.of)
   return (has_joined and join(call, call.of, last)) or (is_covered and join(call, last.id, last)) or nil
@@ -102,19 +102,19 @@ local unparked = {}
 
 -- In 'after' mode, makes the newest call wait as the holder's `next`. The call that it replaces is woken, and is then
 -- rejected as a duplicate.
-local function wait_as_next(call, holder, life)
-  if call.since < holder.since then return life == 'alive' and refuse(call, holder.id) or wait(call) end
-  local rival = holder.next
-  if rival and rival.tag ~= call.tag then
-    local is_older = call.since < rival.since or (call.since == rival.since and call.id < rival.id)
-    if is_older then return refuse(call, rival.id, holder) end
-    local answer = unparked[rival.tag]
-    if answer then
-      call.woke = answer[4]
-      local refusal = refuse(rival, call.id, holder)
-      for i = 1, 4 do answer[i] = refusal[i] end
+local function wait_as_next(call, holder, liveness)
+  if call.since < holder.since then return liveness == 'alive' and reject(call, holder.id) or wait(call) end
+  local current_next = holder.next
+  if current_next and current_next.tag ~= call.tag then
+    local is_older = call.since < current_next.since or (call.since == current_next.since and call.id < current_next.id)
+    if is_older then return reject(call, current_next.id, holder) end
+    local reply = unparked[current_next.tag]
+    if reply then
+      call.woke = reply[4]
+      local rejection = reject(current_next, call.id, holder)
+      for i = 1, 4 do reply[i] = rejection[i] end
     else
-      local waiter, field = load_waiter({ key = call.key, id = rival.id, tag = rival.tag })
+      local waiter, field = load_waiter({ key = call.key, id = current_next.id, tag = current_next.tag })
       if waiter then wake(call.key, field, waiter) end
       call.woke = '1'
     end
@@ -126,13 +126,13 @@ local function wait_as_next(call, holder, life)
 end
 
 -- Returns the reply for a call whose key is held by another call, or nil if that holder is gone.
-local function answer_of_the_holder(call, holder)
-  local life, answer = judge(call, call.key, holder)
-  if life == nil or life == 'gone' then return answer end
+local function reply_for_holder(call, holder)
+  local liveness, reply = check_holder(call, call.key, holder)
+  if liveness == nil or liveness == 'gone' then return reply end
   if call.continues then return wait(call) end
-  if call.mode == 'after' then return wait_as_next(call, holder, life) end
-  if life == 'ending' then return wait(call) end
-  if call.mode == 'skip' or call.id == holder.id then return refuse(call, holder.id) end
+  if call.mode == 'after' then return wait_as_next(call, holder, liveness) end
+  if liveness == 'ending' then return wait(call) end
+  if call.mode == 'skip' or call.id == holder.id then return reject(call, holder.id) end
   call.of = holder.id
   return wait(call)
 end
@@ -148,7 +148,7 @@ local function enter(call)
   local holder, last = load_holder(call.key), load_last(call.key)
   local waiter, field = load_waiter(call)
   local is_holder = holder and holder.tag == call.tag
-  local go_on = { call.eta and tonumber(call.eta) > clock and 'later' or 'run' }
+  local run_reply = { call.eta and tonumber(call.eta) > clock and 'later' or 'run' }
   call.field, call.of, call.expires = field, waiter and (waiter.of or waiter.run), tonumber(call.expires)
   call.since = (is_holder and holder.since) or tonumber(call.sent_at) or (waiter and waiter.since) or clock
   call.ahead = (is_holder and holder.ahead) or (last and last.ahead)
@@ -158,7 +158,7 @@ local function enter(call)
     local name = run_name(call.id, call.key)
     local run = call.mode == 'join' and load_holder(name)
     if run then save_holder(name, holder_from(call, run)) end
-    return go_on
+    return run_reply
   end
   -- A call must not be treated as a duplicate of itself. That could happen when it is redelivered because its worker
   -- died before the acknowledgment, or when the task has replaced itself.
@@ -166,17 +166,17 @@ local function enter(call)
   call.continues = call.continues
     or (call.is_redelivered and was_last and (last.tag or call.tag) == call.tag)
     or (call.is_replacement and (was_last or (holder and holder.id == call.id)))
-  local answer = not is_holder and not call.continues and answer_of_the_past(call, holder, last)
-  while not answer and holder and holder.tag ~= call.tag do
-    answer = answer_of_the_holder(call, holder)
+  local reply = not is_holder and not call.continues and reply_for_past_holder(call, holder, last)
+  while not reply and holder and holder.tag ~= call.tag do
+    reply = reply_for_holder(call, holder)
     -- A retry or a resumed job inherits the holder record, including the call that is waiting as `next`.
-    if answer or (call.continues and (holder.id == call.id or holder.id == call.predecessor)) then break end
+    if reply or (call.continues and (holder.id == call.id or holder.id == call.predecessor)) then break end
     holder = holder.next
   end
-  if answer then return answer end
+  if reply then return reply end
   save_holder(call.key, holder_from(call, holder))
   if waiter then delete_waiter(call, field) end
-  return go_on
+  return run_reply
 end
 
 allow_when_full(holders_key)

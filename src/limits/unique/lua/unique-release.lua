@@ -19,7 +19,7 @@ local function release(call)
     -- In 'after' mode, or if the task was terminated, calls sent during the run are not duplicates and must still run.
     local at = (call.mode == 'after' or call.run == 'terminated') and holder.since or clock
     if call.run then remember_last(name, holder, { at = at, stored = call.stored or '' }) end
-    pass_on(name, holder)
+    hand_over(name, holder)
   elseif waiter and call.mode == 'after' then
     local other = load_holder(call.key)
     if other and other.next and other.next.tag == call.tag then

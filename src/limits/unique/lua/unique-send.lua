@@ -9,7 +9,7 @@
 local FIELDS = { 'key', 'id', 'tag', 'queue', 'list', 'expires', 'head', 'tail' }
 -- Workers of earlier releases do not search for a retry's message. They assume that it exists until the time in the
 -- holder's `kept` field, which is set this far ahead.
-local KEPT_SECONDS = 600
+local TRUSTED_SECONDS = 600
 
 -- Reads a holder with pcall, so that the message is sent even if the hash of holders cannot be read.
 local function find_holder(name) return decode(redis.pcall('HGET', holders_key, name)) end
@@ -26,7 +26,7 @@ local function record_for(call, sent_at)
     local holder = find_holder(name)
     if holder and holder.id == call.id then
       record.since, record.next, record.ahead = holder.since, holder.next, holder.ahead
-      record.kept = clock + KEPT_SECONDS
+      record.kept = clock + TRUSTED_SECONDS
       return name, record, holder
     end
   end

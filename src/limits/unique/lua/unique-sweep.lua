@@ -15,11 +15,11 @@ local page = redis.call('HSCAN', holders_key, ARGV[2], 'COUNT', 100)
 local deleted, unseen = 0, {}
 for i = 1, #page[2], 2 do
   local holder = decode(page[2][i + 1])
-  local life = holder and holder.id and life_of(holder, ARGV[3] == '1') or 'gone'
-  if life == 'gone' or (life == 'unseen' and missing[token_of(holder)]) then
-    pass_on(page[2][i], holder or {})
+  local liveness = holder and holder.id and liveness_of(holder, ARGV[3] == '1') or 'gone'
+  if liveness == 'gone' or (liveness == 'unseen' and missing[token_of(holder)]) then
+    hand_over(page[2][i], holder or {})
     deleted = deleted + 1
-  elseif life == 'unseen' then
+  elseif liveness == 'unseen' then
     local is_old = holder.since < clock - DAY and 1 or 0
     for _, value in ipairs({ holder.id, holder.queue or '', token_of(holder), is_old }) do
       unseen[#unseen + 1] = value
