@@ -92,7 +92,7 @@ export function pageOf<Task extends Position>(
 function positionOf(cursor: string): Position {
   const [, atMs, id] = /^(\d+)-([\w-]+)$/u.exec(cursor) ?? [];
   if (id !== undefined) return { atMs: Number(atMs), id: Buffer.from(id, 'base64url').toString() };
-  const message = 'must be the next cursor of the page before';
+  const message = 'must be the next cursor of the previous page';
   throw new InputError(`${JSON.stringify(cursor)} is not a cursor`, [{ path: 'cursor', message }]);
 }
 

@@ -75,7 +75,7 @@ export class Recorder {
           token = randomUUID();
         }
       } catch (error) {
-        if (!this.#isStopping()) this.#warn(`The history of tasks is not recorded now: ${String(error)}`);
+        if (!this.#isStopping()) this.#warn(`Cannot record the task history: ${String(error)}`);
       }
       await sleep(IDLE_MS, signal);
     }
@@ -129,7 +129,9 @@ export class Recorder {
   #hear(event: ReceivedEvent): void {
     if (this.#pending.length >= MOST_PENDING) {
       this.#droppingSince ??= Date.now();
-      this.#warn('The history of tasks has fallen behind, and drops events. Its gaps show when');
+      this.#warn(
+        'The task history has fallen behind and is dropping events. The affected periods are recorded as gaps',
+      );
       return;
     }
     const change = changeOf(event, this.#ports.hidesArguments);

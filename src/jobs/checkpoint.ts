@@ -42,7 +42,7 @@ const LATEST_MS = Date.UTC(10_000, 0);
 
 function fieldsIn(key: string, text: string): Readonly<Record<string, unknown>> {
   const stored = parse(key, text);
-  if (!isObjectNotArray(stored)) throw unreadable(key, 'it is no object');
+  if (!isObjectNotArray(stored)) throw unreadable(key, 'it is not an object');
   return stored;
 }
 
@@ -50,7 +50,7 @@ function parse(key: string, text: string): unknown {
   try {
     return loads(text);
   } catch (error) {
-    throw unreadable(key, 'it is no JSON', error);
+    throw unreadable(key, 'it is not valid JSON', error);
   }
 }
 

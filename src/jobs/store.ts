@@ -63,7 +63,7 @@ export class JobStore {
    * replaced. Returns the new meta, or null if it was left unchanged.
    *
    * @param change - returns the new meta, or undefined to leave it unchanged
-   * @param options.isForEver - stores the meta without a TTL, which is needed while the job is paused
+   * @param options.isPersistent - stores the meta without a TTL, which is needed while the job is paused
    */
   async changeMeta(
     id: string,

@@ -61,7 +61,7 @@ export class Slots {
   /** Releases the permit that a task has retained for `keepOrder`, if it has one. */
   async freeKept(id: string, since: string | null = null): Promise<void> {
     const { redis, settings, calls, opened } = this.#options;
-    opened(await calls.persist('free a kept place', () => FREE_KEPT.run(redis, settings.keys, id, since)));
+    opened(await calls.persist('release a retained permit', () => FREE_KEPT.run(redis, settings.keys, id, since)));
   }
 
   /**
@@ -127,7 +127,7 @@ export class Slots {
    */
   async #giveBackOf(instance: string, returns: readonly SlotReturn[], mustBeDead: boolean): Promise<number> {
     const { redis, settings, calls } = this.#options;
-    const { left, opened } = await calls.persist('give back slots', () =>
+    const { left, opened } = await calls.persist('release permits', () =>
       GIVE_BACK_SLOTS.run(redis, settings.keys, instance, returns, mustBeDead),
     );
     this.#options.opened(opened);

@@ -277,7 +277,7 @@ export class Lines implements Waiting {
       // because no other worker would run them.
       if (this.#closed.signal.aborted) return [];
       const tasks = [...new Set(batch.map(({ task }) => task))].join(', ');
-      logger.error(`Redis cannot tell what limits allow, and these tasks run without theirs: ${tasks}`, { error });
+      logger.error(`Cannot check limits in Redis, so these tasks run without their limits: ${tasks}`, { error });
       return batch.map(() => ({ slot: '' }));
     }
   }
@@ -293,7 +293,9 @@ export class Lines implements Waiting {
       const others = await foreignConsumers(redis, settings.keys, queue);
       if (others.length === 0) sorted.add(queue);
       else if (this.#sorted.has(queue))
-        logger.warn(`Tasks of queue "${queue}" take no turns: ${others.join(', ')} consumes it too, and knows none`);
+        logger.warn(
+          `Fair scheduling is off for queue "${queue}": ${others.join(', ')} also consumes it and does not support fairBy`,
+        );
     }
     this.#sorted = sorted;
   }

@@ -16,7 +16,7 @@ export async function keepBusy(url: string): Promise<() => Promise<void>> {
     const hasty = openRedis(target, { busyLimitMs: 0, maxRetries: 1 });
     const outcome = await hasty.connect().then(String, String);
     hasty.destroy();
-    return outcome.includes("somebody's script");
+    return outcome.includes('busy running a script');
   });
   return async () => {
     await killer.command('SCRIPT', 'KILL');

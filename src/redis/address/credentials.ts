@@ -105,7 +105,7 @@ async function fromFile(path: string): Promise<Credentials> {
     value = JSON.parse(text);
   } catch {
     // Do not pass on the error from JSON.parse, because it quotes the file's content, which is secret.
-    throw new Error(`"${path}" begins as JSON and is none`);
+    throw new Error(`"${path}" starts like JSON but is not valid JSON`);
   }
   return checked(value);
 }
@@ -113,7 +113,7 @@ async function fromFile(path: string): Promise<Credentials> {
 function checked(given: unknown): Credentials {
   const { username = null, password, expiresAt = null } = isObjectNotArray(given) ? given : { password: given };
   if (typeof password !== 'string' || password === '' || (username !== null && typeof username !== 'string'))
-    throw new Error('it must give a password, or { username, password }, as text that is not empty');
+    throw new Error('it must provide a password or { username, password }, as non-empty strings');
   const expiresAtMs = expiresAt === null ? null : new Date(expiresAt as number).getTime();
   if (Number.isNaN(expiresAtMs)) throw new Error('expiresAt must be a date, or Unix milliseconds');
   return { username: username || null, password, expiresAtMs };

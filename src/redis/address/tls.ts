@@ -95,7 +95,7 @@ export function parseTls(options: Readonly<Record<string, unknown>>, source: str
   }
   if (requirement === 'none') {
     warnings.push(
-      `${source}: ssl_cert_reqs=CERT_NONE: the server's identity is not checked, anyone between can read and change everything.`,
+      `${source}: ssl_cert_reqs=CERT_NONE: the server's identity is not checked, so a man in the middle can read and change all traffic.`,
     );
   }
 

@@ -305,14 +305,12 @@ function credentialsOf(
     return { username: null, password: null, credentialSource: source };
   }
   if (part.query.has('credential_provider')) {
-    throw new ConfigError(
-      `${setting}: credential_provider names a class of Python; set ${own} to a function or a file`,
-    );
+    throw new ConfigError(`${setting}: credential_provider names a Python class; set ${own} to a function or a file`);
   }
   const password = part.password ?? options.defaults?.password ?? null;
   if (part.username !== null && password === null) {
     warnings.push(
-      `${setting}: the URL has a user and no password; before a password is a colon: redis://:password@host`,
+      `${setting}: the URL has a user and no password; a password must follow a colon: redis://:password@host`,
     );
   }
   return { username, password };
@@ -468,7 +466,7 @@ function noUrl(text: string, setting: string): ConfigError {
   const shown = text === address || text.includes('://') ? maskUrl(text) : `**@${address}`;
   const isAddress = /^[\w.-]+(?::\d+)?(?:\/\d*)?$/u.test(text) && !/^(?:none|null)$/iu.test(text);
   const meant = isAddress ? `write redis://${text}, or sentinel://${text} for a Sentinel` : HOW_TO;
-  return new ConfigError(`${setting}: "${shown}" is no URL; ${meant}`);
+  return new ConfigError(`${setting}: "${shown}" is not a URL; ${meant}`);
 }
 
 function noHost(host: string, setting: string): ConfigError {
@@ -478,7 +476,7 @@ function noHost(host: string, setting: string): ConfigError {
   const isPlaceholder = /^(?:\$\{?\w+\}?|\{\{.*\}\}|<\w+>)$/u.test(host);
   const what = isPlaceholder
     ? `${host} was not replaced by its value`
-    : 'the host has a character that no name has, such as a blank';
+    : 'the host has an invalid character, such as a space';
   return new ConfigError(`${setting}: ${what}`);
 }
 

@@ -168,7 +168,7 @@ function explainReply(word: string, message: string): Explanation | null {
       return { message: `the server is out of memory (maxmemory) and takes no writes (${message})`, final: false };
     case 'BUSY':
       return {
-        message: `the server runs somebody's script and does nothing else until that ends (${message})`,
+        message: `the server is busy running a script and rejects other commands until it finishes (${message})`,
         final: false,
       };
     case 'MOVED':
@@ -177,7 +177,7 @@ function explainReply(word: string, message: string): Explanation | null {
     default:
   }
   if (/invalid password|AUTH .*called without/i.test(message)) {
-    return { message: `the password does not fit the server (${message})`, final: true, ofServer: true };
+    return { message: `the server rejected the password (${message})`, final: true, ofServer: true };
   }
   if (/DB index is out of range|invalid DB index/i.test(message)) {
     return {
@@ -201,7 +201,7 @@ function explainReply(word: string, message: string): Explanation | null {
   // For an unknown command inside a script, Redis 7 does not include the command's name.
   if (/unknown redis command called from/i.test(message)) {
     return {
-      message: `the server lacks or hides a command that celeriac's scripts call: remove rename-command from its configuration, but for commands of administrators (${message})`,
+      message: `the server lacks or hides a command that celeriac's scripts call: remove rename-command from its configuration, except for administrative commands (${message})`,
       final: true,
     };
   }
@@ -219,7 +219,7 @@ function explainSocket(error: Error & { code?: unknown; errors?: unknown }): Exp
   const text = error.message || nested?.message || code;
   if (CERTIFICATE_CODES.has(code)) {
     return {
-      message: `the server's certificate is signed by nobody known here: name the authority in ssl_ca_certs (${code}: ${text})`,
+      message: `the server's certificate is not signed by a trusted authority: add the authority to ssl_ca_certs (${code}: ${text})`,
       final: true,
     };
   }

@@ -402,7 +402,9 @@ export class RedisLink {
     if (isHeard(this)) return;
     const siblings = [...links].filter((link) => !link.isDormant && isOneServer(link.#server, this.#server));
     if (!siblings.some((link) => link.isReady) && (!isRefusal || siblings.some(isHeard))) return;
-    reportTrouble(`A further connection to ${this.displayUrl} cannot be made, and what needs it waits: ${reason}`);
+    reportTrouble(
+      `Cannot open another connection to ${this.displayUrl}, so operations that need it are waiting: ${reason}`,
+    );
   }
 
   #isBusyForTooLong(): boolean {

@@ -58,7 +58,7 @@ export function waitingForReplicas(
       const text = `only ${count} of ${replicas} replica(s) of ${redis.displayUrl} confirmed a write within ${timeoutMs / 1000} s (celeriac_wait_for_replicas)`;
       if (!isPatient)
         throw new RedisReplyError('NOREPLICAS', `${text}. The primary has the write, and a failover may lose it`);
-      reportTrouble(`Tasks that this worker sends wait: ${text}`);
+      reportTrouble(`Tasks sent by this worker are delayed: ${text}`);
     }
   };
   const confirmed = async <T>(write: () => Promise<T>): Promise<T> => {

@@ -114,8 +114,8 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, lo
       watched.drop(
         new BrokerConnectionError(
           probe?.isAnswered === true
-            ? `no reply for ${Math.round(waitedMs / 1000)} s, but the server answers on a new connection: the old one is dead (did a firewall or load balancer forget it?)`
-            : `no reply for ${(limitMs as number) / 1000} s, the connection is taken for dead`,
+            ? `no reply for ${Math.round(waitedMs / 1000)} s, but the server answers on a new connection: the old one is dead (did a firewall or load balancer drop it?)`
+            : `no reply for ${(limitMs as number) / 1000} s, the connection is considered dead`,
         ),
       );
       return;

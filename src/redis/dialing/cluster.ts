@@ -140,7 +140,7 @@ export class Slot {
     const isStranger = !isSeed && ofTwoSlots === null;
     if (isStranger || this.isRedirect(ofSlot)) {
       socket.destroy();
-      throw ofSlot ?? new BrokerConnectionError('it is no node of a cluster');
+      throw ofSlot ?? new BrokerConnectionError('it is not a cluster node');
     }
     if (ofTwoSlots?.message.includes('CROSSSLOT') === true) this.isCluster = true;
     if (this.isCluster === true) this.#owner = node;

@@ -54,8 +54,8 @@ export async function discoverMaster(
 function masterAddress(state: ReadonlyMap<string, string>, settings: SentinelSettings): RedisAddress | string {
   const flags = (state.get('flags') ?? '').split(',');
   const down = flags.find((flag) => flag === 's_down' || flag === 'o_down');
-  if (down) return `holds the master for down (${down})`;
-  if (!flags.includes('master')) return `"${settings.masterName}" is no master (${flags.join(',')})`;
+  if (down) return `reports the master as down (${down})`;
+  if (!flags.includes('master')) return `"${settings.masterName}" is not a master (${flags.join(',')})`;
   const others = Number(state.get('num-other-sentinels') ?? 0);
   if (others < settings.minOtherSentinels) {
     return `sees ${others} other Sentinels, min_other_sentinels is ${settings.minOtherSentinels}`;

@@ -53,7 +53,11 @@ export async function openSocket(endpoint: Endpoint, timeoutMs: number, signal: 
     const closed = (): void =>
       fail(new BrokerConnectionError('the server closed the connection while it was being opened'));
     const abort = (): void =>
-      fail(signal.reason instanceof Error ? signal.reason : new BrokerConnectionError('connecting was given up'));
+      fail(
+        signal.reason instanceof Error
+          ? signal.reason
+          : new BrokerConnectionError('the connection attempt was aborted'),
+      );
     const expire = (): void => {
       if (isSettled) return;
       const seconds = timeoutMs / 1000;
@@ -61,7 +65,7 @@ export async function openSocket(endpoint: Endpoint, timeoutMs: number, signal: 
         new BrokerConnectionError(
           tls && !socket.connecting
             ? `no TLS handshake within ${seconds} s: the server probably does not speak TLS at this port (then use redis://)`
-            : `no connection within ${seconds} s (is the host reachable, is a firewall between?)`,
+            : `no connection within ${seconds} s (is the host reachable, is a firewall blocking it?)`,
         ),
       );
     };

@@ -96,7 +96,7 @@ export function adviceOn(error: unknown, folder: string): string | undefined {
   if (!(error instanceof Error) || find('tsx', join(folder, 'any.js')) !== null) return undefined;
   const { code, url } = error as NodeJS.ErrnoException & { readonly url?: string };
   if (code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX')
-    return 'Node.js runs no TypeScript that is more than JavaScript with types: install tsx in the project';
+    return 'Node.js can only strip types and does not support this TypeScript syntax: install tsx in the project';
   if (code !== 'ERR_MODULE_NOT_FOUND' || !/^file:.*\.[mc]?js$/u.test(url ?? '')) return undefined;
   const source = fileURLToPath(url as string).replace(/js$/u, 'ts');
   return existsSync(source)

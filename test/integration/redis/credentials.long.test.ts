@@ -96,9 +96,9 @@ test.each<[string, CredentialProvider | string | null, RegExp]>([
     () => Promise.reject(new Error('no token today')),
     /credentials gave no credentials: no token today/,
   ],
-  ['a function without a password', () => ({ token: 'hunter2' }) as never, /must give a password/],
+  ['a function without a password', () => ({ token: 'hunter2' }) as never, /must provide a password/],
   ['a missing file', '/nowhere/token', /celeriac_broker_credentials.*cannot read "\/nowhere\/token"/],
-  ['a file with broken JSON', null, /begins as JSON and is none/],
+  ['a file with broken JSON', null, /starts like JSON but is not valid JSON/],
 ])('%s is told without the secret', async (_name, from, message) => {
   write('{"password": hunter2');
   const error: unknown = await open(targetWith(from ?? file))

@@ -262,7 +262,7 @@ describe('TLS', () => {
     await expectShippedWorker(at, secure.url, {}, env);
     const unchecked = await startWorker({ broker: `${at}&ssl_check_hostname=false` }, { env, awaitReady: false });
     expect(await unchecked.ended).not.toBe(0);
-    expect(unchecked.output()).toContain('signed by nobody known here');
+    expect(unchecked.output()).toContain('not signed by a trusted authority');
   });
 
   test('CERT_NONE accepts any certificate', async () => {
@@ -284,7 +284,7 @@ describe('TLS', () => {
   });
 
   test('an unknown authority is refused with the option to set', async () => {
-    await expect(open(url(own())).connect()).rejects.toThrow(/name the authority in ssl_ca_certs/);
+    await expect(open(url(own())).connect()).rejects.toThrow(/add the authority to ssl_ca_certs/);
   });
 
   test('a missing client certificate is told', async () => {

@@ -58,7 +58,7 @@ test('a child that finds no room for its connection says so, and its task goes o
     await app.broker.connect();
     await admin.command('CONFIG', 'SET', 'maxclients', 1);
     const result = await app.sendTask('tasks.send', { args: [1, 2] });
-    await until('the warning', () => /PoolWorker.*further connection.*maxclients/.test(worker.output()));
+    await until('the warning', () => /PoolWorker.*another connection.*maxclients/.test(worker.output()));
     await admin.command('CONFIG', 'SET', 'maxclients', 100);
     expect(await app.asyncResult(String(await result.get({ timeout: 60 }))).get({ timeout: 60 })).toBe(3);
     expect(await worker.stop()).toBe(0);

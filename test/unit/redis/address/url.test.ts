@@ -225,7 +225,7 @@ describe('what is typed otherwise', () => {
     ['sentinel://a,b', 'write a semicolon'],
     ['redis://::1:6379/0', 'needs brackets'],
     ['redis://${REDIS_HOST}:6379/0', '${REDIS_HOST} was not replaced by its value'],
-    ['redis://h :6379/0', 'a character that no name has'],
+    ['redis://h :6379/0', 'an invalid character'],
   ])('%s is refused, with what to write: %s', (url, advice) => {
     expect(refusal(url)).toContain(advice);
     expect(refusal(url)).not.toContain('hunter2');

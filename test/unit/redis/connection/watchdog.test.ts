@@ -40,7 +40,7 @@ test('a command without a byte in reply for the limit drops the connection once'
   for (const now of [100, 600, 1_100]) dog.look(now);
   expect(seen.drops).toEqual([]);
   dog.look(1_101);
-  expect(seen.drops).toEqual(['no reply for 1 s, the connection is taken for dead']);
+  expect(seen.drops).toEqual(['no reply for 1 s, the connection is considered dead']);
 });
 
 test('a reply that came while this process itself stood still is read before the connection is judged', () => {
@@ -99,7 +99,7 @@ test('a silent connection is dropped as soon as the server answers on a new one'
   expect(seen.drops).toEqual([]);
   dog.look(22_000);
   expect(seen.drops).toEqual([
-    'no reply for 22 s, but the server answers on a new connection: the old one is dead (did a firewall or load balancer forget it?)',
+    'no reply for 22 s, but the server answers on a new connection: the old one is dead (did a firewall or load balancer drop it?)',
   ]);
 });
 
@@ -128,7 +128,7 @@ test('a server that answers nowhere is asked again, and has the whole time', asy
   expect(seen.probes).toHaveLength(2);
   expect(seen.drops).toEqual([]);
   for (const now of [60_000, 61_000]) dog.look(now);
-  expect(seen.drops).toEqual(['no reply for 60 s, the connection is taken for dead']);
+  expect(seen.drops).toEqual(['no reply for 60 s, the connection is considered dead']);
 });
 
 test('a large command may take as long as a slow line needs for it', () => {
@@ -143,7 +143,7 @@ test('a large command may take as long as a slow line needs for it', () => {
   expect(seen.drops).toEqual([]);
   expect(seen.probes).toEqual([]);
   for (const now of [800_000, 801_000]) dog.look(now);
-  expect(seen.drops).toEqual(['no reply for 60 s, the connection is taken for dead']);
+  expect(seen.drops).toEqual(['no reply for 60 s, the connection is considered dead']);
 });
 
 test('while there is a doubt the server is asked at once, and not any more when something has arrived', async () => {
