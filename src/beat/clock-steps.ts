@@ -1,22 +1,25 @@
-/** What a beat makes of a clock that is set: by NTP, by hand, or on the machine of the beat before. */
+/**
+ * Handles jumps of the system clock in beat. The clock can be changed by NTP or by hand, or the previous beat may have
+ * run on a machine with a different time.
+ */
 import type { Schedule, ScheduleContext } from './schedules/schedule.ts';
 
-/** Both in milliseconds. */
+/** Time sources. Both return milliseconds. */
 export interface Clocks {
-  /** Unix time, which can be set. */
+  /** Unix time, which jumps when the system clock is changed. */
   readonly wall: () => number;
-  /** Only grows, at the pace of time. */
+  /** Monotonic time, which is not affected by changes to the system clock. */
   readonly steady: () => number;
 }
 
 export const SYSTEM_CLOCKS: Clocks = { wall: Date.now, steady: () => performance.now() };
 
-/** Clocks that are kept right go a little faster or slower, too. */
+/** Smallest difference that counts as a clock jump. Smaller differences are normal drift of a synchronized clock. */
 const LEAST_STEP_MS = 1000;
 
 export class ClockSteps {
   readonly #clocks: Clocks;
-  /** How far the wall clock is ahead of the steady one. */
+  /** Difference between the wall clock and the monotonic clock, in milliseconds. */
   #lead: number;
 
   constructor(clocks: Clocks) {
@@ -25,8 +28,8 @@ export class ClockSteps {
   }
 
   /**
-   * By how many milliseconds the clock was set since the last call; below 0: back. A machine that slept looks like one whose
-   * clock was set forward.
+   * Returns how many milliseconds the system clock has jumped since the last call, or 0 if it has not. The value is
+   * negative for a backward jump. Waking up from system sleep counts as a forward jump.
    */
   next(): number {
     const lead = this.#clocks.wall() - this.#clocks.steady();
@@ -38,10 +41,13 @@ export class ClockSteps {
 }
 
 /**
- * What a schedule counts from: the last run. Where that lies ahead, either it all the same, so that what ran is not repeated,
- * or now, so that nobody waits for the old time to come again: whichever leaves the next run nearer to its usual distance.
+ * Returns the time from which a schedule calculates its next run. This is normally `lastRunAt`.
  *
- * Differs from Celery, whose beat waits.
+ * If `lastRunAt` is in the future (the clock was set back), there are two choices. Keeping `lastRunAt` avoids repeating
+ * a run, and using `now` avoids waiting for the clock to catch up. The function picks the one that keeps the gap to the
+ * next run closer to its usual length.
+ *
+ * Differs from Celery, whose beat always waits for the clock to catch up.
  */
 export function countedFrom(schedule: Schedule, lastRunAt: number, now: number, context: ScheduleContext): number {
   if (lastRunAt <= now) return lastRunAt;

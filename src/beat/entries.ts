@@ -1,6 +1,6 @@
 /**
- * The entries that the settings and the app define. Counterpart: Scheduler._maybe_entry and ScheduleEntry of
- * celery/beat.py, 5.6.3.
+ * Reads and validates the periodic tasks defined in the settings and on the app. Counterpart: Scheduler._maybe_entry
+ * and ScheduleEntry of celery/beat.py, 5.6.3.
  */
 import { needsCleanup } from '../backend/choice.ts';
 import type { Celeriac } from '../client/app.ts';
@@ -18,9 +18,10 @@ import { isPlainObject } from '../util/values/objects.ts';
 const FIELDS: readonly string[] = ['task', 'schedule', 'args', 'kwargs', 'options', 'relative'];
 
 /**
- * What `beat_schedule` says, and `app.addPeriodicTask` over it.
+ * Returns the entries of `beat_schedule` and those added with `app.addPeriodicTask`. If both use the same name,
+ * `addPeriodicTask` wins.
  *
- * @throws ConfigError that names the entry and what is wrong with it.
+ * @throws ConfigError that names the invalid entry and the problem.
  */
 export function readEntries(app: Celeriac): EntryDefinition[] {
   const { entries, shadowed } = app.periodicTasks;
@@ -37,14 +38,22 @@ export function readEntries(app: Celeriac): EntryDefinition[] {
   return [...given].map(([name, fields]) => readEntry(name, fields));
 }
 
-/** Results in a database are deleted each night. Counterpart: install_default_entries of celery/beat.py, 5.7.0. */
+/**
+ * Returns the built-in entry that deletes expired results from a database backend every night, if one is needed.
+ * Counterpart: install_default_entries of celery/beat.py, 5.7.0.
+ */
 function cleanupEntry(config: Config): [string, unknown][] {
   if (!config.resultExpires || !needsCleanup(config)) return [];
   const task = 'celery.backend_cleanup';
   return [[task, { task, schedule: { __type__: 'crontab', minute: '0', hour: '4' }, options: { expires: 12 * 3600 } }]];
 }
 
-/** One entry as `beat_schedule` has it. @param origin - what an error names first. @throws ConfigError */
+/**
+ * Parses and validates one entry in the format of `beat_schedule`.
+ *
+ * @param origin - the source of the entry, used as the prefix of error messages.
+ * @throws ConfigError if the entry is invalid.
+ */
 export function readEntry(name: string, fields: unknown, origin = 'beat_schedule'): EntryDefinition {
   const where = `${origin}: entry "${name}"`;
   const refuse = (what: string, cause?: unknown): never => {
@@ -73,12 +82,12 @@ export function readEntry(name: string, fields: unknown, origin = 'beat_schedule
 }
 
 function scheduleOf({ schedule: given, relative }: Readonly<Record<string, unknown>>, where: string): Schedule {
-  // Celery: maybe_schedule, which heeds `relative` for numbers alone.
+  // As in Celery's `maybe_schedule`, `relative` only applies if the schedule is a number of seconds.
   const seconds = typeof given === 'string' ? numberIn(given) : given;
   return readSchedule(typeof seconds === 'number' ? { __type__: 'interval', every: seconds, relative } : given, where);
 }
 
-/** Under Celery's names or ours. */
+/** Validates the send options of an entry. Accepts both Celery's snake_case names and our camelCase names. */
 function optionsOf(
   options: Readonly<Record<string, unknown>>,
   refuse: (what: string, cause: unknown) => never,
@@ -92,7 +101,7 @@ function optionsOf(
 
 const NAMES = ['queue', 'exchange', 'routingKey'] as const;
 
-/** As in all settings, blanks around the name of a queue do not count. */
+/** Trims whitespace from the queue, exchange and routing key, as is done for these names in all other settings. */
 function withBareNames(options: EntryDefinition['options']): EntryDefinition['options'] {
   const names = NAMES.flatMap((name) => {
     const given: unknown = options[name];
@@ -101,7 +110,7 @@ function withBareNames(options: EntryDefinition['options']): EntryDefinition['op
   return { ...options, ...Object.fromEntries(names) };
 }
 
-/** Python's None stands for what is left out. */
+/** Removes fields that are null, because Python's None means that a field is omitted. */
 function withoutNulls(fields: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== null));
 }

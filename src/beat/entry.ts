@@ -1,21 +1,21 @@
-/** One periodic task: what is sent, and when. Counterpart: ScheduleEntry of celery/beat.py, 5.6.3. */
+/** Types for a periodic task: which task to send, and when. Counterpart: ScheduleEntry of celery/beat.py, 5.6.3. */
 import type { SendOptions } from '../client/send.ts';
 import type { Schedule } from './schedules/schedule.ts';
 
-/** As `beat_schedule` and redbeat define it. */
+/** The definition of a periodic task, as given in `beat_schedule` or stored by redbeat. */
 export interface EntryDefinition {
   readonly name: string;
   readonly task: string;
   readonly schedule: Schedule;
   readonly args: readonly unknown[];
   readonly kwargs: Readonly<Record<string, unknown>>;
-  /** Any option of a call. */
+  /** Options for sending the task, the same as for `applyAsync`. */
   readonly options: Omit<SendOptions, 'args' | 'kwargs'>;
 }
 
-/** What is kept of its runs. */
+/** The stored run history of a periodic task. */
 export interface EntryRuns {
-  /** Unix milliseconds, when it was sent last; of a new one, when it was first seen. */
+  /** When the task was last sent, in Unix milliseconds. For an entry that has never run, when beat first saw it. */
   readonly lastRunAt: number;
   readonly totalRunCount: number;
 }

@@ -1,9 +1,10 @@
 /**
- * The scheduler of whoever names no other: entries come from the settings and the app, their runs are kept in a file.
+ * The default scheduler. It reads entries from the settings and the app, and stores their last run times in a file.
  * Counterpart: PersistentScheduler of celery/beat.py, 5.6.3.
  *
- * Differs from Celery: a run counts once Redis has its message, so that one that the broker did not take is made up for;
- * and the file is written whenever nothing more is due, not every three minutes, so that a crash repeats nothing.
+ * Differs from Celery in two ways. A run is recorded only after Redis has accepted its message, so a failed send is
+ * retried. And the file is written as soon as no more entries are due, instead of every three minutes, so that a crash
+ * does not repeat runs.
  */
 import type { Celeriac } from '../client/app.ts';
 import { ClockSteps, countedFrom, SYSTEM_CLOCKS } from './clock-steps.ts';
@@ -15,15 +16,21 @@ import type { Scheduler } from './scheduler.ts';
 import type { Due, ScheduleContext } from './schedules/schedule.ts';
 import { EntrySender, RETRY_SECONDS } from './send.ts';
 
-/** Celery: DEFAULT_MAX_INTERVAL. */
+/** Default for the maximum sleep between ticks. Same as Celery's DEFAULT_MAX_INTERVAL. */
 const MAX_INTERVAL_SECONDS = 300;
-/** Under a load that never ends, what a crash may repeat is no older. */
+/**
+ * Maximum delay before a run is written to the file when entries are constantly due. This limits how many runs a crash
+ * can repeat.
+ */
 const LONGEST_UNWRITTEN_MS = 1000;
 interface Planned {
   readonly entry: Entry;
-  /** What its schedule counts from: the last run, unless the clock was set back behind it. */
+  /**
+   * The time from which the next run is calculated. This is the last run, unless the clock was set back to before that
+   * run.
+   */
   readonly since: number;
-  /** When to ask its schedule; Unix milliseconds. */
+  /** When to check next whether the entry is due, in Unix milliseconds. */
   readonly askAt: number;
 }
 
@@ -41,7 +48,7 @@ export class FileScheduler implements Scheduler {
   #sentSinceWrite = 0;
   #unwrittenSince = 0;
   #isClosed = false;
-  /** What new entries count from. */
+  /** When the scheduler was opened. Entries that have never run use this as their last run time. */
   #openedAt = 0;
 
   constructor(app: Celeriac, clocks = SYSTEM_CLOCKS) {
@@ -56,12 +63,12 @@ export class FileScheduler implements Scheduler {
     this.#sender = new EntrySender(app);
   }
 
-  /** The entries with when they run next, in no order. */
+  /** All entries with their run history, in no particular order. */
   get entries(): readonly Entry[] {
     return [...this.#plan.values()].map(({ entry }) => entry);
   }
 
-  /** @throws ConfigError for an entry or a file that is none. */
+  /** @throws ConfigError if an entry or the schedule file is invalid. */
   open(): Promise<void> {
     const definitions = readEntries(this.#app);
     this.#openedAt = this.#now();
@@ -72,7 +79,10 @@ export class FileScheduler implements Scheduler {
     return Promise.resolve();
   }
 
-  /** Sends what is due together: one after the other, each would need a way to Redis and back. Celery sends one a tick. */
+  /**
+   * Sends all due entries concurrently, because sending them one by one would cost a Redis round trip each. Celery
+   * sends one entry per tick.
+   */
   async tick(): Promise<number> {
     const step = this.#steps.next();
     const now = this.#now();
@@ -81,7 +91,7 @@ export class FileScheduler implements Scheduler {
     let next = this.#earliest();
     for (; next !== undefined && next.askAt <= now; next = this.#earliest()) {
       const { isDue, nextSeconds } = this.#ask(next, now);
-      // Later than now in any case: each entry is asked once a tick.
+      // Schedule the next check at least 1 ms ahead, so that this loop checks each entry only once per tick.
       const asked = { ...next, askAt: now + Math.max(1, nextSeconds * 1000) };
       this.#plan.set(next.entry.name, asked);
       if (isDue) due.push(asked);
@@ -90,7 +100,7 @@ export class FileScheduler implements Scheduler {
       const sending: Promise<void>[] = [];
       for (const planned of due) {
         sending.push(this.#send(planned, now));
-        // A turn of the event loop each, so that they are in the queue in their order.
+        // Yield to the event loop after each send, so that the messages reach the queue in order.
         await new Promise((resolve) => setImmediate(resolve));
       }
       await Promise.all(sending);
@@ -101,7 +111,10 @@ export class FileScheduler implements Scheduler {
     return Math.min((next.askAt - now) / 1000, this.maxIntervalSeconds);
   }
 
-  /** Differs from Celery, whose beat ends: a schedule that fails, which may be the app's own, keeps no other entry waiting. */
+  /**
+   * Checks whether an entry is due. If its schedule (which may be user code) throws, the error is logged and the other
+   * entries still run. Differs from Celery, whose beat exits.
+   */
   #ask({ entry: { name, schedule }, since }: Planned, now: number): Due {
     try {
       const { isDue, nextSeconds } = schedule.isDue(since, now, this.#context);
@@ -133,11 +146,15 @@ export class FileScheduler implements Scheduler {
     this.#sentSinceWrite += 1;
     const { beatSyncEvery } = this.#app.config;
     const isMany = beatSyncEvery > 0 && this.#sentSinceWrite >= beatSyncEvery;
-    // Nobody ticks again where the broker took it after the stop.
+    // If the send completed after `close()`, no further tick will write the file, so write it now.
     if (isMany || this.#isClosed || now - this.#unwrittenSince >= LONGEST_UNWRITTEN_MS) this.#write();
   }
 
-  /** What was known keeps its runs, whatever it is now; what is not defined any more is forgotten. Celery: merge_inplace. */
+  /**
+   * Combines the current definitions with the run history in the file. An entry keeps its history even if its
+   * definition has changed. History of entries that are no longer defined is dropped. Counterpart: Celery's
+   * merge_inplace.
+   */
   #merge(definitions: readonly EntryDefinition[]): Entry[] {
     const kept = this.#file.read();
     const { zone } = this.#context;
@@ -177,7 +194,7 @@ export class FileScheduler implements Scheduler {
     try {
       return countedFrom(schedule, lastRunAt, now, this.#context);
     } catch {
-      // It is told when it is asked.
+      // The schedule's error is logged later, when `#checkDue` calls the schedule again.
       return lastRunAt;
     }
   }

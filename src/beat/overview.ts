@@ -1,4 +1,7 @@
-/** Periodic tasks as an operator sees them, from outside the beat: redbeat's entries, or those of the app's settings. */
+/**
+ * Lets operators list, run, enable and disable periodic tasks from outside the beat process. The entries come from
+ * redbeat or from the app's settings.
+ */
 import type { Celeriac } from '../client/app.ts';
 import { InputError } from '../errors.ts';
 import { readEntries } from './entries.ts';
@@ -10,24 +13,24 @@ import type { EntryDefinition } from './entry.ts';
 
 export interface EntryOverview {
   readonly name: string;
-  /** Null for an entry that only Python can read. */
+  /** The task name, or null if the entry uses a format that only Python can read. */
   readonly task: string | null;
   readonly schedule: string;
   readonly isEnabled: boolean;
   readonly isInRedis: boolean;
-  /** Unix milliseconds. */
+  /** Time of the last run in Unix milliseconds, or null if none is known. */
   readonly lastRunAt: number | null;
   readonly nextRunAt: number | null;
 }
 
-/** Throws to refuse the task. */
+/** Callback that throws if the caller is not allowed to run the given task. */
 type Check = (taskName: string) => void;
 
 const MOST_ENTRIES = 1000;
 
 const usesRedBeat = ({ config }: Celeriac): boolean => config.beatScheduler.startsWith('redbeat');
 
-/** Of redbeat's entries, the 1,000 that are due first. */
+/** Lists the periodic tasks. With redbeat, returns only the 1,000 entries that are due first. */
 export async function listEntries(app: Celeriac): Promise<EntryOverview[]> {
   if (usesRedBeat(app)) return withRedBeat(app, fromRedis);
   const runs = peekRuns(app.config.beatScheduleFilename);
@@ -35,7 +38,7 @@ export async function listEntries(app: Celeriac): Promise<EntryOverview[]> {
   return readEntries(app).map(({ name, task, schedule }) => {
     const { lastRunAt = now, totalRunCount = 0 } = runs?.get(name) ?? {};
     const { isDue, nextSeconds } = schedule.isDue(lastRunAt, now, scheduleContext(app.config));
-    // Without the last run, only a calendar tells the next one.
+    // The next run of an interval schedule is unknown without its last run. Crontab and solar schedules do not need it.
     const isKnown = runs?.has(name) === true || schedule.toJSON()['__type__'] !== 'interval';
     return {
       ...{ name, task, schedule: schedule.toString(), isEnabled: true, isInRedis: false },
@@ -45,7 +48,7 @@ export async function listEntries(app: Celeriac): Promise<EntryOverview[]> {
   });
 }
 
-/** @returns the task's id; null if there is no such entry */
+/** Sends the task of an entry immediately. @returns the task id, or null if there is no such entry. */
 export async function runEntryNow(app: Celeriac, name: string, check: Check): Promise<string | null> {
   const entry = await findEntry(app, name);
   if (entry === null) return null;
@@ -53,7 +56,7 @@ export async function runEntryNow(app: Celeriac, name: string, check: Check): Pr
   return publishEntry(app, entry);
 }
 
-/** @returns false if there is no such entry */
+/** Enables or disables a redbeat entry. @returns false if there is no such entry. */
 export async function setEntryEnabled(app: Celeriac, name: string, isEnabled: boolean, check: Check): Promise<boolean> {
   if (!usesRedBeat(app))
     throw new InputError('only entries of redbeat can be enabled and disabled: see beat_scheduler');

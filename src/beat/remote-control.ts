@@ -1,8 +1,8 @@
 /**
- * Lets a beat answer `celery inspect ping`, for health checks. Counterpart: BeatPidbox of celery/beat.py, 5.7.0.
+ * Lets beat reply to `celery inspect ping`, for health checks. Counterpart: BeatPidbox of celery/beat.py, 5.7.0.
  *
- * All other commands are left to the workers, which get them too. A beat that looks no more for due tasks is silent: only
- * that makes `inspect ping` fail.
+ * Beat ignores all other commands; the workers receive and handle them. If the scheduler has stopped ticking, beat does
+ * not reply at all, because only a missing reply makes `inspect ping` fail.
  */
 import { hostname } from 'node:os';
 import { sendReply } from '../broker/control/replies.ts';
@@ -16,16 +16,19 @@ import { untiring } from '../redis/base/options.ts';
 import type { RedisPort, SubscriberPort } from '../redis/base/port.ts';
 import { openSubscriber } from '../redis/connection/subscriber.ts';
 
-/** A pause of a scheduler that looks every few seconds is no standstill yet. Celery: BeatPidbox.min_tick_age. */
+/**
+ * Minimum time without a tick before beat counts as stuck, so that a short pause of a fast-ticking scheduler does not
+ * fail the health check. Counterpart: Celery's BeatPidbox.min_tick_age.
+ */
 const LEAST_AGE_SECONDS = 60;
 
-/** `celerybeat@host` where the option says nothing else. */
+/** Returns beat's node name from the hostname option. Defaults to `celerybeat@host`. */
 export function beatNodename(option: string | undefined): string {
   return workerNodename(option, hostname(), 'celerybeat');
 }
 
 export interface BeatPulse {
-  /** Since the scheduler was asked last. */
+  /** Time since the scheduler's last tick. */
   readonly tickAgeSeconds: number;
   readonly maxIntervalSeconds: number;
 }
@@ -65,7 +68,7 @@ export class BeatRemoteControl {
     });
   }
 
-  /** Settles when it hears, however long the broker is away. */
+  /** Resolves once beat is subscribed to control messages. Waits indefinitely if the broker is unreachable. */
   async start(): Promise<void> {
     await this.#redis.connect();
     await this.#pidbox.start();

@@ -1,7 +1,8 @@
 /**
- * When each entry ran last, over restarts. Counterpart: the shelve database of PersistentScheduler, celery/beat.py, 5.6.3.
+ * Persists the last run time of each entry across restarts. Counterpart: the shelve database of PersistentScheduler,
+ * celery/beat.py, 5.6.3.
  *
- * Differs from Celery: a JSON file of our own, since Celery's holds pickles, which are code.
+ * Differs from Celery: we use our own JSON format, because Celery's file contains pickles, which can execute code.
  */
 import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -13,7 +14,7 @@ import type { EntryRuns } from './entry.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 
 export interface KeptRuns {
-  /** Whose clock the schedules meant. */
+  /** The time zone that the schedules used when the file was written. */
   readonly zone: string;
   readonly runs: ReadonlyMap<string, EntryRuns>;
 }
@@ -28,15 +29,15 @@ export class RunsFile {
   #isShared = false;
 
   constructor(path: string, logger: Logger) {
-    // A task of the same process may change its folder.
+    // Resolve the path now, because a task in the same process may change the working directory.
     this.#path = resolve(path);
     this.#logger = logger;
   }
 
   /**
-   * What was kept; null where there is nothing. A damaged file is put aside.
+   * Returns the stored runs, or null if there are none. A damaged file is renamed and treated as missing.
    *
-   * @throws ConfigError for a file of somebody else, such as Python's beat, and one that cannot be read.
+   * @throws ConfigError if the file cannot be read or belongs to another program, such as Python's beat.
    */
   read(): KeptRuns | null {
     let bytes: Buffer;
@@ -50,7 +51,7 @@ export class RunsFile {
       throw new ConfigError(`beat: cannot read ${this.#path}: ${(cause as Error).message}`, { cause });
     }
     if (bytes.length === 0) {
-      // Made for its rights, or left by a machine that lost its power.
+      // An empty file may have been created in advance to set its permissions, or left by a power failure.
       this.#logger.warn(`beat: ${this.#path} is empty; all schedules begin anew`);
       return null;
     }
@@ -63,7 +64,8 @@ export class RunsFile {
     const text = decodeText(bytes);
     const kept = typeof text === 'string' ? parse(text) : null;
     if (kept !== null) return kept;
-    // Zeros are what a loss of power can leave.
+    // A file that contains only zero bytes can result from a power failure, so it counts as damaged rather than
+    // foreign.
     if (!bytes.includes(FORMAT) && bytes.some((byte) => byte !== 0)) {
       throw new ConfigError(
         `beat: ${this.#path} is no schedule of a beat and stays as it is: name another file for the last runs` +
@@ -74,7 +76,7 @@ export class RunsFile {
     return null;
   }
 
-  /** @throws ConfigError when it cannot be written, which a beat should know before it starts. */
+  /** Writes the file for the first time. @throws ConfigError if it is not writable, so that beat fails at startup. */
   create(kept: KeptRuns): void {
     try {
       this.#write(kept);
@@ -86,7 +88,10 @@ export class RunsFile {
     }
   }
 
-  /** False: it is not written, and worth another try. Never throws: a full disk must not keep tasks from being sent. */
+  /**
+   * Writes the file. Returns false on failure, so that the caller can retry later. Never throws, because a full disk
+   * must not stop tasks from being sent.
+   */
   keep(kept: KeptRuns): boolean {
     try {
       this.#write(kept);
@@ -107,7 +112,10 @@ export class RunsFile {
     this.#written = text;
   }
 
-  /** Two beats that were started by mistake look healthy, each by itself. */
+  /**
+   * Logs an error if another process has written to the file. Two beats that were started by mistake would otherwise
+   * both look healthy.
+   */
   #tellOfOthers(): void {
     if (this.#written === '' || this.#isShared || !existsSync(this.#path) || isSpecial(this.#path)) return;
     this.#isShared = readFileSync(this.#path, 'utf8') !== this.#written;
@@ -115,7 +123,10 @@ export class RunsFile {
     this.#logger.error(`beat: another beat writes to ${this.#path}, too. If both run, everything is sent twice`);
   }
 
-  /** Where Python's dbm module adds an ending, both files can stand side by side. */
+  /**
+   * Warns if a schedule file of Python's beat exists next to ours. Python's dbm module may add an extension to the file
+   * name, so both files can coexist.
+   */
   #tellOfPythons(): void {
     const pythons = ['.db', '.dat'].map((ending) => `${this.#path}${ending}`).find((path) => existsSync(path));
     if (pythons === undefined) return;
@@ -139,7 +150,10 @@ export class RunsFile {
   }
 }
 
-/** Whether one of Python's dbm modules made it: dbm.sqlite3, or dbm.gnu, whose files begin with a number for each kind. */
+/**
+ * Returns true if the file was written by Python's dbm.sqlite3 or dbm.gnu. Files of dbm.gnu start with one of several
+ * magic numbers.
+ */
 function isPythons(bytes: Buffer): boolean {
   if (bytes.length < 4) return false;
   const isGnu = [bytes.readUInt32LE(), bytes.readUInt32BE()].some(
@@ -148,7 +162,10 @@ function isPythons(bytes: Buffer): boolean {
   return isGnu || bytes.toString('latin1', 0, 15) === 'SQLite format 3';
 }
 
-/** The runs in a file, for another process than the beat. Null if it cannot be read, as on another machine. */
+/**
+ * Reads the stored runs from outside the beat process. Returns null if the file cannot be read, for example because
+ * beat runs on another machine.
+ */
 export function peekRuns(path: string): KeptRuns['runs'] | null {
   try {
     return parse(readFileSync(path, 'utf8'))?.runs ?? null;
@@ -178,7 +195,7 @@ function isRuns(value: unknown): boolean {
   return typeof lastRunAt === 'number' && isDate(lastRunAt) && Number.isInteger(totalRunCount);
 }
 
-/** Not each number is a time: dates end in the year 275760. */
+/** Returns true if the number is within the range of a JavaScript Date, which ends in the year 275760. */
 function isDate(epochMs: number): boolean {
   return !Number.isNaN(new Date(epochMs).getTime());
 }

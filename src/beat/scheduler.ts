@@ -1,15 +1,18 @@
-/** What drives a beat: one of these keeps the entries and says how long to sleep. Counterpart: Scheduler of celery/beat.py. */
+/**
+ * The interface of beat's schedulers. A scheduler stores the entries, sends the due ones and decides how long beat
+ * sleeps. Counterpart: Scheduler of celery/beat.py.
+ */
 export interface Scheduler {
-  /** As `celery beat` prints it in its banner: `celery.beat.PersistentScheduler`. */
+  /** The name that `celery beat` prints in its banner, such as `celery.beat.PersistentScheduler`. */
   readonly displayName: string;
-  /** Further lines of the banner, such as where the schedule is kept: `db -> celerybeat-schedule`. */
+  /** Additional lines for the startup banner, such as the location of the schedule: `db -> celerybeat-schedule`. */
   readonly info: string;
-  /** The longest sleep between two ticks. */
+  /** Maximum sleep between two ticks. */
   readonly maxIntervalSeconds: number;
-  /** Reads what is known; rejects when it can't be read. */
+  /** Loads the entries and their stored state. Rejects if they cannot be read. */
   open(): Promise<void>;
-  /** Sends what is due. @returns seconds until it wants to be called again. */
+  /** Sends the tasks that are due. @returns the number of seconds until the next tick. */
   tick(): Promise<number>;
-  /** Writes what is not written yet, and gives back what it holds. Idempotent. */
+  /** Writes any unsaved state and releases locks and connections. Idempotent. */
   close(): Promise<void>;
 }

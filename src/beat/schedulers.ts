@@ -1,4 +1,6 @@
-/** The schedulers there are, by the names that `beat_scheduler` gives them. Counterpart: get_scheduler of celery/beat.py, 5.6.3. */
+/**
+ * Creates the scheduler that the `beat_scheduler` setting selects. Counterpart: get_scheduler of celery/beat.py, 5.6.3.
+ */
 import type { Celeriac } from '../client/app.ts';
 import { ConfigError } from '../errors.ts';
 import { nearestName } from '../util/values/nearest.ts';
@@ -11,7 +13,10 @@ const redbeat: Factory = async (app) => {
   return new RedBeatScheduler(app);
 };
 
-/** Loaded when chosen. A colon, which Celery takes for the last dot, is read as one. */
+/**
+ * Scheduler factories by name. Each scheduler is imported on demand. As in Celery, a name may use a colon in place of
+ * its last dot.
+ */
 const SCHEDULERS: Readonly<Record<string, Factory>> = {
   'celery.beat.PersistentScheduler': async (app) => {
     const { FileScheduler } = await import('./file-scheduler.ts');
@@ -22,7 +27,10 @@ const SCHEDULERS: Readonly<Record<string, Factory>> = {
   redbeat,
 };
 
-/** The one that `beat_scheduler` names; it reads its own settings. @throws ConfigError for a name that is none. */
+/**
+ * Creates the scheduler named by `beat_scheduler`. The scheduler reads its own settings. @throws ConfigError if the
+ * name is unknown.
+ */
 export async function createScheduler(app: Celeriac): Promise<Scheduler> {
   const given = app.config.beatScheduler;
   const name = given.replace(':', '.');

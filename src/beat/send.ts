@@ -1,4 +1,4 @@
-/** Sends what due entries say. Counterpart: Scheduler.apply_entry and apply_async of celery/beat.py, 5.6.3. */
+/** Sends the tasks of due entries. Counterpart: Scheduler.apply_entry and apply_async of celery/beat.py, 5.6.3. */
 import type { Celeriac } from '../client/app.ts';
 import { zoneOf } from '../client/zone.ts';
 import { sentences } from '../log.ts';
@@ -9,7 +9,7 @@ import { instrumentDue } from '../tasks/tracing/instruments.ts';
 import { LastingTrouble } from '../util/async/outage-log.ts';
 import type { EntryDefinition } from './entry.ts';
 
-/** What a scheduler waits before it tries again to send. */
+/** Delay before a scheduler retries a failed send. */
 export const RETRY_SECONDS = 1;
 
 export class EntrySender {
@@ -22,13 +22,14 @@ export class EntrySender {
   }
 
   /**
-   * A task that is registered here is sent with its own options below the entry's, any other by its name. Under
-   * `task_always_eager` a registered one runs in place, as in Celery.
+   * Sends the task of an entry. If the task is registered in this app, its options are the defaults for the entry's
+   * options. Other tasks are sent by name. With `task_always_eager`, a registered task runs in this process, as in
+   * Celery.
    *
-   * Differs from Celery: what the broker does not take now is due as before, not lost.
+   * Differs from Celery: if the broker is unavailable, the entry stays due and the run is not lost.
    *
-   * @returns false when the broker is away: to be tried again after RETRY_SECONDS. True: it is sent, or never can be, which
-   *   is logged.
+   * @returns false if the broker is unavailable, in which case the caller should retry after RETRY_SECONDS. Returns
+   * true if the task was sent, or if it failed permanently (which is logged).
    */
   async send(entry: EntryDefinition): Promise<boolean> {
     const { logger } = this.#app;
@@ -52,7 +53,7 @@ export class EntrySender {
   }
 }
 
-/** @returns the task's id */
+/** Publishes the task of an entry. @returns the task id. */
 export async function publishEntry(
   app: Celeriac,
   { task, args, kwargs, options }: EntryDefinition,
@@ -62,14 +63,17 @@ export async function publishEntry(
     task,
     args: args.map(evaluated),
     kwargs: Object.fromEntries(Object.entries(kwargs).map(([name, value]) => [name, evaluated(value)])),
-    // Celery marks them so since 5.7.
+    // Since 5.7, Celery marks tasks sent by beat with the `celery_beat_task` header.
     options: toWireOptions({ ...options, headers: { ...options.headers, ...headers, celery_beat_task: true } }),
     argsAsList: true,
   });
   return id;
 }
 
-/** A function among the arguments is asked anew for each message. Celery: BeatLazyFunc. */
+/**
+ * Calls an argument that is a function, so that it produces a fresh value for each message. Counterpart: Celery's
+ * BeatLazyFunc.
+ */
 function evaluated(value: unknown): unknown {
   return typeof value === 'function' ? (value as () => unknown)() : value;
 }

@@ -1,5 +1,6 @@
 /**
- * The beat: ticks its scheduler until it is stopped. Counterpart: Service of celery/beat.py, 5.6.3.
+ * The beat service, which calls its scheduler's `tick()` in a loop until it is stopped. Counterpart: Service of
+ * celery/beat.py, 5.6.3.
  *
  *   new -run()-> ticking -stop()-> stopped
  */
@@ -12,16 +13,16 @@ import type { Scheduler } from './scheduler.ts';
 import { setTimeout } from '../util/async/timers.ts';
 
 export interface BeatOptions {
-  /** It runs within a worker. @defaultValue false */
+  /** True if beat runs inside a worker process. @defaultValue false */
   readonly isEmbedded?: boolean;
-  /** Its node name, where it answers `celery inspect ping`. @defaultValue none: it does not */
+  /** The node name under which beat replies to `celery inspect ping`. @defaultValue none, so beat does not reply */
   readonly nodename?: string | undefined;
-  /** How long a stop waits for a message that the broker does not take. @defaultValue 5,000 */
+  /** How long `stop()` waits for a pending send while the broker is unavailable. @defaultValue 5,000 */
   readonly stopPatienceMs?: number;
 }
 
 export class Beat {
-  /** Its name, as `-S` takes it. */
+  /** The name of the scheduler, as accepted by the `-S` option. */
   readonly scheduler: string;
   readonly #app: Celeriac;
   readonly #scheduler: Scheduler;
@@ -30,7 +31,7 @@ export class Beat {
   #running: Promise<void> | undefined;
   #holding: NodeJS.Timeout | undefined;
   #remoteControl: BeatRemoteControl | undefined;
-  /** By the clock that nobody sets. */
+  /** Time of the last tick, from the monotonic clock (`performance.now()`). */
   #tickedAt = 0;
 
   constructor(app: Celeriac, scheduler: Scheduler, options: BeatOptions = {}) {
@@ -40,18 +41,24 @@ export class Beat {
     this.#options = options;
   }
 
-  /** Settles when it is to stop. @throws what the scheduler throws: it could not be opened, or cannot go on. */
+  /**
+   * Runs beat, and resolves once it has been asked to stop. @throws the scheduler's error if it cannot be opened or
+   * cannot continue.
+   */
   run(): Promise<void> {
     this.#running ??= this.#run();
     return this.#running;
   }
 
-  /** Settles when all is written. What was due and is not sent yet is sent by the next beat. Idempotent. */
+  /**
+   * Stops beat, and resolves once its state has been saved. Due tasks that were not sent yet are sent by the next beat.
+   * Idempotent.
+   */
   async stop(): Promise<void> {
     const { stopPatienceMs = 5_000 } = this.#options;
     if (this.#running !== undefined && !this.#stopping.signal.aborted) this.#app.logger.info(sentences.beatStopping());
     this.#stopping.abort();
-    // Whoever runs it hears of its failure.
+    // Ignore errors here, because the caller of `run()` receives them.
     await Promise.race([this.#running?.catch(() => undefined), sleep(stopPatienceMs)]);
     clearTimeout(this.#holding);
     this.#remoteControl?.stop();
@@ -59,16 +66,16 @@ export class Beat {
   }
 
   async #run(): Promise<void> {
-    // A worker may be stopped while it starts.
+    // `stop()` may already have been called, if the worker that embeds beat was stopped during startup.
     if (this.#stopping.signal.aborted) return;
     const { logger } = this.#app;
     const { signal } = this.#stopping;
-    // Sleeping holds no process, and there may be no connection yet.
+    // Keep the process alive with a timer: `sleep()` is unref'd, and there may be no open connection yet.
     this.#holding = setTimeout(() => undefined, Infinity);
     logger.info(sentences.beatStarting());
     logger.debug(sentences.beatTicking(this.#scheduler.maxIntervalSeconds));
     await this.#announce();
-    // From here on: a beat that hangs before its first look is seen too.
+    // Start the tick timer now, so that the health check also detects a beat that hangs before its first tick.
     this.#tickedAt = performance.now();
     this.#openRemoteControl();
     await this.#scheduler.open();
@@ -89,7 +96,7 @@ export class Beat {
       maxIntervalSeconds: this.#scheduler.maxIntervalSeconds,
     });
     this.#remoteControl = new BeatRemoteControl(this.#app, nodename, pulse);
-    // Tasks are sent all the same.
+    // Only log a failure, because beat can send tasks without remote control.
     this.#remoteControl.start().catch((error: unknown) => {
       if (!this.#stopping.signal.aborted) this.#app.logger.error('beat: remote control is not available', { error });
     });

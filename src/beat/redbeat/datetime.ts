@@ -1,14 +1,14 @@
 /**
- * redbeat's JSON of a datetime, which is not kombu's: what the clocks of a zone show, and the zone. Counterpart:
- * RedBeatJSONEncoder and RedBeatJSONDecoder of redbeat/decoder.py, 2.4.2.
+ * Encodes and decodes datetimes in redbeat's JSON format, which differs from kombu's: it stores the local date and time
+ * together with the time zone. Counterpart: RedBeatJSONEncoder and RedBeatJSONDecoder of redbeat/decoder.py, 2.4.2.
  */
 import { DecodeError } from '../../errors.ts';
 import { instantOf, wallTimeAt } from '../../protocol/values/wall-clock.ts';
 
 export interface ZonedInstant {
-  /** Unix milliseconds, microseconds as their fraction. */
+  /** Unix time in milliseconds. The fractional part carries the microseconds. */
   readonly epochMs: number;
-  /** IANA name; null where only an offset is known. */
+  /** IANA time zone name, or null if only a UTC offset was stored. */
   readonly zone: string | null;
 }
 
@@ -16,7 +16,8 @@ export function writeDatetime(epochMs: number, zone: string): Readonly<Record<st
   const instant = Math.floor(epochMs);
   const wallTime = wallTimeAt(instant, zone);
   const shown = new Date(wallTime);
-  // In the hour that clocks show twice the zone's name means the first; an entry that ran in the second would be due again.
+  // When daylight saving time ends, one hour occurs twice, and a zone name refers to its first occurrence. For the
+  // second occurrence, store the UTC offset instead. Otherwise an entry that ran in that hour would be due again.
   const isFirst = instantOf(wallTime, zone) === instant;
   return {
     __type__: 'datetime',
@@ -35,7 +36,7 @@ export function isDatetime(value: object): value is Readonly<Record<string, unkn
   return '__type__' in value && value.__type__ === 'datetime' && 'year' in value;
 }
 
-/** @throws DecodeError */
+/** Decodes a datetime in redbeat's JSON format. @throws DecodeError if a field or the time zone is invalid. */
 export function readDatetime(value: Readonly<Record<string, unknown>>): ZonedInstant {
   const part = (name: string, otherwise = 0): number => {
     const number = value[name] ?? otherwise;

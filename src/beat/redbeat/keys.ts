@@ -1,4 +1,7 @@
-/** redbeat's keys, shared with Python. The broker's `global_keyprefix` stands before them only on a cluster. */
+/**
+ * Builds the Redis key names of redbeat, which are shared with Python. The broker's `global_keyprefix` is prepended
+ * only on Redis Cluster.
+ */
 import { inSlotOf } from '../../redis/base/hash-tag.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 
@@ -7,34 +10,43 @@ export class RedBeatKeys {
   readonly #lock: string | null;
   readonly #redis: Pick<RedisPort, 'clusterPrefix'>;
 
-  /** @param redis - the names are final after `clusterPrefixOf(redis)` */
+  /**
+   * @param redis - the connection. Key names depend on whether it is a cluster, so they are only final once
+   * `clusterPrefixOf(redis)` has resolved.
+   */
   constructor(prefix: string, lockKey: string | null, redis: Pick<RedisPort, 'clusterPrefix'> = { clusterPrefix: '' }) {
     this.#prefix = prefix;
     this.#lock = lockKey === null || lockKey.startsWith(prefix) ? lockKey : prefix + lockKey;
     this.#redis = redis;
   }
 
-  /** The same keys, as that server has them. */
+  /** Returns a copy that builds the key names for the given Redis connection. */
   at(redis: Pick<RedisPort, 'clusterPrefix'>): RedBeatKeys {
     return new RedBeatKeys(this.#prefix, this.#lock, redis);
   }
 
-  /** Sorted set: keys of entries by when they are due, in Unix seconds; below 0: never. */
+  /**
+   * Key of the sorted set of entry keys, scored by due time in Unix seconds. A negative score means that the entry is
+   * never due.
+   */
   get schedule(): string {
     return this.#key(':schedule');
   }
 
-  /** Set: names of the entries that come from `beat_schedule`. */
+  /** Key of the set with the names of the entries that come from `beat_schedule`. */
   get statics(): string {
     return this.#key(':statics');
   }
 
-  /** String: the token of the beat that sends; null: any may. */
+  /**
+   * Key of the leader lock, whose value is the token of the active beat. Null if locking is disabled, in which case
+   * every beat sends.
+   */
   get lock(): string | null {
     return this.#lock === null ? null : this.#key(this.#lock.slice(this.#prefix.length));
   }
 
-  /** Hash with the fields `definition` and `meta`. */
+  /** Returns the key of an entry: a hash with the fields `definition` and `meta`. */
   entry(name: string): string {
     return this.#key(name);
   }

@@ -1,7 +1,8 @@
 /**
- * Whose turn it is to send: the beat that holds the lock. Counterpart: the lock of RedBeatScheduler and its `schedule`.
+ * Leader election among beats: only the beat that owns the Redis lock sends tasks. Counterpart: the lock of
+ * RedBeatScheduler and its `schedule` property.
  *
- *   waiting -lock free-> sending -lock lost-> waiting
+ *   waiting -lock acquired-> sending -lock lost-> waiting
  */
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../log.ts';
@@ -12,17 +13,23 @@ import type { RedBeatKeys } from './keys.ts';
 import { LOOK, type Lock } from './scripts.ts';
 import type { EntryTexts } from './store.ts';
 
-/** An entry that is due by its score, or the next one. */
+/** An entry read from the schedule: either it is due according to its score, or it is the next to become due. */
 export interface Found {
   readonly key: string;
-  /** Its score; Unix milliseconds. */
+  /** The entry's score in the schedule, converted to Unix milliseconds. */
   readonly dueAt: number;
-  /** null: there is nothing but its place in the schedule, and now not even that. */
+  /**
+   * The stored JSON of the entry. `'no-hash'` if its key has the wrong Redis type. Null if the key has no definition,
+   * in which case it has now been removed from the schedule too.
+   */
   readonly texts: EntryTexts | 'no-hash' | null;
 }
 
 export type Look =
-  /** @see LOOK about `isForgotten` */
+  /**
+   * This beat owns the lock. `isScheduleLost` is true if Redis has lost the stored schedule (see `READ_DUE` in
+   * scripts.ts).
+   */
   | { readonly isOurs: true; readonly found: readonly Found[]; readonly isForgotten: boolean }
   | { readonly isOurs: false; readonly lockEndsInSeconds: number };
 
@@ -32,7 +39,7 @@ export class Turn {
   readonly #redis: RedisPort;
   readonly #keys: RedBeatKeys;
   readonly #logger: Logger;
-  /** null: not known yet. */
+  /** True if this beat owns the lock. Null until the first poll. */
   #isOurs: boolean | null = null;
 
   constructor(redis: RedisPort, keys: RedBeatKeys, lockSeconds: number, logger: Logger) {
@@ -42,7 +49,7 @@ export class Turn {
     this.#lockMs = Math.ceil(lockSeconds * 1000);
   }
 
-  /** null: there is none, everybody sends. */
+  /** The lock's key, token and timeout. Null if locking is disabled, in which case every beat sends. */
   get lock(): Lock | null {
     const { lock: key } = this.#keys;
     return key === null ? null : { key, token: this.#token, milliseconds: this.#lockMs };
@@ -52,7 +59,9 @@ export class Turn {
     return this.#isOurs === false;
   }
 
-  /** Takes or renews the lock, and reads what is due and what comes next within `aheadSeconds`. */
+  /**
+   * Acquires or renews the lock, then reads the due entries and the next entry that becomes due within `aheadSeconds`.
+   */
   async look(now: number, aheadSeconds: number): Promise<Look> {
     const seconds = Math.floor(now / 1000);
     const { entries, isForgotten, otherLockMs } = await LOOK.run(
@@ -63,7 +72,7 @@ export class Turn {
       Math.ceil(aheadSeconds),
     );
     this.#tell(otherLockMs === null);
-    // Redbeat never sets a lock without an expiry, but such a lock is respected too.
+    // A negative PTTL means that the lock has no expiry. Redbeat never creates such a lock, but we respect it anyway.
     if (otherLockMs !== null)
       return { isOurs: false, lockEndsInSeconds: otherLockMs < 0 ? Infinity : (otherLockMs + 1) / 1000 };
     const found = entries.map(({ key, score, isHash, definition, meta }): Found => ({
@@ -78,11 +87,11 @@ export class Turn {
     this.#tell(false);
   }
 
-  /** The next beat need not wait until the lock has run out. */
+  /** Releases the lock, so that the next beat does not have to wait for it to expire. */
   async release(): Promise<void> {
     if (this.lock === null || this.#isOurs !== true) return;
     const { key, token } = this.lock;
-    // One command, since the connection closes after it.
+    // Use a plain EVAL, which needs only one command, because the connection is closed right afterwards.
     await this.#redis.command('EVAL', RELEASE_LOCK.lua, 1, key, token).catch((error: unknown) => {
       this.#logger.warn(`beat: the lock ${key} is not released, it has to run out: ${textOf(error)}`);
     });

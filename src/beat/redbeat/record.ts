@@ -1,6 +1,6 @@
 /**
- * An entry as the two JSON texts of its hash, `definition` and `meta`, byte for byte as Python writes them. Counterpart:
- * RedBeatSchedulerEntry.save and load_definition, redbeat/decoder.py, 2.4.2.
+ * Serializes a redbeat entry to the two JSON fields of its Redis hash, `definition` and `meta`, byte for byte as Python
+ * writes them. Counterpart: RedBeatSchedulerEntry.save and load_definition, redbeat/decoder.py, 2.4.2.
  */
 import { types } from 'node:util';
 import { ConfigError, DecodeError } from '../../errors.ts';
@@ -13,29 +13,37 @@ import type { Due, Schedule, ScheduleContext } from '../schedules/schedule.ts';
 import { isDatetime, readDatetime, writeDatetime } from './datetime.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
-/** As a program defines it. */
+/** The user-defined part of a redbeat entry. */
 export interface RedBeatDefinition extends EntryDefinition {
-  /** False: it stays, and is not sent. */
+  /** If false, the entry stays in Redis but its task is not sent. */
   readonly enabled: boolean;
 }
 
 export interface RedBeatRuns {
-  /** Unix milliseconds; null: never, so it is due. */
+  /** Time of the last run in Unix milliseconds. Null if the entry has never run, which makes it due immediately. */
   readonly lastRunAt: number | null;
   readonly totalRunCount: number;
-  /** By whose clock a crontab is read until the next run; null: that of the settings. */
+  /**
+   * Time zone of the last run. A crontab is evaluated in this zone until the next run. If null, the configured time
+   * zone is used.
+   */
   readonly zone: string | null;
 }
 
 export interface RedBeatEntry extends RedBeatDefinition, RedBeatRuns {}
 
-/** The meta of an entry that is due at once. */
+/** The `meta` value of an entry that has never run, and is therefore due immediately. */
 export const NEVER_RAN = '{"last_run_at": null}';
 
-/** Redbeat looks again so often whether an entry is enabled. */
+/** How often a disabled entry is checked to see whether it has been enabled. Same as in redbeat. */
 const DISABLED_SECONDS = 5;
 
-/** @throws ConfigError for a schedule that redbeat has no words for, EncodeError for arguments that are no JSON */
+/**
+ * Serializes the `definition` field of an entry.
+ *
+ * @throws ConfigError if redbeat does not support the schedule type, or EncodeError if the arguments are not
+ * JSON-serializable.
+ */
 export function writeDefinition({ name, task, args, kwargs, options, schedule, enabled }: RedBeatDefinition): string {
   return dumps({
     name,
@@ -48,7 +56,7 @@ export function writeDefinition({ name, task, args, kwargs, options, schedule, e
   });
 }
 
-/** @throws DecodeError or ConfigError */
+/** Parses the `definition` field of an entry. @throws DecodeError or ConfigError if it is invalid. */
 export function readDefinition(text: string): RedBeatDefinition {
   const { name, task, args, kwargs, options, schedule, enabled } = objectOf(loads(text), 'the definition');
   if (typeof name !== 'string' || typeof task !== 'string') throw new DecodeError('it has no name or no task');
@@ -65,7 +73,7 @@ export function readDefinition(text: string): RedBeatDefinition {
   };
 }
 
-/** @param zone - the one whose clock is written */
+/** Serializes the `meta` field of an entry. @param zone - the time zone in which `last_run_at` is written. */
 export function writeMeta(lastRunAt: number, totalRunCount: number | null, zone: string): string {
   return dumps({
     last_run_at: writeDatetime(lastRunAt, zone),
@@ -73,7 +81,7 @@ export function writeMeta(lastRunAt: number, totalRunCount: number | null, zone:
   });
 }
 
-/** @throws DecodeError */
+/** Parses the `meta` field of an entry. @throws DecodeError if it is invalid. */
 export function readMeta(text: string | null): RedBeatRuns {
   const meta = text === null ? {} : objectOf(loads(text), 'its meta');
   const count = meta['total_run_count'];
@@ -84,12 +92,17 @@ export function readMeta(text: string | null): RedBeatRuns {
   return { lastRunAt: epochMs, totalRunCount, zone };
 }
 
-/** Counterpart: RedBeatSchedulerEntry.is_due. @param score - Unix milliseconds */
+/**
+ * Returns whether an entry is due, and when to check it again. Counterpart: RedBeatSchedulerEntry.is_due.
+ *
+ * @param score - the entry's score in the schedule, in Unix milliseconds.
+ */
 export function isEntryDue(entry: RedBeatEntry, score: number, now: number, context: ScheduleContext): Due {
   const { enabled, schedule, lastRunAt } = entry;
   if (!enabled) return { isDue: false, nextSeconds: DISABLED_SECONDS };
   if (lastRunAt === null || lastRunAt <= now) return isScheduleDue(schedule, entry, now, context);
-  // It ran by a clock that was ahead of this one. See RedBeatStore.forgetFuture.
+  // The last run is in the future, so it was recorded by a clock that was ahead of ours. Use the score as the due time
+  // instead. See `RedBeatStore.rescoreFutureRuns`.
   const dueAt = score + 1000;
   return dueAt > now
     ? { isDue: false, nextSeconds: (dueAt - now) / 1000 }
@@ -107,8 +120,11 @@ function isScheduleDue(
 }
 
 /**
- * What an entry is sorted by: the last whole second before it is due. After a run that is redbeat's score; where the last
- * run is long ago, redbeat's is earlier, so that each tick reads the entry for nothing.
+ * Returns an entry's score in the schedule's sorted set: the last whole second before it is due, or -1 if it is never
+ * due.
+ *
+ * Right after a run, this equals the score that redbeat calculates. If the last run was long ago, redbeat's score is
+ * earlier, which makes every tick read the entry unnecessarily.
  */
 export function scoreOf(
   schedule: Schedule,
@@ -121,7 +137,7 @@ export function scoreOf(
   return Number.isFinite(nextSeconds) ? Math.ceil(now / 1000 + nextSeconds) - 1 : -1;
 }
 
-/** In redbeat's order. */
+/** The fields of a serialized crontab, in the order in which redbeat writes them. */
 const CRONTAB = ['__type__', 'minute', 'hour', 'day_of_week', 'day_of_month', 'month_of_year'];
 
 function writeSchedule(schedule: Schedule, name: string): Readonly<Record<string, unknown>> {
@@ -129,7 +145,7 @@ function writeSchedule(schedule: Schedule, name: string): Readonly<Record<string
   if (fields['__type__'] === 'crontab') return Object.fromEntries(CRONTAB.map((field) => [field, fields[field]]));
   if (fields['__type__'] === 'interval')
     return { ...fields, every: new EncodedJson(floatRepr(Number(fields['every']))) };
-  // A Python beat that took over would end with each look at it.
+  // Reject other schedule types, because a Python beat that took over would crash every time it read the entry.
   throw new ConfigError(`entry "${name}": redbeat keeps intervals and crontabs only, not ${schedule.toString()}`);
 }
 
@@ -138,7 +154,7 @@ function objectOf(value: unknown, what: string): Readonly<Record<string, unknown
   throw new DecodeError(`${what} is no object`);
 }
 
-/** What JSON has of arguments and options, each Date as redbeat writes one. */
+/** Returns a copy of arguments or options with every Date converted to redbeat's JSON format. */
 function replaceDates(value: unknown): unknown {
   return mapDeep(value, (item) => (types.isDate(item) ? writeDatetime(item.getTime(), 'UTC') : undefined));
 }
@@ -147,7 +163,10 @@ function restoreDates(value: unknown): unknown {
   return mapDeep(value, (item) => (isDatetime(item) ? new Date(readDatetime(item).epochMs) : undefined));
 }
 
-/** A copy in which each object that `replace` knows is what it says; objects of classes stay. */
+/**
+ * Returns a deep copy in which each object is replaced by the result of `replace`, unless that is undefined. Other
+ * class instances are kept as they are.
+ */
 function mapDeep(value: unknown, replace: (item: object) => unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   const replaced = replace(value);

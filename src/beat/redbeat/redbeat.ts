@@ -1,4 +1,7 @@
-/** Periodic tasks that a program changes while a beat runs. Counterpart: RedBeatSchedulerEntry of redbeat/schedulers.py, 2.4.2. */
+/**
+ * API for changing periodic tasks in Redis while beat is running. Counterpart: RedBeatSchedulerEntry of
+ * redbeat/schedulers.py, 2.4.2.
+ */
 import { publishRetry } from '../../broker/routing/publish-retry.ts';
 import type { Celeriac } from '../../client/app.ts';
 import type { SendOptions } from '../../client/send.ts';
@@ -13,21 +16,22 @@ import { redbeatSettings } from './settings.ts';
 import { readEntry, RedBeatStore } from './store.ts';
 
 export interface RedBeatEntryOptions {
-  /** An entry of the same name is replaced. */
+  /** Unique name of the entry. An existing entry with the same name is replaced. */
   readonly name: string;
   readonly task: string;
-  /** `schedule(30)`, `crontab({ hour: 7 })`, or seconds. */
+  /** When the task runs: `schedule(30)`, `crontab({ hour: 7 })`, or an interval in seconds. */
   readonly schedule: Schedule | number;
   readonly args?: readonly unknown[];
   readonly kwargs?: Readonly<Record<string, unknown>>;
-  /** Any option of a call. */
+  /** Options for sending the task, the same as for `applyAsync`. */
   readonly options?: Omit<SendOptions, 'args' | 'kwargs'>;
-  /** False: it is kept, and not sent. @defaultValue true */
+  /** If false, the entry is stored but its task is not sent. @defaultValue true */
   readonly enabled?: boolean;
 }
 
 /**
- * The entries of the scheduler `redbeat.RedBeatScheduler`, of celeriac's beat and of Python's:
+ * Creates, reads and changes the periodic tasks of the `redbeat.RedBeatScheduler` scheduler. Works with both celeriac's
+ * beat and Python's:
  *
  *     const redbeat = new RedBeat(app);
  *     await redbeat.save({ name: 'report-7', task: 'reports.make', schedule: crontab({ hour: 6 }), args: [7] });
@@ -36,7 +40,10 @@ export interface RedBeatEntryOptions {
 export class RedBeat {
   readonly #store: RedBeatStore;
 
-  /** Connects with its first use. @throws ConfigError for settings that name no Redis. */
+  /**
+   * The connection to Redis is opened on first use. @throws ConfigError if the settings do not contain a valid Redis
+   * URL.
+   */
   constructor(app: Celeriac) {
     const { config } = app;
     const { target, connection, keys } = redbeatSettings(config);
@@ -45,23 +52,31 @@ export class RedBeat {
   }
 
   /**
-   * Keeps an entry. A new one runs for the first time when its schedule says so next; of one that is known, what is kept
-   * of its runs stays.
+   * Creates or replaces an entry. A new entry first runs at its next scheduled time. An existing entry keeps its last
+   * run time and run count.
    *
-   * @throws ConfigError for one that redbeat cannot keep, EncodeError for arguments that are no JSON.
+   * @throws ConfigError if the entry is invalid or redbeat does not support its schedule, or EncodeError if the
+   * arguments are not JSON-serializable.
    */
   async save({ name, enabled = true, ...fields }: RedBeatEntryOptions): Promise<void> {
     const definition = { ...readFields(name, fields, 'redbeat'), enabled };
     await this.#withStore((store) => store.save([definition], Date.now()));
   }
 
-  /** null: there is none of that name. @throws DecodeError or ConfigError for one that only Python can read (rrule). */
+  /**
+   * Returns the entry with this name, or null if it does not exist.
+   *
+   * @throws DecodeError or ConfigError if only Python can read the entry (for example, an rrule schedule).
+   */
   async load(name: string): Promise<RedBeatEntry | null> {
     const texts = await this.#withStore((store) => store.read(name));
     return texts && readEntry(texts);
   }
 
-  /** The names of the entries that are due first, with their times; null: never. */
+  /**
+   * Returns the names and due times of up to `limit` entries, earliest first. `dueAt` is null for an entry that is
+   * never due.
+   */
   dueTimes(limit = 1000): Promise<{ name: string; dueAt: Date | null }[]> {
     return this.#withStore(async ({ redis, keys }) => {
       const flat = (await redis.command('ZRANGE', keys.schedule, 0, limit - 1, 'WITHSCORES')) as string[];
@@ -74,22 +89,28 @@ export class RedBeat {
     });
   }
 
-  /** False: there was none. */
+  /** Deletes an entry. Returns false if it did not exist. */
   delete(name: string): Promise<boolean> {
     return this.#withStore((store) => store.delete(name));
   }
 
-  /** It is sent again; at once, where it was due meanwhile. False: there is none. */
+  /**
+   * Enables an entry. If it became due while it was disabled, its task is sent immediately. Returns false if the entry
+   * does not exist.
+   */
   enable(name: string): Promise<boolean> {
     return this.#setEnabled(name, true);
   }
 
-  /** It stays, and is not sent. False: there is none. */
+  /** Disables an entry: it stays in Redis, but its task is not sent. Returns false if the entry does not exist. */
   disable(name: string): Promise<boolean> {
     return this.#setEnabled(name, false);
   }
 
-  /** Counts its schedule from now, or from another time, as if it had run then. False: there is none. */
+  /**
+   * Sets the last run time of an entry (by default to now), so that its next run is calculated from that time. Returns
+   * false if the entry does not exist.
+   */
   reschedule(name: string, lastRunAt: Date = new Date()): Promise<boolean> {
     return this.#withStore((store) =>
       store.change(name, (texts) => {
@@ -99,12 +120,15 @@ export class RedBeat {
     );
   }
 
-  /** Idempotent. */
+  /** Closes the Redis connection. Safe to call more than once. */
   close(): Promise<void> {
     return this.#store.redis.close();
   }
 
-  /** Touches nothing else of the definition, which may have what only Python can read. */
+  /**
+   * Edits only the `enabled` property in the stored JSON, because the rest of the definition may contain values that
+   * only Python can read.
+   */
   #setEnabled(name: string, enabled: boolean): Promise<boolean> {
     return this.#withStore((store) =>
       store.change(name, ({ definition }) => ({
@@ -114,7 +138,7 @@ export class RedBeat {
     );
   }
 
-  /** The names of the keys depend on whether the server is a cluster. */
+  /** Calls `use` once it is known whether the server is a Redis Cluster, because the key names depend on that. */
   async #withStore<T>(use: (store: RedBeatStore) => Promise<T>): Promise<T> {
     const { redis } = this.#store;
     if (redis.clusterPrefix === null) await clusterPrefixOf(redis);
@@ -122,7 +146,10 @@ export class RedBeat {
   }
 }
 
-/** @throws DecodeError where there is no JSON object. */
+/**
+ * Sets one top-level property in a JSON string and leaves the rest untouched. @throws DecodeError if `text` is not a
+ * JSON object.
+ */
 function withMember(text: string, name: string, value: string): string {
   const { members, end } = scanMembers(text, 0);
   expectEnd(text, end);

@@ -1,12 +1,13 @@
 /**
- * The scheduler that keeps its entries in Redis, where programs change them while it runs, and where a lock lets one of
- * several beats send, celeriac's and Python's alike. Counterpart: RedBeatScheduler of redbeat/schedulers.py, 2.4.2.
+ * A scheduler that stores its entries in Redis, where applications can change them at runtime. A lock ensures that only
+ * one of several beats (celeriac or Python) sends tasks. Counterpart: RedBeatScheduler of redbeat/schedulers.py, 2.4.2.
  *
- * A run is written down before it is sent, as redbeat does: who dies in between loses that one run, and nobody sends it
- * twice. It is written only by who holds the lock, and only where the entry still is as it was read.
+ * As in redbeat, a run is recorded before its task is sent. A crash between the two steps loses that run, but no run is
+ * sent twice. Only the lock owner can record a run, and only if the entry has not changed since it was read.
  *
- * Differs from Celery: a lost lock does not end it, it waits for its turn. By default it looks every 5 seconds, not every
- * 300, so what a program changes holds soon, and another beat takes over within half a minute after a crash, not 25.
+ * Differs from Celery: after losing the lock, this scheduler waits to acquire it again instead of exiting. By default
+ * it polls every 5 seconds instead of every 300. Changes therefore apply quickly, and after a crash another beat takes
+ * over within 30 seconds instead of 25 minutes.
  */
 import type { Celeriac } from '../../client/app.ts';
 import { humanDuration } from '../../log/celery-log-lines.ts';
@@ -27,15 +28,15 @@ import { readEntry, RedBeatStore, type EntryTexts, type Made } from './store.ts'
 import { Turn, type Found } from './leader-lock.ts';
 
 const MAX_INTERVAL_SECONDS = 5;
-/** Redbeat: the lock outlives so many of the longest sleeps. */
+/** The default lock timeout is this multiple of the maximum sleep between ticks, as in redbeat. */
 const LOCK_SLEEPS = 5;
 
-/** A run that is written down and not sent yet. */
+/** A run that has been recorded in Redis, but whose task has not been sent yet. */
 interface Written {
   readonly entry: RedBeatEntry;
   readonly key: string;
   readonly before: EntryTexts;
-  /** The meta that was written. */
+  /** The `meta` JSON that was written to record the run. */
   readonly meta: string;
 }
 
@@ -51,23 +52,23 @@ export class RedBeatScheduler implements Scheduler {
   readonly #turn: Turn;
   readonly #sender: EntrySender;
   readonly #trouble: LastingTrouble;
-  /** What `beat_schedule` says. */
+  /** The entries defined in `beat_schedule`. */
   #statics: readonly RedBeatDefinition[] = [];
-  /** What was new of them; null: they are not stored yet. */
+  /** The `beat_schedule` entries that were new to Redis when they were stored. Null until they have been stored. */
   #made: Made | null = null;
-  /** By how much the clock was set since; milliseconds. */
+  /** How far the system clock has jumped since the new entries were stored or last corrected, in milliseconds. */
   #step = 0;
-  /** By this clock; Infinity: another beat may have sent since. */
+  /** Local time of the last poll. Infinity if another beat may have sent tasks since then. */
   #lookedAt = Infinity;
-  /** The broker did not take them. */
+  /** Recorded runs that could not be sent because the broker was unavailable. They are retried on the next tick. */
   #owed: readonly Written[] = [];
-  /** The broker has not answered yet. */
+  /** Runs that are being sent and are waiting for the broker's reply. */
   readonly #underWay = new Set<Written>();
-  /** Entries that cannot be read, by key, with what was said of each. */
+  /** The last logged error for each unreadable entry, by Redis key. */
   readonly #unreadable = new Map<string, string>();
   #closing: Promise<void> | undefined;
 
-  /** @throws ConfigError */
+  /** @throws ConfigError if the redbeat settings are invalid. */
   constructor(app: Celeriac, clocks = SYSTEM_CLOCKS) {
     const { config, logger } = app;
     const { target, connection, keys, lockSeconds } = redbeatSettings(config);
@@ -77,7 +78,7 @@ export class RedBeatScheduler implements Scheduler {
     this.#context = scheduleContext(config);
     const longest = config.beatMaxLoopInterval === 0 ? MAX_INTERVAL_SECONDS : config.beatMaxLoopInterval;
     const seconds = lockSeconds ?? longest * LOCK_SLEEPS;
-    // The lock is renewed before it runs out.
+    // Sleep for at most half the lock timeout, so that the lock is renewed before it expires.
     this.maxIntervalSeconds = keys.lock === null ? longest : Math.min(longest, seconds / 2);
     const redis = openRedis(target, untiring(connection));
     this.#store = new RedBeatStore(redis, keys.at(redis), this.#context);
@@ -91,15 +92,19 @@ export class RedBeatScheduler implements Scheduler {
     ].join('\n');
   }
 
-  /** @throws ConfigError or EncodeError for an entry of `beat_schedule` that cannot be kept in Redis. */
+  /** @throws ConfigError or EncodeError if an entry of `beat_schedule` cannot be stored in Redis. */
   open(): Promise<void> {
     this.#statics = readEntries(this.#app).map((entry) => ({ ...entry, enabled: true }));
-    // Stored with the first tick, which outlasts whatever Redis is up to; what can never be stored is told now.
+    // Serialize the entries now only to report invalid ones early. The first tick stores them, because it can wait out
+    // a Redis outage.
     for (const entry of this.#statics) writeDefinition(entry);
     return Promise.resolve();
   }
 
-  /** Never rejects: whatever Redis says, it may say otherwise later. While Redis is away it waits. */
+  /**
+   * Never rejects: any Redis error may be temporary, so it is logged and the tick is retried. Waits while Redis is
+   * unreachable.
+   */
   async tick(): Promise<number> {
     try {
       const wakeAt = await this.#tick();
@@ -116,7 +121,7 @@ export class RedBeatScheduler implements Scheduler {
     return this.#closing;
   }
 
-  /** @returns when to tick again; Unix milliseconds, as all times here. */
+  /** @returns the time of the next tick, in Unix milliseconds like all times in this class. */
   async #tick(): Promise<number> {
     if (!(await this.#sendOwed())) return this.#in(RETRY_SECONDS);
     await clusterPrefixOf(this.#store.redis);
@@ -127,7 +132,7 @@ export class RedBeatScheduler implements Scheduler {
     const look = await this.#turn.look(this.#now(), this.maxIntervalSeconds);
     if (!look.isOurs) {
       this.#lookedAt = Infinity;
-      // One that is stopped releases the lock before it runs out.
+      // Keep polling before the lock expires, because its owner releases it early on shutdown.
       return this.#in(Math.min(look.lockEndsInSeconds, this.maxIntervalSeconds, MAX_INTERVAL_SECONDS));
     }
     if (look.isForgotten && this.#statics.length > 0) {
@@ -139,8 +144,8 @@ export class RedBeatScheduler implements Scheduler {
     const isSetBack = now < this.#lookedAt && (await this.#store.forgetFuture(now));
     this.#lookedAt = now;
     if (isSetBack) return now;
-    // The first one shows whether the broker takes them: what is written down and not sent is lost with this process. The rest
-    // goes together, since each needs two ways to Redis and back.
+    // Send the first entry alone to find out whether the broker is available, because runs that are recorded but not
+    // sent are lost if this process dies. Send the others concurrently, because each needs two Redis round trips.
     const [first, ...others] = look.found;
     const wakeAts = [this.#in(this.maxIntervalSeconds)];
     if (first !== undefined) wakeAts.push(await this.#visit(first));
@@ -156,17 +161,21 @@ export class RedBeatScheduler implements Scheduler {
     this.#made = await this.#store.install(this.#statics, this.#now());
   }
 
-  /** Whatever else is due has to wait. */
+  /**
+   * True if no more entries may be sent in this tick: the scheduler is closing, a send has failed, or the lock was
+   * lost.
+   */
   get #isInterrupted(): boolean {
     return this.#closing !== undefined || this.#owed.length > 0 || this.#turn.isLost;
   }
 
-  /** Sends an entry that is due. @returns when it wants to be looked at again. */
+  /** Sends an entry's task if it is due. @returns when to check the entry again. */
   async #visit(found: Found): Promise<number> {
     const { key, dueAt, texts } = found;
     const now = this.#now();
     const read = this.#read(found, now);
-    // What comes behind one that cannot be read is found when the time of this one has come.
+    // A poll returns only one upcoming entry. If that entry is unreadable, still wake up at its due time to find the
+    // entries after it.
     if (read === null) return dueAt > now ? dueAt : Infinity;
     const { entry, isDue, nextSeconds } = read;
     return isDue ? this.#run(key, entry, texts as EntryTexts, now, nextSeconds) : now + nextSeconds * 1000;
@@ -176,13 +185,13 @@ export class RedBeatScheduler implements Scheduler {
     const change = this.#store.ranAt(entry, now, entry.totalRunCount + 1, now);
     const outcome = await this.#store.write(key, before, change, this.#turn.lock);
     if (outcome === 'lock-lost') this.#turn.lose();
-    // Else somebody edited it, and it is read again.
+    // The entry was edited concurrently or the lock was lost. Tick again immediately to read the current state.
     if (outcome !== 'changed') return now;
     const isSent = await this.#send({ entry, key, before, meta: change.text });
     return isSent ? now + nextSeconds * 1000 : this.#in(RETRY_SECONDS);
   }
 
-  /** False: some are owed still. */
+  /** Retries the runs that could not be sent earlier. Returns false if some are still unsent. */
   async #sendOwed(): Promise<boolean> {
     const owed = this.#owed;
     this.#owed = [];
@@ -190,7 +199,7 @@ export class RedBeatScheduler implements Scheduler {
     return this.#owed.length === 0;
   }
 
-  /** False: the run is owed. */
+  /** Sends a recorded run. If the broker is unavailable, saves the run for a retry and returns false. */
   async #send(run: Written): Promise<boolean> {
     this.#underWay.add(run);
     const isSent = await this.#sender.send(run.entry);
@@ -199,7 +208,10 @@ export class RedBeatScheduler implements Scheduler {
     return isSent;
   }
 
-  /** null: it cannot be read, which is told once for each reason. It stays where it is, for a beat that can. */
+  /**
+   * Parses an entry and checks whether it is due. Returns null if it is unreadable, and logs that once per distinct
+   * error. The entry stays in Redis, because another beat may be able to read it.
+   */
   #read({ key, texts, dueAt }: Found, now: number): (Due & { readonly entry: RedBeatEntry }) | null {
     let reason = 'it is no hash';
     if (texts === null) {
@@ -231,18 +243,19 @@ export class RedBeatScheduler implements Scheduler {
 
   async #close(): Promise<void> {
     for (const { entry } of this.#underWay) {
-      // Given back it might be sent twice.
+      // Do not roll back an in-flight run: the broker may have received it, so it could be sent twice.
       this.#app.logger.error(
         `beat: the broker has not answered; whether this run of ${entry.name} is sent is not known`,
       );
     }
-    // Sent one after the other, and answered before the connection closes; a Redis that is away keeps nobody waiting.
+    // Issue these commands before `close()`, which waits for their replies. If Redis is unreachable, `close()` does not
+    // wait.
     const last = [...this.#owed.map((run) => this.#giveBack(run)), this.#turn.release()];
     await this.#store.redis.close();
     await Promise.all(last);
   }
 
-  /** A run that the broker did not take is due for the next beat. */
+  /** Rolls back the record of a run that could not be sent, so that the entry is due again for the next beat. */
   async #giveBack({ entry, key, before, meta }: Written): Promise<void> {
     const change = {
       field: 'meta',

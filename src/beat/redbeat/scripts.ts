@@ -1,4 +1,4 @@
-/** The scripts of redbeat's schedule. Each `.lua` file says what its script does. */
+/** Typed wrappers for redbeat's Lua scripts. Each script is documented in its `.lua` file. */
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript, type ScriptCall } from '../../redis/scripting/script.ts';
 import type { RedBeatKeys } from './keys.ts';
@@ -28,9 +28,12 @@ export const LOOK = defineScript({
         meta: reply.optional(reply.bytes),
       }),
     ),
-    /** The lock was free and no `beat_schedule` is stored, as after a loss of data. Without a lock: there are no entries. */
+    /**
+     * True if Redis appears to have lost its data: the lock was free and no `beat_schedule` entries are stored. With
+     * locking disabled, true if there are no entries at all.
+     */
     isForgotten: reply.flag,
-    /** Set if another beat has the lock; negative if that lock never expires. */
+    /** Remaining time of the lock, set only if another beat owns it. Negative if that lock never expires. */
     otherLockMs: reply.optional(reply.integer),
   }),
 });

@@ -1,4 +1,7 @@
-/** What the settings mean for redbeat: where its Redis is, its keys, its lock. Counterpart: RedBeatConfig of redbeat, 2.4.2. */
+/**
+ * Derives redbeat's Redis connection, keys and lock timeout from the settings. Counterpart: RedBeatConfig of redbeat,
+ * 2.4.2.
+ */
 import { brokerSettings } from '../../broker/base/settings.ts';
 import { settingWithOrigin, type Config } from '../../config/config.ts';
 import { hashTagOf } from '../../redis/base/hash-tag.ts';
@@ -10,17 +13,17 @@ export interface RedBeatSettings {
   readonly target: RedisTarget;
   readonly connection: RedisOptions;
   readonly keys: RedBeatKeys;
-  /** null: as many times the longest sleep as LOCK_SLEEPS says. */
+  /** The lock timeout. If null, the scheduler uses five times its maximum sleep between ticks. */
   readonly lockSeconds: number | null;
 }
 
-/** @throws ConfigError for a URL that is none. */
+/** @throws ConfigError if the Redis URL is invalid. */
 export function redbeatSettings(config: Config): RedBeatSettings {
   const { target, connection } = brokerSettings(config, 'write');
   const { redbeatRedisUrl: url, redbeatKeyPrefix: prefix, redbeatLockKey: lockKey, redbeatLockTimeout } = config;
   const server = url === null ? target : ownTarget(url, config);
   return {
-    // With a hash tag of its own, redbeat has its own slot in a cluster.
+    // If redbeat's prefix contains a hash tag, its keys get their own hash slot on Redis Cluster.
     target: hashTagOf(prefix) === null ? server : { ...server, keyPrefix: prefix },
     connection,
     keys: new RedBeatKeys(prefix, lockKey === '' ? null : lockKey),
@@ -29,7 +32,7 @@ export function redbeatSettings(config: Config): RedBeatSettings {
 }
 
 function ownTarget(url: string | readonly string[], config: Config): RedisTarget {
-  // The broker may have TLS where this server has none.
+  // Inherit `broker_use_ssl` only for a TLS URL, because the broker may use TLS while redbeat's server does not.
   const isTls = /^(?:rediss|valkeys|redis\+(?:tls|ssl)):/u.test(String(url));
   return parseRedisTarget(url, {
     setting: settingWithOrigin(config, 'redbeat_redis_url'),

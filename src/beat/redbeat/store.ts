@@ -1,4 +1,7 @@
-/** Entries in Redis, for the scheduler and for programs that change them. Writes what Python's RedBeatSchedulerEntry does. */
+/**
+ * Reads and writes redbeat entries in Redis, for the scheduler and the `RedBeat` API. Writes the same data as Python's
+ * RedBeatSchedulerEntry.
+ */
 import { createHash } from 'node:crypto';
 import { IllegalStateError } from '../../errors.ts';
 import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
@@ -17,13 +20,16 @@ import {
 } from './record.ts';
 import { CHANGE, type Lock } from './scripts.ts';
 
-/** The two texts of an entry as Redis has them, bytes so that their digest is Redis'. */
+/**
+ * The two JSON fields of an entry as stored in Redis. They are kept as bytes so that our SHA-1 matches the one that
+ * Redis computes.
+ */
 export interface EntryTexts {
   readonly definition: Buffer;
   readonly meta: Buffer | null;
 }
 
-/** What a change writes: one of the two texts, and the new score where there is one. */
+/** An update to an entry: the new value of one JSON field, and optionally a new score. */
 export interface EntryChange {
   readonly field: 'definition' | 'meta';
   readonly text: string;
@@ -32,13 +38,16 @@ export interface EntryChange {
 
 export type Changed = 'changed' | 'outdated' | 'lock-lost';
 
-/** Entries that were new, and the time that they count from. */
+/** The names of newly created entries, and the time that was stored as their initial last run. */
 export interface Made {
   readonly names: readonly string[];
   readonly at: number;
 }
 
-/** Others change an entry seldom: who finds it changed so often is up against something else. */
+/**
+ * Maximum number of attempts for an optimistic update. Concurrent edits are rare, so this many conflicts indicate a
+ * different problem.
+ */
 const CHANGE_TRIES = 20;
 
 export class RedBeatStore {
@@ -53,9 +62,9 @@ export class RedBeatStore {
   }
 
   /**
-   * Writes definitions; what is kept of their runs stays. A new entry is due one interval from now.
+   * Stores entry definitions and keeps their existing run history. A new entry is due one interval from now.
    *
-   * @param further - commands of the same transaction
+   * @param extraCommands - additional commands to run in the same transaction.
    */
   async save(
     definitions: readonly RedBeatDefinition[],
@@ -73,7 +82,7 @@ export class RedBeatStore {
       const score = scoreOf(definition.schedule, runs, now, this.#context);
       return [
         ['HSET', key, 'definition', texts[index] as string],
-        // Another beat may have sent it meanwhile.
+        // Use HSETNX for an existing entry, because another beat may have recorded a run since we read `meta`.
         [known === null ? 'HSET' : 'HSETNX', key, 'meta', writeMeta(now, null, this.#context.zone)],
         ['ZADD', this.keys.schedule, score, key],
       ];
@@ -82,7 +91,10 @@ export class RedBeatStore {
     return { names, at: now };
   }
 
-  /** Moves what new entries count from, of those that have not run since: the clock that they were made by was wrong by `step`. */
+  /**
+   * Shifts the initial last run time of new entries by `step`, after the system clock has jumped by that amount. Skips
+   * entries that have run since they were created.
+   */
   async correct({ names, at }: Made, step: number, now: number): Promise<Made> {
     const { zone } = this.#context;
     const lastRunAt = at + step;
@@ -96,7 +108,10 @@ export class RedBeatStore {
     return { names, at: lastRunAt };
   }
 
-  /** Writes the entries that `beat_schedule` has, and takes away those it had before. Counterpart: setup_schedule. */
+  /**
+   * Stores the entries of `beat_schedule`, and removes those that it no longer contains. Counterpart: redbeat's
+   * setup_schedule.
+   */
   async install(definitions: readonly RedBeatDefinition[], now: number): Promise<Made> {
     const { statics } = this.keys;
     const names = definitions.map(({ name }) => name);
@@ -108,7 +123,7 @@ export class RedBeatStore {
     ]);
   }
 
-  /** False: there was none. */
+  /** Deletes an entry. Returns false if it did not exist. */
   async delete(name: string): Promise<boolean> {
     const replies = await this.redis.transaction(this.#removal(name));
     return replies.at(-1) === 1;
@@ -128,7 +143,10 @@ export class RedBeatStore {
     return definition ? { definition, meta: meta ?? null } : null;
   }
 
-  /** Changes an entry as it is now, again where others were faster. False: there is none. */
+  /**
+   * Reads an entry and applies the update that `decide` returns, retrying if another process changes the entry in
+   * between. Returns false if the entry does not exist.
+   */
   async change(name: string, decide: (texts: EntryTexts) => EntryChange): Promise<boolean> {
     for (let tries = 0; tries < CHANGE_TRIES; tries += 1) {
       const texts = await this.read(name);
@@ -139,10 +157,11 @@ export class RedBeatStore {
   }
 
   /**
-   * Entries that ran by a clock which was ahead of this one would wait until that time comes again: their scores are what
-   * tells when they are due, until they run. Their last runs stay, since it may be this clock that is wrong.
+   * Recalculates the scores of entries whose last run is in the future because it was recorded by a clock that was
+   * ahead of ours. Otherwise they would wait until our clock catches up. Until their next run, the score alone decides
+   * when they are due. The stored last run is not changed, because our clock may be the wrong one.
    *
-   * @returns whether there were any
+   * @returns true if any score was changed.
    */
   async forgetFuture(now: number): Promise<boolean> {
     const { schedule } = this.keys;
@@ -157,7 +176,10 @@ export class RedBeatStore {
     return scores.length > 0;
   }
 
-  /** null: it may stay as it is, or cannot be read, which is told when its time comes. */
+  /**
+   * Returns the new score for an entry whose last run is in the future. Returns null if the score needs no change, or
+   * if the entry is unreadable (which is logged when it becomes due).
+   */
   #scoreBehind([definition, meta]: readonly (string | null)[], now: number): number | null {
     const lastRunAt = soundMeta(meta ?? null)?.lastRunAt ?? null;
     if (lastRunAt === null || lastRunAt <= now || !definition) return null;
@@ -170,14 +192,17 @@ export class RedBeatStore {
     }
   }
 
-  /** The meta of an entry that ran at this time, and its score. */
+  /** Builds the update that records a run at `lastRunAt`: the new `meta` and the new score. */
   ranAt(entry: RedBeatEntry, lastRunAt: number, totalRunCount: number, now: number): EntryChange {
     const { zone } = this.#context;
     const score = scoreOf(entry.schedule, { lastRunAt, zone }, now, this.#context);
     return { field: 'meta', text: writeMeta(lastRunAt, totalRunCount, zone), score };
   }
 
-  /** @param lock - one that must be held, and is renewed by the way */
+  /**
+   * Applies an update if the entry still matches `texts`. @param lock - if given, the caller must own this lock, and it
+   * is also renewed.
+   */
   async write(key: string, texts: EntryTexts, change: EntryChange, lock: Lock | null = null): Promise<Changed> {
     const { definition, meta } = texts;
     const digest = createHash('sha1').update(definition);
@@ -186,12 +211,12 @@ export class RedBeatStore {
   }
 }
 
-/** @throws DecodeError or ConfigError */
+/** Parses a stored entry. @throws DecodeError or ConfigError if it is invalid. */
 export function readEntry({ definition, meta }: EntryTexts): RedBeatEntry {
   return { ...readDefinition(definition.toString()), ...readMeta(meta?.toString() ?? null) };
 }
 
-/** null where there is none, or one that nobody can read. */
+/** Parses the `meta` field. Returns null if it is missing or invalid. */
 function soundMeta(text: string | null): RedBeatRuns | null {
   if (text === null) return null;
   try {

@@ -1,7 +1,9 @@
-/** The five fields of a crontab, and the numbers they mean. Counterpart: crontab_parser of celery/schedules.py, 5.6.3. */
+/**
+ * Parses the five fields of a crontab into lists of numbers. Counterpart: crontab_parser of celery/schedules.py, 5.6.3.
+ */
 import { ConfigError } from '../../errors.ts';
 
-/** In the order of a line in a crontab. */
+/** The valid range of each field, in the order of a cron expression. */
 export const FIELDS = {
   minute: { min: 0, max: 59 },
   hour: { min: 0, max: 23 },
@@ -13,7 +15,7 @@ export const FIELDS = {
 export type FieldName = keyof typeof FIELDS;
 export const FIELD_NAMES = Object.keys(FIELDS) as FieldName[];
 
-/** Celery takes each name in each field, and looks at three letters of it. */
+/** Weekday and month names. As in Celery, any name is accepted in any field, and only its first three letters count. */
 const NAMES = new Map<string, number>([
   ...['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'].map((name, day) => [name, day] as const),
   ...['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'].map(
@@ -22,8 +24,8 @@ const NAMES = new Map<string, number>([
 ]);
 
 /**
- * The numbers that a field means, ascending: `1,10-20/5` of minutes is 1, 10, 15, 20.
- * @throws ConfigError that names the field and the part at fault
+ * Expands a field into its numbers, in ascending order. For example, the minutes `1,10-20/5` expand to 1, 10, 15, 20.
+ * @throws ConfigError that names the field and its invalid part.
  */
 export function expandField(name: FieldName, text: string): readonly number[] {
   const numbers = text.split(',').flatMap((part) => expandPart(name, part.trim()));
@@ -39,7 +41,7 @@ function expandPart(name: FieldName, part: string): readonly number[] {
   if (every === 0) throw new ConfigError(`${name}: "${part}" has no step above 0 after its "/"`);
   const first = from === undefined ? min : readNumber(name, from);
   const last = to === undefined ? max : readNumber(name, to);
-  // Past the end it goes on at the beginning: fri-mon.
+  // A range such as `fri-mon` wraps around from the maximum to the minimum.
   const span = last < first ? [...numbersFrom(first, max), ...numbersFrom(min, last)] : numbersFrom(first, last);
   return span.filter((_, index) => index % every === 0);
 }
@@ -57,7 +59,7 @@ function readNumber(name: FieldName, text: string): number {
   return number;
 }
 
-/** What other crons read, and how it is written here. */
+/** Returns an error hint for syntax that other cron implementations accept, with the equivalent to use here. */
 function adviceOn(name: FieldName, text: string): string {
   const [, from, step] = /^(\d+)\/(\d+)$/.exec(text) ?? [];
   if (from !== undefined) return `; write ${from}-${FIELDS[name].max}/${step}`;

@@ -1,4 +1,4 @@
-/** At times of the clock and the calendar. Counterpart: crontab of celery/schedules.py, 5.6.3. */
+/** Cron-style schedules, which run at given times and dates. Counterpart: crontab of celery/schedules.py, 5.6.3. */
 import { camelCase } from '../../config/table.ts';
 import { adviceOn, variableText } from '../../config/env-values.ts';
 import { ConfigError } from '../../errors.ts';
@@ -7,24 +7,33 @@ import { expandField, FIELD_NAMES, type FieldName } from './crontab-fields.ts';
 import type { Due, Schedule, ScheduleContext } from './schedule.ts';
 import { DAY, HOUR, instantsOf, MINUTE, wallTimeAt } from '../../protocol/values/wall-clock.ts';
 
-/** `'*'`, `'*\/15'`, `'8-17/2,20'`, `'mon-fri'`, a number, or several numbers. */
+/**
+ * The value of a crontab field: a pattern such as `'*'`, `'*\/15'`, `'8-17/2,20'` or `'mon-fri'`, a number, or a list
+ * of numbers.
+ */
 export type CrontabField = number | string | Iterable<number>;
 
-/** A field that is not given is `'*'`. All must match: `dayOfMonth: '1-7', dayOfWeek: 'mon'` is a month's first Monday. */
+/**
+ * The fields of a crontab. Omitted fields default to `'*'`. All fields must match, so `dayOfMonth: '1-7', dayOfWeek:
+ * 'mon'` means the first Monday of each month.
+ */
 export interface CrontabOptions {
   readonly minute?: CrontabField;
   readonly hour?: CrontabField;
-  /** Sunday is 0. */
+  /** Day of the week, from 0 (Sunday) to 6, or a name such as `'mon'`. */
   readonly dayOfWeek?: CrontabField;
   readonly dayOfMonth?: CrontabField;
   readonly monthOfYear?: CrontabField;
-  /** Celery's spelling. */
+  /** Same as `dayOfWeek`. Celery's snake_case names are accepted too. */
   readonly day_of_week?: CrontabField;
   readonly day_of_month?: CrontabField;
   readonly month_of_year?: CrontabField;
 }
 
-/** By the clock of the setting `timezone`: `crontab({ minute: 30, hour: 7, dayOfWeek: 'mon-fri' })`. */
+/**
+ * Creates a cron-style schedule in the time zone of the `timezone` setting. Example: `crontab({ minute: 30, hour: 7,
+ * dayOfWeek: 'mon-fri' })`.
+ */
 export function crontab(options: CrontabOptions = {}): Schedule {
   const given = new Map<string, unknown>(Object.entries(options).filter(([, value]) => value !== undefined));
   const texts = FIELD_NAMES.map((name) => {
@@ -40,7 +49,7 @@ export function crontab(options: CrontabOptions = {}): Schedule {
   return new Crontab(Object.fromEntries(texts) as Record<FieldName, string>);
 }
 
-/** Those of cron. */
+/** The standard cron shorthands and their expressions. */
 const SHORTHANDS: Readonly<Record<string, string>> = {
   '@yearly': '0 0 1 1 *',
   '@annually': '0 0 1 1 *',
@@ -51,7 +60,10 @@ const SHORTHANDS: Readonly<Record<string, string>> = {
   '@hourly': '0 * * * *',
 };
 
-/** A line of a crontab: minute, hour, day of month, month, day of week. `crontab.fromString('30 7 * * mon-fri')` */
+/**
+ * Creates a schedule from a cron expression with five fields: minute, hour, day of month, month, day of week. Example:
+ * `crontab.fromString('30 7 * * mon-fri')`.
+ */
 crontab.fromString = (line: string): Schedule => {
   const bare = variableText(line);
   const texts = (SHORTHANDS[bare.toLowerCase()] ?? bare).split(/\s+/);
@@ -69,7 +81,10 @@ function fieldText(field: unknown): string {
     : String(field);
 }
 
-/** 29 February on a certain weekday can be 40 years away, as in 2072. */
+/**
+ * How far ahead to search for a matching day. February 29 on a given weekday can be up to 40 years away, for example
+ * from 2072.
+ */
 const LONGEST_WAIT_MONTHS = 40 * 12;
 
 class Crontab implements Schedule {
@@ -87,7 +102,7 @@ class Crontab implements Schedule {
     this.#daysOfMonth = new Set(expandField('day_of_month', texts.day_of_month));
     this.#months = new Set(expandField('month_of_year', texts.month_of_year));
     this.#daysOfWeek = new Set(expandField('day_of_week', texts.day_of_week));
-    // 30 February is refused now, not by the beat that waits for it.
+    // Throws for a date that never occurs, such as February 30, so that the error appears now instead of later in beat.
     this.#dayAfter(0);
   }
 
@@ -101,10 +116,11 @@ class Crontab implements Schedule {
   }
 
   /**
-   * When the clocks show the next matching time after `instant`.
+   * Returns the first time after `instant` that matches the crontab in the given time zone.
    *
-   * Differs from Celery in the hour that clocks repeat: it counts once, so that nothing daily runs twice, but where all hours
-   * match it counts twice, so that nothing pauses. Celery's beat pauses, or sends without end.
+   * Differs from Celery in the hour that repeats when daylight saving time ends. Normally that hour matches only once,
+   * so a daily task does not run twice. If the crontab matches every hour, both occurrences match, so there is no gap.
+   * Celery's beat either pauses or sends the task endlessly.
    */
   #next(instant: number, zone: string): number {
     const wallTime = wallTimeAt(instant, zone);

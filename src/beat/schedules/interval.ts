@@ -1,19 +1,25 @@
-/** Every so many seconds. Counterpart: schedule of celery/schedules.py, 5.7.0. */
+/** Schedules that run at a fixed interval. Counterpart: schedule of celery/schedules.py, 5.7.0. */
 import { ConfigError } from '../../errors.ts';
 import type { Due, Schedule, ScheduleContext } from './schedule.ts';
 import { DAY, HOUR, instantOf, instantsOf, MINUTE, wallTimeAt } from '../../protocol/values/wall-clock.ts';
 
 export interface IntervalOptions {
-  /** Runs at whole days, hours, minutes or seconds, whichever the interval has at least one of. */
+  /**
+   * If true, run times are rounded down to a whole day, hour, minute or second, using the largest of these units that
+   * fits in the interval.
+   */
   readonly relative?: boolean;
 }
 
-/** Every `seconds`, counted from the run before: `schedule(30)`, `schedule(86_400, { relative: true })` at midnight. */
+/**
+ * Creates a schedule that runs every `seconds` seconds, counted from the previous run. For example, `schedule(30)` runs
+ * every 30 seconds, and `schedule(86_400, { relative: true })` runs at midnight.
+ */
 export function schedule(seconds: number, options: IntervalOptions = {}): Schedule {
   return new Interval(seconds, options.relative ?? false);
 }
 
-/** 3,000 years: a last run and this still make a date. */
+/** Maximum interval, about 3,000 years. Adding it to the last run time still gives a valid Date. */
 const LONGEST_SECONDS = 1e11;
 
 const UNITS = [
@@ -38,7 +44,8 @@ class Interval implements Schedule {
   isDue(lastRunAt: number, now: number, { zone }: ScheduleContext): Due {
     const dueAt = this.#next(lastRunAt, zone);
     if (dueAt > now) return { isDue: false, nextSeconds: (dueAt - now) / 1000 };
-    // Sent late, a relative one is due again at the next boundary of the clock.
+    // Calculate the next run from now. Even after a late run, a relative schedule is due again at the next whole unit
+    // of time.
     return { isDue: true, nextSeconds: (this.#next(now, zone) - now) / 1000 };
   }
 
@@ -48,12 +55,13 @@ class Interval implements Schedule {
     const unit = UNITS.find(([, size]) => length >= size)?.[1];
     if (!this.#isRelative || unit === undefined) return end;
     const down = (time: number): number => Math.floor(time / unit) * unit;
-    // Days are the calendar's, which may have 23 or 25 hours.
+    // Use calendar days, which have 23 or 25 hours when daylight saving time changes.
     if (unit === DAY) return instantOf(down(wallTimeAt(instant, zone) + length), zone);
     const boundary = down(wallTimeAt(end, zone));
     const [first, second = first] = instantsOf(boundary, zone);
     const latest = second <= end ? second : first;
-    // Where clocks are set back by half an hour, the last whole hour can be the one of the run before.
+    // In zones that set the clock back by half an hour, rounding down can give the time of the previous run. Use the
+    // next boundary in that case.
     return latest > instant ? latest : instantOf(boundary + unit, zone);
   }
 

@@ -1,4 +1,4 @@
-/** Schedules as they are written: in the setting `beat_schedule`, and as redbeat keeps them in Redis. */
+/** Parses schedules from the `beat_schedule` setting and from redbeat's JSON in Redis. */
 import { flag, readWritten } from '../../config/kinds.ts';
 import { numberIn, secondsIn, variableText } from '../../config/env-values.ts';
 import { readWrittenData } from '../../config/lenient-json.ts';
@@ -11,10 +11,12 @@ import type { Schedule } from './schedule.ts';
 import { solar, type SolarEvent } from './solar.ts';
 
 /**
- * @param value - a Schedule, a number of seconds, a line of a crontab, or an object that says its `__type__`, as
- *   `toJSON` makes it
- * @param where - what the error names: `beat_schedule.cleanup`
- * @throws ConfigError that says what is wrong
+ * Converts a configured value to a Schedule.
+ *
+ * @param value - a Schedule, a number of seconds, a cron expression, or an object with a `__type__`, as returned by
+ * `toJSON`.
+ * @param where - the prefix for error messages, such as `beat_schedule.cleanup`.
+ * @throws ConfigError if the value is not a valid schedule.
  */
 export function readSchedule(value: unknown, where: string): Schedule {
   try {
@@ -55,7 +57,10 @@ function read(value: unknown): Schedule {
   }
 }
 
-/** A crontab, or how long between two runs, as variables, spreadsheets and Python's settings have it. */
+/**
+ * Parses a string as a cron expression, a Python `crontab(...)` call, or an interval such as `30` or `every 10m`. Such
+ * strings come from environment variables, spreadsheets and Python settings.
+ */
 function readLine(text: string): Schedule {
   const line = variableText(text);
   const fields = /^(?:celery\.schedules\.)?crontab\((.*)\)$/su.exec(line)?.[1]?.replace(/\b([a-z_]+)\s*=/gu, '$1:');
@@ -65,12 +70,12 @@ function readLine(text: string): Schedule {
   if (typeof seconds === 'number') return schedule(seconds);
   const period = secondsIn(line.replace(/^every\s+/iu, ''));
   if (period === undefined) return crontab.fromString(text);
-  // 10:30:00 may be a time of the day.
+  // Reject a value such as `10:30:00`, because it could mean either a duration or a time of day.
   if (line.includes(':')) throw new ConfigError(`"${text}" is no schedule; write ${period}, in seconds`);
   return schedule(period);
 }
 
-/** @throws ConfigError for a text that is neither yes nor no. */
+/** @throws ConfigError if the value cannot be read as a boolean. */
 function readRelative(value: unknown): boolean {
   const relative = readWritten(flag, value ?? false);
   if (relative === undefined) throw new ConfigError(`relative must be ${flag.expected}, not ${JSON.stringify(value)}`);
@@ -81,7 +86,7 @@ function numberOf(value: unknown): number {
   return (typeof value === 'string' ? numberIn(value) : value) as number;
 }
 
-/** Another field would change what is meant: `{ every: 5, period: 'minutes' }`. */
+/** Throws on unknown fields, because ignoring one could change the meaning, as in `{ every: 5, period: 'minutes' }`. */
 function refuseOthers(type: string, fields: object, known: readonly string[]): void {
   const other = Object.keys(fields).find((name) => !known.includes(name));
   if (other === undefined) return;

@@ -1,24 +1,38 @@
-/** When a periodic task runs. Counterpart: BaseSchedule and schedstate of celery/schedules.py, 5.6.3. */
+/**
+ * Types for schedules, which decide when a periodic task runs. Counterpart: BaseSchedule and schedstate of
+ * celery/schedules.py, 5.6.3.
+ */
 
-/** What an answer depends on beside the two times. */
+/** The settings that `Schedule.isDue` needs in addition to the last run time and the current time. */
 export interface ScheduleContext {
-  /** IANA name of the time zone whose clock a crontab means: `timezone`. */
+  /** IANA name of the time zone in which crontabs are evaluated, from the `timezone` setting. */
   readonly zone: string;
-  /** `beat_cron_starting_deadline`; seconds, null: none. */
+  /**
+   * How many seconds late a missed crontab run may still be sent (`beat_cron_starting_deadline`). Null means no limit.
+   */
   readonly deadlineSeconds: number | null;
 }
 
 export interface Due {
   readonly isDue: boolean;
-  /** When to ask again: where it is due, until the time after this one. */
+  /**
+   * Seconds until the schedule should be checked again. If the task is due now, this is the time until the following
+   * run.
+   */
   readonly nextSeconds: number;
 }
 
 export interface Schedule {
-  /** @param lastRunAt - when it ran last, `now` - both Unix milliseconds. */
+  /** Returns whether the task is due, and when to check again. `lastRunAt` and `now` are in Unix milliseconds. */
   isDue(lastRunAt: number, now: number, context: ScheduleContext): Due;
-  /** As redbeat keeps it in Redis: `{ "__type__": "interval", "every": 10, "relative": false }`. */
+  /**
+   * Returns the schedule in redbeat's JSON format, such as `{ "__type__": "interval", "every": 10, "relative": false
+   * }`.
+   */
   toJSON(): Readonly<Record<string, unknown>>;
-  /** As Celery prints it: `<freq: 10.00 seconds>`, `<crontab: *\/5 * * * * (m/h/dM/MY/d)>`. */
+  /**
+   * Returns the schedule as Celery prints it, such as `<freq: 10.00 seconds>` or `<crontab: *\/5 * * * *
+   * (m/h/dM/MY/d)>`.
+   */
   toString(): string;
 }

@@ -1,11 +1,14 @@
-/** At what the sun does somewhere. Counterpart: solar of celery/schedules.py, 5.6.3. */
+/**
+ * Schedules that run at a solar event, such as sunrise, at a given location. Counterpart: solar of celery/schedules.py,
+ * 5.6.3.
+ */
 import type { SunTimes } from 'suncalc';
 import { ConfigError } from '../../errors.ts';
 import { suncalc } from '../../util/packages.cjs';
 import type { Due, Schedule } from './schedule.ts';
 import { DAY } from '../../protocol/values/wall-clock.ts';
 
-/** Celery's names, and suncalc's. */
+/** Maps Celery's event names to those of the suncalc package. */
 const EVENTS = {
   dawn_astronomical: 'nightEnd',
   dawn_nautical: 'nauticalDawn',
@@ -20,14 +23,18 @@ const EVENTS = {
 
 export type SolarEvent = keyof typeof EVENTS;
 
-/** At each sunset in Melbourne: `solar('sunset', -37.81753, 144.96715)`. Degrees north and east are positive. */
+/**
+ * Creates a schedule that runs at a solar event. For example, `solar('sunset', -37.81753, 144.96715)` runs at every
+ * sunset in Melbourne. Latitude and longitude are in degrees; north and east are positive.
+ */
 export function solar(event: SolarEvent, latitude: number, longitude: number): Schedule {
   return new Solar(event, latitude, longitude);
 }
 
 /**
- * In a day the sun wanders up to 0.4 degrees north or south, and rises and sinks by twice the distance to the pole: only
- * from here on does it cross each height in each year.
+ * Maximum latitude at which every solar event is certain to occur each year. The sun drifts up to 0.4 degrees north or
+ * south per day, and its daily change in elevation is twice the distance to the pole. Closer to the pole, the drift
+ * would exceed that change.
  */
 const NEAREST_TO_POLE = 89.8;
 const DAYS_OF_A_YEAR = 366;
@@ -53,11 +60,11 @@ class Solar implements Schedule {
   }
 
   /**
-   * Differs from Celery: where the sun does not rise or set for days, this is the day when it does; Celery's beat dies
-   * of a TypeError.
+   * Returns the first occurrence of the event after `instant`. During polar day or night, this is the next day on which
+   * the event occurs. Differs from Celery, whose beat crashes with a TypeError in that case.
    */
   #next(instant: number): number {
-    // From the day before: the sun's day may begin or end on another day of UTC.
+    // Start one day early, because the local solar day may begin or end on a different UTC date.
     for (let day = -1; day <= DAYS_OF_A_YEAR; day++) {
       const times = suncalc().getTimes(new Date(instant + day * DAY), this.#latitude, this.#longitude);
       const time = times[EVENTS[this.#event]]?.getTime() ?? 0;

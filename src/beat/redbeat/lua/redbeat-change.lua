@@ -1,10 +1,11 @@
--- Changes a field of an entry, unless another process changed the entry since it was read, or has the lock. A call that is
--- resent after a lost reply gets the first call's answer.
+-- Updates one field of a redbeat entry, unless another process has changed the entry since it was read or owns the
+-- lock. The script is idempotent: a call that is resent after a lost reply returns the same result as the first call.
 --
--- KEYS  1 the entry, 2 schedule, 3 the lock, if the caller needs it
--- ARGV  1 SHA-1 of definition and meta as they were read, 2 field, 3 its new text, 4 the new score or '', 5 token,
---       6 milliseconds for which the lock is renewed
--- Returns 1 if it is changed, 0 if the entry is outdated, -1 if the lock is lost.
+-- KEYS  1 the entry, 2 schedule, 3 the lock, if the caller must own it
+-- ARGV  1 SHA-1 of definition and meta as they were read, 2 field, 3 its new value, 4 the new score or '', 5 lock
+-- token,
+--       6 new lock timeout in milliseconds
+-- Returns 1 if the field was updated, 0 if the entry has changed since it was read, -1 if the caller has lost the lock.
 
 local entry_key, schedule_key, lock_key = unpack(KEYS)
 local digest, field, text, score, token, lock_ms = unpack(ARGV)

@@ -1,7 +1,8 @@
--- Takes or renews the lock, and reads the entries that are due and the next one, so that a tick is one call.
+-- Acquires or renews the leader lock, then reads the due entries and the next upcoming one, so that a tick needs one
+-- call.
 --
--- KEYS  1 schedule, 2 statics, 3 the lock, if there is one
--- ARGV  1 now, 2 how far to look ahead, both Unix seconds, 3 token, 4 milliseconds for which the lock is taken
+-- KEYS  1 schedule, 2 statics, 3 the lock, if locking is enabled
+-- ARGV  1 now, 2 end of the look-ahead window (both Unix seconds), 3 lock token, 4 lock timeout in milliseconds
 -- Returns { { { key, score, whether the key is a hash, definition, meta }, ... }, whether Redis has lost the schedule,
 -- the PTTL of another beat's lock or nil }. An entry without a definition is removed from the schedule.
 
