@@ -1,4 +1,4 @@
-/** Whether a value is one of its setting, and what to say if not. */
+/** Validates the values of settings, and builds the error messages for invalid ones. */
 
 import { ConfigError } from '../errors.ts';
 import { isSecretName, maskSecrets } from '../util/values/masked-url.ts';
@@ -13,8 +13,9 @@ import { adviceOn, adviceOnJson } from './env-values.ts';
 export type Values = Map<SettingName, unknown>;
 
 /**
- * Whether it stands for the default: Python's None does so here, and where the default is as false as None. In YAML it is what
- * is left of a list or dict without its lines.
+ * Returns true if the value is None or null and should be replaced by the setting's default. This applies to
+ * `broker_url`, to lists and dicts (an empty YAML key parses as null), and to non-nullable settings whose default is
+ * falsy.
  */
 export function isDefault(name: SettingName, value: unknown): boolean {
   const { kind, default: preset }: Row<unknown> = SETTINGS[name];
@@ -22,12 +23,20 @@ export function isDefault(name: SettingName, value: unknown): boolean {
   return name === 'broker_url' || typeof preset === 'object' || (!preset && readAs(kind, null) === undefined);
 }
 
-/** As a text, too: JSON and YAML have another word for it. */
+/**
+ * Returns true for null and for the string "None", which is how Python's None ends up in JSON or YAML if it is copied
+ * literally.
+ */
 function isNone(value: unknown): boolean {
   return value === null || value === 'None';
 }
 
-/** @param origin - what an error names: a variable, or a file and the name in it. @throws ConfigError */
+/**
+ * Validates the value of a setting and returns it in normalized form.
+ *
+ * @param origin - the source to name in errors: an environment variable, or a file and the key in it.
+ * @throws ConfigError if the value is invalid.
+ */
 export function checkSetting(name: SettingName, value: unknown, origin: string, warnings: string[]): unknown {
   const { kind, unit, options }: Row<unknown> = SETTINGS[name];
   const checked = readWritten(kind, isNone(value) ? null : value, unit);
@@ -36,8 +45,8 @@ export function checkSetting(name: SettingName, value: unknown, origin: string, 
 }
 
 /**
- * Under their own names: code also has them in camelCase. A value that is none is only warned of: whoever reads it refuses
- * it, and not every program does.
+ * Normalizes a dict of options, converting camelCase keys to snake_case. An invalid value only produces a warning here.
+ * The component that reads the option rejects it, and not every program uses that component.
  */
 function readOptions(
   given: Readonly<Record<string, unknown>>,
@@ -58,7 +67,7 @@ function readOptions(
     const kind = known[name];
     if (isNone(value)) return [name, null];
     if (!kind || value === undefined) return [name, value];
-    // Amounts among the options are times.
+    // Every option of kind `amount` is a duration in seconds.
     const unit = kind === amount ? 'seconds' : undefined;
     const checked = readWritten(kind, value, unit);
     if (checked === undefined) warnings.push(misfit(name, kind, value, `${origin}: ${key}`, unit));
@@ -73,7 +82,7 @@ function misfit(name: string, { expected, nearest }: Kind<unknown>, value: unkno
   function advice(): string {
     if (isNone(value)) return '; leave it out for the default';
     if (typeof value !== 'string') return '';
-    // Says nothing of what stands there.
+    // For a secret, give only hints that do not reveal any part of the value.
     if (isSecretName(name)) return adviceOnJson(value);
     if (/number/u.test(expected) && /^\s*-?\d+(?:,\d+)+(?:\.\d+)?\s*$/u.test(value)) {
       return '; write a point before fractions, and nothing between thousands';

@@ -1,9 +1,9 @@
 /**
- * The settings in force: gathered from the command line, the environment, the app and its settings module, checked
- * against the table, frozen. Counterpart: celery/app/utils.py Settings, 5.6.3.
+ * Resolves the effective settings: collects them from all sources, validates them against the settings table, and
+ * freezes the result. Counterpart: celery/app/utils.py Settings, 5.6.3.
  *
- * Precedence, the first that gives a value: command line; CELERY_* variables; settings given to the app; its settings
- * module; for broker and result backend REDIS_URL and its kin; the default.
+ * Precedence, from highest to lowest: the command line, CELERY_* variables, settings passed to the app, its settings
+ * module, REDIS_URL and related variables (for the broker and result backend only), and the default.
  */
 
 import { inspect, isDeepStrictEqual } from 'node:util';
@@ -22,33 +22,41 @@ import { BY_ANY_NAME, reportUnknown } from './unknown-names.ts';
 type Table = typeof SETTINGS;
 type Value<N extends SettingName> = ValueOf<Table[N]['kind']>;
 
-/** All settings under their camelCase names. */
+/** The resolved values of all settings, under their camelCase names. */
 export type Config = { readonly [N in SettingName as CamelCase<N>]: Value<N> } & {
-  /** What the user should know and that does not prevent a start. */
+  /** Configuration problems that should be shown to the user but do not prevent startup. */
   readonly warnings: readonly string[];
 };
 
-/** What an app, a module or the command line gives: either style of name. */
+/** Settings as passed to an app, or given in a module or on the command line. Names can be snake_case or camelCase. */
 export type Settings = { readonly [N in SettingName]?: Value<N> | undefined } & {
   readonly [N in SettingName as CamelCase<N>]?: Value<N> | undefined;
 };
 
 export interface ConfigSources {
-  /** Settings given to the constructor. */
+  /** Settings passed to the app's constructor. */
   readonly explicit?: Settings | undefined;
-  /** A settings module's or file's content; checked like anything from outside. */
+  /** The content of a settings module or file. It is validated like any other external input. */
   readonly module?: unknown;
   readonly env?: Readonly<Record<string, string | undefined>> | undefined;
   readonly cli?: Settings | undefined;
 }
 
-/** Names that count where a setting has no other: those from before Celery 4, and Django's own time zone. */
+/**
+ * Fallback names, used only if a setting is not given under its current name: the names from before Celery 4, and
+ * Django's `TIME_ZONE`.
+ */
 const BY_WEAKER_NAME: ReadonlyMap<string, SettingName> = new Map([...BY_OLD_NAME, ['TIME_ZONE', 'timezone']]);
 
-/** Which settings were given, not defaulted, and where, by config. */
+/** For each Config object, the settings that were set explicitly and the source of each. */
 const given = new WeakMap<object, ReadonlyMap<SettingName, string>>();
 
-/** @throws ConfigError that names the setting: unknown (with the nearest known one), of a wrong type or out of range. */
+/**
+ * Merges and validates the settings from all sources.
+ *
+ * @throws ConfigError if a setting is unknown, has the wrong type or is out of range. For an unknown name, the message
+ * suggests the closest known one.
+ */
 export function resolveConfig(sources: ConfigSources = {}): Config {
   const warnings: string[] = [];
   const env = withBareNames(sources.env ?? {});
@@ -61,7 +69,7 @@ export function resolveConfig(sources: ConfigSources = {}): Config {
 
   const chosen: Values = new Map([...module, ...explicit, ...variables, ...cli]);
   if (cli.has('broker_url')) {
-    // -b is where this program shall go, whatever the app has for reading or writing.
+    // `-b` on the command line also overrides the app's separate broker URLs for reading and writing.
     for (const name of ['broker_read_url', 'broker_write_url'] as const) if (!cli.has(name)) chosen.delete(name);
   }
   const hasBroker = chosen.has('broker_url') || chosen.has('broker_read_url') || chosen.has('broker_write_url');
@@ -97,7 +105,10 @@ export function resolveConfig(sources: ConfigSources = {}): Config {
   return config;
 }
 
-/** Settings by Celery's names, secrets masked: for logs, reports and `inspect conf`. `all`: defaults too. */
+/**
+ * Returns the settings under Celery's names with secrets masked, for logs, reports and `inspect conf`. Settings left at
+ * their default are included only if `all` is true.
+ */
 export function censor(config: Config, all = false): Record<string, unknown> {
   const shown = given.get(config);
   const values = config as unknown as Readonly<Record<string, unknown>>;
@@ -109,18 +120,21 @@ export function censor(config: Config, all = false): Record<string, unknown> {
   );
 }
 
-/** Whether the setting was given by anyone, rather than left at its default. */
+/** Returns true if the setting was set by any source, rather than left at its default. */
 export function isGiven(config: Config, name: SettingName): boolean {
   return given.get(config)?.has(name) ?? false;
 }
 
-/** For errors, the setting and where it was given: `broker_url (CELERY_BROKER_URL)`. */
+/** Formats a setting's name and source for error messages, such as `broker_url (CELERY_BROKER_URL)`. */
 export function settingWithOrigin(config: object, name: SettingName): string {
   const origin = given.get(config)?.get(name);
   return origin === undefined ? name : `${name} (${origin})`;
 }
 
-/** @param isShared - the source may have been written for Python, which ignores names that it does not know. */
+/**
+ * Validates the settings from one source. @param isShared - true if the source may also be used by Python, which
+ * ignores unknown names.
+ */
 function readSettings(source: unknown, origin: string, warnings: string[], isShared = false): Values {
   const values: Values = new Map();
   const keys = new Map<SettingName, string>();
@@ -137,7 +151,7 @@ function readSettings(source: unknown, origin: string, warnings: string[], isSha
     else if (weakerName === undefined) unknown.push([key, value]);
     else weaker.push([key, weakerName, value]);
   }
-  // As in Celery, an old name counts where the new one is missing.
+  // As in Celery, an old (pre-4.0) name is used only if the new name is not set.
   const old = weaker.filter(([key]) => BY_OLD_NAME.has(key.trim()));
   if (old.length > 0) {
     const renamed = old.map(([key, name]) => `"${key}" (now "${name}")`);
@@ -168,7 +182,10 @@ function readSettings(source: unknown, origin: string, warnings: string[], isSha
   }
 }
 
-/** Under Django's namespace, Celery 5.7 obeys old names and Celery 5.6 ignores them. Equal readings need no warning. */
+/**
+ * Returns a warning about old setting names used with Django's `CELERY` namespace, which Celery 5.7 applies but Celery
+ * 5.6 ignores. Values that equal the default need no warning.
+ */
 function twoReadings(settings: readonly (readonly [string, SettingName, unknown])[], origin: string): string[] {
   const readings = settings.flatMap(([key, name, value]) => {
     const preset: unknown = SETTINGS[name].default;
@@ -184,14 +201,17 @@ function twoReadings(settings: readonly (readonly [string, SettingName, unknown]
   return [`${origin}: with Django's namespace, ${readings.join('; ')}. ${advice}`];
 }
 
-/** Celery hides its secrets also where there are none. */
+/** Masks secrets in a value. Like Celery, this also shows asterisks for a secret Celery setting that is null. */
 function censored(value: unknown, name: string): unknown {
   return value === null && (isSecretName(name) || name.startsWith('database_')) && !name.startsWith('celeriac_')
     ? '********'
     : maskSecrets(value, name);
 }
 
-/** Lists and dicts too, one level: nobody may change what all share. The given ones stay as they are. */
+/**
+ * Returns a frozen shallow copy of an array or plain object, because the config is shared and must not be mutated. The
+ * caller's original is not frozen.
+ */
 function freeze(value: unknown): unknown {
   if (Array.isArray(value)) return Object.freeze([...(value as unknown[])]);
   if (typeof value !== 'object' || value === null) return value;

@@ -1,18 +1,18 @@
 /**
- * The settings that hold more than a value: `task_routes`, `task_queues` and `beat_schedule`, as a program writes them.
- * Their readers check what comes from files, too (client/routes.ts, broker/routing/queues.ts, beat/entries.ts).
+ * Types for the structured settings `task_routes`, `task_queues` and `beat_schedule`. Their values may also come from
+ * files, so they are validated at runtime in client/routes.ts, broker/routing/queues.ts and beat/entries.ts.
  */
 
 type SnakeCase<Name extends string> = Name extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
   : Name;
 
-/** Fields under our names or Celery's: `routingKey` or `routing_key`. */
+/** Accepts each field under its camelCase name or Celery's snake_case name, such as `routingKey` or `routing_key`. */
 type EitherCase<T> = T & { readonly [Name in keyof T as SnakeCase<Name & string>]?: T[Name] };
 
 export type DeliveryMode = number | 'transient' | 'persistent';
 
-/** What a route may say; Celery's snake_case names are read too. */
+/** Routing options for a task. Celery's snake_case names are accepted too. */
 export interface Route {
   readonly queue?: string;
   readonly exchange?: string;
@@ -23,7 +23,7 @@ export interface Route {
   readonly deliveryMode?: DeliveryMode;
 }
 
-/** What a function among the routes is called with; it answers a queue, a route, or null to let the next one decide. */
+/** A routing function in `task_routes`. Returns a queue name, a route, or null to let the next router decide. */
 export type Router = (
   name: string,
   args: readonly unknown[],
@@ -37,23 +37,29 @@ type RouteTable =
   | ReadonlyMap<string | RegExp, WrittenRoute>
   | readonly (readonly [name: string | RegExp, route: WrittenRoute])[];
 
-/** `task_routes`: queues or routes by the name of the task or a pattern (`feeds.*`), a function, or a list of those. */
+/**
+ * The value of `task_routes`: a map from task names or patterns (`feeds.*`) to queues or routes, a routing function, or
+ * a list of these.
+ */
 export type TaskRoutes = RouteTable | Router | readonly (RouteTable | Router)[];
 
 export const EXCHANGE_TYPES = ['direct', 'topic', 'fanout'] as const;
 export type ExchangeType = (typeof EXCHANGE_TYPES)[number];
 
-/** A queue in a list of `task_queues`; Celery's snake_case names are read too. */
+/** A queue definition in `task_queues`. Celery's snake_case names are accepted too. */
 export interface QueueOptions {
   readonly name: string;
   readonly alias?: string;
-  /** An exchange's name, or the exchange. Left out: `task_default_exchange`. */
+  /** The exchange, given by name or as an object. Defaults to `task_default_exchange`. */
   readonly exchange?: string | ExchangeOptions;
-  /** direct, topic or fanout; needs `exchange`. */
+  /** The exchange type: direct, topic or fanout. Requires `exchange`. */
   readonly exchangeType?: ExchangeType;
-  /** The key it is bound with, for topic exchanges a pattern. Left out: `task_default_routing_key`. */
+  /**
+   * The routing key that binds the queue to the exchange, or a pattern for topic exchanges. Defaults to
+   * `task_default_routing_key`.
+   */
   readonly routingKey?: string;
-  /** Bindings instead of that one. */
+  /** Multiple bindings, used instead of the single binding from `exchange` and `routingKey`. */
   readonly bindings?: readonly {
     readonly exchange: string | ExchangeOptions;
     readonly exchangeType?: ExchangeType;
@@ -69,37 +75,46 @@ export interface ExchangeOptions {
   readonly deliveryMode?: DeliveryMode;
 }
 
-/** `task_queues`: a list of queues or their names, or a dict of queues by name. */
+/** The value of `task_queues`: a list of queue definitions or names, or an object with queue definitions by name. */
 export type TaskQueues =
   | readonly (string | EitherCase<QueueOptions>)[]
   | Readonly<Record<string, EitherCase<Omit<QueueOptions, 'name'>>>>;
 
-/** When it runs: seconds between two runs, a line of a crontab, or what `crontab()` and its like make. */
+/**
+ * When a periodic task runs: an interval in seconds, a cron expression, or the result of `crontab()`, `schedule()` or
+ * `solar()`.
+ */
 export type PeriodicSchedule = number | string | { toJSON(): Readonly<Record<string, unknown>> };
 
 /** A periodic task in `beat_schedule`. */
 export interface BeatEntry {
-  /** The task's name. */
+  /** The name of the task to send. */
   readonly task: string;
   readonly schedule: PeriodicSchedule | { readonly __type__: 'interval' | 'crontab' | 'solar' };
   readonly args?: readonly unknown[];
   readonly kwargs?: Readonly<Record<string, unknown>>;
-  /** Any option of a call: `queue`, `expires`, `priority` ... */
+  /** Options for sending the task, such as `queue`, `expires` or `priority`. */
   readonly options?: object;
-  /** With seconds: full ones, such as each full minute. @defaultValue false */
+  /**
+   * If true, an interval in seconds is aligned to the clock. For example, 60 runs at every full minute. @defaultValue
+   * false
+   */
   readonly relative?: boolean;
 }
 
-/** `beat_schedule`: periodic tasks by a name of your choice. */
+/** The value of `beat_schedule`: periodic tasks, each under a name of your choice. */
 export type BeatSchedule = Readonly<Record<string, BeatEntry>>;
 
-/** Whatever there is. Unlike `unknown` it leaves the types beside it in a union for editors to offer. */
+/**
+ * Any value. Unlike `unknown`, this type does not absorb the other members of a union, so editors can still suggest
+ * them.
+ */
 // oxlint-disable-next-line typescript/no-empty-object-type -- all but null and undefined
 type Whatever = {} | null | undefined;
 
 /**
- * The types by setting. Everything else is taken besides, because programs also hand on what they read from elsewhere, whose
- * type says little. `satisfies TaskRoutes` checks strictly.
+ * The types of the structured settings. Any other value is accepted too, because applications often pass loosely typed
+ * data that they have read elsewhere. Use `satisfies TaskRoutes` for a strict check.
  */
 export interface EntrySettings {
   readonly task_routes: TaskRoutes | Whatever;

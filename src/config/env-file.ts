@@ -1,19 +1,25 @@
-/** Files of environment variables: the one that `--env-file` names, and a `.env` that nothing has read. */
+/** Loads the file given with `--env-file`, and warns about a `.env` file that was not loaded. */
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { ConfigError } from '../errors.ts';
 import type { Environment } from './environment.ts';
 import { readText } from './read-text.ts';
 
-/** Variables that celeriac reads. */
+/** Matches the names of the environment variables that celeriac reads. */
 const OURS = /^(?:CELERY_|CELERIAC_|REDIS_(?:URL|BACKEND_URL|HOST)$|BROKER_URL$|RESULT_BACKEND$)/u;
 
-/** Sets the file's variables in `env`. As in Node.js, a variable that is set already wins. @throws ConfigError */
+/**
+ * Copies the file's variables into `env`. As in Node.js, variables that are already set take precedence. @throws
+ * ConfigError if the file cannot be read.
+ */
 export function loadEnvFile(file: string, env: Record<string, string | undefined>): void {
   for (const [name, value] of variablesIn(file)) env[name] ??= value;
 }
 
-/** A warning if the folder has a `.env` with variables of ours that are not set. It names them, and never their values. */
+/**
+ * Returns a warning if the folder's `.env` file defines celeriac variables that are not set in `env`. The warning lists
+ * their names, never their values.
+ */
 export function unreadEnvFile(folder: string, env: Environment): string[] {
   let unset: string[];
   try {
@@ -21,7 +27,7 @@ export function unreadEnvFile(folder: string, env: Environment): string[] {
       OURS.test(name) && env[name] === undefined ? [name] : [],
     );
   } catch {
-    // Most projects have no such file, and one that cannot be read is not meant for this process.
+    // Most projects have no `.env` file, and an unreadable one is not meant for this process.
     return [];
   }
   return unset.length === 0 ? [] : [`.env sets ${unset.join(', ')}, but was not read; to use it, add --env-file .env`];

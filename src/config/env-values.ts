@@ -1,35 +1,45 @@
-/** Texts as people type them, and as env files, containers and service units hand them on. */
+/**
+ * Parses hand-written values from environment variables, including the quotes and comments that env files, containers
+ * and systemd units leave in them.
+ */
 
-/** Without the blanks, line ends and quotes around it: `docker run --env-file` keeps all of them. */
+/** Strips surrounding whitespace, line breaks and quotes, all of which `docker run --env-file` leaves in a value. */
 export function bareText(text: string): string {
   const trimmed = text.trim();
   return /^(["'])((?:(?!\1).)*)\1$/su.exec(trimmed)?.[2] ?? trimmed;
 }
 
 /**
- * What the value of a variable says. `docker run --env-file` and systemd keep a comment behind it, where a shell, Compose and
- * Node.js take it away.
+ * Returns the value of an environment variable without quotes and without a trailing comment. Shells, Compose and
+ * Node.js strip such comments, but `docker run --env-file` and systemd do not.
  *
- * @param mayHaveHash - a `#` behind a blank may be part of it. In lists and dicts it may be too: who reads these knows.
+ * @param mayHaveHash - true if a `#` after whitespace may be part of the value. Defaults to true for lists and dicts,
+ * whose parser handles comments itself.
  */
 export function variableText(text: string, mayHaveHash = /^\s*[[{(]/u.test(text)): string {
   const quoted = /^(["'])((?:(?!\1).)*)\1\s*(?:#.*)?$/su.exec(text.trim())?.[2];
   return quoted ?? bareText(mayHaveHash ? text : text.replace(/(?:^|\s+)#.*$/gmu, ''));
 }
 
-/** A number; underscores between digits are Python's and YAML's. Anything else comes back as it is. */
+/**
+ * Parses a number, allowing underscores between digits as in Python and YAML. Returns the string unchanged if it is not
+ * a number.
+ */
 export function numberIn(text: string): number | string {
   const value = text.trim() === '' ? NaN : Number(text.replace(/(?<=\d)_(?=\d)/g, ''));
   return Number.isNaN(value) ? text : value;
 }
 
-/** A number with its unit, `10m` or `200 MB`, or as a product, `60 * 60`; in `unit`. Undefined where it is none of these. */
+/**
+ * Parses a quantity such as `10m` or `200 MB`, or a product such as `60 * 60`, into a number in `unit`. Returns
+ * undefined for any other string.
+ */
 export function quantityIn(text: string, unit?: string): number | undefined {
   if (/^\s*\d[\d_]*(?:\s*\*\s*\d[\d_]*)+\s*$/u.test(text)) {
     return text.split('*').reduce((product, factor) => product * Number(factor.replaceAll('_', '')), 1);
   }
   if (unit === 'seconds') return secondsIn(text);
-  // A number alone is in `unit` already.
+  // Only convert sizes with a suffix, because a plain number is already in `unit`.
   return (unit === 'bytes' || unit === 'KiB') && /[a-z]/iu.test(text) ? sizeIn(text, unit) : undefined;
 }
 
@@ -41,13 +51,16 @@ const UNITS: readonly (readonly [name: RegExp, seconds: number])[] = [
   [/^s(?:ecs?|econds?)?$/iu, 1],
 ];
 
-/** What `10m`, `1h30`, `2 hours`, `500 ms`, `1:30:00` or Python's `timedelta(hours=1)` are in seconds. */
+/**
+ * Converts a duration such as `10m`, `1h30`, `2 hours`, `500 ms`, `1:30:00` or Python's `timedelta(hours=1)` to
+ * seconds.
+ */
 export function secondsIn(text: string): number | undefined {
   const [, parts] = /^\s*(?:datetime\.)?timedelta\(([^()]*)\)\s*$/u.exec(text) ?? [];
   if (parts !== undefined) return secondsIn(parts.replace(/([a-z]+)\s*=\s*([\d.]+)\s*,?/gu, '$2 $1 '));
   const [, thousandths] = /^\s*(\d+(?:\.\d+)?)\s*(?:ms|milliseconds?)\s*$/iu.exec(text) ?? [];
   if (thousandths !== undefined) return Number(thousandths) / 1000;
-  // With its days, as Python prints a timedelta: `4 days, 0:00:00`.
+  // Match `H:MM:SS` with optional days, which is how Python prints a timedelta: `4 days, 0:00:00`.
   const clock = /^\s*(?:(\d+) days?, )?(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)\s*$/u.exec(text);
   if (clock !== null) {
     const [, days = 0, hours = 0, minutes = 0, seconds = 0] = clock;
@@ -56,7 +69,7 @@ export function secondsIn(text: string): number | undefined {
   let total = 0;
   let unit = -1;
   const rest = text.trim().replace(/(\d+(?:\.\d+)?)\s*([a-z]+|$)\s*/giu, (part, amount: string, name: string) => {
-    // 1h30: a number at the end has the next unit.
+    // A trailing number without a unit uses the next smaller unit, so `1h30` is 1 hour and 30 minutes.
     const next = name !== '' ? UNITS.findIndex(([known]) => known.test(name)) : unit === -1 ? -1 : unit + 1;
     if (next <= unit || next >= UNITS.length) return part;
     unit = next;
@@ -68,7 +81,7 @@ export function secondsIn(text: string): number | undefined {
 
 const RATE_UNITS: Readonly<Record<number, string>> = { 3600: 'h', 60: 'm', 1: 's' };
 
-/** What `10/min` or `10 per hour` are as a rate; for advice, too. */
+/** Converts a rate such as `10/min` or `10 per hour` to Celery's format (`10/m`, `10/h`). Also used for error hints. */
 export function rateIn(text: string): string | undefined {
   const [, count, unit = ''] = /^\s*(\d+(?:\.\d+)?)\s*(?:\/|per\b|an?\b)\s*([a-z]+)\s*$/iu.exec(text) ?? [];
   const letter = RATE_UNITS[UNITS.find(([known]) => known.test(unit))?.[1] ?? 0];
@@ -77,14 +90,17 @@ export function rateIn(text: string): string | undefined {
 
 const BYTES: Readonly<Record<string, number>> = { '': 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
 
-/** What `200MB`, `200Mi` or `1.5 GiB` are in bytes or KiB. */
+/** Converts a size such as `200MB`, `200Mi` or `1.5 GiB` to bytes or KiB. */
 export function sizeIn(text: string, unit: 'bytes' | 'KiB'): number | undefined {
   const [, amount, prefix = ''] = /^\s*(\d+(?:\.\d+)?)\s*([kmg]?)(?:i?b?|bytes)\s*$/iu.exec(text) ?? [];
   if (amount === undefined) return undefined;
   return Math.ceil((Number(amount) * (BYTES[prefix.toLowerCase()] ?? 1)) / (unit === 'KiB' ? 1024 : 1));
 }
 
-/** What to write instead of a value that can't be read, where that can be told; to be put behind an error. */
+/**
+ * Returns a hint on how to fix an invalid value, to append to an error message. Returns an empty string if there is no
+ * hint.
+ */
 export function adviceOn(value: unknown, unit?: string): string {
   if (typeof value !== 'string') return '';
   const quantity = quantityIn(value, unit);
@@ -95,7 +111,10 @@ export function adviceOn(value: unknown, unit?: string): string {
   return /^\s*[[{(]/u.test(value) || /[“”„‘’«»]/u.test(value) ? adviceOnJson(value) : '';
 }
 
-/** What in a text is Python's or JavaScript's, or what people type, where JSON has something else. */
+/**
+ * Returns an error hint if the string contains a common JSON mistake, such as Python or JavaScript syntax or curly
+ * quotes.
+ */
 export function adviceOnJson(text: string): string {
   const bare = text.replace(/"(?:[^"\\]|\\.)*"/gsu, '""');
   const found = JSON_ADVICE.find(([wrong]) => wrong.test(bare));

@@ -1,4 +1,7 @@
-/** Settings from environment variables: CELERY_TASK_ACKS_LATE=true. Those that are none are told of, with the nearest. */
+/**
+ * Reads settings from environment variables such as CELERY_TASK_ACKS_LATE=true. An unknown variable produces a warning
+ * that suggests the closest valid name.
+ */
 
 import { isSecretName } from '../util/values/masked-url.ts';
 import { checkSetting, isDefault, type Values } from './check.ts';
@@ -8,7 +11,7 @@ import { environmentVariable, SETTING_NAMES, SETTINGS, type Row, type SettingNam
 import { variableText } from './env-values.ts';
 import { FOREIGN, nearestSetting } from './unknown-names.ts';
 
-/** CELERY_* variables that are no settings: of Celery's own programs and their start scripts. */
+/** CELERY_* variables that are not settings and need no warning. Celery's own commands and init scripts use them. */
 const OTHER_VARIABLES = new Set(
   [
     ...[
@@ -30,8 +33,9 @@ const OTHER_VARIABLES = new Set(
   ].map((name) => `CELERY_${name}`),
 );
 /**
- * `celery worker` and its like read each of their options from such a variable; so does our command line. Only the commands
- * without settings of their name are here with all they may have, so that a mistyped setting is noticed.
+ * Matches variables that set command-line options. Celery's commands, and ours, read every option from a variable such
+ * as CELERY_WORKER_LOGLEVEL. If a command shares its prefix with settings, its options are listed one by one instead of
+ * by wildcard, so that a mistyped setting still produces a warning.
  */
 const OPTION_VARIABLES = new RegExp(
   `^CELERY_(?:${[
@@ -54,7 +58,7 @@ const BY_VARIABLE: ReadonlyMap<string, SettingName> = new Map(
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** With the names that were meant: Node.js and Docker keep the byte order mark of an env file in the first. */
+/** Trims the names of the variables. Node.js and Docker leave the byte order mark of an env file in the first name. */
 export function withBareNames(env: Environment): Environment {
   if (Object.keys(env).every((name) => name === name.trim())) return env;
   const bare: Record<string, string | undefined> = {};
@@ -63,12 +67,18 @@ export function withBareNames(env: Environment): Environment {
   return bare;
 }
 
-/** Names of things in Redis and on the disk, secrets and formats: a `#` behind a blank may be part of them. */
+/**
+ * Returns true if a `#` after whitespace may be part of the setting's value rather than a comment. This applies to
+ * Redis key and queue names, file names, secrets and format strings.
+ */
 function mayHaveHash(name: SettingName): boolean {
   return isSecretName(name) || /queue|exchange|key|prefix|format|datefmt|file|state_db/u.test(name);
 }
 
-/** @throws ConfigError that names the variable whose value is none of its setting. */
+/**
+ * Returns the settings given in environment variables. @throws ConfigError that names the variable with an invalid
+ * value.
+ */
 export function readEnvironment(env: Environment, warnings: string[]): Values {
   const values: Values = new Map();
   for (const [variable, given] of Object.entries(env)) {
@@ -76,7 +86,7 @@ export function readEnvironment(env: Environment, warnings: string[]): Values {
     if (isServiceLink(variable, given)) continue;
     const name = BY_VARIABLE.get(variable);
     const text = name !== undefined && mayHaveHash(name) ? variableText(given, true) : variableText(given);
-    // An empty variable is one that is not set, as Celery reads its own.
+    // Treat an empty variable as unset, as Celery does.
     if (text === '') continue;
     if (name === undefined) {
       const warning = strayVariable(variable);
@@ -94,23 +104,26 @@ export function readEnvironment(env: Environment, warnings: string[]): Values {
   return values;
 }
 
-/** CELERIAC_LEASE_SECOND is celeriac_lease_second, CELERY_ACKS_LATE acks_late. */
+/**
+ * Converts a variable name to the style of a setting name: CELERIAC_LEASE_SECOND becomes celeriac_lease_second, and
+ * CELERY_ACKS_LATE becomes acks_late.
+ */
 function nameIn(variable: string): string {
   return variable.toLowerCase().replace(/^celery_/u, '');
 }
 
 function strayVariable(variable: string): string | undefined {
   const old = BY_OLD_NAME.get(variable);
-  // The scripts that start Celery's daemons have variables of their own: CELERYD_OPTS, CELERYBEAT_PID_FILE.
+  // Do not warn about the variables of Celery's init scripts, such as CELERYD_OPTS and CELERYBEAT_PID_FILE.
   if (old === undefined && /^CELERY(?:D|BEAT)_/iu.test(variable)) return undefined;
   if (OTHER_VARIABLES.has(variable) || OPTION_VARIABLES.test(variable)) return undefined;
   if (FOREIGN.test(nameIn(variable))) {
     return `the variable ${variable} has no effect: celeriac connects as CELERY_BROKER_URL and CELERY_RESULT_BACKEND say`;
   }
-  // LOG_LEVEL, where Celery's option is --loglevel.
+  // Detect a `_LOG_LEVEL` or `_LOG_FILE` suffix where Celery's option is one word (`--loglevel`).
   const joined = variable.replace(/_(?=(?:LEVEL|FILE)$)/u, '');
   if (OPTION_VARIABLES.test(joined)) return `the variable ${variable} is ignored; did you mean ${joined}?`;
-  // Celery's settings keep their names here.
+  // Detect a CELERIAC_ prefix on one of Celery's settings, which keep their CELERY_ prefix in celeriac.
   const ofCelery = variable.toUpperCase().replace(/^CELERIAC_/u, 'CELERY_');
   if (/^CELERY_(?:WORKER|BEAT)_/u.test(ofCelery) && OPTION_VARIABLES.test(ofCelery)) {
     return `the variable ${variable} is ignored; did you mean ${ofCelery}?`;

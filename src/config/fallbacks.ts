@@ -1,4 +1,7 @@
-/** Where Redis is when neither Celery's variables nor the app say: REDIS_URL, REDIS_BACKEND_URL, REDIS_HOST ..., localhost. */
+/**
+ * Finds the Redis URL if neither Celery's variables nor the app provide one. Uses REDIS_URL, REDIS_BACKEND_URL,
+ * REDIS_HOST and related variables, and finally localhost.
+ */
 
 import { ConfigError } from '../errors.ts';
 import { bareText, variableText } from './env-values.ts';
@@ -7,17 +10,22 @@ type Env = Readonly<Record<string, string | undefined>>;
 
 export const DEFAULT_BROKER = 'redis://localhost:6379/0';
 
-/** @throws ConfigError for a part of an address that is none. */
+/**
+ * Returns the broker URL to use if none is configured. @throws ConfigError if REDIS_HOST, REDIS_PORT or REDIS_DB is
+ * invalid.
+ */
 export function fallbackBroker(env: Env): string {
   return read(env, 'REDIS_URL') || redisFromParts(env) || DEFAULT_BROKER;
 }
 
 /**
- * The result backend in default of any. `broker` is null when somebody chose the broker: then only REDIS_BACKEND_URL and
- * REDIS_HOST turn results on, as in Celery, whose default is none. Where nothing was chosen at all, results go where the
- * broker is.
+ * Returns the result backend to use if none is configured.
  *
- * @throws ConfigError for a part of an address that is none.
+ * `broker` is null if the user configured the broker explicitly. In that case only REDIS_BACKEND_URL or REDIS_HOST
+ * enables results, because Celery has no result backend by default. If nothing is configured at all, results are stored
+ * in the broker's Redis.
+ *
+ * @throws ConfigError if REDIS_HOST, REDIS_PORT or REDIS_DB is invalid.
  */
 export function fallbackBackend(env: Env, broker: string | null): string | null {
   return read(env, 'REDIS_BACKEND_URL') || redisFromParts(env) || broker;
@@ -31,7 +39,8 @@ function redisFromParts(env: Env): string | null {
   const [host, db, username, password] = ['REDIS_HOST', 'REDIS_DB', 'REDIS_USERNAME', 'REDIS_PASSWORD'].map((name) =>
     read(env, name),
   ) as [string, string, string, string];
-  // In Kubernetes a service called "redis" gives each container REDIS_PORT=tcp://10.0.0.1:6379. That nobody chose.
+  // In Kubernetes, a Service named "redis" sets REDIS_PORT=tcp://10.0.0.1:6379 in every container. Do not treat that as
+  // the user's configuration.
   const [, linked] = /^tcp:\/\/.*:(\d+)$/u.exec(read(env, 'REDIS_PORT')) ?? [];
   const port = linked === undefined ? read(env, 'REDIS_PORT') : '';
   if (!host && !port && !db && !password) return null;

@@ -1,6 +1,7 @@
 /**
- * The kinds of values settings have: how they are checked, read from an environment variable, and described. Plain
- * functions, since every program that sends a task runs through them: a library of schemas costs more than all the rest.
+ * The value types ("kinds") of settings. Each kind validates a value, parses it from an environment variable, and
+ * describes itself for error messages. Kinds are plain functions because every program that sends a task runs them, and
+ * a schema library would cost more than everything else together.
  */
 
 import type { z } from 'zod';
@@ -11,13 +12,13 @@ import { bareText, numberIn, quantityIn } from './env-values.ts';
 import { readWrittenData } from './lenient-json.ts';
 
 export interface Kind<T> {
-  /** The check as a schema, made when it is asked for. */
+  /** The same validation as a zod schema, created on demand. */
   readonly schema: z.ZodType<T>;
-  /** What a wrong value is told to be instead. */
+  /** Description of the valid values, used in error messages after "must be". */
   readonly expected: string;
-  /** What a text was meant to be, where that is near enough. */
+  /** Returns the valid value that is closest to a mistyped string, or null if none is close enough. */
   readonly nearest?: (text: string) => string | null;
-  /** The value a text means; text that means none comes back as it is, and fails the check. */
+  /** Parses a string. An unparsable string is returned unchanged and then fails validation. */
   fromText(text: string): unknown;
 }
 
@@ -25,12 +26,12 @@ type Check<T> = (value: unknown) => T | undefined;
 
 const checks = new WeakMap<object, Check<unknown>>();
 
-/** The value as the program gets it; undefined when it is not of this kind. */
+/** Validates and normalizes a value. Returns undefined if the value is not of this kind. */
 export function readAs<T>(kind: Kind<T>, value: unknown): T | undefined {
   return (checks.get(kind) as Check<T>)(value);
 }
 
-/** As `readAs`, also of a text that means such a value, as `"8"`, `"true"` or, in `unit`, `"10m"`. */
+/** Like `readAs`, but also parses strings such as `"8"`, `"true"` or `"10m"` (which is converted to `unit`). */
 export function readWritten<T>(kind: Kind<T>, value: unknown, unit?: string): T | undefined {
   const found = readAs(kind, value);
   if (found !== undefined || typeof value !== 'string') return found;
@@ -56,15 +57,15 @@ function kindOf<T>({ check, ...told }: Omit<Kind<T>, 'schema'> & { readonly chec
 
 export type ValueOf<K> = K extends Kind<infer T> ? T : never;
 
-/** A dict of options whose keys another component knows. */
+/** A dict of options whose keys are validated by the component that uses them. */
 export type Options = Readonly<Record<string, unknown>>;
 
 const YES = new Set(['1', 'true', 'yes', 'on', 'y', 't', 'enabled']);
 const NO = new Set(['0', 'false', 'no', 'off', 'n', 'f', 'disabled']);
 
-/** Celery: celery/utils/serialization.py strtobool. */
+/** A boolean. Strings are parsed as by Celery's strtobool in celery/utils/serialization.py. */
 export const flag = kindOf<boolean>({
-  // 1 and 0 are true and false in Python.
+  // Accept 1 and 0, because they equal True and False in Python.
   check: (value) => (typeof value === 'boolean' ? value : value === 1 || value === 0 ? value === 1 : undefined),
   expected: 'true or false',
   fromText: (text) => {
@@ -79,14 +80,14 @@ export const text = kindOf<string>({
   fromText: (given) => given,
 });
 
-/** A text without blanks around it: names of queues, exchanges and the like. */
+/** A trimmed string, for the names of queues, exchanges and similar. */
 export const name = kindOf<string>({
   check: (value) => (typeof value === 'string' ? value.trim() : undefined),
   expected: 'a string',
   fromText: (given) => given.trim(),
 });
 
-/** A name or a number, kept as text: users, groups, masks. */
+/** A name or a number, stored as a string. Used for users, groups and umasks. */
 export const idText = kindOf<string>({
   check: (value) => readAs(text, typeof value === 'number' ? String(value) : value),
   expected: 'a name or a number',
@@ -110,7 +111,7 @@ function isListOfTexts(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((item) => typeof item === 'string');
 }
 
-/** A whole number from `min`. */
+/** An integer between `min` and `max`, inclusive. */
 export function count(min = 0, max = Infinity): Kind<number> {
   return kindOf({
     check: (value) => (isWhole(value) && value >= min && value <= max ? value : undefined),
@@ -119,17 +120,17 @@ export function count(min = 0, max = Infinity): Kind<number> {
   });
 }
 
-/** Of TCP; 0: any free one. */
+/** A TCP port. 0 selects any free port. */
 export const port = count(0, 65_535);
 
-/** Any whole number, also a negative one. */
+/** Any integer, including negative ones. */
 export const whole = kindOf<number>({
   check: (value) => (isWhole(value) ? value : undefined),
   expected: 'a whole number',
   fromText: numberIn,
 });
 
-/** Any number from 0, fractions too. */
+/** A finite, non-negative number. Fractions are allowed. */
 export const amount = kindOf<number>({
   check: (value) => (typeof value === 'number' && value >= 0 && value < Infinity ? value : undefined),
   expected: 'a number from 0',
@@ -138,7 +139,10 @@ export const amount = kindOf<number>({
 
 const AUTO = /^\s*auto\s*$/i;
 
-/** Slots of a worker; null: as many as its pool has by itself. Celery: is_auto_concurrency, 5.7. */
+/**
+ * The number of tasks that a worker runs at once. Null, 0 and "auto" select the pool's default. Counterpart: Celery's
+ * is_auto_concurrency, 5.7.
+ */
 export const concurrency = kindOf<number | null>({
   check: (value) => {
     if (value === null || value === 0 || (typeof value === 'string' && AUTO.test(value))) return null;
@@ -148,14 +152,14 @@ export const concurrency = kindOf<number | null>({
   fromText: (given) => (AUTO.test(given) || /^(none|null)?$/i.test(given.trim()) ? null : numberIn(given)),
 });
 
-/** Infinity is allowed: how Celery writes "for ever". */
+/** A non-negative number or Infinity, which Celery uses for "no limit". */
 export const endless = kindOf<number>({
   check: (value) => (value === Infinity ? value : readAs(amount, value)),
   expected: 'a number from 0 (Infinity: for ever)',
   fromText: (given) => (/^\+?inf(inity)?$/i.test(given) ? Infinity : numberIn(given)),
 });
 
-/** What `a, b` or a written list says; what should be a list and is none comes back as it is. */
+/** Parses `a, b` or a list literal into an array. A malformed list literal is returned unchanged. */
 function itemsOf(given: string, between = /[,\n]/u): unknown {
   const value = isJsonLike(given) ? parsed(given) : given;
   if (typeof value !== 'string' || isJsonLike(value)) return value;
@@ -165,12 +169,15 @@ function itemsOf(given: string, between = /[,\n]/u): unknown {
     .filter((item) => item !== '');
 }
 
-/** Also separated by blanks, which only paths may have. */
+/**
+ * Like `itemsOf`, but also splits on semicolons and whitespace. If the string contains a path, it is not split on
+ * spaces.
+ */
 function wordsOf(given: string): unknown {
   return itemsOf(given, /[/\\]/u.test(given) ? /[,;\n]/u : /[\s,;]+/u);
 }
 
-/** A list of texts, also as one text with commas or as JSON. */
+/** A list of strings. Also accepts a comma-separated string or JSON. */
 export const texts = kindOf<readonly string[]>({
   check: (value) => {
     const items = typeof value === 'string' ? wordsOf(value) : value;
@@ -180,7 +187,7 @@ export const texts = kindOf<readonly string[]>({
   fromText: wordsOf,
 });
 
-/** A list of whole numbers. */
+/** A non-empty list of integers. */
 export const wholes = kindOf<readonly number[]>({
   check: (value) => {
     const items = Array.isArray(value) ? value.map((item) => readWritten(whole, item)) : [];
@@ -200,7 +207,7 @@ export const urls = kindOf<string | readonly string[]>({
   fromText: (given) => given.trim(),
 });
 
-/** Also a list as Python prints it, `('json',)`. */
+/** Returns true if the string starts like a JSON array or object, or like a Python tuple such as `('json',)`. */
 function isJsonLike(given: string): boolean {
   return /^\s*[[{(]/u.test(given);
 }
@@ -213,46 +220,46 @@ function parsed(given: string): unknown {
   }
 }
 
-/** A plain object, kept as it is: values may be functions, or objects of classes. */
+/** A plain object. It is not copied or converted, so its values may be functions or class instances. */
 export const dict = kindOf<Options>({
   check: (value) => (isPlainObject(value) ? value : undefined),
   expected: 'a dict (in an environment variable: JSON)',
   fromText: parsed,
 });
 
-/** `broker_use_ssl` and its like: a dict of ssl_* options, or a switch. */
+/** A boolean or a dict of ssl_* options, for `broker_use_ssl` and similar settings. */
 export const ssl = kindOf<boolean | Options>({
   check: (value) => readAs(flag, value) ?? readAs(dict, value),
   expected: 'true, false or a dict of ssl_* options',
   fromText: (given) => (given.trim().startsWith('{') ? parsed(given) : flag.fromText(given)),
 });
 
-/** What a connection logs in to Redis with. Without `username`, that of the URL counts. */
+/** Credentials for authenticating to Redis. If `username` is omitted, the username in the URL is used. */
 export interface RedisCredentials {
   readonly username?: string | null | undefined;
   readonly password: string;
-  /** When the password expires, as a date or in Unix milliseconds. Connections log in again before then. */
+  /** When the password expires, as a Date or in Unix milliseconds. Connections authenticate again before that time. */
   readonly expiresAt?: Date | number | null | undefined;
 }
 
-/** Gives the current credentials, or the password alone. */
+/** A function that returns the current Redis credentials, or only the password. */
 export type CredentialProvider = () => RedisCredentials | string | Promise<RedisCredentials | string>;
 
-/** Where credentials come from that change: a function, or the path of a file. */
+/** A source of rotating credentials: a function, or the path of a file. */
 export const credentials = kindOf<CredentialProvider | string>({
   check: (value) => (typeof value === 'function' ? (value as CredentialProvider) : readAs(name, value)),
   expected: 'a function, or the path of a file',
   fromText: (given) => given.trim(),
 });
 
-/** Whatever the component that reads it takes. */
+/** Any value. The component that reads the setting validates it. */
 export const anything = kindOf<unknown>({
   check: (value) => (typeof value === 'string' && isJsonLike(value) ? undefined : value),
   expected: 'any value (in an environment variable: JSON)',
   fromText: parsed,
 });
 
-/** `task_routes`: as `anything`, and without the blanks around names. */
+/** The kind of `task_routes`: like `anything`, but whitespace around names is trimmed. */
 export const routes = kindOf<unknown>({
   check: (value) => {
     const checked = readAs(anything, value);
@@ -262,7 +269,7 @@ export const routes = kindOf<unknown>({
   fromText: parsed,
 });
 
-/** `task_queues`: the same, and names as one text with commas. */
+/** The kind of `task_queues`: like `routes`, but also accepts a comma-separated string of names. */
 export const queues = kindOf<unknown>({
   check: (value) => {
     const items = typeof value === 'string' ? itemsOf(value) : value;
@@ -272,7 +279,10 @@ export const queues = kindOf<unknown>({
   fromText: (given) => itemsOf(given),
 });
 
-/** Without the blanks around all texts and names in it; what has none, or is an object of a class, stays the same object. */
+/**
+ * Recursively trims all strings and object keys. Class instances, and values that need no trimming, are returned as the
+ * same object.
+ */
 function trimmed(value: unknown): unknown {
   if (typeof value === 'string') return value.trim();
   if (Array.isArray(value)) {
@@ -298,7 +308,10 @@ export const zone = kindOf<string>({
   fromText: (given) => given.trim(),
 });
 
-/** Python's names of serializers are in lower case; others may have registered theirs. */
+/**
+ * Lowercases the names of Python's built-in serializers. Other names keep their case, because they may belong to custom
+ * serializers.
+ */
 function serializerName(given: string): string {
   return given.trim().replace(/^(?:json|yaml|msgpack|pickle)$/iu, (name) => name.toLowerCase());
 }
@@ -310,14 +323,20 @@ export const serializers = kindOf<readonly string[]>({
   fromText: wordsOf,
 });
 
-/** Whether it is one that we know is seen when something is sent: a worker may share the settings of programs that use another. */
+/**
+ * A serializer name. Unknown names are rejected only when a message is sent, because a worker may share its settings
+ * with programs that use a different serializer.
+ */
 export const serializer = kindOf<string>({
   check: (value) => (typeof value === 'string' ? serializerName(value) : undefined),
   expected: 'a serializer: "json", "yaml", "msgpack", pickle, or one other than these that the app registers',
   fromText: (given) => given.trim(),
 });
 
-/** null is Python's None; in an environment variable an empty text, `none` or `null`. */
+/**
+ * Extends a kind to allow null (Python's None). In an environment variable, null is written as an empty string, `none`
+ * or `null`.
+ */
 export function nullable<T>(kind: Kind<T>): Kind<T | null> {
   return kindOf({
     check: (value) => (value === null ? null : readAs(kind, value)),

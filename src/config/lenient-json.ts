@@ -1,10 +1,10 @@
 /**
- * Lists and dicts as people write them where JSON is wanted: Python's and JavaScript's way, with comments, with a comma too
- * many, with quotes of a word processor. Read only when a text is no JSON.
+ * A lenient parser for lists and dicts, used as a fallback if a string is not valid JSON. It accepts Python and
+ * JavaScript literals, comments, trailing commas and curly quotes.
  */
 import { secondsIn } from './env-values.ts';
 
-/** Which quotes end a text that these begin. */
+/** Maps each opening quote to the quotes that can close it. */
 const QUOTES: Readonly<Record<string, string>> = {
   '"': '"',
   "'": "'",
@@ -31,14 +31,14 @@ const NUMBER = /[-+]?(?:0[xob][\da-f]+|\d[\d_]*(?:\.\d*)?(?:e[-+]?\d+)?|\.\d+)(?
 const WORD = /[a-z_*][\w.*-]*/iuy;
 const TIMEDELTA = /(?:datetime\.)?timedelta\(([^()]*)\)/uy;
 
-/** The value that `text` means, or undefined where it is none, or not surely this one. */
+/** Parses `text` leniently. Returns undefined if it is invalid or ambiguous. */
 export function readWrittenData(text: string): unknown {
-  // What was escaped for a shell that took no quotes away.
+  // Unescape quotes that were escaped for a shell but reached us with their backslashes, as in `{\"a\": 1}`.
   const plain = /^\s*[[{]\s*\\"/u.test(text) ? text.replaceAll('\\"', '"') : text;
   try {
     return new Reader(plain).all();
   } catch {
-    // Also where it is nested too deeply.
+    // This also catches the stack overflow from input that is nested too deeply.
     return undefined;
   }
 }
@@ -64,7 +64,7 @@ class Reader {
     return found;
   }
 
-  /** The next sign that counts; it is not yet taken. */
+  /** Skips whitespace and comments, and returns the next character without consuming it. */
   #next(): string {
     this.#take(BLANKS);
     return this.#text.charAt(this.#at);
@@ -88,7 +88,7 @@ class Reader {
     throw new SyntaxError('no data');
   }
 
-  /** `60 * 60` */
+  /** Parses the rest of a multiplication such as `60 * 60`. */
   #product(first: number): number {
     let product = first;
     while (this.#next() === '*') {
@@ -137,7 +137,7 @@ class Reader {
     return items;
   }
 
-  /** Without a comma, `('json')` is what stands in it. */
+  /** Parses a Python tuple. As in Python, `('json')` without a comma is just the value inside the parentheses. */
   #tuple(): unknown {
     const start = this.#at;
     const items = this.#items(')');

@@ -1,7 +1,7 @@
 /**
- * Settings from elsewhere, for `app.configFromObject`: an object, a file of JSON or YAML, or a module in JavaScript or
- * TypeScript. Counterpart: config_from_object of celery/app/base.py and detect_settings of celery/app/utils.py, 5.6.3. As
- * there it is done at once, not later, so a module with a top-level await cannot be read.
+ * Loads settings for `app.configFromObject` from an object, a JSON or YAML file, or a JavaScript or TypeScript module.
+ * Counterpart: config_from_object of celery/app/base.py and detect_settings of celery/app/utils.py, 5.6.3. As in
+ * Celery, loading is synchronous, so modules with top-level await are not supported.
  */
 import { statSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -19,14 +19,14 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 
 export interface LoadOptions {
   /**
-   * Only names that begin so are settings, and the beginning is taken off: with `CELERY`, `CELERY_TASK_ACKS_LATE` is
-   * task_acks_late and all without it is somebody else's, but for Django's `TIME_ZONE`. In upper case it wants upper case
-   * names.
+   * Reads only the names with this prefix, and strips the prefix. With `CELERY`, `CELERY_TASK_ACKS_LATE` sets
+   * task_acks_late, and names without the prefix are ignored, except for Django's `TIME_ZONE`. An uppercase namespace
+   * requires uppercase names.
    *
-   * @defaultValue none: all names are settings
+   * @defaultValue none, so all names are read as settings
    */
   readonly namespace?: string;
-  /** Where relative paths and packages are looked up. @defaultValue the working directory */
+  /** The directory from which relative paths and packages are resolved. @defaultValue the working directory */
   readonly cwd?: string;
 }
 
@@ -34,9 +34,9 @@ const EXTENSIONS = ['.mjs', '.js', '.cjs', '.ts', '.mts', '.cts', '.json', '.yam
 const KNOWN: ReadonlySet<string> = new Set(SETTING_NAMES.flatMap((name) => [name, camelCase(name)]));
 
 interface Source {
-  /** The file or package. */
+  /** The file path or package name that the settings were loaded from. */
   readonly name: string;
-  /** What is odd about it, and prevents nothing. */
+  /** Non-fatal problems found while loading. */
   readonly warnings: readonly string[];
 }
 
@@ -44,19 +44,21 @@ const sources = new WeakMap<object, Source>();
 
 const fromNamespace = new WeakSet<object>();
 
-/** Whether `settings` were picked out of others by a namespace. */
+/** Returns true if `settings` were loaded with the `namespace` option. */
 export function isFromNamespace(settings: object): boolean {
   return fromNamespace.has(settings);
 }
 
-/** Where `settings` were loaded from; undefined where they came from code. */
+/** Returns the file or package that `settings` were loaded from, or undefined if they were passed as an object. */
 export function sourceOf(settings: unknown): Source | undefined {
   return typeof settings === 'object' && settings !== null ? sources.get(settings) : undefined;
 }
 
 /**
- * @param source - an object; or a path, a package name, either with the export's name after a colon; or a `file:` URL.
- * @returns names and values, not yet checked. @throws ConfigError when it is not there or can't be read.
+ * Loads settings without validating them.
+ *
+ * @param source - an object, a `file:` URL, or a path or package name with an optional `:exportName` suffix.
+ * @throws ConfigError if the source does not exist or cannot be read.
  */
 export function loadSettings(source: unknown, options: LoadOptions = {}): Readonly<Record<string, unknown>> {
   const { namespace = '', cwd = process.cwd() } = options;
@@ -76,18 +78,24 @@ export function loadSettings(source: unknown, options: LoadOptions = {}): Readon
   return read;
 }
 
-/** What a module has beside its settings: functions and classes, and what begins with an underscore. */
+/**
+ * Filters out module exports that are not settings: the default export, functions, classes, and names that start with
+ * an underscore.
+ */
 function isSetting([name, value]: readonly [string, unknown]): boolean {
   if (KNOWN.has(name)) return true;
   return name !== 'default' && !name.startsWith('_') && typeof value !== 'function';
 }
 
-/** What Celery reads beside its own namespace: names from before it had one, and Django's time zone. */
+/**
+ * Names that Celery also reads outside its `CELERY` namespace: the old CELERYD_ and CELERYBEAT_ names, and Django's
+ * time zone.
+ */
 const BESIDE_CELERY = /^(?:CELERYD_|CELERYBEAT_|TIME_ZONE$)/u;
 
 /**
- * A name in capitals that is no setting without the namespace stays whole: it may be an old one, CELERY_DEFAULT_QUEUE, or belong
- * to another package.
+ * Selects the names in the namespace and strips its prefix. An uppercase name keeps the prefix if the rest is not a
+ * known setting, because it may be an old name such as CELERY_DEFAULT_QUEUE or belong to another package.
  */
 function inNamespace(settings: readonly (readonly [string, unknown])[], namespace: string): [string, unknown][] {
   const prefix = `${namespace}_`;
@@ -127,7 +135,7 @@ function locate(spec: string, cwd: string): string | null {
     throw new ConfigError(`${spec} is not the address of a file`, { cause });
   }
   const paths = [path, ...EXTENSIONS.map((extension) => path + extension)];
-  // Python's way of writing a path: `proj.celeryconfig`.
+  // Also try the name as a dotted Python module path, such as `proj.celeryconfig`.
   if (/^\w+(?:\.\w+)+$/u.test(spec)) {
     paths.push(...EXTENSIONS.map((extension) => resolve(cwd, spec.replaceAll('.', '/') + extension)));
   }
@@ -146,7 +154,7 @@ function requireFrom(directory: string): NodeJS.Require {
   return createRequire(join(directory, 'celeriac-loads-from-here.js'));
 }
 
-/** What people have settings in that is read otherwise, or not at all. */
+/** Error messages for common settings file types that this loader does not support, by extension. */
 const REFUSED: Readonly<Record<string, string>> = {
   '.py': 'is Python, which celeriac does not run; write the settings as JSON, YAML or a module',
   '.toml': 'is TOML, which celeriac does not read; write the settings as JSON, YAML or a module',
@@ -155,7 +163,7 @@ const REFUSED: Readonly<Record<string, string>> = {
 };
 
 function read(file: string, warnings: string[]): unknown {
-  // `.env` itself has no extension for Node.
+  // `extname('.env')` is empty, so match that file name separately.
   const extension = (extname(file) || /\.env$/iu.exec(file)?.[0] || '').toLowerCase();
   if (Object.hasOwn(REFUSED, extension)) throw new ConfigError(`${file} ${REFUSED[extension]}`);
   try {
@@ -174,12 +182,15 @@ function read(file: string, warnings: string[]): unknown {
   }
 }
 
-/** What was copied with the marks of Markdown around it. */
+/** Removes a Markdown code fence that was copied along with the content. */
 function withoutFence(text: string): string {
   return /^\s*```\w*\n(.*)\n```\s*$/su.exec(text)?.[1] ?? text;
 }
 
-/** Errors of both say where it is wrong, and not what stands there: it may be a password. */
+/**
+ * Parses a JSON settings file. As with YAML, errors give the line number but not the content, which may contain a
+ * password.
+ */
 function parseJson(text: string, warnings: string[]): unknown {
   let value: unknown;
   try {
@@ -192,7 +203,7 @@ function parseJson(text: string, warnings: string[]): unknown {
     const at = Number(/at position (\d+)/u.exec(message)?.[1] ?? text.indexOf(excerpt) + excerpt.length / 2);
     const what = message.replace(/(?:, (?:\.{3})?".*| (?:in JSON )?at position .*)$/su, '');
     const line = lineAt(text, at);
-    // The comma that is one too many may be at the end of the line before.
+    // Include the previous line when looking for a hint, because a trailing comma may be at its end.
     const near = text
       .split('\n')
       .slice(Math.max(0, line - 2), line)
@@ -207,7 +218,7 @@ function lineAt(text: string, at: number): number {
   return text.slice(0, at).split('\n').length;
 }
 
-/** Names that stand twice in one object: JSON.parse keeps the last and says nothing. */
+/** Returns a warning for each duplicate key in a JSON object, because `JSON.parse` silently keeps the last value. */
 function repeatedNames(json: string): string[] {
   const repeated: string[] = [];
   const open: (Set<string> | null)[] = [];
@@ -226,7 +237,9 @@ function repeatedNames(json: string): string[] {
 }
 
 function parseYaml(given: string): unknown {
-  // Blanks as web pages have them separate nothing in YAML, nor do tabs indent. How far one does is clear only among tabs.
+  // YAML does not treat non-breaking spaces (copied from web pages) as whitespace, and does not allow tabs for
+  // indentation, so replace both. Tabs are replaced only if no line is indented with spaces, because their width is
+  // ambiguous otherwise.
   const isByTabs = !/^ +[^\s#]/mu.test(given);
   const text = given
     .replaceAll('\u00A0', ' ')
@@ -237,20 +250,21 @@ function parseYaml(given: string): unknown {
       merge: true,
       logLevel: 'error',
     });
-    // All of it is commented out.
+    // The parser returns null if the whole file is commented out.
     return value ?? {};
   } catch (cause) {
     const { message, linePos } = cause as YAMLParseError;
     const [first = ''] = message.split(/:?\n/u);
     const line = text.split('\n')[(linePos?.[0].line ?? 0) - 1] ?? '';
-    // These begin something else in YAML: `*.mail: mails`, `format: %(message)s`.
+    // These characters have a special meaning at the start of a YAML value or key, as in `*.mail: mails` or `format:
+    // %(message)s`.
     const [, special] = /(?:^|[\s:[{,-])([*&%@`!|>])/u.exec(line.replace(/"[^"]*"|'[^']*'/gu, '""')) ?? [];
     const advice = special === undefined ? '' : `; put what begins with ${special} in quotes`;
     throw new SyntaxError(`${first}${advice}`, { cause });
   }
 }
 
-/** These two as Python reads YAML, and as people write it. */
+/** Parses yes/no and on/off as booleans, as Python's YAML parser does and as users expect. */
 const ON_AND_OFF: ScalarTag = {
   tag: 'tag:yaml.org,2002:bool',
   default: true,
@@ -258,7 +272,7 @@ const ON_AND_OFF: ScalarTag = {
   resolve: (text) => /^(?:yes|on)$/iu.test(text),
 };
 
-/** `worker_umask: 022` */
+/** Parses numbers with a leading zero as octal, as Python's YAML parser does. Example: `worker_umask: 022`. */
 const OCTAL: ScalarTag = {
   tag: 'tag:yaml.org,2002:int',
   default: true,
@@ -282,7 +296,7 @@ function whyNot(cause: unknown): string {
   return cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause);
 }
 
-/** Named exports, and the members of a default export. */
+/** Merges a module's named exports with the properties of its default export. */
 function flatten(module: unknown): unknown {
   const inner = property(module, 'default');
   if (!isObjectNotArray(inner)) return module;

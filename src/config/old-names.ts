@@ -1,10 +1,10 @@
 /**
- * The upper-case names that settings had before Celery 4, which every Celery since still reads. Counterpart: the `old` of
- * each option in celery/app/defaults.py, 5.7.0.
+ * The uppercase setting names from before Celery 4, which all later Celery versions still accept. Counterpart: the
+ * `old` attribute of each option in celery/app/defaults.py, 5.7.0.
  */
 import { SETTING_NAMES, type SettingName } from './table.ts';
 
-/** What most settings of a namespace began with. */
+/** Maps each current prefix to the prefix that most of its settings had before Celery 4. */
 const PREFIXES: readonly (readonly [now: RegExp, then: string])[] = [
   [/^beat_/, 'CELERYBEAT_'],
   [/^worker_/, 'CELERYD_'],

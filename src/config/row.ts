@@ -1,23 +1,26 @@
-/** A row of the table of settings: what is known of one setting. */
+/** The definition of a single setting, which is one row in the settings table. */
 
 import { type Kind, type Options } from './kinds.ts';
 
-/** By name; null where nothing here reads the value, or it may be of several kinds. */
+/**
+ * The kind of each option in a dict, by option name. Null if celeriac does not read the option, or if it can have
+ * several types.
+ */
 export type OptionKinds = Readonly<Record<string, Kind<unknown> | null>>;
 
 export interface Row<T> {
   readonly kind: Kind<T>;
   readonly default: T;
-  /** One sentence. */
+  /** A short description, shown in docs/settings.md. */
   readonly doc: string;
   readonly unit?: string;
-  /** The environment variable; made from the name where it is not given. */
+  /** The name of the environment variable. Derived from the setting's name if omitted. */
   readonly env?: string;
-  /** The option of the command line. */
+  /** The command-line option that sets this setting. */
   readonly flag?: string;
-  /** Options that a dict may have. Others have no effect, which a warning says. */
+  /** The known options of a dict setting. Other options have no effect and produce a warning. */
   readonly options?: OptionKinds;
-  /** Read, checked and shown, but without meaning for Redis or this runtime. */
+  /** True if the setting is accepted, validated and shown, but has no effect with Redis or Node.js. */
   readonly isInert?: true;
 }
 

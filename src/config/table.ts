@@ -1,7 +1,8 @@
 /**
- * Every setting, one row each: Celery's lower-case name, kind, default and what it means. The rows stand in `settings/`, a
- * file for each subject. All else is derived: the camelCase name, the type Config, the environment variable,
- * docs/settings.md. Names and defaults as celery/app/defaults.py, 5.7.0; where a default differs the row says so.
+ * The table of all settings. Each row has Celery's lowercase name, a kind, a default and a description. The rows are
+ * defined in `settings/`, one file per topic. The camelCase names, the Config type, the environment variables and
+ * docs/settings.md are derived from this table. Names and defaults follow celery/app/defaults.py, 5.7.0; a row's
+ * description mentions any default that differs.
  */
 
 import type { EntrySettings } from './entries.ts';
@@ -22,7 +23,7 @@ import { WORKER } from './settings/worker.ts';
 
 export type { Row } from './row.ts';
 
-/** Rows whose values have a type of their own, which their kind does not tell. */
+/** Redeclares the structured settings with more precise TypeScript types than their kinds provide. */
 const ENTRIES: { readonly [N in keyof EntrySettings]: Row<EntrySettings[N]> } = {
   task_routes: TASKS.task_routes,
   task_queues: TASKS.task_queues,
@@ -46,7 +47,7 @@ export const SETTINGS = {
   ...ENTRIES,
 } as const;
 
-/** As docs/settings.md shows them. */
+/** The settings grouped into the sections of docs/settings.md. */
 export const SECTIONS: readonly (readonly [title: string, rows: Readonly<Record<string, unknown>>])[] = [
   ['General', GENERAL],
   ['Signed messages', SECURITY],
@@ -67,7 +68,7 @@ export type SettingName = keyof typeof SETTINGS;
 
 export const SETTING_NAMES = Object.keys(SETTINGS) as readonly SettingName[];
 
-/** task_acks_late as taskAcksLate. */
+/** Converts a snake_case name to camelCase, such as task_acks_late to taskAcksLate. */
 export type CamelCase<S extends string> = S extends `${infer Head}_${infer Tail}`
   ? `${Head}${Capitalize<CamelCase<Tail>>}`
   : S;
@@ -76,7 +77,10 @@ export function camelCase(name: string): string {
   return name.replace(/_([a-z0-9])/g, (_match, letter: string) => letter.toUpperCase());
 }
 
-/** CELERY_TASK_ACKS_LATE; celeriac's own begin with CELERIAC_. */
+/**
+ * Returns the environment variable for a setting, such as CELERY_TASK_ACKS_LATE. Settings that exist only in celeriac
+ * use the CELERIAC_ prefix.
+ */
 export function environmentVariable(name: SettingName): string {
   const { env } = SETTINGS[name] as Row<unknown>;
   return env ?? (name.startsWith('celeriac_') ? name : `celery_${name}`).toUpperCase();

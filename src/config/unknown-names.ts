@@ -1,4 +1,4 @@
-/** Names that are no settings here, and which setting was meant. */
+/** Reports unknown setting names, and suggests the setting that was probably meant. */
 
 import { ConfigError } from '../errors.ts';
 import { isTypoOf, nearestName } from '../util/values/nearest.ts';
@@ -6,7 +6,10 @@ import { isPlainObject } from '../util/values/objects.ts';
 import { snakeCase } from '../util/values/snake-case.ts';
 import { camelCase, environmentVariable, SETTING_NAMES, type SettingName } from './table.ts';
 
-/** Also with `CELERY_` before it, as in Django's settings and in variables; redbeat's names are in capitals without it, too. */
+/**
+ * Maps every accepted spelling to its setting: snake_case, camelCase, and uppercase with the `CELERY_` prefix (as in
+ * Django settings and environment variables). Redbeat's settings are also accepted in uppercase without that prefix.
+ */
 export const BY_ANY_NAME: ReadonlyMap<string, SettingName> = new Map(
   SETTING_NAMES.flatMap((name) => {
     const names = [name, camelCase(name), environmentVariable(name), `CELERY_${name.toUpperCase()}`];
@@ -14,27 +17,30 @@ export const BY_ANY_NAME: ReadonlyMap<string, SettingName> = new Map(
   }),
 );
 
-/** Settings of Celery's other brokers and backends: known, and of no use here. */
+/** Matches settings for Celery's other brokers and backends, which are recognized but have no effect in celeriac. */
 export const FOREIGN =
   /^(cache|cassandra|s3|azureblockblob|gcs|couchbase|couchdb|arangodb|mongodb|cosmosdbsql|elasticsearch|database|riak|filesystem|dynamodb|consul|sqlalchemy)_|^broker_(transport|host|port|user|password|vhost)$|^result_(db|engine)/;
 
-/** The setting that `name`, in lower case with underscores, was meant to be: its namespace can be missing. */
+/**
+ * Returns the setting that is closest to `name`, which must be in snake_case. The name may lack its prefix, as in
+ * `acks_late`.
+ */
 export function nearestSetting(name: string): SettingName | undefined {
-  // What the constructor of Celery's app calls it.
+  // `broker` is the name of this argument in Celery's app constructor.
   if (name === 'broker') return 'broker_url';
   const [shortest] = SETTING_NAMES.filter((known) => known.endsWith(`_${name}`)).sort((a, b) => a.length - b.length);
   const nearest = shortest ?? nearestName(name, SETTING_NAMES);
   return (nearest ?? undefined) as SettingName | undefined;
 }
 
-/** How many ignored names a warning shows: the source may have all settings of a Django project. */
+/** Maximum number of ignored names listed in a warning. The source may contain all settings of a Django project. */
 const SHOWN = 10;
 
 /**
- * Warns once of the names that are ignored, as Celery ignores them: names in capitals, and in a source that is shared with
- * Python all others too, unless they look like a mistyped setting.
+ * Reports unknown names. Like Celery, this ignores uppercase names, and lists them in a single warning. If the source
+ * is shared with Python, other names are ignored too, unless they look like a mistyped setting.
  *
- * @throws ConfigError with the remaining names.
+ * @throws ConfigError that lists the remaining unknown names.
  */
 export function reportUnknown(
   unknown: readonly [string, unknown][],
@@ -54,7 +60,8 @@ export function reportUnknown(
         `${origin}: the setting "${key}" has no effect: celeriac connects as broker_url and result_backend say`,
       );
     } else if (plain === 'visibility_timeout') {
-      // Celery's manual sets it in three places, of which the broker reads one.
+      // Celery's documentation sets `visibility_timeout` in three places, but the broker reads only the transport
+      // option.
       warnings.push(`${origin}: the setting "${key}" has no effect: set it in broker_transport_options`);
     } else if (isUpper) {
       const nearest = key.startsWith('CELERY') ? nearestSetting(plain) : undefined;
@@ -72,7 +79,10 @@ export function reportUnknown(
   if (refused.length > 0) throw new ConfigError(`${origin}: ${refused.join('; ')}`);
 }
 
-/** `celery:` or Flask's `CELERY:` with the settings below it. An application's own dict may have one such name by chance. */
+/**
+ * Returns true if the value is a nested group of settings, as under a `celery:` key or Flask's `CELERY` key. More than
+ * half of its keys must be settings, because an unrelated dict may contain one such name by chance.
+ */
 function isGroupOfSettings(value: unknown): boolean {
   const names = isPlainObject(value) ? Object.keys(value) : [];
   return names.filter((name) => BY_ANY_NAME.has(name)).length * 2 > names.length;

@@ -1,10 +1,10 @@
-/** Settings of beat. */
+/** Settings for beat, the periodic task scheduler. */
 
 import { amount, count, dict, flag, name, nullable, text } from '../kinds.ts';
 import { NOTHING, SECONDS, row } from '../row.ts';
 
 export const BEAT = {
-  // CELERY_BEAT_SCHEDULE is taken: `celery beat -s` reads the name of its file from it.
+  // CELERY_BEAT_SCHEDULE cannot be used here, because Celery uses that variable for the file name of `celery beat -s`.
   beat_schedule: row(dict, NOTHING, 'Periodic tasks by name.', { env: 'CELERIAC_BEAT_SCHEDULE' }),
   beat_scheduler: row(
     name,

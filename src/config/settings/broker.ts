@@ -1,11 +1,11 @@
-/** Settings of the broker and of the connections to it. */
+/** Settings for the broker and its connections. */
 
 import { amount, choice, count, credentials, dict, flag, name, nullable, ssl, text, urls, wholes } from '../kinds.ts';
 import { SECONDS, INERT, NOTHING, row, type OptionKinds } from '../row.ts';
 
 const UNREAD = null;
 
-/** What kombu's Redis transport reads, 5.7.0. */
+/** The options that kombu's Redis transport accepts, as of 5.7.0. */
 export const TRANSPORT_OPTIONS: OptionKinds = {
   visibility_timeout: amount,
   global_keyprefix: text,

@@ -1,4 +1,4 @@
-/** Settings of events and remote control. */
+/** Settings for events and remote control. */
 
 import { amount, flag, name, nullable, serializer, text } from '../kinds.ts';
 import { SECONDS, INERT, row } from '../row.ts';

@@ -1,4 +1,4 @@
-/** Settings of the whole app. */
+/** General settings that apply to the whole app. */
 
 import { flag, nullable, serializers, texts, zone } from '../kinds.ts';
 import { row } from '../row.ts';

@@ -1,4 +1,4 @@
-/** Settings of the history: failed tasks that workers keep, and events that a manager records. */
+/** Settings for task history: the failed tasks that workers store, and the events that the job manager records. */
 
 import { count, flag, nullable } from '../kinds.ts';
 import { row } from '../row.ts';

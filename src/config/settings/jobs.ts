@@ -1,4 +1,4 @@
-/** Settings of jobs, checkpoints and job logs. */
+/** Settings for jobs, checkpoints and job logs. */
 
 import { count, text } from '../kinds.ts';
 import { SECONDS, row } from '../row.ts';

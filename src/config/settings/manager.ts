@@ -1,4 +1,4 @@
-/** Settings of the job manager. */
+/** Settings for the job manager and its HTTP API. */
 
 import { count, dict, flag, nullable, text, texts } from '../kinds.ts';
 import { NOTHING, row } from '../row.ts';

@@ -1,4 +1,4 @@
-/** Settings of celeriac's own, for workers and messages. */
+/** Worker and message settings that exist only in celeriac, not in Celery. */
 
 import { amount, count, dict, flag, name, nullable, port, text, texts } from '../kinds.ts';
 import { NOTHING, SECONDS, row } from '../row.ts';

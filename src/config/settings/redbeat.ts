@@ -1,4 +1,4 @@
-/** Settings of redbeat, the scheduler that keeps its entries in Redis. */
+/** Settings for redbeat, the scheduler that stores its entries in Redis. */
 
 import { amount, dict, nullable, ssl, text, urls } from '../kinds.ts';
 import { SECONDS, INERT, row } from '../row.ts';

@@ -1,4 +1,4 @@
-/** Settings of results and of the Redis that keeps them. */
+/** Settings for task results and the result backend. */
 
 import {
   amount,
@@ -31,7 +31,7 @@ export const RESULTS = {
     dict,
     NOTHING,
     'global_keyprefix, master_name, sentinel_kwargs, result_chord_ordered, retry_policy ...',
-    // Python's members often share one dict with the broker.
+    // Accept the broker's transport options too, because Python projects often use one dict for both settings.
     {
       options: {
         ...TRANSPORT_OPTIONS,

@@ -1,4 +1,4 @@
-/** Settings of tasks: where they go, how they are sent, acknowledged and limited. */
+/** Settings for routing, sending, acknowledging and limiting tasks. */
 
 import {
   amount,

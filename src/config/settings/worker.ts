@@ -1,4 +1,4 @@
-/** Settings of workers that Celery's have too. */
+/** Worker settings that also exist in Celery. */
 
 import { amount, concurrency, count, flag, idText, name, nullable, text } from '../kinds.ts';
 import { SECONDS, INERT, row } from '../row.ts';
