@@ -1,4 +1,4 @@
-/** Makes the pool that `-P` names. */
+/** Creates the pool selected by the `-P` option. */
 import { requireSource, type AppSource } from '../../client/app-source.ts';
 import { isGiven, type Config } from '../../config/config.ts';
 import type { Logger, LogMethod } from '../../log.ts';
@@ -21,40 +21,44 @@ const POOLS: ReadonlyMap<string, PoolName> = new Map([
   ['threads', 'threads'],
   ['prefork', 'prefork'],
   ['processes', 'prefork'],
-  // Celery's other pools within one process: `async` does what they are for.
+  // Celery's green-thread pools map to `async`, which serves the same purpose.
   ['eventlet', 'async'],
   ['gevent', 'async'],
 ]);
 
-/** The pool that the setting `worker_pool` names; undefined where there is none of that name. */
+/** Resolves the `worker_pool` setting to a pool name. Returns undefined for an unknown name. */
 export function poolNamed(setting: string | null): PoolName | undefined {
   return setting === null ? 'async' : POOLS.get(setting.toLowerCase());
 }
 
 export interface PoolOptions {
   readonly name: PoolName;
-  /** Tasks at once; `solo` always has one slot. In prefork and threads: the number of processes or threads. */
+  /**
+   * Number of concurrent tasks for `async`, or number of processes or threads for `prefork` and `threads`. `solo`
+   * always has one slot.
+   */
   readonly concurrency: number;
-  /** The runtime of tasks in this process; calls from tasks in children go to it too. */
+  /** The runtime for tasks in this process. It also serves the calls that tasks in children forward to the worker. */
   readonly runtime: TaskRuntime;
   readonly logger: Logger;
-  /** The running requests. */
+  /** Returns the requests that are currently running. */
   readonly running: () => Iterable<Request>;
   readonly config: Config;
-  /** `celery@host`. */
+  /** The worker's node name, such as `celery@host`. */
   readonly nodename: string;
-  /** Where processes and threads load the app from; without it these pools cannot start. */
+  /** The module from which child processes and threads load the app. Required for `prefork` and `threads`. */
   readonly source?: AppSource | undefined;
-  /** The log level for what tasks print in processes and threads; null: it is not redirected. */
+  /** The level at which the stdout and stderr output of tasks in children is logged. Null disables the redirection. */
   readonly redirect?: LogMethod | null | undefined;
 }
 
-/** The typical memory of a child, or of the worker, after some work. Node.js alone takes half of it. */
+/** Typical memory usage of a child or the worker after warm-up. Node.js itself accounts for half of it. */
 export const TYPICAL_BYTES = 64 * 1024 * 1024;
 
 /**
- * Tasks that wait cost nothing; tasks that compute need a core each, and memory. Celery: as many as there are cores, which
- * on a large machine can be too many for a small container.
+ * Returns the default concurrency of a pool. `async` is meant for I/O-bound tasks, which are cheap. The other pools run
+ * CPU-bound tasks, so they get one child per core, limited by the available memory. Celery always uses the number of
+ * cores, which can be too many for a small container on a large machine.
  */
 export function defaultConcurrency(pool: PoolName, cpus = usableCpus(), memoryBytes = memoryLimit()): number {
   if (pool === 'solo') return 1;
@@ -64,12 +68,13 @@ export function defaultConcurrency(pool: PoolName, cpus = usableCpus(), memoryBy
 }
 
 /**
- * Celery's 4 s are for a fork, which loads nothing. A Node process has to load the user's modules, perhaps through a
- * compiler, so only a value that the user sets is applied.
+ * Default startup timeout for a child. Celery's default of 4 s assumes a fork, which loads nothing. A Node.js child
+ * must load and perhaps compile the user's modules, so `worker_proc_alive_timeout` applies only if it is set
+ * explicitly.
  */
 const ALIVE_SECONDS = 60;
 
-/** @throws ConfigError when the pool has to load the app's module and does not know it. */
+/** @throws ConfigError if the pool's children need to load the app, but the app's module is unknown. */
 export function createPool(options: PoolOptions): Pool {
   const { name, concurrency, runtime, logger, config, nodename } = options;
   if (name === 'async' || name === 'solo') {

@@ -1,5 +1,5 @@
 /**
- * Grows and shrinks the pool with the number of tasks that the worker has: received, waiting or running. Counterpart:
+ * Grows and shrinks the pool according to the number of tasks that are waiting or running in this worker. Counterpart:
  * celery/worker/autoscale.py Autoscaler, 5.6.3.
  */
 import type { Logger } from '../../../log.ts';
@@ -13,13 +13,19 @@ export interface AutoscaleRange {
 
 export interface AutoscalerOptions extends AutoscaleRange {
   readonly pool: Pool;
-  /** The number of waiting and running tasks. Celery: reserved_requests, which includes those that run. */
+  /**
+   * Returns the number of waiting and running tasks. Counterpart: Celery's reserved_requests, which includes running
+   * tasks.
+   */
   readonly quantity: () => number;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** Seconds after growing in which the pool does not shrink. @defaultValue AUTOSCALE_KEEPALIVE, or 30 */
+  /**
+   * How long the pool waits after growing before it may shrink again. @defaultValue the AUTOSCALE_KEEPALIVE environment
+   * variable, or 30
+   */
   readonly keepaliveSeconds?: number;
-  /** Called when the range has changed, and with it how many messages may be held. */
+  /** Called when the min or max size changes, because the prefetch limit depends on it. */
   readonly changed: () => void;
 }
 
@@ -56,7 +62,7 @@ export class Autoscaler {
     this.#noLook?.();
   }
 
-  /** Also called with each task that arrives. */
+  /** Resizes the pool to fit the current load. Called periodically and whenever a task arrives. */
   scale(): void {
     const { pool } = this.#options;
     const wanted = this.#quantity();
@@ -71,7 +77,7 @@ export class Autoscaler {
     if (this.#options.clock.now() - this.#grewAt > this.#keepaliveMs) this.#shrink(pool.size - fewest);
   }
 
-  /** Sets a new range and applies it at once. Celery: the control command autoscale. */
+  /** Sets a new range and applies it immediately. Implements Celery's `autoscale` control command. */
   update({ max, min }: Partial<AutoscaleRange>): AutoscaleRange {
     const { pool, changed } = this.#options;
     if (max !== undefined) {
@@ -86,12 +92,15 @@ export class Autoscaler {
     return { max: this.#max, min: this.#min };
   }
 
-  /** For `inspect stats`. */
+  /** Returns the autoscaler's part of the `inspect stats` reply. */
   info(): Readonly<Record<'max' | 'min' | 'current' | 'qty', number>> {
     return { max: this.#max, min: this.#min, current: this.#options.pool.size, qty: this.#options.quantity() };
   }
 
-  /** The number of processes that the waiting and running tasks need; each may run several. */
+  /**
+   * Returns the number of processes needed for the waiting and running tasks. One process may run several tasks at
+   * once.
+   */
   #quantity(): number {
     const { pool, quantity } = this.#options;
     return Math.ceil((quantity() * pool.size) / pool.concurrency);

@@ -1,19 +1,22 @@
 /**
- * Checks at the start that a worker can open enough files and sockets. A later shortage would be hard to diagnose,
- * because a connection without a socket looks like an outage of Redis.
+ * Checks at startup that the worker can open enough file descriptors. Running out later would be hard to diagnose,
+ * because failing to open a socket looks like a Redis outage.
  */
 import { closeSync, openSync } from 'node:fs';
 import { ConfigError } from '../../../errors.ts';
 
-/** Descriptors for the connections to Redis, the lease thread, and the start of a new process. */
+/** File descriptors that the worker itself needs: for Redis connections, the lease thread, and spawning a process. */
 const OWN = 16;
-/** Descriptors in the worker's process for each child. A thread also opens files there while it loads modules. */
+/**
+ * File descriptors that the worker process needs per child, by pool type. A thread needs extra ones while it loads
+ * modules.
+ */
 const OF_CHILD = { async: 0, solo: 0, prefork: 2, threads: 4 + 4 } as const;
 
 export const TOO_FEW_DESCRIPTORS =
   'raise the limit of open files: `ulimit -n`, in systemd LimitNOFILE=, in Docker --ulimit nofile=';
 
-/** @throws ConfigError where this process can't open enough. */
+/** @throws ConfigError if this process cannot open enough file descriptors for the pool. */
 export function requireDescriptors(pool: keyof typeof OF_CHILD, children: number): void {
   const needed = OWN + OF_CHILD[pool] * children;
   const opened: number[] = [];

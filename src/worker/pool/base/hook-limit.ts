@@ -1,9 +1,10 @@
 /**
- * Applies the task's hard time limit to the hooks and signal receivers that follow a run, so that a hanging hook blocks
- * neither its slot nor a shutdown. Counterpart: the timeout of billiard's pool, 5.6.3, which ends the
- * process that runs them.
+ * Applies a task's hard time limit to the hooks and signal handlers that run after the task, so that a hanging hook
+ * cannot block a slot or a shutdown. Counterpart: the timeout of billiard's pool, 5.6.3, which kills the process that
+ * runs them.
  *
- * Differs from Celery: their time starts anew, because the result is stored in between and Redis may be away.
+ * Differs from Celery: the timer restarts for the hooks, because the result is stored first, which can take long during
+ * a Redis outage.
  */
 import { TimeLimitExceeded } from '../../../errors.ts';
 import { describeError } from '../../../tasks/outcome/failure.ts';
@@ -16,7 +17,7 @@ import { timeLimitsOf } from './time-limits.ts';
 export class HookLimit {
   readonly #pool: Pool;
   readonly #clock: Clock;
-  /** Requests with a hook that has exceeded the limit. Their other hooks are skipped. */
+  /** Requests for which a hook has exceeded the time limit. Their remaining hooks are skipped. */
   readonly #overdue = new WeakSet<Request>();
 
   constructor(pool: Pool, clock: Clock) {
@@ -24,7 +25,7 @@ export class HookLimit {
     this.#clock = clock;
   }
 
-  /** See `finish` of the pool. */
+  /** Calls `Pool.finish` to run the task's hooks, and aborts them if they exceed the hard time limit. */
   finish(request: Request, ending: Ending): Promise<HookFailure | null> {
     if (this.#overdue.has(request)) return Promise.resolve(null);
     const ended = this.#pool.finish(request, ending);

@@ -1,77 +1,95 @@
 /**
- * Where task code runs. The worker reserves, accepts and settles; a pool only runs accepted requests and reports their
- * outcome. Counterpart: celery/concurrency/base.py BasePool, 5.6.3.
+ * The interface of the pools that execute task code. The worker receives, acknowledges and settles messages; a pool
+ * only runs accepted requests and returns their outcome. Counterpart: celery/concurrency/base.py BasePool, 5.6.3.
  *
- *   assign -> run -> Outcome -> finish ... -> release       in this order for each request; run is left out where the
- *                                                           request was refused after all
+ * The methods are called in this order for each request. `run` is skipped if the request is rejected after `assign`.
+ *
+ *   assign -> run -> Outcome -> finish ... -> release
  */
 import type { Ending, HookFailure } from '../../../tasks/hooks.ts';
 import type { Outcome } from '../../../tasks/outcome/outcome.ts';
 import type { Request } from '../../request/request.ts';
 
 export interface Pool {
-  /** The name that `-P` takes: `async`, `solo` ... */
+  /** The pool's name as accepted by the `-P` option, such as `async` or `solo`. */
   readonly name: string;
   /**
-   * The number of processes or threads that the pool is to have; of slots, where tasks share this process. `grow` and
-   * `shrink` change it.
+   * The target number of processes or threads. For pools that run tasks in the worker's own process, the number of
+   * slots. Changed by `grow` and `shrink`.
    */
   readonly size: number;
-  /** The number of tasks that it is to run at once. */
+  /** The target number of tasks that run at once. */
   readonly concurrency: number;
-  /** The number of tasks that can run now, running ones included: fewer while a lost process is being replaced. */
+  /**
+   * The number of slots that are usable right now, busy or free. Lower than `concurrency` while a dead process is being
+   * replaced.
+   */
   readonly capacity: number;
-  /** Each task has a process or thread to itself, so that one that dies tells which task killed it. */
+  /** True if each task runs alone in a process or thread, so that a crash can be attributed to that task. */
   readonly isolates: boolean;
-  /** @param changed - called when `concurrency` or `capacity` has changed. Rejects when no task could run. */
+  /**
+   * Starts the pool. Rejects if it is unable to run tasks. @param changed - called when `concurrency` or `capacity`
+   * changes.
+   */
   start(changed: () => void): Promise<void>;
-  /** Takes a slot for a request that is about to run. @returns the pid of the process it will run in. */
+  /** Reserves a slot for a request that is about to run. @returns the pid of the process that will run it. */
   assign(request: Request): number;
-  /** Settles when the next handler may begin without starving the event loop; undefined: at once. */
+  /**
+   * Returns a promise that resolves when the next handler may start without starving the event loop, or undefined if it
+   * may start now.
+   */
   turn?(): Promise<unknown> | undefined;
-  /** Runs an accepted request to its end. Never rejects, whatever the task does. */
+  /** Runs an accepted request and returns its outcome. Never rejects, even if the task throws or crashes. */
   run(request: Request): Promise<Outcome>;
   /**
-   * Calls the hooks and signals that follow a run, once its outcome is stored; only where there are some. Never
-   * rejects: a hook that throws is reported.
+   * Runs the task's post-run hooks and signals after its outcome has been stored. Called only if the task has any.
+   * Never rejects: an error from a hook is returned as a HookFailure.
    */
   finish(request: Request, ending: Ending): Promise<HookFailure | null>;
-  /** The request is settled: the pool forgets it. Idempotent. */
+  /** Releases the pool's resources for a request that has been settled. Idempotent. */
   release(request: Request): void;
-  /** Asks a running request to end by aborting its signal with `reason`. False: it does not run here. */
+  /**
+   * Asks a running task to stop by aborting its AbortSignal with `reason`. Returns false if the task is not running in
+   * this pool.
+   */
   abort(request: Request, reason: Error): boolean;
   /**
-   * Ends a running request whatever it does: its process gets the signal, and its outcome is `revoked`, terminated.
-   * False: it runs in the worker's own process, so it can only be told by its signal. Celery: terminate_job.
+   * Forcibly stops a running task by sending `signal` to its process. Its outcome becomes `revoked` with the reason
+   * `terminated`. Returns false if the task runs in the worker's own process, where only its AbortSignal can stop it.
+   * Counterpart: Celery's terminate_job.
    */
   terminate(request: Request, signal: NodeJS.Signals): boolean;
   /**
-   * Sets new time limits for a running request, in seconds from its start; null: none. A limit that has passed applies
-   * at once.
+   * Sets new time limits for a running request, in seconds from its start (null for no limit). A limit that has already
+   * elapsed triggers immediately.
    */
   setTimeLimits(request: Request, limits: TimeLimits): void;
-  /** @returns the number of slots (processes, threads) that the pool is to have then. */
+  /** Adds `n` processes, threads or slots. @returns the new target size. */
   grow(n: number): number;
-  /** Running tasks finish. @returns as grow. @throws RangeError when none would be left. */
+  /**
+   * Removes `n` processes, threads or slots, letting running tasks finish. @returns the new target size. @throws
+   * RangeError if none would be left.
+   */
   shrink(n: number): number;
   /**
-   * Replaces all processes or threads, each once its task has ended, so that no task is lost. The new ones load the
-   * user's modules anew. Settles when they are ready. @throws IllegalStateError where tasks run in this process.
+   * Replaces all processes or threads with new ones that reload the user's modules. Each old one finishes its tasks
+   * first, so no task is lost. Resolves when the new ones are ready. @throws IllegalStateError if this pool runs tasks
+   * in the worker's own process.
    */
   restart(): Promise<void>;
-  /** The pool's part of `inspect stats`, under Celery's names. */
+  /** Returns the pool's part of the `inspect stats` reply, with Celery's field names. */
   info(): PoolInfo;
-  /** Ends the processes and threads, with what still runs in them. Idempotent. */
+  /** Stops all processes and threads, killing any tasks that are still running in them. Idempotent. */
   stop(): Promise<void>;
 }
 
-/** Seconds; null: none. */
+/** A task's time limits in seconds. Null means no limit. */
 export interface TimeLimits {
   readonly hard: number | null;
   readonly soft: number | null;
 }
 
-/** JSON data. */
+/** Pool statistics for `inspect stats`. Must be JSON-serializable. */
 export type PoolInfo = Readonly<Record<string, unknown>> & {
   readonly implementation: string;
   readonly 'max-concurrency': number;

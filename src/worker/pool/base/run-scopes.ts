@@ -1,15 +1,15 @@
 /**
- * Keeps the async contexts of runs apart. A context that task code enters with `AsyncLocalStorage.enterWith`, as libraries
- * for tracing and logging do, lasts for the rest of the chain of callbacks, which would include the next task. So
- * each run has a scope of its own, which begins as the context in which the pool was started.
+ * Gives each task run its own async context, derived from the context in which the pool was started. Tracing and
+ * logging libraries call `AsyncLocalStorage.enterWith`, whose value persists for the rest of the callback chain.
+ * Without a separate context, that value would leak into the next task.
  */
 import { AsyncResource } from 'node:async_hooks';
 
 export class RunScopes {
-  /** No task code runs in it, so it stays as it is. */
+  /** The base context for all runs. Task code never runs in it directly, so it is never modified. */
   readonly #start = new AsyncResource('CeleriacPool');
 
-  /** The scope of one run. It costs a tenth of a microsecond. */
+  /** Creates the async context for one run. This takes about 0.1 microseconds. */
   open(): AsyncResource {
     return this.#start.runInAsyncScope(newScope);
   }

@@ -1,6 +1,6 @@
 /**
- * What a worker gives the tasks that run in its own process: its app, its backend, its logger. Counterpart: what
- * celery/app/task.py Task reaches through `self.app` and `self.backend`, 5.6.3.
+ * Builds the runtime for tasks that run in the worker's own process: access to the app, the result backend and the
+ * logger. Counterpart: what Task in celery/app/task.py accesses through `self.app` and `self.backend`, 5.6.3.
  */
 import type { Backend } from '../../../backend/backend.ts';
 import { taskCanvas } from '../../../canvas/running-task.ts';
@@ -17,7 +17,7 @@ import { textOrNull } from '../../../util/values/text-or-null.ts';
 
 export interface RuntimePorts {
   readonly app: Celeriac;
-  /** @throws IllegalStateError before the worker was started. */
+  /** Returns the result backend. @throws IllegalStateError if the worker has not been started. */
   readonly backend: () => Backend;
   readonly events: () => EventDispatcher;
 }
@@ -41,7 +41,8 @@ export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRunti
       try {
         await backend().store({ ...record, extended: extendedBy(request) });
       } catch (error) {
-        // The handler may have put something into its arguments that is no data.
+        // The handler may have added a non-serializable value to its arguments. In that case, store the state without
+        // the extended fields.
         if (!(error instanceof EncodeError)) throw error;
         await backend().store(record);
       }
@@ -50,7 +51,8 @@ export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRunti
     jobKeys: jobKeys(app.config),
     assertStorable: (request, value) => assertStorable(app, request, value),
     sendEvent: async (type, fields) => {
-      // Fields that are not data are the task's error, not just a line in the log.
+      // Serialize the fields now, so that a non-serializable value throws in the task instead of only being logged
+      // later.
       dumps(fields);
       events().sendCustom(type, fields);
       await Promise.resolve();
@@ -58,7 +60,7 @@ export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRunti
   };
 }
 
-/** What `result_extended` adds. */
+/** Returns the extra result fields that are stored if `result_extended` is enabled. */
 function extendedBy(request: TaskRequest): ExtendedMeta {
   return {
     name: request.task,

@@ -1,7 +1,7 @@
 /**
- * Ends a running task by force. Its signal is aborted at once, so that a handler that listens can tidy up. After a
- * grace time its process is killed where it has one, and its slot is free in any case. Counterpart: Request.terminate,
- * celery/worker/request.py, 5.6.3, which kills at once.
+ * Terminates a running task. The task's AbortSignal is aborted first, so that the handler can clean up. After a grace
+ * period, the task's child process or thread is killed if it has one, and its slot is released in any case.
+ * Counterpart: Request.terminate, celery/worker/request.py, 5.6.3, which kills immediately.
  */
 import { constants } from 'node:os';
 import { TaskRevokedError } from '../../../errors.ts';
@@ -14,11 +14,11 @@ import type { Request } from '../../request/request.ts';
 export interface TerminatorOptions {
   readonly pool: Pool;
   readonly clock: Clock;
-  /** Setting `celeriac_terminate_grace`. */
+  /** How long a task may take to stop by itself, from the `celeriac_terminate_grace` setting. */
   readonly graceSeconds: number;
   readonly logger: Logger;
   readonly isRunning: (request: Request) => boolean;
-  /** Settles a run that still goes on, and frees its slot. */
+  /** Settles a task whose handler cannot be killed and is still running, and releases its slot. */
   readonly giveUp: (request: Request, outcome: Outcome) => void;
 }
 
@@ -29,10 +29,13 @@ export class Terminator {
     this.#options = options;
   }
 
-  /** Ignores a waiting request: that one is revoked, and is dropped when it gets a slot. */
+  /**
+   * Terminates a running task. A request that has not started is left alone: it is already revoked, and is dropped when
+   * it gets a slot.
+   */
   terminate(request: Request, signum: number): void {
     const { pool, clock, graceSeconds, isRunning } = this.#options;
-    // The first signal counts, but SIGKILL does not wait.
+    // Only the first signal starts the grace period. SIGKILL always kills immediately.
     const isNew = request.signum === null;
     request.signum = signum;
     if (!isRunning(request)) return;

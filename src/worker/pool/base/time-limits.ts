@@ -1,12 +1,15 @@
 /**
- * The two time limits of a run, as timers that can be changed while it runs. Counterpart: the timeouts of
+ * Timers for a task's soft and hard time limits, which can be changed while the task runs. Counterpart: the timeouts of
  * celery/worker/request.py and of billiard's TimeoutHandler, 5.6.3.
  */
 import type { Clock } from '../../../util/async/clock.ts';
 import type { Request } from '../../request/request.ts';
 import type { TimeLimits } from './pool.ts';
 
-/** The message's limits win; the task type's apply where it has none or 0. Celery: Request.execute_using_pool. */
+/**
+ * Returns a request's time limits. Limits in the message take precedence; if they are missing or 0, the task's own
+ * apply. Counterpart: Celery's Request.execute_using_pool.
+ */
 export function timeLimitsOf({ type, headers }: Request): TimeLimits {
   return {
     hard: headers.timelimit.hard || type.timeLimit || null,
@@ -14,7 +17,7 @@ export function timeLimitsOf({ type, headers }: Request): TimeLimits {
   };
 }
 
-/** How long a request has run. */
+/** Returns how long the request has been running in milliseconds, or 0 if it has not started. */
 export function elapsedMsOf({ startedAt }: Request): number {
   return startedAt === null ? 0 : Math.max(0, Date.now() - startedAt * 1000);
 }
@@ -31,14 +34,17 @@ export class LimitTimers {
   #soft: { readonly seconds: number; readonly dueAt: number; readonly cancel: () => void } | undefined;
   #noHard: (() => void) | undefined;
 
-  /** @param elapsedMs - how long the run has lasted, where it began without limits. */
+  /** @param elapsedMs - how long the task has already been running, if limits are added after its start. */
   constructor(clock: Clock, handlers: LimitHandlers, elapsedMs = 0) {
     this.#clock = clock;
     this.#handlers = handlers;
     this.#startedAt = clock.now() - elapsedMs;
   }
 
-  /** Limits count from the start of the run, so one that has passed applies at once. */
+  /**
+   * Sets or replaces the limits. They count from the start of the run, so a limit that has already elapsed triggers
+   * immediately.
+   */
   set({ soft, hard }: TimeLimits): void {
     this.clear();
     if (soft !== null) {
@@ -57,7 +63,9 @@ export class LimitTimers {
     }
   }
 
-  /** Applies the soft limit if its timer is overdue: a run that computes keeps the timer from firing. */
+  /**
+   * Triggers the soft limit if it is overdue. This is needed because a CPU-bound task prevents the timer from firing.
+   */
   look(): void {
     const soft = this.#soft;
     if (soft === undefined || this.#clock.now() < soft.dueAt) return;

@@ -1,4 +1,7 @@
-/** The logger of a child: its lines are written by the worker, in one file and in order. */
+/**
+ * The logger used in a pool's child process or thread. It forwards each line to the worker, which writes all lines to
+ * one log in order.
+ */
 import { errorHead, errorText, fieldsToJson, readFields, readMessage } from '../../../log/normalize-args.ts';
 import { SEVERITY, type LogMethod } from '../../../log/levels.ts';
 import type { LogFields, Logger } from '../../../log.ts';
@@ -60,10 +63,13 @@ export class ChildLogger implements Logger {
   }
 }
 
-/** The last item is true for a log line of a task, which is printed with the task's name and id. */
+/**
+ * A log line sent from a child to the worker. `isTask` is true if a task logged it, in which case it is printed with
+ * the task's name and id.
+ */
 export type ChildLine = readonly [level: LogMethod, message: string, isTask: boolean];
 
-/** The levels that a logger writes. */
+/** Returns the log levels that are enabled for a logger. */
 export function enabledLevels(logger: Logger): LogMethod[] {
   return (Object.keys(SEVERITY) as LogMethod[]).filter((level) => logger.isEnabled(level));
 }

@@ -1,11 +1,11 @@
 /**
- * Entry of a child, a process of pool prefork or a thread of pool threads: loads the user's modules, then runs what it
- * is sent. It connects only to its worker, unless tasks open connections. Counterpart: process_initializer of
- * celery/concurrency/prefork.py, 5.6.3.
+ * Entry point of a pool child: a process of the prefork pool or a thread of the threads pool. It loads the user's
+ * modules and then runs the tasks that the worker sends. It connects only to the worker, unless tasks open their own
+ * connections. Counterpart: process_initializer of celery/concurrency/prefork.py, 5.6.3.
  *
- * An error that nobody catches ends a child that runs one task at a time, and the task counts as lost: nobody knows the
- * state of the process. While another task runs in the child, an error that an earlier one left behind is logged, and
- * the other goes on; a child of one slot is replaced after it.
+ * If the child runs one task at a time, an uncaught error from that task makes it exit, because the state of the
+ * process is unknown. The task then counts as lost. An uncaught error from an earlier task is only logged, and the
+ * current task continues. A child with a single slot is replaced afterwards.
  */
 import { deserialize } from 'node:v8';
 import { configureFrom, loadTaskModules, openApp } from '../../../client/app-source.ts';
@@ -28,11 +28,11 @@ import type { ChildInit } from '../wire/messages.ts';
 import { collectWhenIdle } from '../../../util/system/idle-memory.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 
-/** How long the last frames may take to leave. */
+/** Maximum time to wait for outgoing frames to be flushed before the child exits. */
 const LAST_FRAMES_MS = 1000;
 
 const port = openChildPort(ANSWERS_FD, ORDERS_FD, () => process.exit(1));
-/** While an ending child flushes, it starts no run and reports no outcome. */
+/** True while the child is flushing its output before exiting. It then starts no tasks and reports no outcomes. */
 let isEnding = false;
 const send = (frame: Frame): void => {
   if (!isEnding || frame.kind === FRAME.log) port.send(frame);
@@ -65,9 +65,9 @@ port.listen((frame) => {
 });
 process.on('unhandledRejection', (reason) => stray('Unhandled rejection', reason));
 process.on('uncaughtException', (error) => stray('Uncaught exception', error));
-// A SIGINT that reaches all processes is for the worker, which decides what becomes of its children.
+// Ignore SIGINT. If it is sent to all processes, the worker handles it and decides when its children stop.
 if (!port.isThread) process.on('SIGINT', () => undefined);
-// A closed pipe or a full disk behind stdout must not end the child.
+// Ignore write errors on stdout and stderr, so that a closed pipe or a full disk does not crash the child.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 
 async function start(given: ChildInit): Promise<void> {
@@ -87,7 +87,7 @@ async function start(given: ChildInit): Promise<void> {
     if (!port.isThread && app.config.celeriacCollectWhenIdle) collectWhenIdle();
     await signals.workerProcessInit.send({ sender: null }, logger);
     const memory = maxMemoryKibibytes === null ? null : memoryCheck(maxMemoryKibibytes, takenMemory());
-    // Said once, by the first of them.
+    // Only the pool's first child logs this warning, to avoid duplicates.
     if (typeof memory?.note === 'string' && name.endsWith('-1')) logger.warn(memory.note);
     const parts = { app, logger, calls };
     runner = new ChildRunner({
@@ -107,7 +107,10 @@ async function start(given: ChildInit): Promise<void> {
   }
 }
 
-/** celeriac's own log lines go to the worker. But tasks may also write to the user's logger directly, so it needs a flush. */
+/**
+ * Returns the custom logger from the user's `setupLogging` handler, if any. celeriac's own log lines go to the worker,
+ * but tasks may write to this logger directly, so the child must flush it before exiting.
+ */
 async function findUsersLogger(
   { config }: Celeriac,
   levels: ChildInit['levels'],
@@ -119,12 +122,12 @@ async function findUsersLogger(
   return (await signals.setupLogging.send(payload, log)).find(isUsersLogger);
 }
 
-/** Asks to be replaced once nothing runs here. */
+/** Asks the pool to replace this child once its running tasks have finished. */
 function retire(why: string): void {
   send({ kind: FRAME.retire, seq: 0, head: '', body: why });
 }
 
-/** Reports the reason to the worker's log. */
+/** Sends a startup error to the worker, which logs it, and exits. */
 function fail(error: unknown): void {
   const why = error instanceof Error ? (error.stack ?? error.message) : String(error);
   send({ kind: FRAME.failed, seq: 0, head: '', body: why });
@@ -149,7 +152,7 @@ function stray(what: string, error: unknown): void {
   void end(1);
 }
 
-/** Ends the child at the worker's request. No task is running by then. */
+/** Shuts the child down at the worker's request. No task is running at this point. */
 async function leave(): Promise<void> {
   if (logger !== undefined)
     await signals.workerProcessShutdown.send({ sender: null, pid: process.pid, exitcode: 0 }, logger);
@@ -166,7 +169,10 @@ async function end(code: number): Promise<void> {
   process.exit(code);
 }
 
-/** For a thread, only the size of its heap is known. */
+/**
+ * Returns a function that measures this child's memory usage in bytes: the RSS of a process, or the used heap of a
+ * thread, which has no RSS of its own.
+ */
 function takenMemory(): () => number {
   return port.isThread ? () => process.memoryUsage().heapUsed : () => process.memoryUsage.rss();
 }

@@ -1,10 +1,15 @@
-/** The child's end of the link: frames to and from the pool, over a socket or a thread's port. */
+/**
+ * The child's side of its connection to the pool. Frames are exchanged over sockets (in a process) or a MessagePort (in
+ * a thread).
+ */
 import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { isMainThread, parentPort } from 'node:worker_threads';
 import { encodeFrame, FrameReader, type Frame } from '../wire/frames.ts';
 
-/** If the worker reads nothing for this long, the child stops waiting and buffers its frames. */
+/**
+ * Maximum time that a write blocks while the worker is not reading. After that, the child buffers its frames in memory.
+ */
 const PATIENCE_MS = 1000;
 const SLEEP = new Int32Array(new SharedArrayBuffer(4));
 
@@ -12,11 +17,11 @@ export interface ChildPort {
   readonly isThread: boolean;
   send(frame: Frame): void;
   listen(take: (frame: Frame) => void): void;
-  /** Settles when everything sent has left the process. */
+  /** Resolves when all sent frames have been flushed to the worker. */
   flushed(): Promise<void>;
 }
 
-/** @param gone - ends this process; called when the worker has died. */
+/** Opens the connection to the worker. @param gone - called if the worker has died; must exit this process. */
 export function openChildPort(answers: number, orders: number, gone: () => never): ChildPort {
   return isMainThread ? new SocketPort(answers, orders, gone) : new ThreadPort();
 }
@@ -37,8 +42,8 @@ class SocketPort implements ChildPort {
   }
 
   /**
-   * Writes at once, so that the last frame arrives even if the process then dies or computes for minutes. If the socket is
-   * full, it waits as long as the worker reads.
+   * Writes a frame synchronously, so that it arrives even if the process then crashes or blocks for minutes. If the
+   * socket buffer is full, this blocks for as long as the worker keeps reading.
    */
   send(frame: Frame): void {
     const bytes = encodeFrame(frame);
@@ -46,7 +51,7 @@ class SocketPort implements ChildPort {
     if (rest.length > 0) this.#socket.write(rest);
   }
 
-  /** @returns the bytes that could not be written. */
+  /** Writes synchronously until done or timed out. @returns the bytes that could not be written. */
   #writeNow(bytes: Buffer): Buffer {
     let rest = bytes;
     let waitedMs = 0;
@@ -86,6 +91,6 @@ class ThreadPort implements ChildPort {
   }
 
   async flushed(): Promise<void> {
-    // A message posted to the worker is delivered unless the process dies.
+    // Nothing to flush: a message posted to the parent thread is always delivered unless the process dies.
   }
 }

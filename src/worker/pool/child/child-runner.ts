@@ -1,8 +1,8 @@
 /**
- * Runs the tasks that the pool sends to this child, and reports their outcomes. Counterpart: the loop of billiard's Worker with
- * celery/app/trace.py fast_trace_task, 5.6.3.
+ * Runs the tasks that the pool sends to this child, and reports their outcomes. Counterpart: the loop of billiard's
+ * Worker with celery/app/trace.py fast_trace_task, 5.6.3.
  *
- *   run -> bound, running -> outcome sent -> forgotten, or kept for its hooks until it is released
+ *   run frame -> running -> outcome sent -> removed, or kept for its hooks until the pool releases it
  */
 import type { AsyncResource } from 'node:async_hooks';
 import type { Celeriac } from '../../../client/app.ts';
@@ -46,11 +46,11 @@ interface ChildRun {
   readonly definition: TaskDefinition;
   readonly context: TaskContext;
   readonly controller: AbortController;
-  /** The async context of the run and its hooks. */
+  /** The async context in which the task and its hooks run. */
   readonly scope: AsyncResource;
   readonly hasHooks: boolean;
   readonly startedAt: number;
-  /** The handler's result, kept for the hooks. */
+  /** The handler's return value, saved for the hooks that run afterwards. */
   value: unknown;
 }
 
@@ -65,9 +65,9 @@ export interface ChildRunnerOptions {
   readonly nodename: string;
   readonly send: (frame: Frame) => void;
   readonly runtime: (runOf: (request: TaskRequest) => number) => TaskRuntime;
-  /** Settles when all frames that were sent have left the child. */
+  /** Resolves when all sent frames have been flushed to the worker. */
   readonly flushed: () => Promise<void>;
-  /** Called before the outcome of each run is sent. */
+  /** Called after each task finishes, before its outcome is sent. */
   readonly ended: () => void;
 }
 
@@ -113,18 +113,19 @@ export class ChildRunner {
     }
   }
 
-  /** False once the run's outcome was sent and no hook can follow. */
+  /** Returns true until the task's outcome has been sent and no more hooks can run for it. */
   isRunning(request: TaskRequest): boolean {
     return this.#runOf(request) !== 0;
   }
 
-  /** Never rejects. */
+  /** Runs the task in a `run` frame and sends its outcome. Never rejects. */
   async #run({ seq, head, body: raw }: Frame): Promise<void> {
     const scope = this.#scopes.open();
     const { queue, soft, hooks, adopted } = loads(head) as RunHead;
     let outcome: RunOutcome;
     let run: ChildRun | undefined;
-    // If this child dies before the frame has left, the pool gives the run to another child.
+    // Report that the task is starting. If this child dies before this frame is flushed, the pool reassigns the task to
+    // another child.
     this.#options.send({ kind: FRAME.begun, seq, head: '', body: '' });
     try {
       const read = this.#read(raw);
@@ -137,7 +138,7 @@ export class ChildRunner {
       outcome = await scope.runInAsyncScope(runTask, null, run.definition, run.context, args, kwargs);
       outcome = withArguments(outcome, run.context.request, run.definition);
     } catch (error) {
-      // The handler did not run: the message cannot be read, or its task is not registered in this child.
+      // The handler never ran: the message could not be decoded, or its task is not registered in this child.
       outcome = {
         kind: 'failure',
         exception: describeError(error),
@@ -176,7 +177,7 @@ export class ChildRunner {
     this.#options.send(frame);
   }
 
-  /** Whether the result is neither stored nor passed to another task. */
+  /** Returns true if the task's result is neither stored nor passed to another task. */
   #isResultUnused({ context: { request }, definition }: ChildRun): boolean {
     const { ignoreResult, chain, chord, callbacks } = request;
     if (chord !== null || (chain?.length ?? 0) + (callbacks?.length ?? 0) > 0) return false;
@@ -207,20 +208,23 @@ export class ChildRunner {
       : messageOf(envelope, decoded);
   }
 
-  /** The number of the request's run; 0 if the run is over. */
+  /** Returns the sequence number of the request's run, or 0 if the run has finished. */
   #runOf(request: TaskRequest): number {
     for (const [seq, { context }] of this.#runs) if (context.request === request) return seq;
     return 0;
   }
 }
 
-/** The next attempt gets the arguments as the handler left them; the worker has them as they came. */
+/**
+ * Adds the current arguments to a retry outcome. The next attempt must see any changes that the handler made to them,
+ * and the worker only has the originals.
+ */
 function withArguments(outcome: RunOutcome, request: TaskRequest, { parameters }: TaskDefinition): RunOutcome {
   if (outcome.kind !== 'retry') return outcome;
   return { ...outcome, plan: { ...outcome.plan, ...nextArguments(outcome.plan, request, parameters) } };
 }
 
-/** Reads a message as the worker's receiver does, which has already validated it. */
+/** Parses a task message in the same way as the worker's receiver, which has already validated it. */
 function messageOf(envelope: Envelope, decoded: unknown): Message {
   if (!isTaskMessage(envelope)) return { envelope, ...liftProtocol1(envelope, decoded) };
   const headers = readHeaders(envelope);
@@ -261,7 +265,7 @@ function errorOf(reason: AbortReason): Error {
   }
 }
 
-/** The form in which the error that ends a run is sent to the child. */
+/** Converts an abort error to the serializable form that is sent to the child. */
 export function abortReasonOf(error: Error): AbortReason {
   if (error instanceof SoftTimeLimitExceeded) return { why: 'soft' };
   if (error instanceof TimeLimitExceeded) return { why: 'hard', seconds: Number(error.excArgs[0]) };
@@ -269,7 +273,10 @@ export function abortReasonOf(error: Error): AbortReason {
   return error instanceof WorkerShutdownError ? { why: 'shutdown' } : { why: 'other', message: error.message };
 }
 
-/** A handler that computes cannot receive the pool's abort frame, so `throwIfAborted` checks the clock. */
+/**
+ * Makes `throwIfAborted` check the soft time limit against the clock, because a CPU-bound handler blocks the child from
+ * receiving the pool's abort frame.
+ */
 function watchSoftLimit({ context, controller, startedAt }: ChildRun, seconds: number | null): void {
   const dueAt = seconds === null ? Infinity : startedAt + seconds * 1000;
   context.watchSoftLimit(() => {

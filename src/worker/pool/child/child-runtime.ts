@@ -1,6 +1,7 @@
 /**
- * What tasks in a child can use. Calls that concern the worker go to the worker, so that one process writes results, in
- * order. What a task sends or reads itself uses the app's own connections, opened at first use.
+ * The runtime for tasks that run in a pool child. State updates, events and key-value operations are forwarded to the
+ * worker, so that a single process writes results in order. Tasks that send other tasks or read results use the app's
+ * own connections, which are opened on first use.
  */
 import type { KeyValue } from '../../../backend/key-value.ts';
 import { taskCanvas } from '../../../canvas/running-task.ts';
@@ -16,7 +17,7 @@ import { deferred, type Deferred } from '../../../util/async/deferred.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
 import type { Call, CallError, CallReply } from '../wire/messages.ts';
 
-/** Calls that wait for the worker's answer. */
+/** Sends RPC calls from the child to the worker and matches the replies to them. */
 export class Calls {
   readonly #send: (frame: Frame) => void;
   readonly #waiting = new Map<number, Deferred<unknown>>();
@@ -47,7 +48,7 @@ export interface ChildRuntimePorts {
   readonly app: Celeriac;
   readonly logger: Logger;
   readonly calls: Calls;
-  /** The number of the run that belongs to a request. */
+  /** Returns the sequence number of the request's run. */
   readonly runOf: (request: TaskRequest) => number;
 }
 
@@ -89,7 +90,7 @@ export function childRuntime({ app, logger, calls, runOf }: ChildRuntimePorts): 
   };
 }
 
-/** An error as it is sent to the child. */
+/** Converts an error to the serializable form that is sent to the child. */
 export function callErrorOf(error: unknown): CallError {
   const { name, message } = error instanceof Error ? error : new Error(String(error));
   return { code: error instanceof CeleriacError ? error.code : null, name, message };

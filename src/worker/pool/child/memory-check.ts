@@ -1,15 +1,16 @@
 /**
- * `worker_max_memory_per_child` in a process or thread of the pool. Limits that were set for Python's processes can be below
- * the size of an idle Node.js process. Applied literally, such a limit would replace each process after one task.
+ * Enforces `worker_max_memory_per_child` in a pool process or thread. A limit chosen for Python can be lower than the
+ * size of an idle Node.js process, which would replace the child after every task. Such a limit is therefore applied to
+ * the growth above the idle size.
  */
 export interface MemoryCheck {
-  /** A warning for the log if the limit is applied as growth; null if it is applied as given. */
+  /** A warning to log if the limit is below the idle size and is applied to growth instead. Null otherwise. */
   readonly note: string | null;
-  /** Why the child must be replaced; null if it is within the limit. */
+  /** Returns the reason to replace the child, or null if it is within the limit. */
   readonly exceeded: () => string | null;
 }
 
-/** @param read - bytes taken now; called at once too, before any task has run. */
+/** @param read - returns the current memory usage in bytes. It is called once immediately to measure the idle size. */
 export function memoryCheck(maxKibibytes: number, read: () => number): MemoryCheck {
   const kibibytes = (): number => Math.ceil(read() / 1024);
   const idle = kibibytes();

@@ -1,10 +1,11 @@
 /**
- * Runs tasks as promises in the worker's own event loop: cheap, and made for tasks that wait. A task that computes
- * holds up its neighbours; the lease is renewed meanwhile by a thread of its own. With a concurrency of 1 this is
- * Celery's `solo`.
+ * Runs tasks as promises on the worker's own event loop. This is cheap and suits I/O-bound tasks. A CPU-bound task
+ * blocks the other tasks, but a separate thread keeps renewing the worker's lease. With a concurrency of 1, this is
+ * Celery's `solo` pool.
  *
- * An event loop cannot end a promise. At its hard time limit a task has failed and its slot is free. If its handler
- * goes on, it is a runaway: its signal tells it to stop, it may store nothing any more, and the log says when it ends.
+ * A promise cannot be killed. When a task reaches its hard time limit, it is marked as failed and its slot is released.
+ * If the handler keeps running, its AbortSignal is aborted, it can no longer store any state, and a warning is logged
+ * when it finally returns.
  */
 import type { AsyncResource } from 'node:async_hooks';
 import { IllegalStateError, SoftTimeLimitExceeded, TaskRevokedError, TimeLimitExceeded } from '../../../errors.ts';
@@ -29,9 +30,9 @@ export interface AsyncPoolOptions {
   readonly concurrency: number;
   readonly runtime: TaskRuntime;
   readonly logger: Logger;
-  /** The clock of time limits. @defaultValue the system's */
+  /** The clock used for time limits. @defaultValue the system clock */
   readonly clock?: Clock;
-  /** The running requests, named in the log when the event loop was blocked. @defaultValue none */
+  /** Returns the running requests, so that the warning about a blocked event loop can name them. @defaultValue none */
   readonly running?: () => Iterable<Request>;
 }
 
@@ -42,13 +43,13 @@ export class AsyncPool implements Pool {
   readonly #runtime: TaskRuntime;
   readonly #logger: Logger;
   readonly #clock: Clock;
-  /** The timers of runs that have limits. */
+  /** The time limit timers of each request that has limits. */
   readonly #timers = new WeakMap<Request, LimitTimers>();
 
   readonly #watch: LoopWatch;
   readonly #share: LoopShare;
 
-  /** Runs that hooks follow. */
+  /** The context of each run whose task has post-run hooks, kept until `finish` calls them. */
   readonly #hooked = new WeakMap<Request, { readonly context: TaskContext; readonly scope: AsyncResource }>();
 
   #scopes = new RunScopes();
@@ -85,7 +86,7 @@ export class AsyncPool implements Pool {
     requireDescriptors(this.name, 0);
     this.#scopes = new RunScopes();
     this.#watch.start();
-    // The loop is there already; it is the one process that runs tasks.
+    // This pool starts no children, so emit the process init signal for the worker's own process.
     await signals.workerProcessInit.send({ sender: null }, this.#logger);
   }
 
@@ -105,7 +106,7 @@ export class AsyncPool implements Pool {
     if (hasEnd(definition)) this.#hooked.set(request, { context, scope });
     const limits = timeLimitsOf(request);
     const since = this.#clock.now();
-    // The handler has the event loop to itself until its first await.
+    // The handler runs synchronously until its first await. That time is measured below to detect a blocked event loop.
     const ended =
       limits.hard === null && limits.soft === null
         ? scope.runInAsyncScope(runTask, null, definition, context, args, kwargs)
@@ -133,7 +134,10 @@ export class AsyncPool implements Pool {
     return false;
   }
 
-  /** A run that began without limits can only be asked to end: nobody waits for it with a timer. */
+  /**
+   * If the task started without time limits, a new limit only aborts its AbortSignal. It cannot fail the task, because
+   * `run` did not race the handler against a timer.
+   */
   setTimeLimits(request: Request, limits: TimeLimits): void {
     const timers =
       this.#timers.get(request) ?? new LimitTimers(this.#clock, this.#askToEnd(request), elapsedMsOf(request));
@@ -172,7 +176,7 @@ export class AsyncPool implements Pool {
 
   async stop(): Promise<void> {
     this.#watch.stop();
-    // The worker waits for running tasks; an event loop cannot end a promise.
+    // There is nothing to kill here: promises cannot be canceled, so the worker itself waits for running tasks.
     await signals.workerProcessShutdown.send({ sender: null, pid: process.pid, exitcode: 0 }, this.#logger);
   }
 

@@ -1,6 +1,7 @@
 /**
- * Says which task blocked the event loop that it shares with others, and where such tasks belong. The first step of a
- * handler is timed; a block after its first await can only be guessed from what was running.
+ * Logs a warning that names the task that blocked the shared event loop, and recommends another pool. The synchronous
+ * start of each handler is timed exactly. For a block after a handler's first await, the warning can only list the
+ * tasks that were running.
  */
 import type { Logger } from '../../../log.ts';
 import type { Clock } from '../../../util/async/clock.ts';
@@ -9,14 +10,14 @@ import { sharedInterval } from '../../../util/async/shared-interval.ts';
 
 const BLOCKED_MS = 1000;
 const BEAT_MS = 500;
-/** The same task is not named again within this time. */
+/** Minimum time between two warnings about the same task name. */
 const QUIET_MS = 60_000;
 const MOST_NAMES = 5;
 
 export interface LoopWatchOptions {
   readonly logger: Logger;
   readonly clock: Clock;
-  /** The running requests. */
+  /** Returns the requests that are currently running. */
   readonly running: () => Iterable<Request>;
 }
 
@@ -24,9 +25,9 @@ export class LoopWatch {
   readonly #options: LoopWatchOptions;
   readonly #toldAt = new Map<string, number>();
   #beatAt = 0;
-  /** For how long the loop had waited for something to do by the last beat. */
+  /** The event loop's cumulative idle time at the previous tick. */
   #idleMs = 0;
-  /** Late beats up to this time have been reported. */
+  /** Late ticks before this time are not reported, because the block that delayed them has already been logged. */
   #explainedUntil = -Infinity;
   #endBeats: (() => void) | undefined;
 
@@ -44,7 +45,10 @@ export class LoopWatch {
     this.#endBeats?.();
   }
 
-  /** The first step of a handler took from `since` until now. */
+  /**
+   * Called when a handler reaches its first await or returns. Logs a warning if it blocked the event loop for too long
+   * after `since`.
+   */
   stepped(request: Request, since: number): void {
     const now = this.#options.clock.now();
     if (now - since < BLOCKED_MS) return;
@@ -60,7 +64,8 @@ export class LoopWatch {
     const idleMs = idle - this.#idleMs;
     this.#idleMs = idle;
     if (late < BLOCKED_MS || now < this.#explainedUntil) return;
-    // A loop that had nothing to do would have been in time.
+    // If the loop was mostly idle and the timer was still late, the whole process was paused rather than blocked by a
+    // task.
     if (idleMs > late / 2) {
       this.#options.logger.warn(
         `This process stood still for ${(late / 1000).toFixed(1)}s: its container or machine was paused, or had no CPU for it`,

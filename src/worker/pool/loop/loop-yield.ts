@@ -1,10 +1,11 @@
 /**
- * Lets the event loop turn between handlers that compute. A free slot is filled in the same turn, so a hundred short handlers
- * would run as one block: no result could be written meanwhile, and all results would stay in memory.
+ * Yields to the event loop between CPU-bound handlers. A free slot is refilled in the same loop iteration, so a hundred
+ * short handlers would otherwise run back to back. No results could be written during that time, and they would pile up
+ * in memory.
  */
 import type { Clock } from '../../../util/async/clock.ts';
 
-/** Handlers that follow each other so closely are one block. */
+/** Handlers separated by no more than this gap count as one continuous block of the event loop. */
 const GAP_MS = 1;
 const LONGEST_BLOCK_MS = 10;
 
@@ -18,7 +19,9 @@ export class LoopShare {
     this.#clock = clock;
   }
 
-  /** Undefined: the next handler may begin now. Otherwise settles when the handler may begin. */
+  /**
+   * Returns undefined if the next handler may start now. Otherwise returns a promise that resolves when it may start.
+   */
   wait(): Promise<true> | undefined {
     if (this.#waiting.length === 0 && !this.#isBlockLong()) return undefined;
     return new Promise((resolve) => {
@@ -26,7 +29,7 @@ export class LoopShare {
     });
   }
 
-  /** The first step of a handler has ended. */
+  /** Called when a handler reaches its first await or returns. */
   stepped(): void {
     this.#endedAt = this.#clock.now();
   }
@@ -45,7 +48,7 @@ export class LoopShare {
   #next(): void {
     this.#waiting.shift()?.();
     if (this.#waiting.length === 0) return;
-    // This microtask runs after the first step of the handler that was just released.
+    // This microtask runs after the handler that was just resumed has reached its first await.
     queueMicrotask(() => {
       if (this.#isBlockLong()) setImmediate(() => this.#turn());
       else this.#next();

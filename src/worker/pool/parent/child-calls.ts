@@ -1,4 +1,7 @@
-/** Answers the calls of tasks in children, and writes their log lines. Never throws: a child may send anything. */
+/**
+ * Handles RPC calls from tasks in pool children, and writes the children's log lines. A child may send malformed data,
+ * which must not crash the worker.
+ */
 import type { KeyValue } from '../../../backend/key-value.ts';
 import { IllegalStateError } from '../../../errors.ts';
 import { PROCESS, type LogFields, type Logger } from '../../../log.ts';
@@ -16,7 +19,7 @@ import type { Call, CallReply } from '../wire/messages.ts';
 export interface ChildCallsOptions {
   readonly runtime: TaskRuntime;
   readonly logger: Logger;
-  /** The request of a run; undefined when the run is over. */
+  /** Returns the request for a run's sequence number, or undefined if the run has finished. */
   readonly requestOf: (run: number) => TaskRequest | undefined;
 }
 
@@ -28,7 +31,7 @@ export class ChildCalls {
     this.#options = options;
   }
 
-  /** Never rejects. */
+  /** Executes a call from a child and sends back the result or error. Never rejects. */
   async answer(child: Child, { seq, head, body }: Frame): Promise<void> {
     let reply: CallReply = { ok: true };
     let text = '';
@@ -86,7 +89,7 @@ export class ChildCalls {
   }
 }
 
-/** The compiler checks that this list is complete. */
+/** The KeyValue methods that a child may call. The Record type makes the compiler check that the list is complete. */
 const VALUE_METHODS: Readonly<Record<keyof KeyValue, true>> = {
   get: true,
   set: true,

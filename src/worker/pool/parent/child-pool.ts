@@ -1,13 +1,13 @@
 /**
- * Pools prefork and threads: tasks in children of their own, one at a time each (or `--child-concurrency` of them), so
- * that a task that computes, leaks or crashes costs itself only. The worker's own loop stays free for broker, control and
- * leases. Counterpart: celery/concurrency/prefork.py TaskPool and asynpool.py, 5.6.3.
+ * The prefork and threads pools. Each child process or thread runs one task at a time (or `--child-concurrency` tasks),
+ * so a task that blocks, leaks or crashes does not affect the others. The worker's event loop stays free for the
+ * broker, remote control and lease renewal. Counterpart: celery/concurrency/prefork.py TaskPool and asynpool.py, 5.6.3.
  *
- * A run, from `assign` on:
+ * States of a run, starting at `assign`:
  *
- *   assigned -run-> sent -outcome---------------------> over      its slot is free, unless hooks follow
- *      ^             |---its child is killed for it---> over      forced: a limit, or terminated
- *      |             |---its child dies---------------> over      lost
+ *   assigned -run-> sent -outcome---------------------> over      the slot is released, unless hooks follow
+ *      ^             |---the pool kills its child-----> over      a limit was exceeded, or the task was terminated
+ *      |             |---its child dies---------------> over      the task is lost
  *      \-------------/   its child died before the run began
  */
 import { serialize } from 'node:v8';
@@ -43,29 +43,32 @@ import { writeStats } from './write-stats.ts';
 export interface ChildPoolOptions {
   readonly name: 'prefork' | 'threads';
   readonly launch: Launch;
-  /** The number of children. */
+  /** Number of child processes or threads. */
   readonly size: number;
-  /** Tasks at once in each child. */
+  /** Number of tasks that each child runs at once. */
   readonly slots: number;
-  /** Children kept ready to replace one that is lost. */
+  /** Number of idle children kept ready to replace one that dies. */
   readonly spares: number;
   readonly source: AppSource;
   readonly nodename: string;
   readonly maxTasksPerChild: number | null;
   readonly maxMemoryKibibytes: number | null;
   readonly aliveTimeoutSeconds: number;
-  /** For `info`: the limits of tasks without ones of their own. */
+  /** The default time limits for tasks that set none. Used only for `inspect stats`. */
   readonly defaultLimits: TimeLimits;
-  /** The log level for what tasks print; null: it is not redirected. */
+  /** The level at which the stdout and stderr output of tasks is logged. Null disables the redirection. */
   readonly redirect: LogMethod | null;
-  /** Serves the calls of tasks in children: states, checkpoints and events. */
+  /** Handles the calls that tasks in children forward to the worker: state updates, checkpoints and events. */
   readonly runtime: TaskRuntime;
   readonly logger: Logger;
   readonly clock?: Clock;
 }
 
 const TITLES = { prefork: 'ForkPoolWorker', threads: 'ThreadPoolWorker' } as const;
-/** Limits how often a run moves to another child: a very large message can kill every child that reads it. */
+/**
+ * Maximum number of times a run is reassigned after its child died. A very large message could otherwise kill every
+ * child that reads it.
+ */
 const MAX_MOVES = 5;
 const IMPLEMENTATIONS = {
   prefork: 'celery.concurrency.prefork:TaskPool',
@@ -132,7 +135,7 @@ export class ChildPool implements Pool {
     return this.#crew.size * this.#options.slots;
   }
 
-  /** At most `concurrency`, even while a retiring child and its replacement both exist. */
+  /** Capped at `concurrency`, because a retiring child and its replacement can exist at the same time. */
   get capacity(): number {
     return Math.min(this.concurrency, this.#seats.count);
   }
@@ -165,7 +168,7 @@ export class ChildPool implements Pool {
 
   async finish(request: Request, ending: Ending): Promise<HookFailure | null> {
     const run = this.#runOf.get(request);
-    // The hooks cannot run if the child has died.
+    // Hooks run in the task's child, so they are skipped if that child has died.
     if (run?.child === undefined || run.child.state === 'gone' || !run.hasHooks) return null;
     const finishing = deferred<HookFailure | null>();
     run.finishing = finishing;
@@ -181,7 +184,7 @@ export class ChildPool implements Pool {
     if (run === undefined || !this.#runs.delete(run.seq)) return;
     this.#limits.end(run);
     if (run.hasHooks) run.child?.send({ kind: FRAME.release, seq: run.seq, head: '', body: '' });
-    // The hooks are still running past their time limit, so their child must go.
+    // If the hooks are still running, they have exceeded their time limit, so kill their child.
     if (run.finishing !== undefined && run.child !== undefined) this.#discard(run.child);
     this.#seats.vacate(run);
   }
@@ -253,12 +256,17 @@ export class ChildPool implements Pool {
     return run === undefined || run.isOver || !run.isSent ? undefined : run;
   }
 
-  /** A thread's memory limit can only be set when the thread is started. */
+  /**
+   * Returns true if the task needs its own thread, because a thread's memory limit can only be set when it is created.
+   */
   #needsDedicated({ type }: Request): boolean {
     return this.name === 'threads' && type.memoryMebibytes !== null;
   }
 
-  /** Ends a run by killing its child: once the child's other runs have ended, or at once where this run blocks them. */
+  /**
+   * Forcibly stops a run by killing its child. If the child has other runs, they may finish first, unless its event
+   * loop is blocked.
+   */
   #end(run: Run, outcome: Outcome, error: Error, signal: NodeJS.Signals = 'SIGKILL'): void {
     const { child } = run;
     if (child === undefined || run.isOver) return;
@@ -272,7 +280,10 @@ export class ChildPool implements Pool {
     this.#over(run, outcome);
   }
 
-  /** Ends a child in which an abandoned handler or hook still runs. Other runs finish first, unless the child is blocked. */
+  /**
+   * Shuts down a child in which an abandoned handler or hook is still running. Its other runs may finish first, unless
+   * its event loop is blocked.
+   */
   #discard(child: Child): void {
     if (child.busy <= 1) {
       child.kill('SIGKILL');
@@ -282,7 +293,7 @@ export class ChildPool implements Pool {
     child.killIfBlocked();
   }
 
-  /** Gives the run its outcome, even if its handler is still running in the child. */
+  /** Resolves the run with an outcome, even if its handler is still running in the child. */
   #over(run: Run, outcome: Outcome): void {
     if (run.isOver) return;
     run.isOver = true;
@@ -320,7 +331,8 @@ export class ChildPool implements Pool {
           throw new RangeError(`a frame of kind ${frame.kind}`);
       }
     } catch (error) {
-      // Task code wrote into the channel: no frame from this child can be trusted.
+      // An invalid frame means that task code wrote to the IPC channel, so no further frame from this child can be
+      // trusted.
       this.#options.logger.error(`Process '${child.name}' pid:${child.pid} says what is no answer; it is killed`, {
         error,
       });
@@ -333,7 +345,8 @@ export class ChildPool implements Pool {
     if (run === undefined || run.child !== child || run.isOver) return;
     const outcome = decodeOutcome(frame);
     this.#crew.worked(child);
-    // The child is being killed for a reason that was decided before this outcome came: that reason stands.
+    // If the hard time limit fired before this outcome arrived, the child is already being killed, so the timeout takes
+    // precedence.
     this.#over(run, run.forcedOutcome?.kind === 'timeout' ? run.forcedOutcome : outcome);
   }
 

@@ -1,4 +1,7 @@
-/** Gives each run a slot in a child. A run whose child has died waits here for the replacement. */
+/**
+ * Assigns each run to a slot in a child process or thread. If a run's child has died, the run waits here for the
+ * replacement.
+ */
 import type { Child } from './child.ts';
 import type { Crew } from './supervisor.ts';
 import { FRAME } from '../wire/frames.ts';
@@ -16,21 +19,24 @@ export interface SeatsOptions {
 export class Seats {
   readonly #options: SeatsOptions;
   readonly #heads = new RunHeads();
-  /** The number of runs that have a slot or wait for one. */
+  /** Number of runs that occupy a slot or are waiting for a replacement child. */
   #taken = 0;
-  /** Runs that lost their child before they were sent, in order. */
+  /** Runs that are waiting for a child to become ready, in FIFO order. */
   #waiting: Run[] = [];
 
   constructor(options: SeatsOptions) {
     this.#options = options;
   }
 
-  /** The number of free and taken slots, including taken slots of retiring children. */
+  /** Total number of free and occupied slots, including the occupied slots of retiring children. */
   get count(): number {
     return this.#options.crew.free + this.#taken;
   }
 
-  /** Gives the run a slot. If a lost child is still being replaced, the run gets a slot of the replacement. */
+  /**
+   * Reserves a slot for the run. If no child is free because a dead one is being replaced, the run will use the
+   * replacement.
+   */
   seat(run: Run): void {
     if (run.child === undefined) {
       run.child = this.#options.crew.pick();
@@ -41,14 +47,14 @@ export class Seats {
     this.#taken += 1;
   }
 
-  /** Sends the run to its child, or to the next that is free. */
+  /** Sends the run to its child, or queues it until a child is free. */
   send(run: Run): void {
     this.seat(run);
     if (run.child === undefined) this.#waiting.push(run);
     else this.#send(run, run.child);
   }
 
-  /** Starts a child for this run alone. */
+  /** Starts a dedicated child for this run, and sends the run once that child is ready. */
   sendToDedicated(run: Run, heapMebibytes: number): void {
     run.child = this.#options.crew.launchDedicated(heapMebibytes);
     run.child.occupy(run.seq);
@@ -62,7 +68,7 @@ export class Seats {
     if (this.#waiting.length > 0) this.placeWaiting();
   }
 
-  /** The run never began in its child, which has died, so it is not lost. Another child gets it. */
+  /** Queues a run for another child after its child died. This is safe because the handler had not started. */
   move(run: Run): void {
     run.child = undefined;
     run.isSent = false;
@@ -71,7 +77,7 @@ export class Seats {
     this.#waiting.push(run);
   }
 
-  /** Sends waiting runs to free children, before the dispatcher can give those slots to new tasks. */
+  /** Sends the waiting runs to free children, before the dispatcher can give those slots to new tasks. */
   placeWaiting(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -85,7 +91,7 @@ export class Seats {
   #send(run: Run, child: Child): void {
     const { crew, limits, maxTasksPerChild } = this.#options;
     const { request, seq, hasHooks } = run;
-    // The run may have moved to another child since it was assigned.
+    // Update the pid, because the run may have moved to another child since it was assigned.
     request.workerPid = child.pid;
     limits.begin(run, child);
     const head = this.#heads.of(request, timeLimitsOf(request).soft, hasHooks);

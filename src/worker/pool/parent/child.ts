@@ -1,9 +1,10 @@
 /**
- * One child as its pool sees it. Counterpart: billiard's WorkerProcess with the slot of it in its Pool, 5.6.3.
+ * The pool's handle for one child process or thread, with its state machine. Counterpart: billiard's WorkerProcess and
+ * its slot in the Pool, 5.6.3.
  *
- *   starting -ready-> ready -retire-> retiring -nothing runs-> leaving -it ends-> gone
- *      \------- kill, from any state -----------------------> dying --it ends-> gone
- *      \------- lost, failed to start, from any state -------------------------> gone
+ *   starting -ready-> ready -retire-> retiring -no more runs-> leaving -exit-> gone
+ *      \------- kill, from any state -----------------------> dying --exit-> gone
+ *      \------- crash or failed start, from any state ----------------------> gone
  */
 import type { Clock } from '../../../util/async/clock.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
@@ -11,22 +12,27 @@ import { whyNotStarted, type ChildExit, type ChildLink, type Launch } from '../w
 
 export type ChildState = 'starting' | 'ready' | 'retiring' | 'leaving' | 'dying' | 'gone';
 
-/** `spare`: ready to replace a lost member. `dedicated`: for a single task that needs a child for itself. */
+/**
+ * A `member` runs tasks. A `spare` is kept ready to replace a member that dies. A `dedicated` child runs a single task
+ * that needs its own child.
+ */
 export type ChildRole = 'member' | 'spare' | 'dedicated';
 
 export interface ChildOptions {
   readonly launch: Launch;
-  /** `ForkPoolWorker-1`. */
+  /** The child's name, such as `ForkPoolWorker-1`. */
   readonly name: string;
   readonly slots: number;
   readonly role: ChildRole;
-  /** Counts how often the user's modules were loaded anew; see Crew.restart. */
+  /**
+   * The pool generation that the child belongs to. Each pool restart, which reloads the user's modules, increments it.
+   */
   readonly generation: number;
   readonly heapMebibytes: number | null;
-  /** A serialised ChildInit. */
+  /** The child's startup data: a serialized ChildInit. */
   readonly init: string;
   readonly clock: Clock;
-  /** Seconds that a child has to become ready. */
+  /** Maximum time for the child to become ready. */
   readonly aliveTimeoutSeconds: number;
   readonly onReady: (child: Child) => void;
   readonly onFrame: (child: Child, frame: Frame) => void;
@@ -34,20 +40,24 @@ export interface ChildOptions {
 }
 
 /**
- * How long a child may take to end by itself, including 2 s to flush logs and traces. A database pool that does not close must not keep the worker from
- * stopping.
+ * How long a child may take to exit before it is killed, including 2 s to flush logs and traces. This prevents, for
+ * example, an unclosed database pool from blocking the worker's shutdown.
  */
 const LEAVING_MS = 7000;
-/** An event loop that does not answer for so long is blocked. */
+/** A child that does not reply to a ping within this time is considered to have a blocked event loop. */
 const PONG_MS = 1000;
-/** How long a process may react to a signal that it can catch. */
+/** How long a child may take to exit after a catchable signal, before it gets SIGKILL. */
 const SIGNAL_GRACE_MS = 2000;
-/** How long the pool waits for a killed process: the kernel may be unable to end it. */
+/**
+ * How long to wait for a process to exit after SIGKILL. The kernel may be unable to kill it, so the pool then treats it
+ * as gone.
+ */
 const DEATH_MS = 1000;
 
 /**
- * Runs after `ms`. If the timer fires late by as much again, it waits once more for the whole time: this process was
- * stalled, perhaps the whole machine, so the child had no time either, or its answer is still unread.
+ * Calls `run` after `ms`, but restarts the timer if it fires after twice that time or more. Such a delay means that
+ * this process or the whole machine was stalled, so the child may have had no time to reply, or its reply is still
+ * unread.
  */
 function afterUnlessStalled(clock: Clock, ms: number, run: () => void): () => void {
   const since = clock.now();
@@ -64,15 +74,15 @@ export class Child {
   readonly startedAt: number;
   role: ChildRole;
   state: ChildState = 'starting';
-  /** The number of runs that the child was given. */
+  /** Total number of runs that were sent to this child. */
   taken = 0;
-  /** Why the child could not start. */
+  /** The error message if the child failed to start. */
   failure: string | undefined;
-  /** The pool has told the child to exit, so its exit is no error. */
+  /** True if the pool asked the child to exit, so its exit is not an error. */
   isLeaving = false;
   readonly #options: ChildOptions;
   readonly #link: ChildLink;
-  /** The numbers of runs that have a slot. */
+  /** Sequence numbers of the runs that occupy a slot in this child. */
   readonly #busy = new Set<number>();
   #cancelTimer: () => void;
   #cancelPongTimer: (() => void) | undefined;
@@ -106,7 +116,7 @@ export class Child {
     return this.state === 'ready' ? this.#options.slots - this.#busy.size : 0;
   }
 
-  /** The numbers of the child's runs. */
+  /** The sequence numbers of the runs assigned to this child. */
   get runs(): Iterable<number> {
     return this.#busy;
   }
@@ -123,7 +133,7 @@ export class Child {
     if (this.state !== 'gone') this.#link.send(frame);
   }
 
-  /** Gives the child no more tasks. It exits when its last run has ended. */
+  /** Stops assigning tasks to the child. It exits after its last run has finished. */
   retire(): void {
     if (this.state === 'starting') {
       this.isLeaving = true;
@@ -134,7 +144,7 @@ export class Child {
     if (this.#busy.size === 0) this.#leave();
   }
 
-  /** Sends the signal to the child, and SIGKILL later if the child survives it. */
+  /** Sends the signal to the child, followed by SIGKILL if it has not exited after a grace period. */
   kill(signal: NodeJS.Signals): void {
     if (this.state === 'gone') return;
     this.state = 'dying';
@@ -147,7 +157,10 @@ export class Child {
     this.#link.kill(signal);
   }
 
-  /** Kills the child if its event loop is blocked. Otherwise its running tasks continue. */
+  /**
+   * Pings the child and kills it if it does not reply in time, which means that its event loop is blocked. Otherwise
+   * its tasks keep running.
+   */
   killIfBlocked(): void {
     this.#cancelPongTimer ??= afterUnlessStalled(this.#options.clock, PONG_MS, () => this.kill('SIGKILL'));
     this.send({ kind: FRAME.ping, seq: 0, head: '', body: '' });

@@ -1,15 +1,22 @@
-/** The options of this Node.js that its children take over: loaders (tsx), limits, conditions. */
+/**
+ * Determines which Node.js options child processes inherit from the worker, such as loaders (tsx), memory limits and
+ * conditions.
+ */
 
 const SEMI_SPACE = '--max-semi-space-size';
-/** The young generation has three semi-spaces. */
+/** Size of V8's young generation in a child. It consists of three semi-spaces. */
 export const YOUNG_MEBIBYTES = 6;
 
-/** A program given as text. A child would run it too, start a worker, and that one its own children. */
+/**
+ * Matches options that pass an inline script, such as `--eval`. A child must not inherit them, or it would run the
+ * script and start another worker recursively.
+ */
 const PROGRAM = /^(?:-e|-p|-pe|--eval|--print|--input-type)(=|$)/u;
 
 /**
- * Left out is a debugger's port, which only one process can have. Node would let the young generation of each process
- * grow to 48 MiB; with 6 a child takes a third less memory, and a short task no more time.
+ * Returns the Node.js options for a child process. Omits `--inspect`, because only one process can listen on the
+ * debugger port. Also limits the young generation to 6 MiB instead of Node's 48 MiB, which saves a third of a child's
+ * memory without slowing down short tasks.
  */
 export function inheritedArgv(execArgv: readonly string[], env: NodeJS.ProcessEnv): string[] {
   const inherited = execArgv.filter(

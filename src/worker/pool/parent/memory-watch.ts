@@ -1,6 +1,6 @@
 /**
- * Watches the memory of processes while they run tasks with a limit, and reports a process that takes more. Reads
- * /proc, so it works on Linux only.
+ * Polls the memory usage of processes that are running a task with a memory limit, and reports those that exceed it.
+ * Reads /proc, so it works only on Linux.
  */
 import { readFileSync } from 'node:fs';
 import type { Clock } from '../../../util/async/clock.ts';
@@ -24,7 +24,7 @@ export class MemoryWatch {
     this.#clock = clock;
   }
 
-  /** @returns a function that ends the watch. */
+  /** Starts watching a process. @returns a function that stops watching it. */
   add(watched: Watched): () => void {
     this.#watched.add(watched);
     if (!this.#isLooking) this.#arm();
@@ -47,7 +47,7 @@ export class MemoryWatch {
   }
 }
 
-/** Null where it is unknown: the process is gone, or this is not Linux. */
+/** Returns the RSS of a process in MiB, or null if the process has exited or this is not Linux. */
 function residentMebibytes(pid: number): number | null {
   try {
     const [, kibibytes] = /^VmRSS:\s+(\d+)/mu.exec(readFileSync(`/proc/${pid}/status`, 'latin1')) ?? [];

@@ -1,6 +1,6 @@
 /**
- * Explains a SIGKILL that the pool did not send. The kernel sends one when a container runs out of memory, and only
- * counts that in the control group.
+ * Detects whether an unexpected SIGKILL came from the kernel's OOM killer. When a container runs out of memory, the
+ * only evidence is the OOM kill counter of its cgroup.
  */
 import { killedForMemory, memoryLimit } from '../../../util/system/memory-limit.ts';
 
@@ -9,7 +9,7 @@ const MEBIBYTE = 1024 * 1024;
 export class KernelKills {
   readonly #count: () => number | null;
   readonly #limit: () => number | null;
-  /** The number of kills that were already reported, or happened before this pool started. */
+  /** Number of OOM kills that were already reported or happened before this pool started. */
   #known: number | null;
 
   constructor(count: () => number | null = killedForMemory, limit: () => number | null = memoryLimit) {
@@ -18,7 +18,10 @@ export class KernelKills {
     this.#known = count();
   }
 
-  /** The reason why a process has just died of SIGKILL. Undefined if it was not memory, or is unknown. */
+  /**
+   * Call this after a process has died of SIGKILL. Returns an explanation if the OOM killer was the cause, and
+   * undefined otherwise.
+   */
   explain(): string | undefined {
     const count = this.#count();
     if (this.#known === null || count === null || count <= this.#known) return undefined;

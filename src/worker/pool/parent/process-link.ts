@@ -1,9 +1,11 @@
 /**
- * Children of pool prefork: Node processes, each connected by two sockets, one for each direction: a child's last frames can
- * still be read after a write to it has failed. They have a session of their own, so that
- * Ctrl+C reaches the worker alone. They die with the worker, even where it is killed while they compute
- * (PR_SET_PDEATHSIG, by setpriv(1) where there is one; without it they end when their event loop finds the socket
- * closed). Counterpart: billiard's Process and celery/concurrency/asynpool.py, 5.6.3.
+ * Launches the child processes of the prefork pool. Counterpart: billiard's Process and celery/concurrency/asynpool.py,
+ * 5.6.3.
+ *
+ * Each child has one socket per direction, so its last frames can still be read after a write to it has failed. Each
+ * child runs in its own session, so Ctrl+C reaches only the worker. If setpriv(1) is available, PR_SET_PDEATHSIG kills
+ * the children when the worker dies, even if they are CPU-bound. Otherwise they exit when their event loop notices the
+ * closed socket.
  */
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import type { Socket } from 'node:net';
@@ -16,7 +18,7 @@ import { KernelKills } from './oom-kills.ts';
 import { failedLaunch, type ChildExit, type ChildLink, type Launch, type LinkHandlers } from '../wire/link.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 
-/** @param lostWaitSeconds - how long a dead child's last frames are waited for: `worker_lost_wait`. */
+/** @param lostWaitSeconds - how long to wait for the last frames of a dead child (`worker_lost_wait`). */
 export function processLauncher(lostWaitSeconds: number): Launch {
   const kills = new KernelKills();
   return (_options, handlers) => {
@@ -42,7 +44,10 @@ function start(): ChildProcess {
   });
 }
 
-/** @throws Error where there is no socket because no descriptor was left for it. */
+/**
+ * Connects to a spawned child's sockets. @throws Error if the sockets are missing because the worker ran out of file
+ * descriptors.
+ */
 function join(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: number, kills: KernelKills): ChildLink {
   const sockets = child.stdio as readonly (Socket | null | undefined)[] | undefined;
   const [answers, orders] = [sockets?.[ANSWERS_FD], sockets?.[ORDERS_FD]];
@@ -80,13 +85,14 @@ function join(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: numb
       kill('SIGKILL');
     }
   });
-  // A write to a child that has died fails. Its exit is reported below.
+  // Ignore write errors: they occur when the child has died, and its exit is reported below.
   orders.on('error', () => undefined);
   answers.on('end', () => (isReadToEnd = true));
   answers.on('error', () => undefined);
   answers.on('close', () => {
     isClosed = true;
-    // A child without this socket cannot report outcomes, so it is killed. An exiting child keeps its exit code.
+    // Kill the child, because it cannot report outcomes without this socket. If it is already exiting, its exit code is
+    // not affected.
     if (exit === undefined) killGroup(child, 'SIGKILL');
     else tell();
   });
@@ -99,14 +105,15 @@ function join(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: numb
     const reason = signal === 'SIGKILL' && !isKilled ? kills.explain() : undefined;
     exit ??= { exitCode, signal, ...(reason === undefined ? {} : { reason }) };
     if (isClosed) tell();
-    // The child's last frames are read first, but not for ever: a process that it started may keep the socket open.
+    // Wait for the child's last frames before reporting its exit. Use a timeout, because a subprocess of the child may
+    // keep the socket open.
     else patience = setTimeout(tell, lostWaitSeconds * 1000);
   });
   return {
     pid: child.pid,
     send: (frame: Frame) => {
       if (orders.destroyed) return;
-      // What is sent in one turn of the event loop leaves in one write.
+      // Cork the socket, so that all frames sent in the same tick are batched into one write.
       if (orders.writableCorked === 0) {
         orders.cork();
         process.nextTick(() => orders.uncork());
@@ -118,15 +125,15 @@ function join(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: numb
 }
 
 /**
- * Ends the child with the programs that its task has started, such as by `execSync`. SIGUSR1 becomes SIGKILL, because it
- * would open Node's debugger instead of ending the process.
+ * Signals the child's process group, which includes any programs that its tasks started (for example with `execSync`).
+ * SIGUSR1 is replaced by SIGKILL, because it would start Node's debugger instead of stopping the process.
  */
 function killGroup(child: ChildProcess, given: NodeJS.Signals): void {
   const signal = given === 'SIGUSR1' ? 'SIGKILL' : given;
   try {
     if (child.pid !== undefined) process.kill(-child.pid, signal);
   } catch {
-    child.kill(signal); // Windows has no groups.
+    child.kill(signal); // Windows has no process groups.
   }
 }
 

@@ -1,4 +1,4 @@
-/** Enforces the time limits of runs in children, and the memory limits of runs in processes. */
+/** Enforces time limits for tasks in child processes and threads, and memory limits for tasks in child processes. */
 import { SoftTimeLimitExceeded, TimeLimitExceeded } from '../../../errors.ts';
 import { sentences, type Logger } from '../../../log.ts';
 import type { Outcome } from '../../../tasks/outcome/outcome.ts';
@@ -12,10 +12,10 @@ import { LimitTimers, timeLimitsOf, type LimitHandlers } from '../base/time-limi
 export interface RunLimitsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether the memory of a child can be watched: not that of a thread. */
+  /** True if the pool can monitor a child's memory usage, which is possible for processes but not for threads. */
   readonly seesMemory: boolean;
   readonly abort: (run: Run, error: Error) => void;
-  /** Ends the run with its child. */
+  /** Forcibly stops the run by killing its child. */
   readonly end: (run: Run, outcome: Outcome, error: Error) => void;
 }
 
@@ -32,7 +32,7 @@ export class RunLimits {
     this.#memory = new MemoryWatch(options.clock);
   }
 
-  /** Starts the timers and the memory watch of a run. */
+  /** Starts the time limit timers and the memory monitoring for a run. */
   begin(run: Run, child: Child): void {
     const limits = timeLimitsOf(run.request);
     if (limits.hard !== null || limits.soft !== null) this.setTime(run, limits);
@@ -48,13 +48,16 @@ export class RunLimits {
       mebibytes: memoryMebibytes,
       exceeded: (taken) => {
         run.forcedOutcome = outOfMemory(run.request, `${Math.ceil(taken)} MiB`);
-        // The child's other runs die too: waiting for them could exhaust the machine's memory.
+        // Kill the child immediately, even if it has other runs. Waiting for them could exhaust the machine's memory.
         child.kill('SIGKILL');
       },
     });
   }
 
-  /** @param elapsedMs - how long it has run, where it began without limits. */
+  /**
+   * Sets or replaces a run's time limits. @param elapsedMs - how long the task has already been running, if limits are
+   * added after its start.
+   */
   setTime(run: Run, limits: TimeLimits, elapsedMs = 0): void {
     const { abort, clock, end, logger } = this.#options;
     const { request } = run;

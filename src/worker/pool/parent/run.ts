@@ -1,4 +1,4 @@
-/** One run of a task in a pool of children, and the outcomes that follow from the death of its child. */
+/** The state of one task run in the prefork or threads pool, and the outcomes that are reported if its child dies. */
 import type { Outcome } from '../../../tasks/outcome/outcome.ts';
 import { deferred, type Deferred } from '../../../util/async/deferred.ts';
 import type { HookFailure } from '../../../tasks/hooks.ts';
@@ -12,19 +12,24 @@ export interface Run {
   readonly seq: number;
   readonly ended: Deferred<Outcome>;
   child: Child | undefined;
-  /** The run counts against the pool's slots, even while it has no child. */
+  /**
+   * True if the run counts toward the pool's occupied slots. This can be the case while it is still waiting for a
+   * child.
+   */
   hasSlot: boolean;
   isSent: boolean;
-  /** The child has reported that it starts the handler. */
+  /** True once the child has reported that it is starting the handler. */
   hasBegun: boolean;
-  /** How often the run moved to another child because its child died before starting it. */
+  /** Number of times the run was reassigned because its child died before starting it. */
   moves: number;
   isOver: boolean;
-  /** Hooks follow: the child keeps what they need, and the slot, until the run is released. */
+  /**
+   * True if the task has post-run hooks. The child then keeps the run's context and its slot until the run is released.
+   */
   hasHooks: boolean;
   timers: LimitTimers | undefined;
   endMemoryWatch: (() => void) | undefined;
-  /** The outcome when its child is killed on purpose. */
+  /** The outcome to report if the pool kills the child deliberately, for example on a timeout. */
   forcedOutcome: Outcome | undefined;
   finishing: Deferred<HookFailure | null> | undefined;
 }
@@ -52,7 +57,7 @@ export function lost({ pid }: Child, { exitCode, signal }: ChildExit, suspects: 
   return { kind: 'lost', pid, exitCode, signal, suspects };
 }
 
-/** The failure of a task that exceeded its memory limit: Python's MemoryError. */
+/** Builds the outcome for a task that exceeded its memory limit: a failure with Python's MemoryError. */
 export function outOfMemory({ type }: Request, how: string): Outcome {
   const text = `the task took more than ${type.memoryMebibytes ?? 0} MiB (its resourceLimits.memory): ${how}`;
   const exception = { excType: 'MemoryError', excModule: 'builtins', excArgs: [text] };

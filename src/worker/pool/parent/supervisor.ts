@@ -1,9 +1,9 @@
 /**
- * Keeps the number of children that the pool needs, and spares: starts, replaces and retires them. Counterpart:
- * maintain_pool, grow, shrink and restart of billiard's Pool, 5.6.3.
+ * Maintains the pool's children and spares: starts, replaces and retires them. Counterpart: maintain_pool, grow, shrink
+ * and restart of billiard's Pool, 5.6.3.
  *
- * Invariant: a lost member is replaced at once, by a spare where one is ready. Children that fail to start are started
- * again after growing pauses, so that a module that crashes does not keep the machine busy.
+ * A member that dies is replaced immediately, by a spare if one is ready. Children that fail to start are restarted
+ * with exponential backoff, so that a module that crashes on load does not cause a busy loop.
  */
 import { ConfigError } from '../../../errors.ts';
 import type { Logger } from '../../../log.ts';
@@ -18,31 +18,31 @@ import type { Frame } from '../wire/frames.ts';
 import type { ChildExit, Launch } from '../wire/link.ts';
 
 export interface CrewOptions {
-  /** `prefork` or `threads`, for messages. */
+  /** The pool's name for log and error messages: `prefork` or `threads`. */
   readonly pool: string;
-  /** `ForkPoolWorker`: the name of children, followed by a number. */
+  /** The prefix of the children's names, such as `ForkPoolWorker`. A number is appended to it. */
   readonly title: string;
   readonly launch: Launch;
   readonly size: number;
   readonly spares: number;
-  /** Runs at once in each child. */
+  /** Number of tasks that each child runs at once. */
   readonly slots: number;
   readonly aliveTimeoutSeconds: number;
-  /** The serialised start data of the child with that name. */
+  /** Returns the serialized startup data for the child with the given name. */
   readonly init: (name: string) => string;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly onFrame: (child: Child, frame: Frame) => void;
-  /** Called when a child has exited. Its runs have ended with it. */
+  /** Called when a child has exited. Any runs that it had are no longer running. */
   readonly onGone: (child: Child, exit: ChildExit) => void;
-  /** The number of free slots may have changed. */
+  /** Called when the number of free slots may have changed. */
   readonly onChange: () => void;
 }
 
 const PAUSES: BackoffPolicy = { startMs: 500, factor: 2, maxMs: 30_000, jitter: 0 };
-/** A child that ends this early, before its first task, counts as one that failed to start. */
+/** A child that exits within this time and before its first task counts as a failed start. */
 const EARLY_DEATH_MS = 10_000;
-/** A failure after this time without one starts a new count. */
+/** The failure count is reset if no child has failed for this long. */
 const FORGET_FAILURES_MS = 120_000;
 
 export class Crew {
@@ -51,15 +51,15 @@ export class Crew {
   #size: number;
   #generation = 0;
   #names = 0;
-  /** Failures in a row; all that happen during one pause count as one. */
+  /** Number of consecutive start failures. All failures during one backoff delay count as one. */
   #failures = 0;
   #failedAt = -Infinity;
-  /** Cancels the pause after a failure; undefined if there is no pause. */
+  /** Cancels the current backoff delay. Undefined if there is none. */
   #cancelPause: (() => void) | undefined;
   #isStopping = false;
   #starting: Deferred<void> | undefined;
   #restarting: Deferred<void> | undefined;
-  /** The restart that follows the one under way. */
+  /** A queued restart that will begin when the current restart has finished. */
   #another: Promise<void> | undefined;
   #empty: Deferred<void> | undefined;
 
@@ -72,21 +72,21 @@ export class Crew {
     return this.#size;
   }
 
-  /** Children that run tasks, or soon will. */
+  /** The children that run tasks or are starting up to do so. Excludes spares and dedicated children. */
   get members(): readonly Child[] {
     return [...this.#children].filter(
       ({ role, state }) => role === 'member' && (state === 'starting' || state === 'ready' || state === 'retiring'),
     );
   }
 
-  /** Settles when the first child is ready. Rejects when none starts. */
+  /** Starts the children. Resolves when the first one is ready, and rejects if none can start. */
   start(): Promise<void> {
     this.#starting = deferred();
     this.#maintain();
     return this.#starting.promise;
   }
 
-  /** The member with a free slot that runs the fewest tasks. */
+  /** Returns the least busy member that has a free slot. */
   pick(): Child | undefined {
     let best: Child | undefined;
     for (const child of this.#children) {
@@ -97,7 +97,7 @@ export class Crew {
     return best;
   }
 
-  /** The free slots of all members. */
+  /** Total number of free slots across all members. */
   get free(): number {
     let free = 0;
     for (const child of this.#children) if (child.role === 'member') free += child.free;
@@ -107,7 +107,7 @@ export class Crew {
   resize(size: number): void {
     this.#size = size;
     const members = this.members.filter(({ state }) => state === 'starting' || state === 'ready');
-    // Children that are still starting go first, then idle ones.
+    // When shrinking, retire the children that are still starting first, then the idle ones.
     const leaving = members
       .sort((one, other) => weight(one) - weight(other))
       .slice(0, Math.max(0, members.length - size));
@@ -117,12 +117,15 @@ export class Crew {
     this.#options.onChange();
   }
 
-  /** A run has ended normally in this child, so the modules work: earlier failures are forgotten. */
+  /**
+   * Called when a child completes a run. If the child started after the last failure, the modules evidently work, so
+   * the failure count is reset.
+   */
   worked(child: Child): void {
     if (this.#failures > 0 && child.startedAt > this.#failedAt) this.#failures = 0;
   }
 
-  /** Gives the child no more tasks and replaces it at once, though it may still run one. */
+  /** Stops assigning tasks to the child and starts its replacement immediately, even if it is still running a task. */
   retire(child: Child): void {
     child.retire();
     this.#maintain();
@@ -130,11 +133,12 @@ export class Crew {
   }
 
   /**
-   * Replaces all children, each when its successor is ready. Rejects when no new child starts; the old ones go on then.
+   * Performs a rolling restart: each child is retired when its replacement is ready. Rejects if no new child can start,
+   * in which case the old ones keep running.
    */
   restart(): Promise<void> {
     if (this.#restarting === undefined) return this.#restart();
-    // The restart under way may have read the modules before they changed, so another one follows it.
+    // The restart in progress may have loaded the modules before they changed, so queue another one after it.
     this.#another ??= this.#restarting.promise
       .catch(() => undefined)
       .then(() => {
@@ -144,12 +148,12 @@ export class Crew {
     return this.#another;
   }
 
-  /** Starts a child for a single task, with a heap of that size. */
+  /** Starts a child that runs a single task with the given heap limit. */
   launchDedicated(heapMebibytes: number): Child {
     return this.#launch('dedicated', heapMebibytes);
   }
 
-  /** Running tasks end with their child. */
+  /** Stops all children. Tasks that are still running are killed with their child. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#endPause();
@@ -215,7 +219,7 @@ export class Crew {
     return child;
   }
 
-  /** Children of the newest generation, those that are ready first. */
+  /** Returns the starting and ready children of the current generation with this role, ready ones first. */
   #current(role: ChildRole): Child[] {
     return [...this.#children]
       .filter((child) => child.role === role && child.generation === this.#generation)
@@ -229,7 +233,10 @@ export class Crew {
     return count;
   }
 
-  /** A child has failed and none is ready yet. Launching more children would keep `start` from ever rejecting. */
+  /**
+   * True if a child has failed during the initial start and none is ready yet. No more children are launched then,
+   * because `start` could otherwise never reject.
+   */
   get #isFirstStartFailing(): boolean {
     return this.#starting !== undefined && this.#failures > 0;
   }
@@ -260,7 +267,8 @@ export class Crew {
     this.#children.delete(child);
     if (child.failure !== undefined && !this.#isStopping) {
       logger.error(`Process '${child.name}' pid:${child.pid} of pool ${pool} could not start: ${child.failure}`);
-      // A heap too small for the module is the fault of that task's limit.
+      // Do not back off if a dedicated child fails to start: its task's heap limit may just be too small to load the
+      // modules.
       if (child.role !== 'dedicated') this.#failed(child.failure);
     } else if (!child.isLeaving && !this.#isStopping) {
       logger.error(
@@ -309,7 +317,7 @@ export class Crew {
   }
 }
 
-/** Orders children: 0 if starting, 1 if idle, more if busy. */
+/** Returns a sort key for a child: 0 if it is starting, 1 if it is idle, and higher the more tasks it is running. */
 function weight({ state, busy }: Child): number {
   return state === 'starting' ? 0 : 1 + busy;
 }

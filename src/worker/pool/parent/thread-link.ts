@@ -1,7 +1,7 @@
 /**
- * Children of pool threads: worker threads, each with its own heap. A thread shares the process: a segfault or the
- * abort of a native module ends all of them. Counterpart: celery/concurrency/thread.py, 5.6.3, whose threads cannot be
- * ended at all.
+ * Launches the children of the threads pool: worker threads, each with its own heap. They share one process, so a
+ * segfault or an abort in a native module kills all of them. Counterpart: celery/concurrency/thread.py, 5.6.3, whose
+ * threads cannot be terminated at all.
  */
 import { Worker } from 'node:worker_threads';
 import { siblingModule } from '../../../util/system/sibling-module.ts';
@@ -17,7 +17,7 @@ import {
 } from '../wire/link.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 
-/** How long a thread that is to end may go on loading modules. */
+/** How long a killed thread may continue loading modules before it is terminated. */
 const LOADING_MS = 60_000;
 
 export const launchThread: Launch = (options, handlers) => {
@@ -48,7 +48,7 @@ function join(thread: Worker, handlers: LinkHandlers): ChildLink {
     handlers.exit(exit);
   };
   thread.on('message', (frame: unknown) => {
-    // Some libraries post messages of their own to the parent thread.
+    // Ignore messages that are not frames, because some libraries post their own messages to the parent thread.
     if (!isFrame(frame)) return;
     if (frame.kind === FRAME.ready || frame.kind === FRAME.failed) {
       isLoaded = true;
@@ -62,17 +62,18 @@ function join(thread: Worker, handlers: LinkHandlers): ChildLink {
       isOutOfHeap: (error as NodeJS.ErrnoException | null)?.code === 'ERR_WORKER_OUT_OF_MEMORY',
     };
   });
-  // Node delivers all messages of a thread before its exit.
+  // `isReadToEnd` is always true, because Node.js delivers all of a thread's messages before its exit event.
   thread.on('exit', (exitCode) => tell({ exitCode, signal: null, isReadToEnd: true, ...cause }));
   return {
     pid: process.pid,
     send: (frame) => thread.postMessage(frame),
     kill: (signal) => {
-      // A call into native code (execSync) cannot be cut short. The thread ends when it returns, and nobody waits
-      // for that.
+      // `terminate()` cannot interrupt a native call such as `execSync`; the thread stops only when the call returns.
+      // So do not wait for it, and report the exit immediately.
       if (isLoaded) void thread.terminate();
       else {
-        // A thread that is ended while it loads modules leaves their files open for as long as the process lives.
+        // Let the thread finish loading first. Terminating it while it loads modules would leak their file descriptors
+        // until the process exits.
         setTimeout(() => void thread.terminate(), LOADING_MS).unref();
         thread.unref();
       }

@@ -1,6 +1,9 @@
 import type { Child } from './child.ts';
 
-/** What was written to each child, counted as Celery's asynpool does: human_write_stats. */
+/**
+ * Returns the `writes` section of `inspect stats`: how many tasks were sent to each child. Counterpart:
+ * human_write_stats in Celery's asynpool.
+ */
 export function writeStats(members: readonly Child[]): Readonly<Record<string, unknown>> {
   const counts = members.map(({ taken }) => taken).filter((count) => count > 0);
   const total = counts.reduce((sum, count) => sum + count, 0);

@@ -1,50 +1,58 @@
 /**
- * The frames between a pool and its children: a kind, a number, a short head and a text. On a socket a frame is its
- * length, kind, number and head's length, then the two texts as UTF-8; between threads it is posted as it is. Arguments and
- * results stay the bytes of their messages, and are never made into objects here.
+ * The IPC frames exchanged between a pool and its children. A frame has a kind, a sequence number, a short head and a
+ * body.
+ *
+ * On a socket, a frame is encoded as its length, kind, sequence number and head length, followed by the head and body
+ * in UTF-8. Between threads, the frame object is posted as it is. Task arguments and results stay serialized, and are
+ * never parsed at this layer.
  */
 
-/** The file descriptors of a child process: it writes frames to the first and reads frames from the second. */
+/** The IPC file descriptors of a child process. It writes frames to fd 3 and reads frames from fd 4. */
 export const ANSWERS_FD = 3;
 export const ORDERS_FD = 4;
 
-/** From the pool to the child, then from the child to the pool. */
+/** The frame kinds. Kinds 1 to 9 go from the pool to the child, and kinds from 16 go from the child to the pool. */
 export const FRAME = {
-  /** Body: ChildInit. The first frame of all. */
+  /** Initializes the child. Always the first frame. The body is a ChildInit. */
   init: 1,
-  /** Number: of the run. Head: RunHead. Body: the envelope as it came. */
+  /** Runs a task. `seq` identifies the run, the head is a RunHead, and the body is the raw message. */
   run: 2,
-  /** Head: why, as AbortReason. */
+  /** Aborts a run's AbortSignal. The head is an AbortReason. */
   abort: 3,
-  /** Head: WireEnding. */
+  /** Calls a run's post-run hooks. The head is a WireEnding. */
   finish: 4,
-  /** The run is settled: the child forgets it. */
+  /** Notifies the child that a run has been settled, so it can discard the run's state. */
   release: 5,
-  /** Number: of the call. Head: CallReply. */
+  /** Replies to a `call` frame. `seq` identifies the call, and the head is a CallReply. */
   reply: 6,
-  /** No more frames follow: the child sends the shutdown signal to its receivers and ends. */
+  /** Asks the child to emit the `workerProcessShutdown` signal and exit. Always the last frame. */
   exit: 7,
-  /** Asks whether the child's event loop turns. */
+  /** Checks whether the child's event loop is responsive. The child replies with `pong`. */
   ping: 8,
-  /** Head: the run's new soft time limit, in seconds from its start, or null. */
+  /** Changes a run's soft time limit. The head is the new limit in seconds from the run's start, or null. */
   soft: 9,
 
-  /** The child can run tasks. */
+  /** Reports that the child has started and can run tasks. */
   ready: 16,
-  /** The child cannot run tasks. Body: why. */
+  /** Reports that the child failed to start. The body is the error message. */
   failed: 17,
-  /** Number: of the run. Head: how it ended. Body: the JSON of what it returned, or of the rest of its outcome. */
+  /**
+   * Reports a run's outcome. `seq` identifies the run. On success, the head has metadata and the body is the return
+   * value as JSON. Otherwise the body is the whole outcome (see outcome-codec.ts).
+   */
   outcome: 18,
-  /** Number: of the run whose hooks were called. Body: HookFailure or null. */
+  /** Reports that a run's hooks have finished. `seq` identifies the run, and the body is a HookFailure or null. */
   finished: 19,
-  /** Number: of the call. Head: Call. Body: its text. */
+  /**
+   * An RPC call from a task to the worker. `seq` identifies the call, the head is a Call, and the body is its payload.
+   */
   call: 20,
-  /** Head: [level, message]. Body: the fields. */
+  /** A log line. The head is `[level, message, isTask]`, and the body has the log fields. */
   log: 21,
-  /** The child wants no more tasks. Body: why. */
+  /** Asks the pool to replace this child. The body is the reason. */
   retire: 22,
   pong: 23,
-  /** Number: of the run whose handler starts next. Counterpart: billiard's ACK. */
+  /** Reports that a run's handler is about to start. `seq` identifies the run. Counterpart: billiard's ACK. */
   begun: 24,
 } as const;
 
@@ -55,7 +63,7 @@ export interface Frame {
   readonly body: string;
 }
 
-/** Whether what a thread has posted is a frame. Task code can post too. */
+/** Returns true if a message from a thread is a frame. Task code can post other messages on the same port. */
 export function isFrame(message: unknown): message is Frame {
   if (typeof message !== 'object' || message === null) return false;
   const { kind, seq, head, body } = message as Partial<Record<keyof Frame, unknown>>;
@@ -63,7 +71,10 @@ export function isFrame(message: unknown): message is Frame {
   return areTexts && typeof seq === 'number' && KINDS.has(kind as number);
 }
 
-/** Longer frames come only from task code that writes into the channel itself: Redis takes no larger results. */
+/**
+ * Maximum frame size. Redis does not accept larger results, so a larger length means that task code wrote to the IPC
+ * channel.
+ */
 const LONGEST_BYTES = 513 * 1024 * 1024;
 const PREFIX_BYTES = 4;
 const FIXED_BYTES = 9;
@@ -83,19 +94,22 @@ export function encodeFrame({ kind, seq, head, body }: Frame): Buffer {
   return bytes;
 }
 
-/** Cuts a stream of bytes into frames. A frame that comes in many pieces is put together once. */
+/** Splits a byte stream into frames. The chunks of a large frame are concatenated only once, when all have arrived. */
 export class FrameReader {
   readonly #take: (frame: Frame) => void;
   #pieces: Buffer[] = [];
   #size = 0;
-  /** The bytes needed before the next frame can be read. */
+  /** Number of buffered bytes required before the next frame can be decoded. */
   #needed = START_BYTES;
 
   constructor(take: (frame: Frame) => void) {
     this.#take = take;
   }
 
-  /** @throws RangeError when the bytes are no frames: the pool then stops listening to the child. */
+  /**
+   * Adds a chunk and emits every complete frame. @throws RangeError if the data is not a valid frame, after which the
+   * pool stops reading from the child.
+   */
   push(piece: Buffer): void {
     this.#pieces.push(piece);
     this.#size += piece.length;
@@ -115,7 +129,10 @@ export class FrameReader {
   }
 }
 
-/** Checks all of a frame's start: a false length would swallow the frames that follow. */
+/**
+ * Returns a frame's length after validating its whole header, because a corrupt length would swallow the frames that
+ * follow.
+ */
 function lengthOf(bytes: Buffer, at: number): number {
   const length = bytes.readUInt32LE(at);
   const kind = bytes.readUInt8(at + PREFIX_BYTES);

@@ -1,48 +1,57 @@
-/** How the pool reaches a child, be it a process or a thread. */
+/** The transport interface between the pool and a child, implemented for both processes and threads. */
 import { exitStatus } from '../../../util/system/process-signals.ts';
 import type { Frame } from './frames.ts';
 
 export interface ChildExit {
   readonly exitCode: number | null;
-  /** The name of the signal that killed it; null when it exited. */
+  /** The name of the signal that killed the child, or null if it exited by itself. */
   readonly signal: string | null;
-  /** The reason, where it is known from elsewhere. */
+  /** An explanation of the exit if one is known, such as an OOM kill or a spawn error. */
   readonly reason?: string;
-  /** The thread had used up its heap. */
+  /** True if the thread exceeded its heap limit. */
   readonly isOutOfHeap?: boolean;
-  /** Every frame that the child sent has arrived, so a run without a `begun` frame never started. */
+  /**
+   * True if every frame that the child sent was received. A run without a `begun` frame is then known not to have
+   * started.
+   */
   readonly isReadToEnd?: boolean;
 }
 
 export interface LinkHandlers {
   readonly frame: (frame: Frame) => void;
-  /** Called once, after the last frame. */
+  /** Called once when the child has exited, after its last frame. */
   readonly exit: (exit: ChildExit) => void;
 }
 
 export interface ChildLink {
-  /** Undefined where the child could not be started; `exit` follows. */
+  /**
+   * The child's process id. Undefined if the child could not be started, in which case the `exit` handler is called
+   * shortly afterwards.
+   */
   readonly pid: number | undefined;
   send(frame: Frame): void;
-  /** Ends the child whatever it does, as far as that is possible. */
+  /** Forcibly stops the child, as far as the platform allows. */
   kill(signal: NodeJS.Signals): void;
 }
 
 export interface LaunchOptions {
-  /** `ForkPoolWorker-1`. */
+  /** The child's name, such as `ForkPoolWorker-1`. */
   readonly name: string;
-  /** The limit of a thread's heap in MiB; null: Node's own limit. */
+  /** The heap limit of a thread in MiB, or null for Node's default. */
   readonly heapMebibytes: number | null;
 }
 
-/** The link to a child that could not be created: the machine is out of memory, processes or descriptors. */
+/**
+ * Returns a stub link that only reports an exit. Used if a child cannot be created because the machine is out of
+ * memory, processes or file descriptors.
+ */
 export function failedLaunch(error: unknown, { exit }: LinkHandlers): ChildLink {
   const reason = error instanceof Error ? error.message : String(error);
   setImmediate(() => exit({ exitCode: null, signal: null, reason }));
   return { pid: undefined, send: () => undefined, kill: () => undefined };
 }
 
-/** Why a child did not start, with what to do where the machine had no room for it. */
+/** Returns the reason why a child failed to start, with advice if the system ran out of threads or memory. */
 export function whyNotStarted(exit: ChildExit): string {
   const why = exit.reason ?? exitStatus(exit);
   if (exit.signal !== 'SIGABRT' && !/\b(?:EAGAIN|ENOMEM)\b/u.test(why)) return why;

@@ -1,6 +1,6 @@
 /**
- * The heads and bodies of frames, as both ends read them. All are JSON; those with values of tasks are written as kombu
- * writes JSON.
+ * Types for the heads and bodies of the frames between a pool and its children. They are sent as JSON, except for
+ * ChildInit, which uses V8 serialization. Payloads that contain task values use kombu's JSON encoding.
  */
 import type { KeyValue } from '../../../backend/key-value.ts';
 import type { AppSource } from '../../../client/app-source.ts';
@@ -10,32 +10,38 @@ import type { ResultTuple } from '../../../protocol/result-meta.ts';
 import type { TaskBody, TaskHeaders } from '../../../protocol/task-message.ts';
 import type { SuccessOutcome } from '../../../tasks/outcome/outcome.ts';
 
-/** The data that a child is started with. */
+/** The startup data that the pool sends to a new child. */
 export interface ChildInit {
   readonly source: AppSource;
-  /** `celery@host`. */
+  /** The worker's node name, such as `celery@host`. */
   readonly nodename: string;
-  /** `ForkPoolWorker-1`. */
+  /** The child's name, such as `ForkPoolWorker-1`. */
   readonly name: string;
-  /** Tasks at once. */
+  /** Number of tasks that the child runs at once. */
   readonly slots: number;
-  /** The levels that are written: for lines of the process, and for those of tasks. */
+  /** The enabled log levels: `levels` for the child's own log lines, and `taskLevels` for those of tasks. */
   readonly levels: readonly LogMethod[];
   readonly taskLevels: readonly LogMethod[];
-  /** The log level for what tasks print; null: it is not redirected. */
+  /** The level at which the stdout and stderr output of tasks is logged. Null disables the redirection. */
   readonly redirect: LogMethod | null;
-  /** `worker_max_memory_per_child` in KiB; null: no limit. */
+  /** The `worker_max_memory_per_child` setting in KiB, or null for no limit. */
   readonly maxMemoryKibibytes: number | null;
 }
 
 export interface RunHead {
-  /** The queue the message came from. */
+  /** The queue that the message came from. */
   readonly queue: string;
-  /** Seconds. Lets a busy handler see by the clock that its time is over. */
+  /**
+   * The soft time limit in seconds. It lets a CPU-bound handler check the limit against the clock, without receiving an
+   * abort frame.
+   */
   readonly soft?: number;
-  /** Hooks follow: the child keeps what they need until the run is released. */
+  /** Set if the task has post-run hooks. The child then keeps the run's context until the run is released. */
   readonly hooks?: true;
-  /** What the request took over from another task: Request.adopt, replaceArguments. */
+  /**
+   * Headers and body that override those in the raw message, because the request took them over from another task. See
+   * `Request.adopt` and `replaceArguments`.
+   */
   readonly adopted?: Adopted;
 }
 
@@ -50,19 +56,24 @@ export type AbortReason =
   | { readonly why: 'revoked'; readonly reason: string }
   | { readonly why: 'other'; readonly message: string };
 
-/** An Ending without the values, which the child has. */
+/**
+ * Describes how a run finished, for its hooks. Unlike `Ending`, it omits the return value and the thrown error, which
+ * the child already has.
+ */
 export interface WireEnding {
   readonly kind: 'success' | 'failure' | 'retry' | 'hook-failure' | 'over';
-  /** With `failure`: an error that the handler did not throw. */
+  /** Set for `failure` if the error was not thrown by the handler itself. */
   readonly error?: ErrorIdentity;
-  /** With `over`. */
+  /** The task's final state. Set only if `kind` is `over`. */
   readonly state?: string;
 }
 
-/** What is known of a run that returned, besides the value, which is the body. Mostly just its runtime. */
+/**
+ * The head of a successful outcome frame, whose body is the return value. Usually it is just the runtime in seconds.
+ */
 export type SuccessHead = number | Omit<SuccessOutcome, 'kind' | 'value'>;
 
-/** A call from a task to its worker. With `state` and `event` the value is the body. */
+/** An RPC call from a task in a child to the worker. For `state` and `event`, the payload is in the frame's body. */
 export type Call =
   | {
       readonly verb: 'state';
@@ -74,7 +85,7 @@ export type Call =
   | { readonly verb: 'event'; readonly type: string }
   | { readonly verb: 'value'; readonly method: keyof KeyValue; readonly args: readonly unknown[] };
 
-/** The answer to a call. If it worked, the body is the JSON of the value. */
+/** The worker's reply to a call. On success, the frame's body is the return value as JSON. */
 export type CallReply = { readonly ok: true } | { readonly ok: false; readonly error: CallError };
 
 export interface CallError {

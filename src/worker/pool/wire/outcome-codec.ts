@@ -1,7 +1,8 @@
 /**
- * An outcome as a frame, and back. The value that a task returned is written as JSON once, where it was returned, and
- * stays text from there to Redis. Other outcomes are small and rare, and are read again. An outcome that will be
- * stored or sent as a pickle travels as one, since it may contain values that JSON lacks.
+ * Encodes a task's outcome as a frame, and decodes it again. A return value is serialized to JSON once, in the child,
+ * and is passed on to Redis as a string. Other outcomes are small and rare, so the worker parses them. An outcome that
+ * will be stored or sent with the pickle serializer is transferred as a pickle, because it may contain values that JSON
+ * cannot represent.
  */
 import { EncodeError } from '../../../errors.ts';
 import { loadPickle } from '../../../protocol/pickle/read.ts';
@@ -14,21 +15,23 @@ import type { RunOutcome, SuccessOutcome } from '../../../tasks/outcome/outcome.
 import { FRAME, type Frame } from './frames.ts';
 import type { SuccessHead } from './messages.ts';
 
-/** The head of every outcome but success. */
+/** The frame head that marks a JSON outcome other than success. */
 const OTHER = '';
 
-/** The head of an outcome of any kind whose body is a pickle in base64. */
+/** The frame head that marks an outcome of any kind whose body is a base64-encoded pickle. */
 const PICKLED = 'pickle';
 
 export interface EncodedOutcome {
   readonly frame: Frame;
-  /** The value could not be encoded, which fails the run. This is the error, for the hooks. */
+  /** Set if the outcome could not be serialized, which makes the run fail. The error is passed to the task's hooks. */
   readonly error?: EncodeError;
 }
 
 /**
- * @param mayBeAnything - nobody will read the returned value, so it need not be data.
- * @param serializer - of the result, or of the message that a retry sends.
+ * Encodes an outcome as a frame. An outcome that cannot be serialized becomes a failure.
+ *
+ * @param isResultUnused - true if the return value will never be read, so it does not have to be serializable.
+ * @param serializer - the serializer for the result, or for the retry message.
  */
 export function encodeOutcome(
   seq: number,
@@ -60,7 +63,10 @@ export function encodeOutcome(
   }
 }
 
-/** @throws EncodeError for what the worker could not read, such as arguments of a retry with a type that nobody knows. */
+/**
+ * Serializes an outcome and checks that it can be parsed again. @throws EncodeError if the worker could not decode it,
+ * for example because a retry's arguments contain an unknown `__type__`.
+ */
 function legible(outcome: RunOutcome): string {
   const text = dumps(outcome);
   if (!text.includes('"__type__"')) return text;
@@ -73,7 +79,7 @@ function legible(outcome: RunOutcome): string {
   }
 }
 
-/** The kinds of outcome other than success. */
+/** All outcome kinds except success. */
 const KINDS: ReadonlySet<unknown> = new Set<RunOutcome['kind']>([
   'failure',
   'retry',
@@ -83,7 +89,7 @@ const KINDS: ReadonlySet<unknown> = new Set<RunOutcome['kind']>([
   'revoked',
 ]);
 
-/** @throws DecodeError, SyntaxError, RangeError when the frame holds no outcome. */
+/** @throws DecodeError, SyntaxError or RangeError if the frame does not contain a valid outcome. */
 export function decodeOutcome({ head, body }: Frame): RunOutcome {
   if (head === OTHER || head === PICKLED) {
     const outcome = (head === OTHER ? loads(body) : loadPickle(Buffer.from(body, 'base64'))) as RunOutcome;
@@ -102,7 +108,10 @@ function successHead({ kind: _, value, ...rest }: SuccessOutcome): string {
   return Object.keys(known).length === 1 ? String(known.runtimeSeconds) : dumps(known);
 }
 
-/** The result of another task looks like any list once it is encoded, so logs and monitors get its text from here. */
+/**
+ * If a task returns another task's result object, returns its repr for logs and monitors. After serialization, such an
+ * object is indistinguishable from a plain list.
+ */
 function shownIfResult(value: unknown): { shown: string } | null {
   return typeof value === 'object' && value !== null && isResult(value) ? { shown: saferepr(value) } : null;
 }

@@ -1,4 +1,4 @@
-/** Makes the frames that tell a child of a run: its start with the message, and its end. */
+/** Builds the frame heads that the pool sends to a child to start a run and to call its hooks. */
 import { dumps } from '../../../protocol/serializers/json.ts';
 import { describeError } from '../../../tasks/outcome/failure.ts';
 import type { Ending } from '../../../tasks/hooks.ts';
@@ -6,10 +6,15 @@ import type { Request } from '../../request/request.ts';
 import type { Adopted, RunHead, WireEnding } from './messages.ts';
 
 export class RunHeads {
-  /** The heads of runs without limits and hooks, by queue: most runs are such. */
+  /** Cached heads by queue, for the common case of a run without a soft time limit or hooks. */
   readonly #plain = new Map<string, string>();
 
-  /** @param soft - soft time limit, seconds. @param hasHooks - whether hooks follow. */
+  /**
+   * Returns the serialized head of a `run` frame.
+   *
+   * @param soft - the soft time limit in seconds.
+   * @param hasHooks - true if the task has post-run hooks.
+   */
   of(request: Request, soft: number | null, hasHooks: boolean): string {
     const { queue } = request.delivery;
     if (soft !== null || hasHooks || request.isAdopted) {
