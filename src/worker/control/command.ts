@@ -1,7 +1,7 @@
 /**
- * A remote control command of a worker: the parameters of Celery's function of that name, and what the command does.
- * Arguments are bound as Python binds a call, so a wrong call is answered in Python's words. Counterpart:
- * celery/worker/control.py, 5.6.3.
+ * Helpers for defining a worker's remote control commands. Each command declares the parameters of Celery's function
+ * with the same name. Arguments are bound by Python's rules, so an invalid call gets the same error message as from a
+ * Python worker. Counterpart: celery/worker/control.py, 5.6.3.
  */
 import type { Command } from '../../client/control/pidbox.ts';
 import { compileBinding, type Kwargs } from '../../tasks/arguments/binding.ts';
@@ -11,12 +11,14 @@ import { pyTypeName, typeError } from './python-types.ts';
 
 export { NO_REPLY, type CommandTable } from '../../client/control/pidbox.ts';
 
-/** In a list of parameters: any other argument is accepted and ignored. */
+/** Add this to a command's parameter list to accept and ignore any other keyword arguments. */
 export const OTHERS = '**kwargs';
 
 /**
- * @param name - the name of Celery's function, for errors.
- * @param parameters - `task_id` is required, `signal?` is optional; see OTHERS.
+ * Creates a command that validates its arguments and then calls `run`.
+ *
+ * @param name - the name of Celery's function, used in error messages.
+ * @param parameters - parameter names. `task_id` is required, `signal?` is optional, and `**kwargs` accepts any others.
  */
 export function command(name: string, parameters: readonly string[], run: (args: Kwargs) => unknown): Command {
   const bind = compileBinding(
@@ -49,7 +51,10 @@ export function nok(reason: string): { readonly error: string } {
   return { error: reason };
 }
 
-/** Whether Python counts the value as true. Flower sends 0 and 1, and people send strings. */
+/**
+ * Returns true if the value is truthy in Python. This matters because Flower sends flags as 0 and 1, and users send
+ * strings.
+ */
 export function isTruthy(value: unknown): boolean {
   if (Array.isArray(value)) return value.length > 0;
   if (value instanceof Decimal) return Number(value) !== 0;
@@ -58,9 +63,9 @@ export function isTruthy(value: unknown): boolean {
 }
 
 /**
- * A whole number; `otherwise` where none was sent.
+ * Validates an integer argument. Returns `fallback` if the argument was omitted.
  *
- * @param wrongType - what Python would say of a value of a type with this name.
+ * @param wrongType - builds Python's TypeError message from the name of the value's type.
  */
 export function wholeNumber(
   value: unknown,

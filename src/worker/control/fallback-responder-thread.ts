@@ -1,4 +1,7 @@
-/** Entry of the deputy: see fallback-responder.ts. It ends with the lease thread, which started it, or when that thread says so. */
+/**
+ * Entry point of the fallback responder thread (see fallback-responder.ts). The lease thread starts it. It exits when
+ * the lease thread stops it or exits itself.
+ */
 import { loadavg } from 'node:os';
 import { workerData } from 'node:worker_threads';
 import { BrokerKeys } from '../../broker/base/keys.ts';
@@ -18,7 +21,7 @@ import { setInterval } from '../../util/async/timers.ts';
 
 const data = workerData as DeputyData;
 const { connection, nodename, mailbox, heartbeat, counts } = data;
-// Its own log would repeat the worker's, which reports trouble with Redis itself.
+// Suppress logging in this thread, because the worker already logs the same Redis errors.
 const logger = createLogger({ level: 'critical' });
 const clock = new LamportClock(Atomics.load(counts, COUNTS.clock));
 const redis = openRedis(connection.target, untiring(connection.options));
@@ -35,7 +38,7 @@ async function answer(channel: string): Promise<void> {
     maxBodyBytes: data.maxBodyBytes,
     logger,
     commands: { ping: command('ping', [OTHERS], () => ok('pong')) },
-    // Other commands wait for the worker, which gets them too.
+    // Ignore commands other than `ping`. The main thread receives them too, and handles them once it is unblocked.
     ignoresOthers: true,
     reply: (to, envelope) => sendReply(redis, keys, to.exchange, to.routingKey, envelope),
   });

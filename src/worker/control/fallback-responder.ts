@@ -1,8 +1,8 @@
 /**
- * A thread that answers for a worker whose event loop is blocked, as a task in pool async or solo may block it. It
- * sends heartbeats and answers `ping`, so that others see that the worker lives. The lease thread starts it when the
- * loop stalls and ends it when the loop goes on, so it costs nothing before. Celery's solo answers nobody while it
- * works.
+ * Configures a thread that responds on behalf of a worker whose event loop is blocked, for example by a task in the
+ * async or solo pool. The thread sends heartbeats and replies to `ping`, so that monitors can see that the worker is
+ * alive. The lease thread starts it when the event loop stalls and stops it when the loop resumes, so it costs nothing
+ * otherwise. Celery's solo pool does not reply at all while a task runs.
  */
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Config } from '../../config/config.ts';
@@ -13,29 +13,29 @@ import type { LeaseDeputy } from '../../broker/leases/lease-manager.ts';
 import type { LeaseConnection } from '../../broker/leases/lease-manager.ts';
 import type { WorkerState } from '../request/state.ts';
 
-/** Data that the thread is started with: structured-clone data. */
+/** The `workerData` of the fallback responder thread. It must be structured-cloneable. */
 export interface DeputyData {
   readonly connection: LeaseConnection;
   readonly nodename: string;
   readonly serializer: string;
   readonly accept: readonly string[];
   readonly maxBodyBytes: number;
-  /** Parts of key names. */
+  /** The prefix and separator needed to build the broker's Redis keys. */
   readonly keys: { readonly globalKeyprefix: string; readonly separator: string };
-  /** The channel of control messages; null: remote control is off. */
+  /** The pub/sub channel for control messages, or null if remote control is disabled. */
   readonly mailbox: string | null;
-  /** Null: heartbeats are off. */
+  /** Settings for heartbeat events, or null if heartbeats are disabled. */
   readonly heartbeat: {
     readonly channel: string;
     readonly exchange: string;
     readonly serializer: string;
     readonly intervalSeconds: number;
   } | null;
-  /** The numbers that the worker reported last; see COUNTS. */
+  /** Shared memory with the latest counters that the worker reported. `COUNTS` defines the indexes. */
   readonly counts: Int32Array;
 }
 
-/** Indexes in `counts`. */
+/** Indexes of the counters in the shared `counts` array. */
 export const COUNTS = { clock: 0, active: 1, processed: 2 } as const;
 const HEARTBEAT = 'worker-heartbeat';
 const LARGEST = 2 ** 31 - 1;
@@ -45,11 +45,14 @@ export interface DeputyOptions {
   readonly broker: BrokerSettings;
   readonly nodename: string;
   readonly accept: ReadonlySet<string>;
-  /** Null: heartbeats are off. */
+  /** The heartbeat interval, or null if heartbeats are disabled. */
   readonly intervalSeconds: number | null;
 }
 
-/** A thread has none of the serializers that the app registered. */
+/**
+ * Returns true for built-in serializers. Custom serializers that the app registered are not available in the responder
+ * thread.
+ */
 const isKnownThere = (serializer: string): boolean => ownSerializer(serializer) === undefined;
 
 export class Deputy {
@@ -60,7 +63,7 @@ export class Deputy {
     this.#options = options;
   }
 
-  /** What the lease thread needs to start it. */
+  /** The module URL and data that the lease thread needs to start the responder thread. */
   get forLease(): LeaseDeputy {
     const { config, broker, nodename, accept, intervalSeconds } = this.#options;
     const { eventExchange: exchange, eventSerializer: serializer } = config;
@@ -89,7 +92,10 @@ export class Deputy {
     return { module: siblingModule('./fallback-responder-thread', import.meta.url).href, data };
   }
 
-  /** Updates the numbers that the deputy would send. Called with each of the worker's own heartbeats. */
+  /**
+   * Updates the counters that the responder thread sends in its heartbeats. Called on each of the worker's own
+   * heartbeats.
+   */
   learn(clock: number, state: WorkerState): void {
     Atomics.store(this.#counts, COUNTS.clock, Math.min(LARGEST, clock));
     Atomics.store(this.#counts, COUNTS.active, state.active.size);

@@ -1,6 +1,6 @@
 /**
- * Remote control of the worker as a program. Counterparts: stats, conf, report, shutdown of celery/worker/control.py,
- * and WorkController.stats, 5.6.3. Secrets are masked.
+ * Remote control commands for the worker process as a whole. Secrets are masked in replies. Counterparts: stats, conf,
+ * report, shutdown of celery/worker/control.py, and WorkController.stats, 5.6.3.
  */
 import { bugReport } from '../../client/bug-report.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
@@ -21,7 +21,7 @@ export interface HostPorts {
   readonly pool: Pool;
   readonly prefetchCount: () => number;
   readonly autoscaler: Autoscaler | undefined;
-  /** The part of `stats` that only celeriac workers have. */
+  /** Returns the celeriac-specific part of the `stats` reply. */
   readonly ownStats: () => Promise<Readonly<Record<string, unknown>>>;
   readonly shutdown: (reason: string) => void;
 }
@@ -29,7 +29,7 @@ export interface HostPorts {
 export function hostCommands(ports: HostPorts): CommandTable {
   const { app, shutdown } = ports;
   const conf = command('conf', ['with_defaults?', OTHERS], ({ with_defaults: all }) =>
-    // Celery's settings always contain these two.
+    // Celery's reply always contains `deprecated_settings` and `include`.
     data({ deprecated_settings: null, include: app.config.include, ...censor(app.config, isTruthy(all)) }),
   );
   return {
@@ -60,7 +60,7 @@ async function stats(ports: HostPorts): Promise<Record<string, unknown>> {
   };
 }
 
-/** Kombu: Connection.info. */
+/** Returns the broker details in the format of kombu's Connection.info. */
 function brokerInfo({ config }: Celeriac, { target }: BrokerSettings): Record<string, unknown> {
   const [{ address, username, tls, socketPath }] = target.servers;
   return {
@@ -82,7 +82,7 @@ function brokerInfo({ config }: Celeriac, { target }: BrokerSettings): Record<st
   };
 }
 
-/** Named as in getrusage(2), as in Python's answer. */
+/** Returns the process's resource usage under the field names of getrusage(2), as a Python worker does. */
 function resourceUsage(): Record<string, number> {
   const usage = process.resourceUsage();
   return {
@@ -105,7 +105,7 @@ function resourceUsage(): Record<string, number> {
   };
 }
 
-/** A copy that is plain data: a function becomes its repr, as in Celery's jsonify. */
+/** Returns a JSON-safe deep copy. Values such as functions are replaced by their repr, as in Celery's jsonify. */
 function data(value: unknown, depth = 0): unknown {
   if (value === null || value === undefined) return null;
   if (typeof value === 'string' || typeof value === 'boolean') return value;

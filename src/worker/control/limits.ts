@@ -1,6 +1,6 @@
 /**
- * Remote control: changes the limits of task types. Counterpart: rate_limit, time_limit of celery/worker/control.py,
- * 5.6.3.
+ * Remote control commands that change a task's rate limit and time limits. Counterpart: rate_limit, time_limit of
+ * celery/worker/control.py, 5.6.3.
  */
 import { ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
@@ -19,7 +19,7 @@ import { keyOf, pyTypeName, typeError } from './python-types.ts';
 export interface LimitPorts {
   readonly rateLimits: RateLimits;
   readonly types: ReadonlyMap<string, TaskType>;
-  /** The running requests. */
+  /** Provides the requests that are currently running. */
   readonly state: Pick<WorkerState, 'active'>;
   readonly pool: Pick<Pool, 'setTimeLimits'>;
   readonly logger: Logger;
@@ -51,8 +51,8 @@ export function limitCommands({ rateLimits, types, state, pool, logger }: LimitP
       logger.info(`New rate limit for tasks of type ${type.definition.name}: ${rate as string | number}.`);
       return ok('new rate limit set successfully');
     }),
-    // Differs from Celery: running tasks get the new limit too, unless their message has limits of its own. So a
-    // runaway task can be ended.
+    // Differs from Celery: the new limits also apply to running tasks, unless their message sets its own limits. This
+    // lets an operator stop a runaway task.
     time_limit: command('time_limit', ['task_name?', 'hard?', 'soft?', OTHERS], ({ task_name: name, hard, soft }) => {
       const type = find(name, 'Change time limit');
       if (type === undefined) return nok('unknown task');
@@ -70,7 +70,10 @@ export function limitCommands({ rateLimits, types, state, pool, logger }: LimitP
   };
 }
 
-/** Refuses what Celery's `rate` refuses, with its messages, and also rates that Celery accepts but cannot use. */
+/**
+ * Validates a rate limit. Throws the same errors as Celery's `rate` function, and also rejects rates that Celery
+ * accepts but cannot use.
+ */
 function checkRate(rate: unknown): void {
   if (typeof rate === 'string' && rate !== '') {
     const [count = '', modifier = ''] = rate.split(/\/(.*)/su);
@@ -87,12 +90,15 @@ function checkRate(rate: unknown): void {
   }
 }
 
-/** Converts the other values that Python treats as numbers. */
+/** Converts booleans and Decimals, which Python treats as numbers, to a number. Returns other values unchanged. */
 function numberOr(value: unknown): unknown {
   return typeof value === 'boolean' || value instanceof Decimal ? Number(value) : value;
 }
 
-/** None and 0 mean no limit, and a numeric string counts as a number. Celery accepts any value and fails when a task starts. */
+/**
+ * Parses a time limit. None and 0 mean no limit, and numeric strings are accepted. Throws for invalid values, whereas
+ * Celery accepts any value and fails when a task starts.
+ */
 function secondsOf(name: string, value: unknown): number | null {
   const seconds = typeof value === 'string' && value.trim() !== '' ? Number(value) : numberOr(value);
   if (!isTruthy(seconds) && !Number.isNaN(seconds)) return null;

@@ -1,4 +1,7 @@
-/** Remote control: signs of life, events, clock, mingle, elections. Counterpart: celery/worker/control.py, 5.7.0. */
+/**
+ * Remote control commands for ping, heartbeats, events, the logical clock, mingle and elections. Counterpart:
+ * celery/worker/control.py, 5.7.0.
+ */
 import type { EventDispatcher } from '../../events/dispatcher.ts';
 import type { Logger } from '../../log.ts';
 import { idToWrite } from '../../protocol/typed-ids.ts';
@@ -15,9 +18,9 @@ export interface MembershipPorts {
   readonly clock: LamportClock;
   readonly events: EventDispatcher;
   readonly logger: Logger;
-  /** Remembers revoked ids that another worker sent. */
+  /** Records the revoked task ids that another worker sent. */
   readonly learn: (revoked: ReadonlyMap<string, number>) => void;
-  /** Takes part in an election; does nothing where there is no gossip. */
+  /** Takes part in an election. Does nothing if gossip is disabled. */
   readonly election: (id: unknown, topic: unknown, action: unknown) => void;
 }
 
@@ -30,7 +33,8 @@ export function membershipCommands(ports: MembershipPorts): CommandTable {
       if (from === nodename) return null;
       logger.info(`sync with ${String(from)}`);
       learn(readRevoked(revoked));
-      // Only the ids, as Celery 5.7 answers: the times of one host's monotonic clock mean nothing on another.
+      // Reply with the ids but not their timestamps, as Celery 5.7 does, because one host's monotonic times are
+      // meaningless on another.
       return { revoked: [...state.revoked].map(idToWrite), clock: clock.forward() };
     }),
     election: command('election', ['id', 'topic', 'action?', OTHERS], ({ id, topic, action }) => {

@@ -1,6 +1,7 @@
 /**
- * Remote control: memory in use. Counterparts: memsample, memdump, objgraph of celery/worker/control.py, and
- * celery/utils/debug.py, 5.6.3. Where Python draws a picture with objgraph, celeriac writes a heap snapshot.
+ * Remote control commands for inspecting memory usage. Counterparts: memsample, memdump, objgraph of
+ * celery/worker/control.py, and celery/utils/debug.py, 5.6.3. For `objgraph`, celeriac writes a heap snapshot instead
+ * of drawing an object graph.
  */
 import { randomUUID } from 'node:crypto';
 import { createWriteStream } from 'node:fs';
@@ -11,7 +12,7 @@ import { getHeapSnapshot } from 'node:v8';
 import type { Logger } from '../../log.ts';
 import { command, OTHERS, type CommandTable } from './command.ts';
 
-/** Celery keeps all samples. */
+/** Maximum number of memory samples to keep. Celery has no limit. */
 const MAX_SAMPLES = 1000;
 
 export function memoryCommands(logger: Logger): CommandTable {
@@ -32,14 +33,14 @@ export function memoryCommands(logger: Logger): CommandTable {
     objgraph: command('objgraph', ['num?', 'max_depth?', 'type?'], async () => {
       const filename = join(tmpdir(), `celeriac-${process.pid}-${randomUUID()}.heapsnapshot`);
       logger.warn(`Writing a heap snapshot to ${filename}; it holds whatever this process has in memory`);
-      // Only its owner may read the file: it shows arguments and settings.
+      // Make the file readable only by its owner, because the snapshot contains task arguments and settings.
       await pipeline(getHeapSnapshot(), createWriteStream(filename, { mode: 0o600, flags: 'wx' }));
       return { filename };
     }),
   };
 }
 
-/** Celery: humanbytes, five digits. */
+/** Formats a size with five significant digits, like Celery's humanbytes. */
 function humanBytes(bytes: number): string {
   for (const [unit, size] of [
     ['TB', 2 ** 40],

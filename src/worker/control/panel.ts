@@ -1,6 +1,7 @@
 /**
- * All remote control commands of a worker, by name: Celery's, in a file for each group, then the app's own.
- * Counterpart: Panel of celery/worker/control.py, 5.6.3. src/client/control/commands.ts describes each command.
+ * Builds the table of all remote control commands of a worker: Celery's commands, defined in one file per group,
+ * followed by the app's custom commands. Counterpart: Panel of celery/worker/control.py, 5.6.3. Each command is
+ * described in src/client/control/commands.ts.
  */
 import type { Celeriac } from '../../client/app.ts';
 import type { CommandTable } from './command.ts';

@@ -1,4 +1,7 @@
-/** Remote control: the pool's size. Counterpart: pool_grow and its kin of celery/worker/control.py, 5.6.3. */
+/**
+ * Remote control commands that resize or restart the pool. Counterpart: pool_grow, pool_shrink, pool_restart and
+ * autoscale of celery/worker/control.py, 5.6.3.
+ */
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
 import type { Autoscaler } from '../pool/base/autoscale.ts';
@@ -9,7 +12,7 @@ export interface PoolCommandPorts {
   readonly pool: Pool;
   readonly config: Config;
   readonly logger: Logger;
-  /** Undefined without --autoscale. */
+  /** Undefined unless the worker was started with --autoscale. */
   readonly autoscaler: Autoscaler | undefined;
 }
 
@@ -38,8 +41,8 @@ export function poolCommands({ pool, config, logger, autoscaler }: PoolCommandPo
       if (!config.workerPoolRestarts) throw valueError('Pool restarts not enabled');
       const restarted = pool.restart();
       restarted.catch((error: unknown) => logger.error('The pool could not be restarted', { error }));
-      // A pool that cannot restart fails at once. A restart is not waited for: it takes as long as the tasks that
-      // run.
+      // Wait one event loop iteration to catch a pool that cannot restart, which rejects immediately. Do not wait for
+      // the restart itself, because it takes as long as the running tasks.
       await Promise.race([restarted, new Promise((resolve) => setImmediate(resolve))]);
       return ok('reload started');
     }),
@@ -51,7 +54,7 @@ export function poolCommands({ pool, config, logger, autoscaler }: PoolCommandPo
   };
 }
 
-/** @throws ValueError if `n` exceeds what the pool can give up, as in Celery. */
+/** @throws ValueError if the pool cannot shrink by `n`, as in Celery. */
 function shrink(pool: Pool, n: number): void {
   try {
     pool.shrink(n);

@@ -1,6 +1,7 @@
 /**
- * Python's errors for an argument of the wrong type. Celery's commands check nothing, and reply with the error that results.
- * Counterpart: maybe_list of kombu/utils/functional.py, 5.7.0, and what CPython 3.11 does with its result.
+ * Reproduces Python's errors for command arguments of the wrong type. Celery's commands do not validate their
+ * arguments, and reply with whatever exception results. Counterpart: maybe_list of kombu/utils/functional.py, 5.7.0,
+ * and what CPython 3.11 does with its result.
  */
 import { types } from 'node:util';
 import { PythonError } from '../../protocol/exceptions.ts';
@@ -8,7 +9,7 @@ import { Decimal, PlainDate, PlainTime, Uuid } from '../../protocol/values/typed
 
 const PRIMITIVES: Readonly<Record<string, string>> = { string: 'str', boolean: 'bool', bigint: 'int' };
 
-/** `type(value).__name__` */
+/** Returns the name of the value's type in Python, like `type(value).__name__`. */
 export function pyTypeName(value: unknown): string {
   if (value === null || value === undefined) return 'NoneType';
   if (typeof value === 'number') return Number.isInteger(value) ? 'int' : 'float';
@@ -26,7 +27,10 @@ export function typeError(text: string): PythonError {
   return new PythonError('TypeError', [text]);
 }
 
-/** The items that Python would iterate over; for a dict, its keys. Not for strings. @throws TypeError if it is not iterable. */
+/**
+ * Returns the items that Python would iterate over (for a dict, its keys). Do not call this with a string. @throws
+ * TypeError if the value is not iterable.
+ */
 export function itemsOf(value: unknown): unknown[] {
   if (Array.isArray(value)) return value;
   if (types.isUint8Array(value)) return [...value];
@@ -35,7 +39,10 @@ export function itemsOf(value: unknown): unknown[] {
   throw typeError(`'${name}' object is not iterable`);
 }
 
-/** A value or a list of values, as keys of a dict. @throws TypeError if it is not iterable, or an item is not hashable. */
+/**
+ * Converts a single value or a list to an array of values that are valid Python dict keys. @throws TypeError if the
+ * value is null, or an item is not hashable.
+ */
 export function keysOf(value: unknown): unknown[] {
   const isOne = typeof value === 'string' || (value !== null && value !== undefined && !isIterable(value));
   return (isOne ? [value] : itemsOf(value)).map(keyOf);
@@ -43,7 +50,7 @@ export function keysOf(value: unknown): unknown[] {
 
 const isIterable = (value: unknown): boolean => Array.isArray(value) || types.isUint8Array(value);
 
-/** @throws TypeError for what cannot be a key of a dict. */
+/** Returns the value unchanged. @throws TypeError if it is not hashable in Python, and so cannot be a dict key. */
 export function keyOf(value: unknown): unknown {
   const name = pyTypeName(value);
   if (name === 'list' || name === 'dict') throw typeError(`unhashable type: '${name}'`);

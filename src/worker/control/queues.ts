@@ -1,9 +1,11 @@
 /**
- * Remote control: the queues a worker consumes. Counterpart: add_consumer, cancel_consumer, active_queues of
- * celery/worker/control.py, and add_task_queue, cancel_task_queue of worker/consumer/consumer.py, 5.6.3.
+ * Remote control commands that list and change the queues that a worker consumes. Counterpart: add_consumer,
+ * cancel_consumer, active_queues of celery/worker/control.py, and add_task_queue, cancel_task_queue of
+ * worker/consumer/consumer.py, 5.6.3.
  *
- * Differs from Celery: a queue of `celeriac_queue_limits` is followed by its backlog, as if that were one more queue. A tool
- * that adds up the lengths of the reported queues then counts the messages that wait for a limit too (broker/lua/backlog.lua).
+ * Differs from Celery: for each queue in `celeriac_queue_limits`, `active_queues` also reports its backlog list as an
+ * extra queue. Tools that sum the lengths of the reported queues then include the messages that are waiting for a limit
+ * (see broker/lua/backlog.lua).
  */
 import { EXCHANGE_TYPES, type ExchangeType } from '../../config/entries.ts';
 import { backlogName, backlogOwner } from '../../broker/base/keys.ts';
@@ -93,7 +95,10 @@ function exchangeTypeOf(value: unknown): ExchangeType {
   throw valueError(`exchange_type must be one of ${EXCHANGE_TYPES.join(', ')}, not ${pyRepr(value)}`);
 }
 
-/** Kombu: Queue.as_dict(recurse=True). What a queue on Redis does not have gets kombu's default. */
+/**
+ * Describes a queue in the format of kombu's Queue.as_dict(recurse=True). Fields that do not apply to Redis get kombu's
+ * defaults.
+ */
 function describe(queue: QueueDeclaration): Record<string, unknown> {
   const { name, alias, bindings, isAutoDelete = false } = queue;
   return {

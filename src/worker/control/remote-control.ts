@@ -1,6 +1,6 @@
 /**
- * The worker's remote control: its mailbox, and what each command reaches. Counterparts: celery/worker/pidbox.py and
- * worker/control.py, 5.6.3.
+ * Sets up the worker's remote control: creates its mailbox (pidbox) and connects the commands to the worker's
+ * components. Counterparts: celery/worker/pidbox.py and worker/control.py, 5.6.3.
  */
 import { performance } from 'node:perf_hooks';
 import { bindingMember } from '../../broker/routing/bindings.ts';
@@ -50,7 +50,10 @@ export interface RemoteControlOptions {
   readonly readPauses: () => void;
 }
 
-/** The binding of this worker's mailbox: the key of the exchange's set, and the member. */
+/**
+ * Returns the kombu binding of this worker's mailbox: the Redis key of the exchange's binding set, and this worker's
+ * member in that set.
+ */
 export function mailboxBinding(
   { keys }: BrokerSettings,
   controlExchange: string,
@@ -61,7 +64,7 @@ export function mailboxBinding(
   return [keys.binding(exchange), bindingMember(keys, { routingKey: '', pattern: '', queue })];
 }
 
-/** Makes the mailbox; it is not started yet. */
+/** Creates the worker's mailbox without starting it. */
 export function openRemoteControl(options: RemoteControlOptions): Pidbox {
   const { app, nodename, broker, channel, state, rateLimits, revokes, terminator } = options;
   const { config, logger } = app;
@@ -114,7 +117,10 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
   });
 }
 
-/** Figures that Celery does not have are under the key `celeriac`, so that they are not mistaken for Celery's. */
+/**
+ * Returns a function that collects the statistics that Celery does not have. They are nested under the `celeriac` key,
+ * so that they are not mistaken for Celery's.
+ */
 function statsOfNode(
   loopDelay: LoopDelayMeter,
   parked: () => Promise<Readonly<Record<string, number>>>,

@@ -1,11 +1,11 @@
-/** The description of a task in replies. Counterpart: Request.info, celery/worker/request.py, 5.6.3. */
+/** Describes tasks in remote control replies. Counterpart: Request.info, celery/worker/request.py, 5.6.3. */
 import type { TaskHeaders } from '../../protocol/task-message.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { idToWrite } from '../../protocol/typed-ids.ts';
 import { deliveryInfoOf, type OpenedEnvelope } from '../request/task-request.ts';
 import type { Request } from '../request/request.ts';
 
-/** @param safe - arguments as texts, for monitors. */
+/** @param safe - if true, the arguments are returned as repr strings, for monitoring tools. */
 export function requestInfo(request: Request, safe = false): Record<string, unknown> {
   const { headers, args, kwargs } = request;
   return {
@@ -22,7 +22,7 @@ export function requestInfo(request: Request, safe = false): Record<string, unkn
   };
 }
 
-/** For a task that has had no slot yet. */
+/** Like `requestInfo`, but for a message that is still waiting and has not been given a slot. */
 export function waitingInfo(
   headers: TaskHeaders,
   { args, kwargs }: { readonly args: unknown; readonly kwargs: unknown },
@@ -43,7 +43,7 @@ export function waitingInfo(
   };
 }
 
-/** The priority is reported as it was sent, which may be as a string. */
+/** Builds `delivery_info`. The priority is reported exactly as it was sent, so it may be a string. */
 function deliveryInfo(envelope: OpenedEnvelope, queue: string): Record<string, unknown> {
   const { exchange, routingKey, redelivered } = deliveryInfoOf(envelope, queue);
   return { exchange, routing_key: routingKey, priority: envelope.properties['priority'] ?? null, redelivered };

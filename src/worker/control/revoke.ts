@@ -1,6 +1,6 @@
 /**
- * Remote control: revokes tasks. Counterpart: revoke, terminate, revoke_by_stamped_headers, revoked of
- * celery/worker/control.py, 5.6.3.
+ * Remote control commands that revoke and terminate tasks. Counterpart: revoke, terminate, revoke_by_stamped_headers,
+ * revoked of celery/worker/control.py, 5.6.3.
  */
 import { constants } from 'node:os';
 import type { Logger } from '../../log.ts';
@@ -16,12 +16,12 @@ import { listOf } from '../../util/values/objects.ts';
 export interface RevokePorts {
   readonly state: WorkerState;
   readonly logger: Logger;
-  /** The requests that the worker has received and not finished. */
+  /** Returns the requests that the worker has received and not yet finished. */
   readonly requests: () => Iterable<Request>;
-  /** Keeps the ids where workers that start later find them, and stores REVOKED for each. */
+  /** Saves the revoked ids in Redis for workers that start later, and stores the REVOKED state for each task. */
   readonly keep: (ids: readonly string[]) => Promise<void>;
   readonly keepStamps: (stamps: Readonly<Record<string, readonly unknown[]>>) => Promise<void>;
-  /** Ends a running task. `keep` ends those that wait. */
+  /** Terminates a running task. Tasks that are still waiting are revoked by `keep` instead. */
   readonly terminate: (request: Request, signum: number) => void;
 }
 
@@ -57,7 +57,7 @@ async function revokeById(ports: RevokePorts, taskId: unknown, terminate: boolea
     logger.info(`Tasks flagged as revoked: ${ids.join(', ')}`);
     return ok(`tasks ${pySet(ids)} flagged as revoked`);
   }
-  // Running tasks are ended at once: they must not go on until Redis has answered.
+  // Terminate running tasks before awaiting the Redis write, so that they do not keep running while we wait for Redis.
   const terminated = new Set<string>();
   try {
     const signum = signumOf(signal);
@@ -112,8 +112,8 @@ async function revokeByStamps(
 }
 
 /**
- * A UUID revokes both a task whose id is that UUID and one whose id is its string. Celery revokes only the first, and replies
- * with a TypeError, as for every id that is no string.
+ * Converts a task id to a string, so that a UUID matches both a UUID id and its string form. Celery matches only the
+ * UUID, and replies with a TypeError as for any id that is not a string.
  */
 function idOf(value: unknown): string {
   const id = idText(value);
@@ -137,7 +137,10 @@ function stampOf(text: unknown): [string, string] {
 const hasNo = (value: unknown, attribute: string): PythonError =>
   new PythonError('AttributeError', [`'${pyTypeName(value)}' object has no attribute '${attribute}'`]);
 
-/** Celery: platforms.py Signals.signum. None means SIGTERM. */
+/**
+ * Converts a signal name or number to its number, defaulting to SIGTERM. Counterpart: Signals.signum in Celery's
+ * platforms.py.
+ */
 function signumOf(signal: unknown): number {
   if (!isTruthy(signal)) return constants.signals.SIGTERM;
   if (typeof signal === 'boolean') return Number(signal);
@@ -151,7 +154,7 @@ function signumOf(signal: unknown): number {
   return known[name] as number;
 }
 
-/** Throws the error of kill(2) for an invalid signal. */
+/** Throws the same OSError as kill(2) if the signal number is invalid. */
 function checkSignum(signum: number): void {
   if (!Object.values(constants.signals).includes(signum)) throw new PythonError('OSError', [22, 'Invalid argument']);
 }

@@ -1,6 +1,6 @@
 /**
- * Tasks that wait in Redis for their ETA or a limit, as remote control reports them. They belong to no worker, so the
- * consumers of a queue share them out. Counterpart: _iter_schedule_requests, 5.6.3.
+ * Lists the tasks that are waiting in Redis for their ETA or a limit, for remote control replies. No worker owns these
+ * tasks, so the workers that consume a queue each report a share of them. Counterpart: _iter_schedule_requests, 5.6.3.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Channel } from '../../broker/channel.ts';
@@ -18,15 +18,15 @@ import {
 import { awareText } from '../../protocol/values/iso8601.ts';
 import { waitingInfo } from './request-info.ts';
 
-/** The priority that Celery's timer gives tasks; on Redis it means nothing. */
+/** The priority that Celery's timer reports for scheduled tasks. It has no effect with Redis. */
 const PRIORITY = 6;
-/** The most tasks that `inspect scheduled` lists. */
+/** Maximum number of tasks that `inspect scheduled` lists. */
 const MOST_LISTED = 1000;
-/** The most messages that `query_task` looks at. */
+/** Maximum number of messages that `query_task` scans. */
 const MOST_SEARCHED = 100_000;
 
 interface ScheduledInfo {
-  /** The task's id as a text; `request` has it as it came. */
+  /** The task id as a string. `reply.request` contains the id in its original type. */
   readonly id: string;
   readonly reply: ScheduledReply;
 }
@@ -56,13 +56,13 @@ export class DeferredTasks {
     this.#ports = ports;
   }
 
-  /** By queue, whichever worker reports them. */
+  /** Returns the total number of parked (ETA) tasks for each queue, not only this worker's share. */
   async countParked(): Promise<Record<string, number>> {
     const counts = await this.#ports.places.count(this.#ports.channel.queues);
     return Object.fromEntries([...counts].map(([queue, { parked }]) => [queue, parked]));
   }
 
-  /** This worker's share of the parked tasks, the soonest first. */
+  /** Returns this worker's share of the parked (ETA) tasks, earliest first. */
   async scheduled(): Promise<ScheduledInfo[]> {
     const { channel, keys } = this.#ports;
     const share = { instance: channel.instance, limit: MOST_LISTED };
@@ -71,7 +71,10 @@ export class DeferredTasks {
     return infos.filter((info) => info !== null);
   }
 
-  /** The tasks with these ids that are parked or limited, and in this worker's share. */
+  /**
+   * Finds the tasks with these ids that are waiting for their ETA or a limit. Returns only those that this worker is
+   * responsible for reporting.
+   */
   async find(ids: readonly string[]): Promise<DeferredInfo[]> {
     const { channel, places } = this.#ports;
     const { found } = await places.find(ids, {
@@ -95,7 +98,10 @@ export class DeferredTasks {
   }
 }
 
-/** @returns null for a message that is no task; the worker that takes it will refuse it. */
+/**
+ * Builds the reply entry for a waiting message. @returns null if the message is not a valid task; the worker that takes
+ * it will reject it.
+ */
 async function scheduledInfo(
   { queue, raw }: { readonly queue: string; readonly raw: string },
   { bodyOf, nodename }: DeferredTasksPorts,

@@ -1,4 +1,4 @@
-/** Remote control: limits that hold over all workers. Celery has none. */
+/** Remote control commands that inspect and change the limits shared by all workers. Celery has no equivalent. */
 import type { Channel } from '../../broker/channel.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import { ConfigError } from '../../errors.ts';
@@ -48,7 +48,9 @@ export function sharedLimitCommands({ channel, broker, logger, app, types }: Sha
   };
 }
 
-/** Null restores the value from the code. */
+/**
+ * Parses the arguments of the `limit` command. Returns null for `reset`, which restores the limit defined in the code.
+ */
 function changeOf(what: unknown, value: unknown): { [Part in keyof Allowance]: Allowance[Part] | undefined } | null {
   if (what === 'reset') return null;
   if (what !== 'rate' && what !== 'concurrency')

@@ -1,4 +1,7 @@
-/** Remote control: lists the tasks in hand, and those that can run. Counterpart: celery/worker/control.py, 5.6.3. */
+/**
+ * Remote control commands that list the worker's active, reserved, scheduled and registered tasks. Counterpart:
+ * celery/worker/control.py, 5.6.3.
+ */
 import { pyStr } from '../../protocol/exceptions.ts';
 import { idText } from '../../protocol/typed-ids.ts';
 import type { Config } from '../../config/config.ts';
@@ -30,7 +33,7 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
   const reserved = command('reserved', [OTHERS], () => waiting().map((request) => requestInfo(request)));
   const schedule = command('scheduled', [OTHERS], async () => (await deferred.scheduled()).map(({ reply }) => reply));
   const registered = command('registered', ['taskinfoitems?', 'builtins?', OTHERS], ({ taskinfoitems, builtins }) => {
-    // Celery treats a string as a list of letters.
+    // Treat a string as a single item. Celery would iterate over its characters.
     const asked = typeof taskinfoitems === 'string' ? [taskinfoitems] : taskinfoitems;
     const given = isTruthy(taskinfoitems) ? itemsOf(asked) : DEFAULT_ITEMS;
     const items = given.filter((item): item is string => typeof item === 'string' && !item.startsWith('_'));
@@ -49,7 +52,8 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
     registered,
     dump_tasks: registered,
     query_task: command('query_task', ['ids', OTHERS], async ({ ids, celeriac_related: isForWhy }) => {
-      // A UUID matches its string too. Celery matches only the same type, and cannot encode a reply with a UUID.
+      // Compare ids as strings, so that a UUID matches its string form. Celery matches only the same type, and cannot
+      // encode a reply that contains a UUID.
       const wanted = new Set(keysOf(ids).map(idText));
       if (isTruthy(isForWhy)) {
         const id = String([...wanted][0]);
@@ -60,7 +64,8 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
         if (wanted.has(request.id)) found.set(request.id, ['reserved', requestInfo(request)]);
       for (const request of state.active)
         if (wanted.has(request.id)) found.set(request.id, ['active', requestInfo(request)]);
-      // `scheduled` exists since Celery 5.7. A task that waits for its rate is `reserved` there.
+      // As in Celery 5.7, report ETA tasks as `scheduled` (new in that version), and tasks that wait for a limit as
+      // `reserved`.
       const missing = [...wanted].filter((id): id is string => typeof id === 'string' && !found.has(id));
       for (const { id, place, reply } of missing.length === 0 ? [] : await deferred.find(missing))
         found.set(id, [place === 'parked' ? 'scheduled' : 'reserved', reply.request]);
@@ -69,7 +74,10 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
   };
 }
 
-/** For `celeriac why`: the task with this id, the parts of the group with this id, and the tasks that lead to it. */
+/**
+ * Returns the requests that `celeriac why` needs for an id: the task itself, the members of a group with that id, and
+ * the tasks that will send it later.
+ */
 function related(id: string, state: string, requests: Iterable<Request>): [string, unknown][] {
   return [...requests].flatMap<[string, unknown]>((request) => {
     const { group } = request.headers;
@@ -79,10 +87,10 @@ function related(id: string, state: string, requests: Iterable<Request>): [strin
   });
 }
 
-/** Celery: DEFAULT_TASK_INFO_ITEMS. */
+/** The task attributes that `inspect registered` shows by default. Same as Celery's DEFAULT_TASK_INFO_ITEMS. */
 const DEFAULT_ITEMS = ['exchange', 'routing_key', 'rate_limit'];
 
-/** `name [field=value field=value]`, with the fields that have a value. */
+/** Formats a task as `name [field=value field=value]`, omitting fields without a value. */
 function describe(type: TaskType, items: readonly string[], config: Config): string {
   const fields = items.flatMap((item) => {
     const value = attributeOf(type, item, config);
@@ -92,7 +100,7 @@ function describe(type: TaskType, items: readonly string[], config: Config): str
   return fields.length === 0 ? name : `${name} [${fields.join(' ')}]`;
 }
 
-/** A task's attribute by its name in Python. */
+/** Returns the value of a task attribute, given its Python name. */
 function attributeOf({ definition, ...type }: TaskType, item: string, config: Config): unknown {
   const { throws, autoretryFor, retryBackoff, retryBackoffMax, retryJitter } = definition.options;
   const own: Readonly<Record<string, unknown>> = {
@@ -117,7 +125,8 @@ function attributeOf({ definition, ...type }: TaskType, item: string, config: Co
     store_eager_result: config.taskStoreEagerResult,
     resultrepr_maxsize: type.resultreprMaxsize ?? 1024,
     throws: classesText(throws),
-    // Python's tasks have these only where they were given, and a method instead of the option `bind`.
+    // Python tasks have the retry attributes only if they were set explicitly, so omit default values. `bind` is
+    // omitted because it is a method in Python.
     autoretry_for: autoretryFor.length > 0 ? classesText(autoretryFor) : undefined,
     retry_backoff: retryBackoff === false ? undefined : retryBackoff,
     retry_backoff_max: retryBackoffMax === 600 ? undefined : retryBackoffMax,
@@ -130,7 +139,7 @@ function attributeOf({ definition, ...type }: TaskType, item: string, config: Co
   return typeof value === 'object' || typeof value === 'function' ? undefined : value;
 }
 
-/** A tuple of classes. */
+/** Formats error classes like the repr of a Python tuple of classes. */
 function classesText(kinds: readonly ErrorKind[]): string {
   const classes = kinds.map((kind) => `<class '${typeof kind === 'string' ? kind : kind.name}'>`);
   return `(${classes.join(', ')}${classes.length === 1 ? ',' : ''})`;

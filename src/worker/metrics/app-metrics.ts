@@ -1,13 +1,16 @@
 /**
- * The app's own metrics: whatever it registered with prom-client's default registry. Where both have a name, the
- * worker's metric wins. A metric that fails, or takes too long, is left out; the others are shown.
+ * Exports the metrics that the app registered in prom-client's default registry. If the worker has a metric with the
+ * same name, the worker's is used. A metric that throws or times out is omitted without affecting the others.
  */
 import { register, type Registry } from 'prom-client';
 import { sleep } from '../../util/async/sleep.ts';
 
 const PATIENCE_MS = 1000;
 
-/** @param own - the worker's registry. */
+/**
+ * Returns the app's metrics in Prometheus text format. @param own - the worker's registry, used to skip duplicate
+ * names.
+ */
 export async function appMetricsText(own: Registry): Promise<string> {
   const names = register
     .getMetricsAsArray()

@@ -1,10 +1,10 @@
-/** How late the event loop was, for metrics and for `celery inspect stats`. */
+/** Measures event loop delay, for Prometheus metrics and `celery inspect stats`. */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 
-/** The time between two samples. Node counts it as delay, so it is subtracted. */
+/** The sampling interval. Node.js includes it in the measured delay, so `read()` subtracts it. */
 const RESOLUTION_MS = 20;
 
-/** Seconds. */
+/** Event loop delay statistics, in seconds. */
 export interface LoopDelay {
   readonly mean: number;
   readonly p50: number;
@@ -19,7 +19,10 @@ export class LoopDelayMeter {
     this.#samples.enable();
   }
 
-  /** The delay since the start or the last `reset`. Zeros before the first sample, where Node's mean is NaN. */
+  /**
+   * Returns the delay since the start or the last `reset`. Returns zeros before the first sample, when Node's mean
+   * would be NaN.
+   */
   read(): LoopDelay {
     const samples = this.#samples;
     const seconds = (nanoseconds: number): number =>

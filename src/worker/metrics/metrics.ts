@@ -1,6 +1,7 @@
 /**
- * The worker's metrics for Prometheus. Names that other exporters of Celery use are kept: docs/run/monitoring.md. Numbers are
- * read when somebody asks for them; in between only task-counters.ts counts.
+ * The worker's Prometheus metrics. They use the same names as other Celery exporters where possible (see
+ * docs/run/monitoring.md). Values are collected on each scrape. Between scrapes, only the counters in task-counters.ts
+ * are updated.
  */
 import { collectDefaultMetrics, Counter, Gauge, Registry, type Metric } from 'prom-client';
 import { appMetricsText } from './app-metrics.ts';
@@ -11,10 +12,10 @@ import type { QueueFigures } from './queue-watch.ts';
 
 export interface MetricsPorts {
   readonly tally: TaskTally;
-  /** Those that are registered now. */
+  /** Returns the names of the currently registered tasks. */
   readonly taskNames: () => readonly string[];
   readonly figures: () => WorkerFigures;
-  /** Undefined while Redis is away. */
+  /** Returns the statistics of each queue, or undefined while Redis is unreachable. */
   readonly queues: () => Promise<ReadonlyMap<string, QueueFigures> | undefined>;
 }
 
@@ -44,10 +45,10 @@ export class WorkerMetrics {
     return this.#registry.contentType;
   }
 
-  /** The metrics as Prometheus' text, with those of the app itself. */
+  /** Returns the worker's and the app's metrics in Prometheus text format. */
   async text(): Promise<string> {
     this.#ports.tally.expect(this.#ports.taskNames());
-    // First, because several gauges show what this one look finds.
+    // Query the queues once up front, because several gauges use the result.
     await this.#lookAtQueues();
     return (await this.#registry.metrics()) + (await appMetricsText(this.#registry));
   }
@@ -91,7 +92,7 @@ export class WorkerMetrics {
       },
     });
     const durations = (of: (numbers: TaskNumbers) => Histogram) => () =>
-      // A histogram has twenty series: those of tasks that never ran here are left out.
+      // Omit tasks that never ran on this worker, because each histogram adds twenty time series.
       [...tally.tasks].map(([name, numbers]) => [name, of(numbers)] as const).filter(([, { count }]) => count > 0);
     this.#histogram(
       'celery_task_duration_seconds',
@@ -105,7 +106,10 @@ export class WorkerMetrics {
     );
   }
 
-  /** Shows counts that exist already; prom-client's own histogram takes one value at a time. */
+  /**
+   * Registers a histogram that exposes precomputed bucket counts. prom-client's own Histogram accepts only one
+   * observation at a time.
+   */
   #histogram(name: string, help: string, numbers: () => readonly (readonly [string, Histogram])[]): void {
     const get = (): Promise<unknown> =>
       Promise.resolve({ name, help, type: 'histogram', aggregator: 'sum', values: numbers().flatMap(valuesOf(name)) });

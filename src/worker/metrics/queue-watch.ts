@@ -1,11 +1,12 @@
 /**
- * Counts the messages that wait in the queues, and tells how long the oldest has waited. Looks when somebody asks.
+ * Reports the length of each queue and the age of its oldest message. Redis is queried on each metrics scrape.
  *
- * Of the workers that consume a queue only one reports it, so that a sum over all workers is right: the one that joined
- * first. Workers whose metrics nobody reads take no part, so each notes in its member record when it was asked.
+ * Only one consumer of a queue reports it, so that a sum over all workers is correct. That is the worker that joined
+ * first, among those whose metrics are being scraped. Each worker therefore stores the time of its last scrape in its
+ * member record.
  *
- * Messages carry no time of sending. The age of the oldest is the time for which this worker has seen it at the head of
- * the queue: it starts at 0 with the first look, and is never too high.
+ * Messages have no send timestamp. The age is therefore the time for which this worker has seen the same message at the
+ * head of the queue. It starts at 0 on the first scrape and is never an overestimate.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import { NOTE } from '../../broker/leases/scripts.ts';
@@ -16,13 +17,16 @@ export interface QueueWatchOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
   readonly prioritySteps: readonly number[];
-  /** The instance id of this worker's lease. Without it, all queues are reported. */
+  /**
+   * Returns this worker's instance id. If omitted, the worker reports all its queues without coordinating with other
+   * workers.
+   */
   readonly instance?: () => string;
 }
 
 export interface QueueFigures {
   readonly length: number;
-  /** Of these, how many wait for a limit or their turn. */
+  /** How many of the messages in `length` are waiting for a limit or for fair scheduling. */
   readonly limited: number;
   readonly oldestSeconds: number;
 }
@@ -32,18 +36,21 @@ interface Head {
   readonly since: number;
 }
 
-/** In a member record: when its metrics were last read, in Unix seconds. */
+/** The field in a worker's member record that stores the time of its last metrics scrape, in Unix seconds. */
 const ASKED_FIELD = 'metrics_at';
-/** A worker that was not asked for so long takes no part any more. Prometheus asks each minute, or more often. */
+/**
+ * A worker that has not been scraped for this long is no longer chosen to report queues. Prometheus scrapes at least
+ * once a minute.
+ */
 const ASKED_SECONDS = 300;
 
-/** Tells one message from the next. */
+/** Extracts the delivery tag, which identifies a message, from its raw JSON. */
 const TAG = /"delivery_tag": ?"([^"]+)"/u;
 
 export class QueueWatch {
   readonly #options: QueueWatchOptions;
   readonly #places: Places;
-  /** By queue and list. */
+  /** The message last seen at the head of each Redis list, by queue and then by list key. */
   readonly #heads = new Map<string, ReadonlyMap<string, Head>>();
 
   constructor(options: QueueWatchOptions) {
@@ -52,8 +59,8 @@ export class QueueWatch {
   }
 
   /**
-   * By queue, without those that another worker reports. A key that is no list counts as empty. Rejects while Redis is
-   * away.
+   * Returns the statistics of each queue, except for queues that another worker reports. A key that is not a list
+   * counts as an empty queue. Rejects while Redis is unreachable.
    */
   async look(consumed: readonly string[], now: number = Date.now() / 1000): Promise<Map<string, QueueFigures>> {
     const counts = await this.#places.count(await this.#ownOf(consumed));
@@ -64,7 +71,7 @@ export class QueueWatch {
     return new Map(await Promise.all(figures));
   }
 
-  /** The queues that this worker reports. */
+  /** Returns the queues that this worker is responsible for reporting. */
   async #ownOf(queues: readonly string[]): Promise<readonly string[]> {
     const { redis, keys, instance: instanceOf } = this.#options;
     const instance = instanceOf?.();
@@ -77,7 +84,7 @@ export class QueueWatch {
     const living = consumers.map((found) =>
       Array.isArray(found) ? found.filter((_, i) => i % 2 === 0 && Number(found[i + 1]) > now).map(String) : [],
     );
-    // Instance ids sort by the time at which they were made.
+    // Instance ids sort by creation time, so these are the workers that joined before this one.
     const before = [...new Set(living.flat())].filter((other) => other < instance);
     await NOTE.run(redis, keys, keys.member(instance), ASKED_FIELD, now);
     const asked = await redis.pipeline([

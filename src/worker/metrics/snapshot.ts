@@ -1,4 +1,4 @@
-/** Numbers that describe the worker at this moment, for metrics and probes. */
+/** A snapshot of the worker's current state, for metrics and health probes. */
 import type { RateLimits } from '../gates/rate-limits.ts';
 import type { Dispatcher } from '../consumer/dispatcher.ts';
 import type { Pool } from '../pool/base/pool.ts';
@@ -6,26 +6,26 @@ import type { WorkerState } from '../request/state.ts';
 
 export interface WorkerFigures {
   readonly isConsuming: boolean;
-  /** Running tasks by the queue they came from. */
+  /** Number of running tasks, by source queue. */
   readonly active: ReadonlyMap<string, number>;
-  /** Received, waiting for a slot. */
+  /** Number of received tasks that are waiting for a free slot. */
   readonly reserved: number;
-  /** Waiting for their rate limit. */
+  /** Number of received tasks that are waiting for their rate limit. */
   readonly limited: number;
-  /** Messages that this worker holds by its lease and has not acknowledged. */
+  /** Number of messages that this worker has taken and not yet acknowledged. */
   readonly held: number;
   readonly prefetchCount: number;
   readonly pool: { readonly size: number; readonly concurrency: number; readonly capacity: number };
   readonly reconnects: number;
-  /** Messages that were held here until others took them over. */
+  /** Number of messages that other workers took over after this worker's lease expired. */
   readonly leaseLosses: number;
-  /** Redis may throw away tasks or results when its memory is full. */
+  /** True if Redis's eviction policy can delete tasks or results when its memory is full. */
   readonly mayEvict: boolean;
 }
 
 export interface FigurePorts {
   readonly isConsuming: boolean;
-  /** The queues it consumes. */
+  /** The queues that the worker consumes. */
   readonly queues: readonly string[];
   readonly state: WorkerState;
   readonly dispatcher: Dispatcher;

@@ -1,17 +1,20 @@
 /**
- * Counts tasks for the metrics. A task costs one look-up by its name and a few additions; Prometheus' form is made when
- * somebody asks.
+ * Counts tasks for the Prometheus metrics. Recording a task costs one Map lookup and a few additions. The counts are
+ * converted to Prometheus format only on a scrape.
  */
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 
-/** Upper bounds in seconds: from a quick look-up to half an hour. */
+/** Upper bounds of the histogram buckets in seconds, from one millisecond to half an hour. */
 export const BUCKETS = [
   ...[0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800],
 ] as const;
 
-/** The label of tasks that are not registered: senders could invent any number of names. */
+/**
+ * The label shared by all unregistered tasks. Using their real names would let senders create an unbounded number of
+ * time series.
+ */
 const UNKNOWN = 'unknown';
 
 const STATUS: Readonly<Record<Outcome['kind'], string>> = {
@@ -26,7 +29,7 @@ const STATUS: Readonly<Record<Outcome['kind'], string>> = {
   paused: 'PAUSED',
 };
 
-/** The numbers of a histogram: a count for each bound and one above them, the sum, and the total count. */
+/** Histogram data: one count per bucket plus an overflow bucket, the sum of all values, and the total count. */
 export class Histogram {
   readonly counts = new Array<number>(BUCKETS.length + 1).fill(0);
   sum = 0;
@@ -42,7 +45,7 @@ export class Histogram {
 }
 
 export class TaskNumbers {
-  /** By status. */
+  /** Number of finished runs, by status. */
   readonly ended = new Map(Object.values(STATUS).map((status) => [status, 0]));
   readonly duration = new Histogram();
   readonly wait = new Histogram();
@@ -53,10 +56,13 @@ export class TaskNumbers {
 }
 
 export class TaskTally implements TaskObserver {
-  /** By the task's registered name. */
+  /** The counters of each task, by its registered name. */
   readonly tasks = new Map<string, TaskNumbers>();
 
-  /** Prometheus' `increase` misses the value that a series begins with, so the counters of these tasks begin at 0. */
+  /**
+   * Initializes the counters of these tasks to 0, because Prometheus's `increase()` ignores the first value of a new
+   * series.
+   */
   expect(taskNames: readonly string[]): void {
     for (const name of [...taskNames, UNKNOWN]) this.#of(name);
   }

@@ -1,6 +1,6 @@
 /**
- * Asks all workers a question by remote control, and collects the replies. Redis reports how many subscribers got the
- * question, so a worker that is alone does not wait at all.
+ * Broadcasts a remote control command to all workers and collects the replies. PUBLISH returns the number of
+ * subscribers, so we know how many replies to expect, and a worker without peers does not wait for the timeout.
  */
 import { randomUUID } from 'node:crypto';
 import { ReplyQueue } from '../../broker/control/reply-queue.ts';
@@ -25,15 +25,17 @@ export interface AskOptions {
 }
 
 export interface Answers {
-  /** By node name, without replies that have this worker's name. */
+  /** The replies by node name, excluding any with this worker's own name. */
   readonly replies: ReadonlyMap<string, unknown>;
-  /** Whether every worker that got the question has replied. */
+  /** True if every worker that received the command has replied. */
   readonly isComplete: boolean;
 }
 
 const TIMEOUT_SECONDS = 1;
 
-/** Rejects where Redis is away or refuses. */
+/**
+ * Broadcasts a command and waits up to one second for the replies. Rejects if Redis is unreachable or returns an error.
+ */
 export async function ask(
   options: AskOptions,
   method: string,

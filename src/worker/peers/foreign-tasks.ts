@@ -1,15 +1,16 @@
 /**
- * Handles tasks that are not registered here. If another worker of the same queue runs the task, its messages stay for that
- * worker. If no worker does, they fail as NotRegistered.
+ * Handles tasks that are not registered in this worker. If another worker on the same queue has the task, its messages
+ * are left for that worker. If no worker has it, they fail as NotRegistered.
  *
- * The first message of an unknown task goes back to its list at once, and takes pass the task by from then on. Then the worker
- * looks the task up in Redis' memory of the other workers, and asks them if it is not there.
+ * The first message of an unknown task is requeued immediately, and later fetches skip that task. The worker then looks
+ * up the task in the list of its peers' tasks in Redis. If it is not listed, the worker queries its peers by remote
+ * control.
  *
- *   seen -> passed by -> a worker runs it, or did recently -> passed by, as long as such messages are seen
- *                     -> all replied, and none runs it -----> taken, and refused
- *                     -> a worker does not reply -----------> passed by; refused when the memory's time is over
+ *   seen -> skipped -> a worker has it, or had it recently -> skipped, as long as such messages keep arriving
+ *                   -> all replied, and none has it --------> taken and rejected
+ *                   -> a worker does not reply -------------> skipped; rejected after `celeriac_neighbour_memory`
  *
- * Differs from Celery: its workers drop a task that they do not know, even if another worker would run it.
+ * Differs from Celery, whose workers drop an unknown task even if another worker could run it.
  */
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
@@ -29,11 +30,11 @@ export interface OtherTasksOptions {
   readonly signal: AbortSignal;
 }
 
-/** How often the worker checks whether the tasks that it passes by should still be passed by. */
+/** How often the worker checks whether the tasks that it skips should still be skipped. */
 const LOOK_MS = 5000;
-/** For this long, the workers are not asked again about a task that none of them runs. */
+/** How long to cache the result that no worker has a task, before querying the other workers again. */
 const NOBODYS_MS = 10_000;
-/** Takes stop filtering a queue in which no such message was seen for this long. */
+/** Fetches stop filtering a queue once no message of a skipped task has been seen in it for this long. */
 const FORGET_MS = 60_000;
 const MOST_NOBODYS = 10_000;
 
@@ -42,9 +43,12 @@ export class OtherTasks {
   readonly #trouble: LastingTrouble;
   readonly #nudge = new Nudge();
   readonly #leaving: Batcher<Delivery, boolean>;
-  /** Tasks that no worker runs, by queue and name, with the Unix milliseconds until which that is trusted. */
+  /**
+   * Cache of the tasks that no worker has registered, keyed by queue and task name. The value is the expiry time in
+   * Unix milliseconds.
+   */
   readonly #nobodys = new Map<string, number>();
-  /** When each task that no worker has confirmed was first seen. */
+  /** When each skipped task was first seen, for tasks that no other worker has confirmed yet. */
   readonly #doubtfulSince = new Map<string, number>();
   #isDeciding = false;
 
@@ -62,23 +66,32 @@ export class OtherTasks {
     options.signal.addEventListener('abort', () => this.#nudge.give());
   }
 
-  /** Gives a message of an unknown task back to its queue. False if no worker runs the task, so this one must refuse it. */
+  /**
+   * Requeues a message of an unknown task for another worker. Returns false without requeuing if no worker has the
+   * task, in which case the caller must reject the message.
+   */
   async leave(delivery: Delivery, task: string): Promise<boolean> {
     const { channel } = this.#options;
-    // Each worker has its own copy of a broadcast.
+    // A broadcast cannot be left for other workers, because each worker receives its own copy.
     if (channel.isBroadcast(delivery) || this.#isKnownAsNobodys(delivery.queue, task)) return false;
     this.#passBy(delivery, task);
     return this.#leaving.add(delivery);
   }
 
-  /** For an unknown task whose message waits in a line. False until it is found out that nobody runs it. */
+  /**
+   * Returns true if no worker has this task. Used for unknown tasks in a limit's wait list. If that is not known yet,
+   * starts a lookup and returns false.
+   */
   isNobodys(queue: string, task: string): boolean {
     if (this.#isKnownAsNobodys(queue, task)) return true;
     if (!this.#options.channel.passedBy.has(queue, task)) this.#passBy({ queue, field: '' }, task);
     return false;
   }
 
-  /** Another worker has joined. It may run a task that no worker ran before. */
+  /**
+   * Called when another worker joins. Clears the cache, because the new worker may have tasks that no worker had
+   * before.
+   */
   joined(): void {
     this.#nobodys.clear();
   }
@@ -128,7 +141,7 @@ export class OtherTasks {
     this.#options.channel.look();
   }
 
-  /** The tasks that are passed by although no worker is known to run them. */
+  /** Returns the skipped tasks that no other worker is known to have. */
   async #unknown(): Promise<[queue: string, task: string][]> {
     const { channel, memory } = this.#options;
     const unknown: [string, string][] = [];

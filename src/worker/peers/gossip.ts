@@ -1,11 +1,14 @@
 /**
- * Tracks which other workers are alive, and holds elections among them. Counterpart: celery/worker/consumer/gossip.py, 5.6.3.
+ * Tracks which other workers are alive, and runs elections among them. Counterpart: celery/worker/consumer/gossip.py,
+ * 5.6.3.
  *
- * Every worker receives the worker events of all others. So their logical clocks stay close, a lost worker is noticed, and an
- * election needs no leader: each worker answers each candidate. When as many answers have come as there are other workers, all
- * have seen the same candidates in the same order and know the winner, which then acts.
+ * Every worker receives the worker events of all its peers. This keeps their logical clocks in sync and reveals lost
+ * workers. Elections need no coordinator: each worker acknowledges each candidate. Once a worker has received as many
+ * acknowledgments as it has peers, all workers have seen the same candidates in the same order. They agree on the
+ * winner, which then performs the action.
  *
- * Differs from Celery: a worker that is alone wins, where Celery's crashes; and unfinished elections are forgotten.
+ * Differs from Celery: a worker without peers wins the election, whereas Celery's worker crashes. Unfinished elections
+ * are eventually discarded.
  */
 import type { Config } from '../../config/config.ts';
 import type { EventDispatcher } from '../../events/dispatcher.ts';
@@ -29,28 +32,31 @@ export interface GossipOptions {
   readonly accept: ReadonlySet<string>;
   readonly maxBodyBytes: number;
   readonly logger: Logger;
-  /** Another worker has come. */
+  /** Called when another worker joins. */
   readonly joined: () => Promise<void>;
-  /** Another worker has said that it stops. */
+  /** Called when another worker announces that it is shutting down. */
   readonly left: (name: string) => Promise<void>;
-  /** The action of an election's winner, by the election's topic. */
+  /** The function to call if this worker wins an election, by election topic. */
   readonly handlers: Readonly<Record<string, (action: unknown) => Promise<unknown>>>;
 }
 
-/** The events of workers; named one by one, since an ACL allows a pattern only where the rule names the very same one. */
+/**
+ * The worker event types to subscribe to. They are listed individually, because a Redis ACL allows a pattern
+ * subscription only if its rule contains exactly the same pattern.
+ */
 const TYPES = ['worker.online', 'worker.heartbeat', 'worker.offline', 'worker.elect', 'worker.elect.ack'];
 const LOOK_EVERY_MS = 5000;
 /**
- * The delay of an answer. A Python member takes the first answers as the sign that all candidates are known, and crashes if
- * they are not. So Python's answers must come first.
+ * Delay before acknowledging a candidate, so that Python workers' acknowledgments arrive first. A Python worker assumes
+ * that all candidates are known once enough acknowledgments have arrived, and crashes if they are not.
  */
 const ANSWER_AFTER_MS = 300;
-/** The most elections and candidates remembered, so that other workers' events cannot fill the memory. */
+/** Maximum number of elections and candidates to track, so that events from other workers cannot exhaust memory. */
 const MAX_ELECTIONS = 100;
 const MAX_CANDIDATES = 10_000;
 
 interface Election {
-  /** Whether this worker got the command `election`, and so takes part. */
+  /** True if this worker received the `election` command and is therefore taking part. */
   isCalled: boolean;
   answers: number;
   readonly candidates: Candidate[];
@@ -58,7 +64,7 @@ interface Election {
 
 interface Candidate {
   readonly clock: number;
-  /** `hostname.pid`. */
+  /** The candidate's identity, in the form `hostname.pid`. */
   readonly id: string;
   readonly topic: unknown;
   readonly action: unknown;
@@ -69,7 +75,9 @@ export class Gossip {
   readonly #peers: Peers;
   readonly #elections = new Map<string, Election>();
   readonly #channels: readonly string[];
-  /** Events may be in JSON whatever tasks are in, as in Celery. */
+  /**
+   * The content types accepted for events. As in Celery, JSON is always accepted, regardless of the task serializer.
+   */
   readonly #accept: ReadonlySet<string>;
   readonly #unreadable: UnreadableEvents;
   #timer: NodeJS.Timeout | undefined;
@@ -97,12 +105,12 @@ export class Gossip {
     this.#channels = [...new Set(TYPES.map((type) => channels.channel(config.eventExchange, type)))];
   }
 
-  /** Other workers that live, by node name. */
+  /** The other live workers, by node name. */
   get peers(): ReadonlyMap<string, Peer> {
     return this.#peers.all;
   }
 
-  /** Resolves when the subscription is active. */
+  /** Subscribes to worker events, and resolves once the subscription is active. */
   async start(): Promise<void> {
     const { subscriber } = this.#options;
     const channels = new Set(this.#channels);
@@ -114,12 +122,15 @@ export class Gossip {
     this.#timer.unref();
   }
 
-  /** Idempotent. The subscription ends with the connection, which the mailbox shares. */
+  /**
+   * Stops checking for lost workers. Idempotent. Does not unsubscribe: the subscription ends when the connection, which
+   * is shared with remote control, is closed.
+   */
   stop(): void {
     clearInterval(this.#timer);
   }
 
-  /** The command `election`: this worker becomes a candidate. */
+  /** Handles the `election` command by announcing this worker as a candidate. */
   election(id: unknown, topic: unknown, action: unknown): void {
     if (typeof id !== 'string') return;
     const election = this.#election(id);
@@ -144,7 +155,7 @@ export class Gossip {
 
   #heard(envelope: Envelope, body: unknown): void {
     const { nodename, clock } = this.#options;
-    // Without fanout_patterns all events come through one channel, those of tasks as arrays.
+    // Skip arrays, which are batches of task events. They arrive on the same channel if `fanout_patterns` is disabled.
     if (typeof body !== 'object' || body === null || Array.isArray(body)) return;
     const event = body as Readonly<Record<string, unknown>>;
     const { type, hostname } = event;
@@ -214,7 +225,10 @@ export class Gossip {
   }
 }
 
-/** Celery: LamportClock.sort_heap. The lower clock wins; on a tie the smaller name, compared by code points as in Python. */
+/**
+ * Orders candidates like Celery's LamportClock.sort_heap. The lower clock wins. On a tie the smaller id wins, compared
+ * by code point as in Python.
+ */
 function isBefore(a: Candidate, b: Candidate): boolean {
   if (a.clock !== b.clock) return a.clock < b.clock;
   return Buffer.compare(Buffer.from(a.id), Buffer.from(b.id)) < 0;

@@ -1,9 +1,10 @@
 /**
- * Tells monitors and other workers that this worker is alive: worker-online, a heartbeat every few seconds, and worker-offline
- * as its last event. Counterpart: celery/worker/heartbeat.py Heart, 5.6.3.
+ * Sends the events that show monitors and other workers that this worker is alive: worker-online, a heartbeat every few
+ * seconds, and finally worker-offline. Counterpart: celery/worker/heartbeat.py Heart, 5.6.3.
  *
- * Differs from Celery: every worker receives every heartbeat, so their cost grows with the square of the cluster's size. In a
- * large cluster the interval grows. Monitors allow for that, since they read it from the event's `freq`.
+ * Differs from Celery: the interval increases when there are many workers. Every worker receives every heartbeat, so
+ * the total cost grows quadratically with their number. Monitors adapt, because they read the interval from the event's
+ * `freq` field.
  */
 import { loadavg } from 'node:os';
 import type { EventDispatcher } from '../../events/dispatcher.ts';
@@ -11,16 +12,24 @@ import { SOFTWARE } from './software.ts';
 import type { WorkerState } from '../request/state.ts';
 import { setInterval } from '../../util/async/timers.ts';
 
-/** What the command `heartbeat` answers with. Celery: worker/control.py heartbeat, 5.6.3. */
+/**
+ * The `freq` value of the event sent in response to the `heartbeat` command. Counterpart: worker/control.py heartbeat,
+ * 5.6.3.
+ */
 export const ASKED_FREQ = 5;
 
-/** Heartbeats that a worker hears in a second, at most. */
+/**
+ * Maximum number of heartbeats that a worker should receive per second. The interval is lengthened to stay below this.
+ */
 const MOST_HEARD = 25;
 
 export interface HeartOptions {
   readonly events: EventDispatcher;
   readonly intervalSeconds: number;
-  /** The number of other workers, if the interval may grow with it. @defaultValue the interval is fixed */
+  /**
+   * Returns the number of other workers, which is used to scale the heartbeat interval. @defaultValue none, so the
+   * interval is fixed
+   */
   readonly others?: () => number;
   readonly state: WorkerState;
   readonly beforeSending: () => void;
@@ -29,7 +38,7 @@ export interface HeartOptions {
 export class Heart {
   readonly #options: HeartOptions;
   #timer: NodeJS.Timeout | undefined;
-  /** Whole intervals until the next heartbeat. */
+  /** Number of timer ticks left until the next heartbeat. */
   #left = 0;
   #lookedAt = 0;
 
@@ -45,19 +54,20 @@ export class Heart {
     this.#timer = setInterval(() => this.#look(), intervalSeconds * 1000);
   }
 
-  /** Idempotent. Sends nothing if the heart was not started. */
+  /** Sends worker-offline and stops the heartbeats. Idempotent, and sends nothing if they were never started. */
   stop(): void {
     if (this.#timer === undefined) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
-    // Buffered task events must come before worker-offline.
+    // Flush buffered task events first, so that worker-offline is the last event.
     this.#options.events.flush();
     this.#beat('worker-offline');
   }
 
   #look(): void {
     const now = performance.now();
-    // The event loop was blocked: meanwhile a thread sent heartbeats, and promised the next one soon.
+    // If the event loop was blocked, send a heartbeat now. The fallback responder thread sent heartbeats in the
+    // meantime with the base interval as `freq`, so monitors expect the next one soon.
     const isLate = now - this.#lookedAt > 1500 * this.#options.intervalSeconds;
     this.#lookedAt = now;
     this.#left -= 1;

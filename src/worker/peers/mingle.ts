@@ -1,10 +1,11 @@
 /**
- * At its start a worker asks the others for their logical clock and their revoked ids. Counterpart:
+ * At startup, a worker requests the logical clock and the revoked task ids from the other workers. Counterpart:
  * celery/worker/consumer/mingle.py, and LimitedSet.update of celery/utils/collections.py, 5.6.3.
  *
- * Each id comes with the time of its revoke by the sender's monotonic clock, which Python members compare with their own.
- * Differs from Celery: a time that is expired or in the future by this host's clock counts as now. Such times mean nothing
- * between hosts, and keeping an id for too long does less harm than forgetting it.
+ * Each id comes with its revocation time on the sender's monotonic clock, which Python workers compare with their own
+ * clock. Differs from Celery: a time that is expired or in the future on this host's clock is replaced by the current
+ * time. Monotonic times are not comparable between hosts, and keeping an id too long is less harmful than dropping it
+ * too early.
  */
 import { PythonError } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
@@ -16,7 +17,10 @@ export interface MingleOptions extends AskOptions {
   readonly learn: (revoked: ReadonlyMap<string, number>) => void;
 }
 
-/** Sends `hello` to all workers, and learns from each reply. Never rejects: a worker can run without it. */
+/**
+ * Sends `hello` to all workers and merges their replies. Never rejects, because the worker can run without this
+ * information.
+ */
 export async function mingle(options: MingleOptions): Promise<void> {
   const { nodename, revoked, logger } = options;
   logger.info('mingle: searching for neighbors');
@@ -45,11 +49,14 @@ function learnFrom({ clock, learn, logger }: MingleOptions, node: string, reply:
   }
 }
 
-/** Reads `{id: [time, id]}`, `{id: time}` or null. @throws ValueError, as Python does, for an invalid time. */
+/**
+ * Parses revoked ids given as `{id: [time, id]}`, `{id: time}`, a list or null. @throws ValueError for an invalid time,
+ * as Python does.
+ */
 export function readRevoked(revoked: unknown): Map<string, number> {
   const times = new Map<string, number>();
   if (revoked === null || revoked === undefined) return times;
-  // A bare list has no times: those ids are revoked now.
+  // A plain list has no timestamps. NaN marks the time as unknown, so the ids count as revoked now.
   if (Array.isArray(revoked)) {
     for (const id of revoked) if (typeof id === 'string') times.set(id, NaN);
     return times;
@@ -66,14 +73,17 @@ export function readRevoked(revoked: unknown): Map<string, number> {
   return times;
 }
 
-/** The revoked ids in the form that Python members send and read, without the expired ones. */
+/** Serializes the unexpired revoked ids in the format that Python workers use. */
 export function writeRevoked(revoked: LimitedSet): Record<string, [time: number, id: string]> {
   const times: Record<string, [number, string]> = {};
   for (const [id, time] of revoked.entries()) times[id] = [asFloat(time), id];
   return times;
 }
 
-/** Python would read a whole number as an integer and then refuse all ids, so a microsecond is added. */
+/**
+ * Adds a microsecond to an integer timestamp. Python would otherwise parse it as an int instead of a float and reject
+ * all the ids.
+ */
 function asFloat(time: number): number {
   return Number.isInteger(time) ? time + 1e-6 : time;
 }

@@ -1,11 +1,11 @@
 /**
- * The other workers, as known from their heartbeats. A worker counts as alive for twice its own interval after its last one.
- * Counterpart: the workers of celery/events/state.py as gossip keeps them, 5.6.3.
+ * Tracks the other workers by their heartbeats. A worker counts as alive until twice its heartbeat interval has passed
+ * since its last event. Counterpart: the workers of celery/events/state.py as gossip tracks them, 5.6.3.
  */
 export interface Peer {
-  /** Unix milliseconds, by this machine's clock. */
+  /** When the peer's last event was received, in Unix milliseconds on this machine's clock. */
   readonly heardAt: number;
-  /** Seconds between its heartbeats. */
+  /** The peer's heartbeat interval in seconds. */
   readonly freq: number;
   readonly pid: unknown;
 }
@@ -16,11 +16,14 @@ export interface PeerHandlers {
   readonly lost: (name: string) => void;
 }
 
-/** Celery: HEARTBEAT_EXPIRE_WINDOW, 200 %. */
+/**
+ * A peer is lost after this many heartbeat intervals without an event. Same as Celery's HEARTBEAT_EXPIRE_WINDOW of
+ * 200%.
+ */
 const WINDOW = 2;
-/** For a worker whose events have no valid `freq`. */
+/** Default heartbeat interval in seconds, for a worker whose events have no valid `freq`. */
 const USUAL_FREQ = 60;
-/** Events under ever new names must not fill the memory. */
+/** Maximum number of peers to track, so that events with ever-changing node names cannot exhaust memory. */
 const MAX_PEERS = 10_000;
 
 export class Peers {
@@ -48,14 +51,14 @@ export class Peers {
     if (known === undefined) this.#handlers.joined(name);
   }
 
-  /** How many other workers are alive. */
+  /** Returns the number of other workers that are alive. */
   alive(nowMs: number): number {
     let count = 0;
     for (const peer of this.#peers.values()) if (isAlive(peer, nowMs)) count += 1;
     return count;
   }
 
-  /** Forgets the workers whose heartbeats have stopped. */
+  /** Removes the workers whose heartbeats have stopped, and reports each as lost. */
   look(nowMs: number): void {
     for (const [name, peer] of this.#peers) {
       if (isAlive(peer, nowMs)) continue;

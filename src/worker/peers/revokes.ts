@@ -1,6 +1,7 @@
 /**
- * Keeps the revokes that this worker hears of: in memory, in Redis for workers that start later, and as the
- * task's state. Counterpart: _revoke of celery/worker/control.py, 5.7.0, which remembers in memory alone.
+ * Records the task revocations that this worker receives: in memory, in Redis for workers that start later, and as the
+ * task's state in the result backend. Counterpart: _revoke of celery/worker/control.py, 5.7.0, which keeps the revoked
+ * ids only in memory.
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { RevokedStore } from '../../broker/control/revoked-store.ts';
@@ -12,12 +13,12 @@ import { monotonicSeconds, type WorkerState } from '../request/state.ts';
 export interface RevokesOptions {
   readonly state: WorkerState;
   readonly backend: Backend;
-  /** Undefined: setting `celeriac_revoked_store` is off. */
+  /** Persists revoked ids in Redis. Undefined if `celeriac_revoked_store` is disabled. */
   readonly store: RevokedStore | undefined;
   readonly logger: Logger;
-  /** Ends the waiting messages with these newly revoked ids, or with stamps of these names. */
+  /** Discards the waiting messages that have one of these newly revoked ids, or a stamp with one of these names. */
   readonly endMessages: (names: readonly string[]) => void;
-  /** Hears of ids that were revoked just now, because a paused job has no message. */
+  /** Called with newly revoked ids. Paused jobs need this callback, because they have no waiting message to discard. */
   readonly onRevoked?: ((ids: readonly string[]) => Promise<void>) | undefined;
 }
 
@@ -28,7 +29,7 @@ export class Revokes {
     this.#options = options;
   }
 
-  /** Loads the revokes from before this worker started, or from while it was disconnected. Never rejects. */
+  /** Loads the revocations made before this worker started or while it was disconnected. Never rejects. */
   async load(): Promise<void> {
     const { state, store, endMessages } = this.#options;
     await this.#try('read', async () => {
@@ -41,10 +42,13 @@ export class Revokes {
     });
   }
 
-  /** Stores ids that were just revoked. A task that is running, here or elsewhere, or that has ended, keeps its state. */
+  /**
+   * Persists newly revoked ids and marks their tasks as REVOKED. The state of a task that is running on any worker, or
+   * has finished, is not changed.
+   */
   async keep(ids: readonly string[]): Promise<void> {
     const { backend, store, logger, state } = this.#options;
-    // A task that runs here may not have stored STARTED.
+    // Exclude tasks that are running here, because the backend shows them as waiting if they have not stored STARTED.
     const running = new Set(Array.from(state.active, ({ id }) => id));
     const waiting = ids.filter((id) => !running.has(id));
     const stored = waiting.map(async (id) => {
@@ -68,14 +72,18 @@ export class Revokes {
     this.#options.endMessages(Object.keys(stamps));
   }
 
-  /** Adds the new ones among another worker's revoked ids. Each has the time of its revoke, or NaN if that is unknown. */
+  /**
+   * Merges the revoked ids received from another worker. Each id maps to its revocation time, or to NaN if that is
+   * unknown.
+   */
   learn(revoked: ReadonlyMap<string, number>): void {
     const { state, store } = this.#options;
     const news: [string, number][] = [];
     const now = monotonicSeconds();
     for (const [id, given] of revoked) {
       if (state.revoked.has(id)) continue;
-      // The time is from another host's clock: see mingle.ts.
+      // The time comes from another host's monotonic clock, so use the current time if it is expired or in the future
+      // (see mingle.ts).
       const time = given <= now && given > now - state.revoked.expiresSeconds ? given : now;
       state.revoked.add(id, time);
       news.push([id, now - time]);

@@ -1,6 +1,6 @@
 /**
- * The software that monitors show for this worker, which does not claim to be Celery. Counterpart: SOFTWARE_INFO,
- * celery/worker/state.py.
+ * The software name, version and OS that this worker reports to monitors. It identifies itself as celeriac, not as
+ * Celery. Counterpart: SOFTWARE_INFO, celery/worker/state.py.
  */
 import { type } from 'node:os';
 import { packageVersion } from '../../util/system/package-version.ts';

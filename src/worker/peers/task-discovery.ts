@@ -1,9 +1,9 @@
 /**
- * Finds out by remote control which other workers consume this worker's queues, and which tasks they run. The answers are kept
- * in Redis for all celeriac workers.
+ * Uses remote control to discover which other workers consume this worker's queues, and which tasks they have
+ * registered. The results are stored in Redis and shared by all celeriac workers.
  *
- * One worker asks for all: when another worker joins, and every few minutes. Each worker reads the stored answers to know
- * whether it is alone on its queues.
+ * Only one worker sends the query, when a new worker joins and every few minutes. Each worker reads the stored results
+ * to find out whether it is the only consumer of its queues.
  */
 import type { Channel } from '../../broker/channel.ts';
 import { backlogOwner } from '../../broker/base/keys.ts';
@@ -16,18 +16,24 @@ export interface CensusOptions {
   readonly channel: Pick<Channel, 'queues'>;
   readonly memory: NeighbourMemory;
   readonly memorySeconds: number;
-  /** Asks all workers a question of remote control. */
+  /** Broadcasts a remote control command to all workers and returns their replies. */
   readonly ask: (method: string, args: Readonly<Record<string, unknown>>) => Promise<Answers>;
   readonly signal: AbortSignal;
 }
 
-/** A worker sends worker-online a little before it answers commands. */
+/**
+ * Delay before querying a worker that has just joined, because it sends worker-online shortly before it can reply to
+ * commands.
+ */
 const JOINING_MS = 3000;
-/** The longest delay of the question while further workers keep joining. */
+/** Maximum time for which the query is postponed while more workers keep joining. */
 const MOST_JOINING_MS = 30_000;
-/** Longer than any question takes. */
+/** How long to wait for another worker's query to finish. This is longer than the query timeout. */
 const ASKING_MS = 2000;
-/** Stands for the workers that got the question and did not reply, which may consume any queue. No node has this name. */
+/**
+ * Placeholder name for workers that received the query but did not reply, and so may consume any queue. It is not a
+ * valid node name.
+ */
 const SILENT = '?';
 
 export class Census {
@@ -40,12 +46,15 @@ export class Census {
     this.#options = options;
   }
 
-  /** Whether no other worker consumes any of this worker's queues. False while that is uncertain. */
+  /** True if no other worker consumes any of this worker's queues. False while that is not known for certain. */
   get isAlone(): boolean {
     return this.#isAlone;
   }
 
-  /** Asks all workers. @returns whether each has replied */
+  /**
+   * Queries all workers for their queues and tasks, and stores the results in Redis. @returns true if every worker
+   * replied.
+   */
   async take(): Promise<boolean> {
     const { ask, memory, channel } = this.#options;
     const [registered, consumed] = await Promise.all([ask('registered', { builtins: true }), ask('active_queues', {})]);
@@ -65,7 +74,7 @@ export class Census {
     return isComplete;
   }
 
-  /** Refreshes the stored answers, including this worker's own. */
+  /** Refreshes this worker's own entries in Redis, and queries the other workers if the periodic query is due. */
   async keep(): Promise<void> {
     const { memory, memorySeconds, channel, nodename } = this.#options;
     for (const queue of channel.queues) await memory.remember(queue, [nodename]);
@@ -73,14 +82,14 @@ export class Census {
     await this.look();
   }
 
-  /** Reads the stored workers. */
+  /** Updates `isAlone` from the list of workers stored in Redis. */
   async look(): Promise<void> {
     const { memory, channel, nodename } = this.#options;
     const workers = await memory.workers(channel.queues);
     this.#isAlone = workers.includes(nodename) && workers.every((name) => name === nodename);
   }
 
-  /** Another worker has joined. Workers that join together are asked with one question. */
+  /** Called when another worker joins. Schedules a query; workers that join at about the same time share one query. */
   joined(): Promise<void> {
     this.#isAlone = false;
     this.#newcomers += 1;
@@ -97,12 +106,15 @@ export class Census {
     this.#meeting = undefined;
     if (signal.aborted) return;
     if (await memory.mayAsk('joined', JOINING_MS / 1000)) await this.take();
-    // Another worker is asking.
+    // Another worker is already sending the query, so wait for its results.
     else await sleep(ASKING_MS, signal);
     await this.look();
   }
 
-  /** A worker has stopped: this one, or another that said so. */
+  /**
+   * Removes a stopped worker from the stored results. Called for this worker, and for a peer that announced its
+   * shutdown.
+   */
   async left(node: string): Promise<void> {
     const { memory, channel } = this.#options;
     await memory.forget(channel.queues, node);
@@ -110,7 +122,7 @@ export class Census {
   }
 }
 
-/** Of an answer to `registered`: `name`, or `name [rate_limit=10/m]`. */
+/** Extracts the task names from a reply to `registered`, whose items look like `name` or `name [rate_limit=10/m]`. */
 function taskNames(answer: unknown): string[] {
   if (!Array.isArray(answer)) return [];
   return answer.filter((line) => typeof line === 'string').map((line) => line.replace(/ \[[^\]]*\]$/u, ''));

@@ -1,11 +1,11 @@
 /**
- * Entry of the probe thread: answers health checks and serves metrics. It is a thread of its own, so that it answers at
- * once while tasks keep the worker's event loop busy.
+ * Entry point of the probe thread, which serves health checks and metrics over HTTP. It is a separate thread so that it
+ * can respond immediately while tasks keep the worker's event loop busy.
  *
- *   /livez    200 while the worker's loop turns; 503 once the loop was blocked beyond the limit at which the worker ends
- *             itself. Redis does not matter here: a restart would not bring it back.
- *   /readyz   200 while the worker consumes
- *   /metrics  Prometheus' text; the last one known where the loop is too busy to give another in time
+ *   /livez    200 while the worker's event loop is running; 503 once it has been blocked for longer than the limit at
+ *             which the worker exits. Redis is not checked, because restarting the worker would not fix an outage.
+ *   /readyz   200 while the worker is consuming messages
+ *   /metrics  Prometheus text format; the previous response if the worker is too busy to produce a new one in time
  */
 import { readlinkSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
@@ -22,9 +22,9 @@ import {
 } from './protocol.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
-/** The time that the worker has to give its metrics. */
+/** How long to wait for the worker's main thread to produce the metrics. */
 const METRICS_PATIENCE_MS = 2000;
-/** A client that does not finish its request in this time is dropped. */
+/** Timeout for a client to send its complete HTTP request. */
 const REQUEST_PATIENCE_MS = 5000;
 
 const { healthPort, metricsPort, host, shared } = workerData as ProbeThreadData;
@@ -38,7 +38,7 @@ let warning: string | undefined;
 
 const report = (what: ProbeReport): void => parentPort?.postMessage(what);
 
-/** Seconds since the worker's loop turned last. */
+/** Returns the seconds since the worker's event loop last incremented its heartbeat counter. */
 function blockedSeconds(): number {
   return (performance.now() - beatAt) / 1000;
 }
@@ -46,7 +46,8 @@ function blockedSeconds(): number {
 function watch(): void {
   const now = performance.now();
   const current = Atomics.load(shared, BEAT);
-  // This thread stood still too: the whole process was stopped, the loop was not blocked.
+  // If this thread's own timer was late too, the whole process was suspended, which does not count as a blocked event
+  // loop.
   const wasStopped = now - watchedAt > 5000;
   watchedAt = now;
   if (current === beat && !wasStopped) return;
@@ -67,7 +68,7 @@ function readyz(): [status: number, text: string] {
 async function serveMetrics(response: ServerResponse): Promise<void> {
   await new Promise<void>((resolve) => {
     const timer = setTimeout(() => {
-      // The next request asks again.
+      // Clear the list of waiters, so that the next HTTP request asks the worker again.
       waiting = [];
       resolve();
     }, METRICS_PATIENCE_MS);
@@ -75,7 +76,7 @@ async function serveMetrics(response: ServerResponse): Promise<void> {
       clearTimeout(timer);
       resolve();
     });
-    // One question to the worker serves all requests that come meanwhile.
+    // Concurrent HTTP requests share a single metrics request to the worker.
     if (waiting.length === 1) report({ kind: 'metrics' });
   });
   if (metrics === undefined) answer(response, 503, 'the worker is too busy to give its metrics');
@@ -114,7 +115,7 @@ async function listen(port: number, hasHealth: boolean, hasMetrics: boolean): Pr
     },
     handler(hasHealth, hasMetrics),
   );
-  // A client that does not read its answer must not keep one of the connections.
+  // Close idle sockets, so that a client that never reads its response cannot occupy one of the limited connections.
   server.timeout = 2 * REQUEST_PATIENCE_MS;
   server.maxConnections = 100;
   servers.push(server);
@@ -126,7 +127,7 @@ async function listen(port: number, hasHealth: boolean, hasMetrics: boolean): Pr
 }
 
 async function start(): Promise<void> {
-  // 0 asks for any free port, so two zeros are two servers.
+  // Share one server if both ports are equal. Port 0 means any free port, so two zeros still start two servers.
   const isOne = healthPort !== null && healthPort === metricsPort && healthPort !== 0;
   const health = healthPort === null ? null : await listen(healthPort, true, isOne);
   const own = metricsPort === null ? null : isOne ? health : await listen(metricsPort, false, true);
@@ -154,15 +155,15 @@ parentPort?.on('message', (order: ProbeOrder) => {
 });
 
 /**
- * Gives this thread priority over those that run tasks, where the system allows it: as root, or with CAP_SYS_NICE.
- * Linux has a priority for each thread, under the thread's own number.
+ * Raises this thread's scheduling priority above the threads that run tasks, if permitted (as root or with
+ * CAP_SYS_NICE). On Linux, each thread has its own priority, which is set by its thread id.
  */
 function goFirst(): void {
   try {
     const thread = readlinkSync('/proc/thread-self').split('/').at(-1);
     setPriority(Number(thread), constants.priority.PRIORITY_HIGH);
   } catch {
-    // The thread works without the priority too, with more delay under load.
+    // The priority is optional. Without it, responses are only slower under load.
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The worker's side of its probe thread. Shared memory tells the thread that the event loop turns and whether the worker
- * consumes. The metrics are sent when the thread asks for them.
+ * Starts and controls the probe thread from the worker's main thread. The worker uses shared memory to signal that its
+ * event loop is running and whether it is consuming. It sends the metrics when the thread requests them.
  */
 import { Worker as Thread } from 'node:worker_threads';
 import { ConfigError } from '../../errors.ts';
@@ -21,12 +21,12 @@ export interface ProbeOptions {
   readonly healthPort: number | null;
   readonly metricsPort: number | null;
   readonly host: string | null;
-  /** After a longer block of its loop the worker counts as dead. */
+  /** /livez fails once the event loop has been blocked for longer than this. */
   readonly loopBlockLimitSeconds: number;
   readonly isConsuming: () => boolean;
-  /** A warning to show in /readyz. It does not make the worker unready. */
+  /** Returns a warning to show in the /readyz response. A warning does not make the probe fail. */
   readonly warning: () => string | undefined;
-  /** Undefined where there is no metrics port. */
+  /** Collects the metrics. Undefined if no metrics port is configured. */
   readonly metrics: (() => Promise<{ readonly text: string; readonly contentType: string }>) | undefined;
   readonly logger: Logger;
 }
@@ -43,7 +43,10 @@ export class Probes {
     this.#options = options;
   }
 
-  /** Settles when the ports listen. @throws ConfigError when a port can't be listened on. */
+  /**
+   * Starts the probe thread, and resolves with the actual ports once they are listening. @throws ConfigError if a port
+   * cannot be bound.
+   */
   async start(): Promise<{ readonly healthPort: number | null; readonly metricsPort: number | null }> {
     const { healthPort, metricsPort, host, loopBlockLimitSeconds, logger } = this.#options;
     Atomics.store(this.#shared, BLOCK_LIMIT_SECONDS, Math.ceil(Math.min(loopBlockLimitSeconds, 2 ** 31 - 1)));
@@ -69,7 +72,10 @@ export class Probes {
     });
   }
 
-  /** Reports at once, and not with the next beat, that the worker has begun or ceased to consume. */
+  /**
+   * Notifies the probe thread immediately that the worker has started or stopped consuming, without waiting for the
+   * next periodic update.
+   */
   changed(): void {
     this.#beat();
     const warning = this.#options.warning();

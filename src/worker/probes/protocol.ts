@@ -1,25 +1,25 @@
-/** What the worker and its probe thread share, and what they send each other. */
+/** The shared memory layout and the messages between the worker and its probe thread. */
 
-/** Indexes in the shared numbers. The worker writes them, the thread reads them. */
+/** Indexes into the shared Int32Array. The worker writes the values, and the probe thread reads them. */
 export const CONSUMING = 0;
 export const BEAT = 1;
 export const BLOCK_LIMIT_SECONDS = 2;
 export const SHARED_LENGTH = 3;
 
 export interface ProbeThreadData {
-  /** A port to listen on; null: no server. Equal ports are one server. */
+  /** The port to listen on, or null to disable that server. If both ports are equal, one server handles both. */
   readonly healthPort: number | null;
   readonly metricsPort: number | null;
-  /** The address to listen on; null: all addresses. */
+  /** The address to listen on, or null for all addresses. */
   readonly host: string | null;
   readonly shared: Int32Array;
 }
 
 export type ProbeReport =
-  /** All ports listen; these are their numbers. */
+  /** Sent when all servers are listening, with their actual port numbers. */
   | { readonly kind: 'listening'; readonly healthPort: number | null; readonly metricsPort: number | null }
   | { readonly kind: 'failed'; readonly message: string }
-  /** A client wants the metrics. */
+  /** Requests the current metrics from the worker, because a client has called /metrics. */
   | { readonly kind: 'metrics' };
 
 export type ProbeOrder =
