@@ -122,7 +122,7 @@ export class FileScheduler implements Scheduler {
       throw new TypeError(`isDue gave ${String(nextSeconds)} for nextSeconds`);
     } catch (error) {
       const nextSeconds = this.maxIntervalSeconds;
-      this.#app.logger.error(`beat: the schedule of ${name} fails, and is asked again in ${nextSeconds} seconds`, {
+      this.#app.logger.error(`beat: the schedule of ${name} failed; checking it again in ${nextSeconds} seconds`, {
         error,
       });
       return { isDue: false, nextSeconds };

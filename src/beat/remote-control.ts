@@ -58,7 +58,7 @@ export class BeatRemoteControl {
           const limit = config.beatRemoteControlMaxTickAge ?? Math.max(2 * maxIntervalSeconds, LEAST_AGE_SECONDS);
           if (limit === 0 || age <= limit) return { ok: 'pong' };
           logger.warn(
-            `beat: ping is not answered: no look for due tasks since ${age.toFixed(1)} s (limit: ${limit} s)`,
+            `beat: not replying to ping: due tasks have not been checked for ${age.toFixed(1)} s (limit: ${limit} s)`,
           );
           return NO_REPLY;
         },

@@ -52,7 +52,7 @@ export class RunsFile {
     }
     if (bytes.length === 0) {
       // An empty file may have been created in advance to set its permissions, or left by a power failure.
-      this.#logger.warn(`beat: ${this.#path} is empty; all schedules begin anew`);
+      this.#logger.warn(`beat: ${this.#path} is empty; all schedules start over`);
       return null;
     }
     if (isPythons(bytes)) {
@@ -68,7 +68,7 @@ export class RunsFile {
     // foreign.
     if (!bytes.includes(FORMAT) && bytes.some((byte) => byte !== 0)) {
       throw new ConfigError(
-        `beat: ${this.#path} is no schedule of a beat and stays as it is: name another file for the last runs` +
+        `beat: ${this.#path} is not a beat schedule file and was left unchanged: choose another file for the last runs` +
           ' (-s, beat_schedule_filename)',
       );
     }
@@ -131,7 +131,7 @@ export class RunsFile {
     const pythons = ['.db', '.dat'].map((ending) => `${this.#path}${ending}`).find((path) => existsSync(path));
     if (pythons === undefined) return;
     this.#logger.warn(
-      `beat: ${pythons} is the schedule of Python's beat, which celeriac does not read: all schedules begin anew. If that` +
+      `beat: ${pythons} is the schedule of Python's beat, which celeriac does not read: all schedules start over. If that` +
         ' beat still runs, everything is sent twice',
     );
   }
@@ -146,7 +146,7 @@ export class RunsFile {
         cause,
       });
     }
-    this.#logger.error(`beat: ${this.#path} is damaged and was moved to ${aside}; all schedules begin anew`);
+    this.#logger.error(`beat: ${this.#path} is damaged and was moved to ${aside}; all schedules start over`);
   }
 }
 

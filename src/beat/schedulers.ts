@@ -39,7 +39,7 @@ export async function createScheduler(app: Celeriac): Promise<Scheduler> {
   const known = Object.keys(SCHEDULERS);
   const nearest = nearestName(name, known);
   const hint = /django|database/iu.test(name)
-    ? '; celeriac reads no database: redbeat.RedBeatScheduler has entries that programs change (docs/write/beat.md)'
+    ? '; celeriac has no database scheduler: use redbeat.RedBeatScheduler to change entries at runtime (docs/write/beat.md)'
     : nearest === null
       ? `; known: ${known.join(', ')}`
       : `, did you mean "${nearest}"?`;

@@ -107,7 +107,7 @@ export function adviceOn(value: unknown, unit?: string): string {
   if (quantity !== undefined) return `; write ${quantity}${unit === undefined ? '' : `, in ${unit}`}`;
   if (/\s#/u.test(value)) return '; put the comment on a line of its own';
   const [variable] = /\$(?:\{[^}]*\}|\([^)]*\))/u.exec(value) ?? [];
-  if (variable !== undefined) return `; nothing has replaced ${variable} by its value, as a shell does`;
+  if (variable !== undefined) return `; ${variable} was not expanded, as it would be by a shell`;
   return /^\s*[[{(]/u.test(value) || /[“”„‘’«»]/u.test(value) ? adviceOnJson(value) : '';
 }
 
@@ -125,7 +125,7 @@ const JSON_ADVICE: readonly (readonly [wrong: RegExp, advice: string])[] = [
   [/[“”„‘’«»]/u, 'use straight quotes'],
   [/'/u, 'JSON has double quotes'],
   [/\b(?:True|False|None)\b/u, 'JSON has true, false and null'],
-  [/,\s*[\]}]/u, 'JSON has no comma behind the last item'],
+  [/,\s*[\]}]/u, 'JSON has no comma after the last item'],
   [/[{,]\s*[a-z_][\w.*-]*\s*:/iu, 'JSON has names in double quotes'],
   [/\/\/|\/\*|#/u, 'JSON has no comments'],
   [/\(/u, 'JSON has lists in [ ]'],

@@ -98,7 +98,9 @@ export function readEnvironment(env: Environment, warnings: string[]): Values {
     const value = checkSetting(name, kind.fromText(text), variable, warnings);
     const mayBeComment = /\s#/u.test(text) && text === given.trim() && !isSecretName(name) && !/format/u.test(name);
     if (typeof value === 'string' && mayBeComment)
-      warnings.push(`${variable} is "${value}": a comment behind a name is part of it, put it on a line of its own`);
+      warnings.push(
+        `${variable} is "${value}": a trailing comment becomes part of the value, put it on a line of its own`,
+      );
     values.set(name, value);
   }
   return values;
@@ -118,7 +120,7 @@ function strayVariable(variable: string): string | undefined {
   if (old === undefined && /^CELERY(?:D|BEAT)_/iu.test(variable)) return undefined;
   if (OTHER_VARIABLES.has(variable) || OPTION_VARIABLES.test(variable)) return undefined;
   if (FOREIGN.test(nameIn(variable))) {
-    return `the variable ${variable} has no effect: celeriac connects as CELERY_BROKER_URL and CELERY_RESULT_BACKEND say`;
+    return `the variable ${variable} has no effect: celeriac connects using CELERY_BROKER_URL and CELERY_RESULT_BACKEND`;
   }
   // Detect a `_LOG_LEVEL` or `_LOG_FILE` suffix where Celery's option is one word (`--loglevel`).
   const joined = variable.replace(/_(?=(?:LEVEL|FILE)$)/u, '');
@@ -131,5 +133,5 @@ function strayVariable(variable: string): string | undefined {
   const meant =
     old ?? BY_VARIABLE.get(variable.toUpperCase()) ?? BY_VARIABLE.get(ofCelery) ?? nearestSetting(nameIn(variable));
   const hint = meant === undefined ? '' : `; did you mean ${environmentVariable(meant)}?`;
-  return `the variable ${variable} is no setting and is ignored${hint}`;
+  return `the variable ${variable} is not a setting and is ignored${hint}`;
 }

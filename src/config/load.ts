@@ -158,7 +158,7 @@ function requireFrom(directory: string): NodeJS.Require {
 const REFUSED: Readonly<Record<string, string>> = {
   '.py': 'is Python, which celeriac does not run; write the settings as JSON, YAML or a module',
   '.toml': 'is TOML, which celeriac does not read; write the settings as JSON, YAML or a module',
-  '.ini': 'is no settings file for celeriac; write the settings as JSON, YAML or a module',
+  '.ini': 'is not a settings file for celeriac; write the settings as JSON, YAML or a module',
   '.env': 'has environment variables: give it to celeriac --env-file, or let your shell or container read it',
 };
 
@@ -173,7 +173,7 @@ function read(file: string, warnings: string[]): unknown {
       return extension === '.json' ? parseJson(text, warnings) : parseYaml(text);
     }
     if (!/^(?:\.[cm]?[jt]sx?)?$/u.test(extension)) {
-      throw new ConfigError(`${file} is no settings file: celeriac reads JSON, YAML, JavaScript and TypeScript`);
+      throw new ConfigError(`${file} is not a settings file: celeriac reads JSON, YAML, JavaScript and TypeScript`);
     }
     return flatten(requireModule(file));
   } catch (cause) {
@@ -229,7 +229,7 @@ function repeatedNames(json: string): string[] {
       const name = token.slice(0, -colon.length);
       const names = open.at(-1);
       if (names?.has(name) === true)
-        repeated.push(`line ${lineAt(json, index)}: ${name} is there twice; this one counts`);
+        repeated.push(`line ${lineAt(json, index)}: ${name} is a duplicate key; this value is used`);
       names?.add(name);
     }
   }
@@ -291,7 +291,7 @@ function requireModule(file: string): unknown {
 
 function whyNot(cause: unknown): string {
   if (property(cause, 'code') === 'ERR_REQUIRE_ASYNC_MODULE') {
-    return 'it (or what it imports) has a top-level await, and settings are read at once';
+    return 'it (or what it imports) has a top-level await, but settings are loaded synchronously';
   }
   return cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause);
 }

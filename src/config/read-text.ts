@@ -9,7 +9,7 @@ import { ConfigError } from '../errors.ts';
 export function readText(file: string): string {
   const text = decodeText(readFileSync(file));
   if (typeof text === 'string') return text;
-  throw new ConfigError(`${file}, line ${text.wrongLine}: this is no UTF-8; save the file as UTF-8`);
+  throw new ConfigError(`${file}, line ${text.wrongLine}: this is not valid UTF-8; save the file as UTF-8`);
 }
 
 /** Returns the decoded string, or the number of the first line that cannot be decoded. */

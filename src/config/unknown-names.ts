@@ -57,7 +57,7 @@ export function reportUnknown(
       refused.push(`unknown setting "${key}"; put the settings in it at the top level`);
     } else if (FOREIGN.test(plain)) {
       warnings.push(
-        `${origin}: the setting "${key}" has no effect: celeriac connects as broker_url and result_backend say`,
+        `${origin}: the setting "${key}" has no effect: celeriac connects using broker_url and result_backend`,
       );
     } else if (plain === 'visibility_timeout') {
       // Celery's documentation sets `visibility_timeout` in three places, but the broker reads only the transport
@@ -74,7 +74,9 @@ export function reportUnknown(
   }
   if (ignored.length > 0) {
     const rest = ignored.length > SHOWN ? ` and ${ignored.length - SHOWN} more` : '';
-    warnings.push(`${origin}: no settings of Celery, and ignored: ${ignored.slice(0, SHOWN).join(', ')}${rest}`);
+    warnings.push(
+      `${origin}: ignoring names that are not Celery settings: ${ignored.slice(0, SHOWN).join(', ')}${rest}`,
+    );
   }
   if (refused.length > 0) throw new ConfigError(`${origin}: ${refused.join('; ')}`);
 }

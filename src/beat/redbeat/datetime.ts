@@ -49,7 +49,7 @@ export function readDatetime(value: Readonly<Record<string, unknown>>): ZonedIns
   const fraction = part('microsecond') / 1000;
   const offset = typeof timezone === 'number' ? timezone * 1000 : 0;
   if (Number.isNaN(new Date(wallTime - offset).getTime()))
-    throw new DecodeError(`${JSON.stringify(value)} is no date and time`);
+    throw new DecodeError(`${JSON.stringify(value)} is not a valid date and time`);
   if (typeof timezone === 'number') return { epochMs: wallTime - offset + fraction, zone: null };
   try {
     return { epochMs: instantOf(wallTime, String(timezone)) + fraction, zone: String(timezone) };

@@ -93,7 +93,7 @@ export class Turn {
     const { key, token } = this.lock;
     // Use a plain EVAL, which needs only one command, because the connection is closed right afterwards.
     await this.#redis.command('EVAL', RELEASE_LOCK.lua, 1, key, token).catch((error: unknown) => {
-      this.#logger.warn(`beat: the lock ${key} is not released, it has to run out: ${textOf(error)}`);
+      this.#logger.warn(`beat: the lock ${key} could not be released and will expire by itself: ${textOf(error)}`);
     });
   }
 
@@ -101,7 +101,7 @@ export class Turn {
     if (this.lock === null || this.#isOurs === isOurs) return;
     const { key } = this.lock;
     if (isOurs) this.#logger.info(`beat: holds the lock ${key} and sends`);
-    else if (this.#isOurs === null) this.#logger.info(`beat: another one holds the lock ${key}; waiting for it`);
+    else if (this.#isOurs === null) this.#logger.info(`beat: another beat holds the lock ${key}; waiting for it`);
     else this.#logger.warn(`beat: the lock ${key} is lost; waiting for it`);
     this.#isOurs = isOurs;
   }

@@ -61,7 +61,7 @@ export function readDefinition(text: string): RedBeatDefinition {
   const { name, task, args, kwargs, options, schedule, enabled } = objectOf(loads(text), 'the definition');
   if (typeof name !== 'string' || typeof task !== 'string') throw new DecodeError('it has no name or no task');
   const given = restoreDates(args ?? []);
-  if (!Array.isArray(given)) throw new DecodeError('its args are no list');
+  if (!Array.isArray(given)) throw new DecodeError('its args are not a list');
   return {
     name,
     task,
@@ -146,12 +146,12 @@ function writeSchedule(schedule: Schedule, name: string): Readonly<Record<string
   if (fields['__type__'] === 'interval')
     return { ...fields, every: new EncodedJson(floatRepr(Number(fields['every']))) };
   // Reject other schedule types, because a Python beat that took over would crash every time it read the entry.
-  throw new ConfigError(`entry "${name}": redbeat keeps intervals and crontabs only, not ${schedule.toString()}`);
+  throw new ConfigError(`entry "${name}": redbeat supports only intervals and crontabs, not ${schedule.toString()}`);
 }
 
 function objectOf(value: unknown, what: string): Readonly<Record<string, unknown>> {
   if (isObjectNotArray(value)) return value;
-  throw new DecodeError(`${what} is no object`);
+  throw new DecodeError(`${what} is not an object`);
 }
 
 /** Returns a copy of arguments or options with every Date converted to redbeat's JSON format. */

@@ -108,7 +108,7 @@ export class RedBeatScheduler implements Scheduler {
   async tick(): Promise<number> {
     try {
       const wakeAt = await this.#tick();
-      this.#trouble.over((outage) => `beat: the schedule in Redis is there again, after ${outage} s`);
+      this.#trouble.over((outage) => `beat: the schedule in Redis is available again after ${outage} s`);
       return Math.max(0, (wakeAt - this.#now()) / 1000);
     } catch (error) {
       this.#tellTrouble(error);
@@ -136,7 +136,7 @@ export class RedBeatScheduler implements Scheduler {
       return this.#in(Math.min(look.lockEndsInSeconds, this.maxIntervalSeconds, MAX_INTERVAL_SECONDS));
     }
     if (look.isForgotten && this.#statics.length > 0) {
-      this.#app.logger.warn('beat: Redis knows nothing of beat_schedule any more; it is stored anew');
+      this.#app.logger.warn('beat: Redis has lost the entries of beat_schedule; storing them again');
       await this.#install();
       return this.#now();
     }
@@ -213,9 +213,9 @@ export class RedBeatScheduler implements Scheduler {
    * error. The entry stays in Redis, because another beat may be able to read it.
    */
   #read({ key, texts, dueAt }: Found, now: number): (Due & { readonly entry: RedBeatEntry }) | null {
-    let reason = 'it is no hash';
+    let reason = 'it is not a hash';
     if (texts === null) {
-      this.#app.logger.warn(`beat: the entry ${key} is gone from Redis, and from the schedule now`);
+      this.#app.logger.warn(`beat: the entry ${key} is gone from Redis and was removed from the schedule`);
       return null;
     }
     if (texts !== 'no-hash') {
@@ -245,7 +245,7 @@ export class RedBeatScheduler implements Scheduler {
     for (const { entry } of this.#underWay) {
       // Do not roll back an in-flight run: the broker may have received it, so it could be sent twice.
       this.#app.logger.error(
-        `beat: the broker has not answered; whether this run of ${entry.name} is sent is not known`,
+        `beat: the broker has not replied; it is unknown whether this run of ${entry.name} was sent`,
       );
     }
     // Issue these commands before `close()`, which waits for their replies. If Redis is unreachable, `close()` does not

@@ -153,7 +153,9 @@ export class RedBeatStore {
       if (texts === null) return false;
       if ((await this.write(this.keys.entry(name), texts, decide(texts))) === 'changed') return true;
     }
-    throw new IllegalStateError(`${this.keys.entry(name)} is changed again and again by others`);
+    throw new IllegalStateError(
+      `${this.keys.entry(name)} could not be updated because other processes keep changing it`,
+    );
   }
 
   /**

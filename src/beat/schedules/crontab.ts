@@ -68,7 +68,7 @@ crontab.fromString = (line: string): Schedule => {
   const bare = variableText(line);
   const texts = (SHORTHANDS[bare.toLowerCase()] ?? bare).split(/\s+/);
   if (texts.length !== FIELD_NAMES.length) {
-    const seconds = texts.length === 6 ? '; none is for seconds' : '';
+    const seconds = texts.length === 6 ? '; there is no field for seconds' : '';
     const given = texts[0] === '' ? 0 : texts.length;
     throw new ConfigError(`a crontab has 5 fields, "${line}" has ${given}${adviceOn(line) || seconds}`);
   }
@@ -161,7 +161,7 @@ class Crontab implements Schedule {
       for (let next = Math.max(day + DAY, Date.UTC(year, month)); next < end; next += DAY)
         if (this.#hasDay(next)) return next;
     }
-    throw new ConfigError(`${this.toString()} has no day that ever comes`);
+    throw new ConfigError(`${this.toString()} never matches any date`);
   }
 
   #hasDay(day: number): boolean {

@@ -36,7 +36,7 @@ class Interval implements Schedule {
   constructor(seconds: number, isRelative: boolean) {
     if (!Number.isFinite(seconds) || seconds <= 0)
       throw new ConfigError(`an interval is a number of seconds above 0, not ${String(seconds)}`);
-    if (seconds > LONGEST_SECONDS) throw new ConfigError(`an interval of ${seconds} seconds never ends`);
+    if (seconds > LONGEST_SECONDS) throw new ConfigError(`an interval of ${seconds} seconds is too long`);
     this.#seconds = seconds;
     this.#isRelative = isRelative;
   }

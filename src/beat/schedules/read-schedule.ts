@@ -49,7 +49,7 @@ function read(value: unknown): Schedule {
       refuseOthers(type, fields, ['event', 'lat', 'lon']);
       return solar(fields['event'] as SolarEvent, numberOf(fields['lat']), numberOf(fields['lon']));
     case 'rrule':
-      throw new ConfigError('celeriac has no recurrence rules (rrule); a crontab may say the same');
+      throw new ConfigError('celeriac does not support recurrence rules (rrule); use a crontab instead');
     case undefined:
       throw new ConfigError(`a schedule has a "__type__": interval, crontab or solar. It can also be ${USUAL}`);
     default:
@@ -71,7 +71,7 @@ function readLine(text: string): Schedule {
   const period = secondsIn(line.replace(/^every\s+/iu, ''));
   if (period === undefined) return crontab.fromString(text);
   // Reject a value such as `10:30:00`, because it could mean either a duration or a time of day.
-  if (line.includes(':')) throw new ConfigError(`"${text}" is no schedule; write ${period}, in seconds`);
+  if (line.includes(':')) throw new ConfigError(`"${text}" is not a valid schedule; write ${period}, in seconds`);
   return schedule(period);
 }
 

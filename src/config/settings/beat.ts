@@ -9,24 +9,29 @@ export const BEAT = {
   beat_scheduler: row(
     name,
     'celery.beat:PersistentScheduler',
-    'Where entries and their last runs are kept (write/beat.md).',
+    'The scheduler, which determines where entries and their last run times are stored (write/beat.md).',
   ),
-  beat_schedule_filename: row(text, 'celerybeat-schedule', 'File for the last runs.'),
-  beat_max_loop_interval: row(amount, 0, 'Longest sleep of the beat; 0: the default of the scheduler.', SECONDS),
-  beat_sync_every: row(count(), 0, 'Write the file after this many tasks; 0: when no more tasks are due.'),
-  beat_enable_remote_control: row(flag, false, 'The beat answers `celery inspect ping`.', {
+  beat_schedule_filename: row(text, 'celerybeat-schedule', 'File that stores the last run times of periodic tasks.'),
+  beat_max_loop_interval: row(
+    amount,
+    0,
+    'Maximum time that beat sleeps between checks of the schedule; 0: the default of the scheduler.',
+    SECONDS,
+  ),
+  beat_sync_every: row(count(), 0, 'Write the schedule file after this many tasks; 0: when no more tasks are due.'),
+  beat_enable_remote_control: row(flag, false, 'Make beat reply to `celery inspect ping`.', {
     flag: 'beat --enable-remote-control',
   }),
   beat_remote_control_max_tick_age: row(
     nullable(amount),
     null,
-    'The beat stops answering if it has not looked for due tasks for this long; null: twice its longest sleep, and at least 60 s; 0: it always answers.',
+    'Beat stops replying to ping if it has not checked for due tasks for this long; null: twice its maximum sleep, and at least 60 s; 0: it always replies.',
     SECONDS,
   ),
   beat_cron_starting_deadline: row(
     nullable(count()),
     null,
-    'How late a crontab entry that was missed is still sent.',
+    'How late a missed crontab run may still be sent.',
     SECONDS,
   ),
 } as const;

@@ -62,22 +62,22 @@ export const BROKER = {
     "Options of kombu's Redis transport: visibility_timeout, global_keyprefix, priority_steps ...",
     { options: TRANSPORT_OPTIONS },
   ),
-  broker_connection_timeout: row(amount, 4, 'How long one attempt to connect may take.', SECONDS),
+  broker_connection_timeout: row(amount, 4, 'Timeout for one connection attempt.', SECONDS),
   broker_connection_retry: row(flag, true, 'Reconnect after the connection was lost.'),
   broker_connection_retry_on_startup: row(
     nullable(flag),
     null,
-    'Try again if the first connection fails; null: as broker_connection_retry.',
+    'Retry if the first connection fails; null: same as broker_connection_retry.',
   ),
   broker_connection_max_retries: row(
     nullable(count()),
     100,
-    'Attempts in a row before the worker gives up; null or 0: no limit.',
+    'Maximum number of consecutive connection attempts before the worker gives up; null or 0: no limit.',
   ),
   broker_channel_error_retry: row(
     flag,
     false,
-    'Restart the consumer after a channel error. celeriac continues after every error of Redis (run/outages.md).',
+    'Restart the consumer after a channel error. celeriac always continues after a Redis error (run/outages.md).',
     INERT,
   ),
   broker_failover_strategy: row(
@@ -85,8 +85,13 @@ export const BROKER = {
     null,
     'How to choose the next of several broker URLs; null: round-robin.',
   ),
-  broker_pool_limit: row(nullable(count()), 10, 'Connections of a client. celeriac uses one for all.', INERT),
-  broker_pool_acquire_timeout: row(nullable(amount), null, 'How long to wait for one of these connections.', {
+  broker_pool_limit: row(
+    nullable(count()),
+    10,
+    'Size of the broker connection pool. celeriac shares a single connection.',
+    INERT,
+  ),
+  broker_pool_acquire_timeout: row(nullable(amount), null, 'How long to wait for a connection from the pool.', {
     ...SECONDS,
     ...INERT,
   }),
@@ -97,17 +102,22 @@ export const BROKER = {
   broker_use_ssl: row(
     ssl,
     false,
-    'TLS to the broker: a dict with ssl_ca_certs, ssl_certfile, ssl_keyfile, ssl_cert_reqs; true: trust the authorities of the system.',
+    'TLS for the broker: a dict with ssl_ca_certs, ssl_certfile, ssl_keyfile, ssl_cert_reqs; true: trust the certificate authorities of the system.',
   ),
   celeriac_broker_credentials: row(
     nullable(credentials),
     null,
-    'Credentials for the broker that change, instead of the password in its URL (run/redis.md).',
+    'Rotating credentials for the broker, used instead of the password in its URL (run/redis.md).',
   ),
   celeriac_wait_for_replicas: row(
     count(),
     0,
-    'A task counts as sent, and a result as stored, when so many replicas of Redis have it (run/redis.md).',
+    'Number of Redis replicas that must confirm a write before a task counts as sent or a result as stored (run/redis.md).',
   ),
-  celeriac_wait_for_replicas_timeout: row(amount, 5, 'How long a client waits for these replicas.', SECONDS),
+  celeriac_wait_for_replicas_timeout: row(
+    amount,
+    5,
+    'How long a client waits for the replicas of celeriac_wait_for_replicas.',
+    SECONDS,
+  ),
 } as const;

@@ -12,10 +12,10 @@ export const GENERAL = {
   result_accept_content: row(
     nullable(serializers),
     null,
-    'Content types accepted in results; null: as accept_content.',
+    'Content types accepted in results; null: same as accept_content.',
   ),
-  enable_utc: row(flag, true, 'If `timezone` is null, the zone is UTC; false: that of the system.'),
+  enable_utc: row(flag, true, 'Use UTC if `timezone` is null; false: use the system time zone.'),
   timezone: row(nullable(zone), null, 'Time zone of schedules and of `date_done` in Redis; null: see enable_utc.'),
   imports: row(texts, [], 'Modules with tasks that a worker loads when it starts.'),
-  include: row(texts, [], 'More modules to load.', { flag: 'worker -I, --include (adds)' }),
+  include: row(texts, [], 'Additional modules to load at startup.', { flag: 'worker -I, --include (adds)' }),
 } as const;

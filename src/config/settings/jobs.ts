@@ -4,23 +4,28 @@ import { count, text } from '../kinds.ts';
 import { SECONDS, row } from '../row.ts';
 
 export const JOBS = {
-  celeriac_job_meta_prefix: row(text, 'job:meta:', 'Prefix of the keys with the data of jobs.'),
-  celeriac_job_meta_expires: row(count(1), 604_800, 'How long the data of a job is kept.', SECONDS),
+  celeriac_job_meta_prefix: row(text, 'job:meta:', 'Key prefix for job metadata.'),
+  celeriac_job_meta_expires: row(count(1), 604_800, 'How long job metadata is kept.', SECONDS),
   celeriac_job_legacy_meta_prefix: row(
     text,
     'job_meta:',
-    'Prefix of the keys that older Python managers write. Only read.',
+    'Key prefix for job metadata written by older Python managers. celeriac only reads these keys.',
   ),
-  celeriac_job_pause_prefix: row(text, 'job:pause:', 'Prefix of the keys of pause flags.'),
-  celeriac_job_pause_expires: row(count(1), 86_400, 'How long a pause flag waits for its job to stop.', SECONDS),
-  celeriac_checkpoint_prefix: row(text, 'checkpoint:', 'Prefix of the keys of checkpoints.'),
+  celeriac_job_pause_prefix: row(text, 'job:pause:', 'Key prefix for pause flags.'),
+  celeriac_job_pause_expires: row(
+    count(1),
+    86_400,
+    'How long a pause flag is kept while its job has not stopped yet.',
+    SECONDS,
+  ),
+  celeriac_checkpoint_prefix: row(text, 'checkpoint:', 'Key prefix for checkpoints.'),
   celeriac_checkpoint_expires: row(
     count(1),
     86_400,
     'How long a checkpoint is kept after the last save. The checkpoint of a paused job does not expire.',
     SECONDS,
   ),
-  celeriac_job_log_prefix: row(text, 'job:log:', 'Prefix of the keys of job logs.'),
+  celeriac_job_log_prefix: row(text, 'job:log:', 'Key prefix for job logs.'),
   celeriac_job_log_expires: row(count(1), 604_800, 'How long the log of a job is kept after its last line.', SECONDS),
   celeriac_job_log_max_lines: row(count(1), 1_000, "How many lines of a job's log are kept."),
 } as const;

@@ -9,23 +9,27 @@ export const MANAGER = {
     NOTHING,
     'API keys of the job manager, by name: `{ name: { key, role, user } }`. Instead of `key` you can give `sha256`, its digest in hex. `role` is "admin", "viewer" or "user" (default), `user` is the name by default.',
   ),
-  celeriac_manager_jwt_secret: row(nullable(text), null, 'Secret of JSON Web Tokens (HS256, 384, 512).'),
+  celeriac_manager_jwt_secret: row(nullable(text), null, 'Secret for verifying JSON Web Tokens (HS256, 384, 512).'),
   celeriac_manager_jwks_url: row(
     nullable(text),
     null,
-    'URL of the public keys of JSON Web Tokens (a JSON Web Key Set).',
+    'URL of the JSON Web Key Set with the public keys for verifying tokens.',
   ),
   celeriac_manager_jwt_issuer: row(nullable(text), null, 'Issuer that tokens must have; null: any.'),
   celeriac_manager_jwt_audience: row(
     nullable(text),
     null,
-    'Audience (`aud`) that tokens must have; null: tokens that name an audience are refused.',
+    'Audience (`aud`) that tokens must have; null: tokens with an audience are rejected.',
   ),
-  celeriac_manager_jwt_role_claim: row(text, 'role', 'The claim, text or a list, that contains `admin` for admins.'),
+  celeriac_manager_jwt_role_claim: row(
+    text,
+    'role',
+    'The token claim (a string or a list) that contains `admin` for administrators.',
+  ),
   celeriac_manager_jwt_viewer_claim: row(
     nullable(text),
     null,
-    'The claim, text or a list, that contains `viewer` for those who may see everything and change nothing; null: no token makes a viewer.',
+    'The token claim (a string or a list) that contains `viewer` for users with read-only access to everything; null: tokens cannot grant the viewer role.',
   ),
   celeriac_manager_open_access: row(
     flag,
@@ -38,12 +42,21 @@ export const MANAGER = {
     'Proxies whose `X-Forwarded-For` is trusted: addresses, subnets, `loopback`, `linklocal`, `uniquelocal`.',
   ),
   celeriac_manager_cors_origins: row(texts, [], 'Origins of web pages that may use the job manager; `*`: any.'),
-  celeriac_manager_rate_limit: row(count(), 30_000, 'Requests a minute for each caller; 0: no limit.'),
-  celeriac_manager_max_body_bytes: row(count(1), 1_048_576, 'Larger requests are refused.', { unit: 'bytes' }),
+  celeriac_manager_rate_limit: row(
+    count(),
+    30_000,
+    'Maximum number of requests per minute for each caller; 0: no limit.',
+  ),
+  celeriac_manager_max_body_bytes: row(
+    count(1),
+    1_048_576,
+    'Maximum size of a request body. Larger requests are rejected.',
+    { unit: 'bytes' },
+  ),
   celeriac_manager_legacy_conflicts: row(
     flag,
     false,
-    'If the status of a job does not allow a request, answer 400, as older Python APIs do, instead of 409.',
+    'Respond with 400 instead of 409 if the status of a job does not allow a request, as older Python APIs do.',
   ),
   celeriac_manager_tasks: row(texts, ['*'], 'Tasks that can run as jobs over HTTP: names, or patterns with *.'),
 } as const;

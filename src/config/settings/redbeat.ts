@@ -4,11 +4,11 @@ import { amount, dict, nullable, ssl, text, urls } from '../kinds.ts';
 import { SECONDS, INERT, row } from '../row.ts';
 
 export const REDBEAT = {
-  redbeat_redis_url: row(nullable(urls), null, 'Redis with the entries; null: the broker.'),
+  redbeat_redis_url: row(nullable(urls), null, 'URL of the Redis that stores the redbeat entries; null: the broker.'),
   redbeat_redis_use_ssl: row(
     nullable(ssl),
     null,
-    'TLS to this Redis, as broker_use_ssl; null: as broker_use_ssl. Needs a rediss:// URL.',
+    'TLS for redbeat_redis_url, in the format of broker_use_ssl; null: same as broker_use_ssl. Requires a rediss:// URL.',
   ),
   redbeat_redis_options: row(
     nullable(dict),
@@ -20,12 +20,12 @@ export const REDBEAT = {
   redbeat_lock_key: row(
     nullable(text),
     ':lock',
-    'Key of the lock, after the prefix. Only the beat with the lock sends; null: no lock.',
+    'Key of the leader lock, appended to the prefix. Only the beat that owns the lock sends tasks; null: no lock.',
   ),
   redbeat_lock_timeout: row(
     nullable(amount),
     null,
-    'How long a beat that has stopped keeps the lock; null or 0: five times the longest sleep.',
+    'How long the lock lasts if beat stops renewing it; null or 0: five times the maximum sleep between checks of the schedule.',
     SECONDS,
   ),
 } as const;

@@ -22,7 +22,7 @@ export const RESULTS = {
   result_backend: row(
     nullable(text),
     null,
-    'Where results are kept: the URL of a Redis, django-db, django-cache or db+URL; null or "disabled": nowhere.',
+    'Where results are stored: a Redis URL, django-db, django-cache or db+URL; null or "disabled": results are not stored.',
     {
       flag: '--result-backend',
     },
@@ -30,7 +30,7 @@ export const RESULTS = {
   result_backend_transport_options: row(
     dict,
     NOTHING,
-    'global_keyprefix, master_name, sentinel_kwargs, result_chord_ordered, retry_policy ...',
+    'Options for the result backend: global_keyprefix, master_name, sentinel_kwargs, result_chord_ordered, retry_policy ...',
     // Accept the broker's transport options too, because Python projects often use one dict for both settings.
     {
       options: {
@@ -45,31 +45,31 @@ export const RESULTS = {
   result_chord_expires: row(
     nullable(amount),
     null,
-    'How long the counters of a chord are kept; null: as result_expires, 0: forever.',
+    'How long the counters of a chord are kept; null: same as result_expires, 0: forever.',
     SECONDS,
   ),
   result_failure_expires: row(
     nullable(amount),
     null,
-    'How long results of failed tasks are kept; null: as result_expires, 0: forever.',
+    'How long results of failed tasks are kept; null: same as result_expires, 0: forever.',
     SECONDS,
   ),
   result_extended: row(flag, false, 'Also store the name, arguments, worker, retries and queue of a task.'),
-  result_serializer: row(serializer, 'json', 'How results are serialised.'),
+  result_serializer: row(serializer, 'json', 'Serializer for results.'),
   result_compression: row(nullable(name), null, 'Compression of results: gzip, zlib, brotli or zstd; null: none.'),
   celeriac_django_database_url: row(
     nullable(text),
     null,
-    'The database of django-db: postgres://..., mysql://... or sqlite:////PATH.',
+    'Database URL for the django-db backend: postgres://..., mysql://... or sqlite:////PATH.',
   ),
   celeriac_django_cache_url: row(
     nullable(text),
     null,
-    'The Redis of django-cache, with key_prefix and version of the cache in its query.',
+    'Redis URL for the django-cache backend, with the key_prefix and version of the cache as query parameters.',
   ),
-  database_url: row(nullable(text), null, 'Database of the result backend "database", which has no URL.'),
-  database_table_names: row(nullable(dict), null, 'Names of the tables of db+...: task, group.'),
-  database_table_schemas: row(nullable(dict), null, 'Schemas of these tables: task, group.'),
+  database_url: row(nullable(text), null, 'Database URL, used if result_backend is just "database".'),
+  database_table_names: row(nullable(dict), null, 'Table names for the db+... backend: task, group.'),
+  database_table_schemas: row(nullable(dict), null, 'Table schemas for the db+... backend: task, group.'),
   result_persistent: row(nullable(flag), null, 'AMQP results.', INERT),
   result_exchange: row(text, 'celeryresults', 'AMQP results.', INERT),
   result_exchange_type: row(text, 'direct', 'AMQP results.', INERT),
@@ -78,44 +78,49 @@ export const RESULTS = {
     -1,
     'How many results a client keeps in memory after it has read them; 0 or null: all, -1: none.',
   ),
-  result_chord_retry_interval: row(amount, 1, 'Pause between two checks whether a chord is complete.', SECONDS),
-  result_chord_join_timeout: row(amount, 3, 'How long reading the results of a chord may take.', SECONDS),
+  result_chord_retry_interval: row(amount, 1, 'Interval between checks of whether a chord is complete.', SECONDS),
+  result_chord_join_timeout: row(amount, 3, 'Timeout for reading the results of a chord.', SECONDS),
   result_backend_always_retry: row(
     flag,
     false,
-    'While the result backend is away, workers and clients retry as often as result_backend_max_retries says. Without it, a worker retries for ever and a client 20 times.',
+    'While the result backend is unavailable, workers and clients retry up to result_backend_max_retries times. If false, a worker retries forever and a client 20 times.',
   ),
-  result_backend_max_retries: row(endless, Infinity, 'How often to try.'),
-  result_backend_base_sleep_between_retries_ms: row(amount, 10, 'Pause before the second attempt.', {
-    unit: 'milliseconds',
-  }),
-  result_backend_max_sleep_between_retries_ms: row(amount, 10_000, 'Longest pause between two attempts.', {
-    unit: 'milliseconds',
-  }),
-  redis_host: row(nullable(text), null, 'Server of the result backend "redis", which has no URL.'),
-  redis_port: row(nullable(count(1)), null, 'Port of this server.'),
+  result_backend_max_retries: row(endless, Infinity, 'Maximum number of retries with result_backend_always_retry.'),
+  result_backend_base_sleep_between_retries_ms: row(
+    amount,
+    10,
+    'Delay before the first retry of a result backend operation.',
+    {
+      unit: 'milliseconds',
+    },
+  ),
+  result_backend_max_sleep_between_retries_ms: row(
+    amount,
+    10_000,
+    'Maximum delay between retries of a result backend operation.',
+    {
+      unit: 'milliseconds',
+    },
+  ),
+  redis_host: row(nullable(text), null, 'Redis host, used if result_backend is just "redis".'),
+  redis_port: row(nullable(count(1)), null, 'Port of redis_host.'),
   redis_db: row(nullable(count()), null, 'Database of the result backend, if its URL has none.'),
   redis_username: row(nullable(text), null, 'User of the result backend, if its URL has none.'),
   redis_password: row(nullable(text), null, 'Password of the result backend, if its URL has none.'),
   redis_backend_use_ssl: row(
     nullable(ssl),
     null,
-    'TLS to the result backend, as broker_use_ssl. Needs a rediss:// URL.',
+    'TLS for the result backend, in the format of broker_use_ssl. Requires a rediss:// URL.',
   ),
   redis_max_connections: row(
     nullable(count(1)),
     null,
-    'Connections of the result backend. celeriac uses one for all.',
+    'Size of the connection pool of the result backend. celeriac shares a single connection.',
     INERT,
   ),
-  redis_socket_timeout: row(nullable(amount), 120, 'How long a command may wait for its answer.', SECONDS),
-  redis_socket_connect_timeout: row(
-    nullable(amount),
-    null,
-    'How long one attempt to connect may take; null: 4.',
-    SECONDS,
-  ),
-  redis_retry_on_timeout: row(flag, false, 'celeriac always repeats commands after a reconnect.', INERT),
+  redis_socket_timeout: row(nullable(amount), 120, 'How long a Redis command may wait for its reply.', SECONDS),
+  redis_socket_connect_timeout: row(nullable(amount), null, 'Timeout for one connection attempt; null: 4.', SECONDS),
+  redis_retry_on_timeout: row(flag, false, 'celeriac always resends commands after reconnecting.', INERT),
   redis_socket_keepalive: row(flag, false, 'TCP keep-alive is always on.', INERT),
   redis_backend_health_check_interval: row(
     nullable(amount),
@@ -126,19 +131,19 @@ export const RESULTS = {
   result_backend_thread_safe: row(
     flag,
     false,
-    'Threads share one backend. celeriac has one connection for each process anyway.',
+    'Share one backend among threads. celeriac always uses one connection per process.',
     INERT,
   ),
   redis_backend_credential_provider: row(
     nullable(anything),
     null,
-    'A class of Python. Set celeriac_backend_credentials.',
+    'A Python class. Use celeriac_backend_credentials instead.',
     INERT,
   ),
   celeriac_backend_credentials: row(
     nullable(credentials),
     null,
-    'Credentials for the result backend that change, as celeriac_broker_credentials.',
+    'Rotating credentials for the result backend, like celeriac_broker_credentials.',
   ),
   redis_client_name: row(
     nullable(text),

@@ -17,7 +17,11 @@ import {
 import { SECONDS, INERT, row } from '../row.ts';
 
 export const TASKS = {
-  task_default_queue: row(name, 'celery', 'Queue for tasks without one. Also the default exchange and routing key.'),
+  task_default_queue: row(
+    name,
+    'celery',
+    'Queue for tasks that do not specify one. Also the default exchange and routing key.',
+  ),
   task_default_exchange: row(nullable(name), null, 'Exchange of the default queue; null: task_default_queue.'),
   task_default_exchange_type: row(name, 'direct', 'Type of the default exchange.'),
   task_default_routing_key: row(nullable(name), null, 'Routing key of the default queue; null: task_default_queue.'),
@@ -28,7 +32,11 @@ export const TASKS = {
     true,
     'Create queues that are used but not configured, each with an exchange and a routing key of its name.',
   ),
-  task_create_missing_queue_exchange_type: row(nullable(name), null, 'Exchange type of these queues; null: direct.'),
+  task_create_missing_queue_exchange_type: row(
+    nullable(name),
+    null,
+    'Exchange type of automatically created queues; null: direct.',
+  ),
   task_queues: row(
     nullable(queues),
     null,
@@ -37,17 +45,17 @@ export const TASKS = {
   task_routes: row(
     nullable(routes),
     null,
-    'Which task goes to which queue: by name, glob or regular expression, or a function.',
+    'Routes tasks to queues by name, glob or regular expression, or with a function.',
   ),
   task_queue_max_priority: row(nullable(count()), null, 'AMQP queue argument.', INERT),
   task_default_priority: row(
     nullable(count()),
     null,
-    'Priority of tasks without one, 0 to 9. With Redis, 0 is the highest.',
+    'Priority for tasks that do not specify one, 0 to 9. With Redis, 0 is the highest.',
   ),
-  task_inherit_parent_priority: row(flag, false, 'A task gives its priority to the tasks that it sends.'),
+  task_inherit_parent_priority: row(flag, false, 'Tasks inherit the priority of the task that sends them.'),
   task_default_delivery_mode: row(anything, 2, 'delivery_mode in the message. It makes no difference in Redis.'),
-  task_serializer: row(serializer, 'json', 'How arguments are serialised.'),
+  task_serializer: row(serializer, 'json', 'Serializer for task arguments.'),
   task_compression: row(nullable(name), null, 'Compression of messages: gzip, zlib, zstd or brotli.'),
   task_repr_maxlevels: row(
     nullable(count()),
@@ -60,11 +68,11 @@ export const TASKS = {
     'Version of the message protocol. celeriac always sends version 2, which every Celery since 3.1.25 reads, and reads both.',
     INERT,
   ),
-  task_publish_retry: row(flag, true, 'A client tries again if the broker is away. A worker always does.'),
+  task_publish_retry: row(flag, true, 'Clients retry sending if the broker is unavailable. Workers always retry.'),
   task_publish_retry_policy: row(
     dict,
     { max_retries: 3, interval_start: 0, interval_max: 1, interval_step: 0.2 },
-    'How often a client tries, with which pauses in seconds, before the call fails. max_retries null: no limit.',
+    'How many times a client retries sending, and with which delays in seconds, before the call fails. max_retries null: no limit.',
     {
       options: {
         max_retries: nullable(endless),
@@ -89,17 +97,17 @@ export const TASKS = {
   task_acks_on_failure: row(
     nullable(flag),
     null,
-    'The same for failures only; null: as task_acks_on_failure_or_timeout.',
+    'Like task_acks_on_failure_or_timeout, but only for failures; null: use that setting.',
   ),
   task_acks_on_timeout: row(
     nullable(flag),
     null,
-    'The same for time limits only; null: as task_acks_on_failure_or_timeout.',
+    'Like task_acks_on_failure_or_timeout, but only for time limits; null: use that setting.',
   ),
   task_reject_on_worker_lost: row(
     nullable(flag),
     null,
-    'If the process of a task dies, put the task back into its queue. For tasks that acknowledge late.',
+    'Requeue a task if its process dies. Applies to tasks that acknowledge late.',
   ),
   task_retry_on_worker_lost: row(
     flag,
@@ -109,13 +117,18 @@ export const TASKS = {
   task_dead_letter_queue: row(
     nullable(name),
     null,
-    'Keep tasks that failed for good, with their error. `celeriac dead-letter` lists them under this name and can send them again; null: do not keep them.',
+    'Keep permanently failed tasks, with their error. `celeriac dead-letter` lists them under this name and can send them again; null: do not keep them.',
   ),
-  task_dead_letter_routing_key: row(nullable(text), null, 'celeriac writes to no queue here and needs no key.', INERT),
+  task_dead_letter_routing_key: row(
+    nullable(text),
+    null,
+    'celeriac does not store dead letters in a queue, so it needs no routing key.',
+    INERT,
+  ),
   task_ignore_result: row(flag, false, 'Do not store results.'),
   task_store_errors_even_if_ignored: row(flag, false, 'Store errors also for tasks whose results are ignored.'),
   task_track_started: row(flag, false, 'Store the state STARTED when a task begins.'),
-  task_time_limit: row(nullable(amount), null, 'Hard time limit: a task that takes longer is ended.', {
+  task_time_limit: row(nullable(amount), null, 'Hard time limit: a task that runs longer is terminated.', {
     ...SECONDS,
     flag: 'worker --time-limit',
   }),
@@ -123,7 +136,11 @@ export const TASKS = {
     ...SECONDS,
     flag: 'worker --soft-time-limit',
   }),
-  task_default_rate_limit: row(nullable(anything), null, 'Rate limit for tasks without one, such as "10/m".'),
+  task_default_rate_limit: row(
+    nullable(anything),
+    null,
+    'Rate limit for tasks that do not specify one, such as "10/m".',
+  ),
   task_annotations: row(
     nullable(anything),
     null,
@@ -132,8 +149,12 @@ export const TASKS = {
   task_send_sent_event: row(flag, false, 'Clients send task-sent events.'),
   task_remote_tracebacks: row(flag, false, 'Add the remote traceback to the stack of an error that `get()` throws.'),
   task_always_eager: row(flag, false, '`delay` and `applyAsync` run the task immediately in the same process.'),
-  task_eager_propagates: row(flag, false, 'With this, such a call throws the error of the task.'),
-  task_store_eager_result: row(flag, false, 'Store the results of these calls.'),
+  task_eager_propagates: row(
+    flag,
+    false,
+    'With task_always_eager, `delay` and `applyAsync` throw the error of the task.',
+  ),
+  task_store_eager_result: row(flag, false, 'Store the results of tasks that run with task_always_eager.'),
   task_allow_error_cb_on_chord_header: row(
     flag,
     false,

@@ -12,7 +12,7 @@ export const WORKER = {
       flag: 'worker -c, --concurrency',
     },
   ),
-  worker_prefetch_multiplier: row(count(), 4, 'How many messages a worker takes for each slot; 0: 10,000 in all.', {
+  worker_prefetch_multiplier: row(count(), 4, 'How many messages a worker prefetches per slot; 0: 10,000 in total.', {
     flag: 'worker --prefetch-multiplier',
   }),
   worker_eta_task_limit: row(
@@ -27,7 +27,7 @@ export const WORKER = {
   worker_enable_prefetch_count_reduction: row(
     flag,
     true,
-    'After a lost connection, take fewer messages until running tasks have ended. A celeriac worker keeps its messages, so it does not need this.',
+    'After a lost connection, prefetch fewer messages until running tasks have finished. A celeriac worker keeps its messages, so it does not need this.',
     INERT,
   ),
   worker_cancel_long_running_tasks_on_connection_loss: row(
@@ -41,7 +41,7 @@ export const WORKER = {
     'A redelivered task that acknowledges late does not run again if it has succeeded.',
   ),
   worker_disable_rate_limits: row(flag, false, 'Ignore rate limits.'),
-  worker_enable_remote_control: row(flag, true, 'Answer `celery inspect` and `celery control`.'),
+  worker_enable_remote_control: row(flag, true, 'Reply to `celery inspect` and `celery control`.'),
   worker_send_task_events: row(flag, false, 'Send task events (-E).', { flag: 'worker -E, --task-events' }),
   worker_max_tasks_per_child: row(nullable(count(1)), null, 'Replace a child process after this many tasks.', {
     flag: 'worker --max-tasks-per-child',
@@ -49,7 +49,7 @@ export const WORKER = {
   worker_max_memory_per_child: row(
     nullable(count(1)),
     null,
-    'Replace a child process that uses more memory. If an idle process already uses more, replace it when it has grown by this much.',
+    'Replace a child process that uses more memory than this. If an idle process already uses more, replace it when it has grown by this much.',
     {
       unit: 'KiB',
       flag: 'worker --max-memory-per-child',
@@ -74,16 +74,15 @@ export const WORKER = {
   worker_pool_start_method: row(text, 'fork', 'How Python starts processes.', INERT),
   worker_pool_restarts: row(flag, false, 'Allow the remote control command pool_restart.'),
   worker_autoscaler: row(text, 'celery.worker.autoscale:Autoscaler', 'Class of the autoscaler.', INERT),
-  worker_autoscale_max: row(
-    nullable(count(1)),
-    null,
-    'The pool grows to at most this size while there is work; null: its size is fixed.',
-    { flag: 'worker --autoscale' },
-  ),
-  worker_autoscale_min: row(count(), 1, 'The pool shrinks to this size, at least 1.', { flag: 'worker --autoscale' }),
+  worker_autoscale_max: row(nullable(count(1)), null, 'Maximum pool size when autoscaling; null: the size is fixed.', {
+    flag: 'worker --autoscale',
+  }),
+  worker_autoscale_min: row(count(), 1, 'Minimum pool size when autoscaling, at least 1.', {
+    flag: 'worker --autoscale',
+  }),
   worker_consumer: row(text, 'celery.worker.consumer:Consumer', 'Class of the consumer.', INERT),
   worker_timer: row(nullable(text), null, 'Class of the timer.', INERT),
-  worker_timer_precision: row(amount, 1, 'Longest sleep of the timer.', { ...SECONDS, ...INERT }),
+  worker_timer_precision: row(amount, 1, 'Maximum sleep of the timer.', { ...SECONDS, ...INERT }),
   worker_agent: row(nullable(text), null, 'Class of the agent.', INERT),
   worker_soft_shutdown_timeout: row(amount, 0, 'How long running tasks may continue before a cold shutdown.', SECONDS),
   worker_enable_soft_shutdown_on_idle: row(
@@ -92,7 +91,7 @@ export const WORKER = {
     'Use the soft shutdown also if no task runs, so that tasks with an ETA return to the queue. With celeriac they never leave Redis.',
     INERT,
   ),
-  worker_state_db: row(nullable(text), null, 'File for revoked ids.', {
+  worker_state_db: row(nullable(text), null, 'File that stores revoked task ids across restarts.', {
     flag: 'worker -S, --statedb',
   }),
   worker_logfile: row(
@@ -112,10 +111,12 @@ export const WORKER = {
   worker_uid: row(nullable(idText), null, 'Run as this user.', { flag: 'worker --uid' }),
   worker_gid: row(nullable(idText), null, 'Run as this group.', { flag: 'worker --gid' }),
   worker_umask: row(nullable(idText), null, 'umask of the worker, octal with a leading 0.', { flag: 'worker --umask' }),
-  worker_executable: row(nullable(text), null, 'The Node.js that --detach starts.', { flag: 'worker --executable' }),
+  worker_executable: row(nullable(text), null, 'The Node.js executable that --detach starts.', {
+    flag: 'worker --executable',
+  }),
   worker_direct: row(flag, false, 'Each worker also consumes its own queue, `<nodename>.dq2`.'),
   worker_hijack_root_logger: row(flag, true, "Python's logging.", INERT),
-  worker_log_color: row(nullable(flag), null, 'The log has colours on a terminal, unless this is false.', {
+  worker_log_color: row(nullable(flag), null, 'Use colors in the log on a terminal, unless this is false.', {
     flag: '-C, --no-color',
   }),
   worker_log_format: row(
@@ -129,16 +130,16 @@ export const WORKER = {
   worker_log_datefmt: row(
     nullable(text),
     null,
-    'Format of `%(asctime)s`, such as "%Y-%m-%d %H:%M:%S"; null: this one, with milliseconds.',
+    'Format of `%(asctime)s`, such as "%Y-%m-%d %H:%M:%S"; null: that format, with milliseconds.',
   ),
   worker_task_log_format: row(
     text,
     '[%(asctime)s: %(levelname)s/%(processName)s] %(task_name)s[%(task_id)s]: %(message)s',
     'Format of log lines of running tasks.',
   ),
-  worker_task_log_datefmt: row(nullable(text), null, 'The same for log lines of running tasks.'),
-  worker_redirect_stdouts: row(flag, true, 'Write what tasks print to the log.'),
-  worker_redirect_stdouts_level: row(name, 'WARNING', 'Log level for what tasks print.'),
+  worker_task_log_datefmt: row(nullable(text), null, 'Like worker_log_datefmt, but for log lines of running tasks.'),
+  worker_redirect_stdouts: row(flag, true, 'Redirect the stdout and stderr output of tasks to the log.'),
+  worker_redirect_stdouts_level: row(name, 'WARNING', 'Log level for the redirected output of tasks.'),
   worker_detect_quorum_queues: row(flag, true, 'AMQP quorum queues.', INERT),
   worker_revokes_max: row(count(), 50_000, 'How many revoked ids are kept.', {
     env: 'CELERY_WORKER_REVOKES_MAX',
@@ -155,7 +156,7 @@ export const WORKER = {
       env: 'CELERY_WORKER_SUCCESSFUL_MAX',
     },
   ),
-  worker_successful_expires: row(amount, 10_800, 'How long these ids are kept.', {
+  worker_successful_expires: row(amount, 10_800, 'How long the ids of successful tasks are kept.', {
     ...SECONDS,
     env: 'CELERY_WORKER_SUCCESSFUL_EXPIRES',
   }),

@@ -126,6 +126,6 @@ function shown(value: unknown): string {
   try {
     return pyRepr(value);
   } catch {
-    throw new PythonError('TypeError', ['a setting is no data']);
+    throw new PythonError('TypeError', ['a setting is not serializable']);
   }
 }

@@ -81,7 +81,9 @@ function backlogOf(queue: QueueDeclaration): QueueDeclaration {
 }
 
 function noQueue(name: string, owner: string): { readonly error: string } {
-  return nok(`${name} is no queue: its length says how many tasks of queue ${owner} wait for a limit or their turn`);
+  return nok(
+    `${name} is not a queue: its length is the number of tasks in queue ${owner} that wait for a limit or fair scheduling`,
+  );
 }
 
 function nameOf(what: string, value: unknown): string {

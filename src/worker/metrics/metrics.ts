@@ -24,7 +24,10 @@ export class WorkerMetrics {
   readonly #registry = new Registry();
   readonly #queueGauges = {
     length: this.#ofQueues('celery_queue_length', 'Messages that wait in the queue, of all priorities.'),
-    limited: this.#ofQueues('celery_queue_limited', 'Of these, those that wait for a limit or for their turn.'),
+    limited: this.#ofQueues(
+      'celery_queue_limited',
+      'Messages in the queue that wait for a limit or for fair scheduling.',
+    ),
     seeds: this.#ofQueues('redis_queue_length', 'The same as celery_queue_length.'),
     oldest: this.#ofQueues(
       'celery_queue_oldest_message_age_seconds',
@@ -62,7 +65,7 @@ export class WorkerMetrics {
     const registers = [this.#registry];
     new Counter({
       name: 'celery_tasks_total',
-      help: 'Tasks that ended, by name and state.',
+      help: 'Finished tasks, by name and state.',
       labelNames: ['task_name', 'status'] as const,
       registers,
       collect() {
@@ -73,7 +76,7 @@ export class WorkerMetrics {
     });
     new Counter({
       name: 'celery_task_total',
-      help: 'Tasks that ended, by state.',
+      help: 'Finished tasks, by state.',
       labelNames: ['status'] as const,
       registers,
       collect() {
@@ -83,7 +86,7 @@ export class WorkerMetrics {
     });
     new Counter({
       name: 'celery_task_retries_total',
-      help: 'Runs that asked for another, by name.',
+      help: 'Task retries, by name.',
       labelNames: ['task_name'] as const,
       registers,
       collect() {
@@ -122,25 +125,29 @@ export class WorkerMetrics {
       Number(figures().isConsuming),
     );
     this.#gauge('celery_reserved_tasks', 'Tasks received that wait for a slot.', () => figures().reserved);
-    this.#gauge('celery_rate_limited_tasks', 'Tasks received that wait for their rate.', () => figures().limited);
+    this.#gauge('celery_rate_limited_tasks', 'Tasks received that wait for their rate limit.', () => figures().limited);
     this.#gauge('celery_prefetch_count', 'Messages that may be held; 0: no limit.', () => figures().prefetchCount);
     this.#gauge('celery_held_messages', 'Messages held by a lease, not acknowledged yet.', () => figures().held);
     this.#gauge('celery_pool_size', 'Processes, threads or slots of the pool.', () => figures().pool.size);
-    this.#gauge('celery_pool_concurrency', 'Tasks that are to run at once.', () => figures().pool.concurrency);
-    this.#gauge('celery_pool_capacity', 'Tasks that can run at once just now.', () => figures().pool.capacity);
+    this.#gauge('celery_pool_concurrency', 'Target number of concurrent tasks.', () => figures().pool.concurrency);
+    this.#gauge(
+      'celery_pool_capacity',
+      'Number of tasks that can currently run at once.',
+      () => figures().pool.capacity,
+    );
     this.#gauge(
       'celery_broker_may_evict',
-      'Whether Redis may throw away tasks or results when its memory is full: 1 or 0.',
+      'Whether Redis may evict tasks or results when its memory is full: 1 or 0.',
       () => Number(figures().mayEvict),
     );
     this.#counter(
       'celery_broker_reconnects_total',
-      'How often the connection to the broker was made again.',
+      'Number of reconnections to the broker.',
       () => figures().reconnects,
     );
     this.#counter(
       'celery_lease_losses_total',
-      'Messages that were held here until others took them over.',
+      'Messages that other workers took over from this worker.',
       () => figures().leaseLosses,
     );
     new Gauge({
@@ -175,7 +182,7 @@ export class WorkerMetrics {
     const loop = this.#loop;
     new Gauge({
       name: 'celery_event_loop_delay_seconds',
-      help: 'By how much the event loop was late since the last look.',
+      help: 'Event loop delay since the last scrape.',
       labelNames: ['stat'] as const,
       registers: [this.#registry],
       collect() {

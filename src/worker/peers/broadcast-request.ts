@@ -85,7 +85,7 @@ async function collect(
       for (const [node, reply] of Object.entries(body))
         if (node !== nodename && reply !== null) replies.set(node, reply);
     } catch (error) {
-      logger.error(`An answer to "${method}" cannot be read: ${String(error)}`);
+      logger.error(`A reply to "${method}" cannot be read: ${String(error)}`);
     }
   }
   return { replies, isComplete: answered === heard };

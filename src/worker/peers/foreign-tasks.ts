@@ -113,10 +113,13 @@ export class OtherTasks {
     while (!signal.aborted && channel.passedBy.queues.length > 0) {
       try {
         await this.#look();
-        this.#trouble.over((seconds) => `It is known again who runs what, after ${seconds} s`);
+        this.#trouble.over((seconds) => `Task discovery works again after ${seconds} s`);
       } catch (error) {
         const reason = error instanceof Error ? error.message : String(error);
-        this.#trouble.met(reason, `Cannot find out who runs the tasks that are not registered here: ${reason}`);
+        this.#trouble.met(
+          reason,
+          `Cannot find out which workers run the tasks that are not registered here: ${reason}`,
+        );
       }
       await this.#nudge.wait(Math.min(LOOK_MS, (this.#options.memorySeconds * 1000) / 4));
     }

@@ -88,7 +88,7 @@ export class Gossip {
     this.#accept = new Set([...options.accept, 'application/json', contentTypeOf(eventSerializer) ?? eventSerializer]);
     const { logger, channels, config, joined, left } = options;
     const tell = (name: string, done: Promise<void>): void => {
-      done.catch((error: unknown) => logger.debug(`What ${name} consumes could not be looked at`, { error }));
+      done.catch((error: unknown) => logger.debug(`Could not check which queues ${name} consumes`, { error }));
     };
     this.#peers = new Peers({
       joined: (name) => {

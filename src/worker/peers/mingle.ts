@@ -34,7 +34,9 @@ export async function mingle(options: MingleOptions): Promise<void> {
     for (const [node, reply] of replies) learnFrom(options, node, reply);
     logger.info('mingle: sync complete');
   } catch (error) {
-    logger.error('mingle: failed; this worker starts without what the others know', { error });
+    logger.error('mingle: failed; this worker starts without the revoked ids and clock of the other workers', {
+      error,
+    });
   }
 }
 
@@ -61,7 +63,8 @@ export function readRevoked(revoked: unknown): Map<string, number> {
     for (const id of revoked) if (typeof id === 'string') times.set(id, NaN);
     return times;
   }
-  if (typeof revoked !== 'object') throw new PythonError('TypeError', [`revoked ids are no dict: ${pyRepr(revoked)}`]);
+  if (typeof revoked !== 'object')
+    throw new PythonError('TypeError', [`revoked ids are not a dict: ${pyRepr(revoked)}`]);
   for (const [id, value] of Object.entries(revoked)) {
     const time: unknown = Array.isArray(value) ? value[0] : value;
     if (typeof time !== 'number')

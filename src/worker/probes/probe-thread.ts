@@ -79,7 +79,7 @@ async function serveMetrics(response: ServerResponse): Promise<void> {
     // Concurrent HTTP requests share a single metrics request to the worker.
     if (waiting.length === 1) report({ kind: 'metrics' });
   });
-  if (metrics === undefined) answer(response, 503, 'the worker is too busy to give its metrics');
+  if (metrics === undefined) answer(response, 503, 'the worker is too busy to report its metrics');
   else answer(response, 200, metrics.text, metrics.contentType);
 }
 

@@ -60,7 +60,7 @@ export class Probes {
     this.#thread = thread;
     thread.unref();
     thread.on('error', (error) =>
-      logger.critical('The probe thread failed: nothing answers probes any more', { error }),
+      logger.critical('The probe thread failed: health checks and metrics are no longer served', { error }),
     );
     return new Promise((resolve, reject) => {
       thread.on('message', (report: ProbeReport) => {

@@ -274,7 +274,7 @@ test.each([
   now += 10_000;
   expect(await tickAll(scheduler)).toBe(10);
   expect(await sent()).toEqual(['good']);
-  expect(log).toContain('ERROR beat: the schedule of bad fails, and is asked again in 300 seconds');
+  expect(log).toContain('ERROR beat: the schedule of bad failed; checking it again in 300 seconds');
 });
 
 describe('a run is written down', () => {

@@ -485,7 +485,7 @@ describe('a broker that takes nothing', () => {
     await first.close();
     await broker.command('CLIENT', 'UNPAUSE');
     await ticking;
-    expect(log).toContainEqual(expect.stringMatching(/^ERROR beat: .* whether this run of a is sent is not known/));
+    expect(log).toContainEqual(expect.stringMatching(/^ERROR beat: .* it is unknown whether this run of a was sent/));
     await (await opened(settings)).tick();
     expect(await sent(broker)).toEqual(['a']);
   });

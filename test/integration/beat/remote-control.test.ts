@@ -65,7 +65,7 @@ test('is silent, and says so in the log, when it looks no more', async () => {
   await until('the standstill is told of', async () => {
     await ping(0.1);
     return log.some((line) =>
-      /ping is not answered: no look for due tasks since [\d.]+ s \(limit: 0\.5 s\)/u.test(line),
+      /not replying to ping: due tasks have not been checked for [\d.]+ s \(limit: 0\.5 s\)/u.test(line),
     );
   });
   expect(await ping(0.2)).toBeNull();

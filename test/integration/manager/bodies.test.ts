@@ -76,7 +76,7 @@ test('a byte order mark, other line ends and blanks around names do not count', 
 test.each([
   ["{'task_name': 't.one'}", 'JSON has double quotes'],
   ['{"task_name": "t.one", "args": [True]}', 'JSON has true, false and null'],
-  ['{"task_name": "t.one",}', 'JSON has no comma behind the last item'],
+  ['{"task_name": "t.one",}', 'JSON has no comma after the last item'],
 ])('%s is no JSON, and the answer says what to write', async (text, advice) => {
   const { status, body } = await api.ask(alice, 'POST', '/jobs', text);
   expect([status, body['errors']]).toEqual([400, [{ path: '', message: expect.stringContaining(`; ${advice}`) }]]);

@@ -101,7 +101,7 @@ describe('revokes', () => {
         const next = await app.sendTask('tasks.add', { args: [1, 2] });
         expect(await next.get({ timeout: 60 })).toBe(3);
         await until('that is stored', async () => (await stateOf(app, deaf.id)) === 'REVOKED');
-        await until('that is told', () => worker.output().includes('goes on after it was terminated'));
+        await until('that is told', () => worker.output().includes('is still running after it was terminated'));
         expect(await worker.stop()).toBe(0);
       }),
     300_000,

@@ -108,7 +108,7 @@ test('one of both sends, the other takes over after a crash and after a stop', a
 
   const beat = new Beat(app, new RedBeatScheduler(app));
   const running = beat.run();
-  await until('ours waits', () => log.includes(`INFO beat: another one holds the lock ${LOCK}; waiting for it`));
+  await until('ours waits', () => log.includes(`INFO beat: another beat holds the lock ${LOCK}; waiting for it`));
   await first.kill();
   // What time would do.
   await redis.command('PEXPIRE', LOCK, 1);

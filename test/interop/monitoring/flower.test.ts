@@ -274,7 +274,7 @@ describe('the buttons', () => {
     expect(await page('/broker')).toMatch(/celeriac:backlog:turns<\/td>\s*<td[^>]*>\s*8\s*</u);
     for (const what of ['add', 'cancel']) {
       const { status, text } = await button(`queue/${what}-consumer`, { queue: backlog });
-      expect([status, text]).toEqual([403, expect.stringContaining(`${backlog} is no queue`)]);
+      expect([status, text]).toEqual([403, expect.stringContaining(`${backlog} is not a queue`)]);
     }
     gate.open();
     await Promise.all(sent.map((result) => result.get({ timeout: 60 })));

@@ -221,7 +221,7 @@ out([call('s.soft', False), call('s.soft', True), call('s.soft_checkpoint'), cal
     const answer = await ask(`out(call('s.hard_gated', ${JSON.stringify(gate.path)}, task_id='h1'))`);
     expect(answer).toEqual(['FAILURE', ['TimeLimitExceeded', [0.4]]]);
     gate.open();
-    await untilSaid(worker, /Task s\.hard_gated\[h1\] ran on for \d+\.\d+s after its hard/);
+    await untilSaid(worker, /Task s\.hard_gated\[h1\] kept running for \d+\.\d+s after its hard/);
     expect(await stored('h1')).toMatchObject({
       status: 'FAILURE',
       result: { exc_type: 'TimeLimitExceeded', exc_message: [0.4], exc_module: 'billiard.exceptions' },

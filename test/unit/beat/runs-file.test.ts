@@ -43,7 +43,7 @@ test.each(['{"zone":"UTC","entries":{}}', 'broker_url: redis://h\n'])('the file 
   writeFileSync(path, text);
   const read = (): unknown => new RunsFile(path, keepingLogger()).read();
   expect(read).toThrow(ConfigError);
-  expect(read).toThrow(`${path} is no schedule of a beat and stays as it is`);
+  expect(read).toThrow(`${path} is not a beat schedule file and was left unchanged`);
   expect(readFileSync(path, 'utf8')).toBe(text);
 });
 
@@ -62,7 +62,7 @@ test('an empty file is one to begin with', () => {
   const log: string[] = [];
   writeFileSync(path, '');
   expect(new RunsFile(path, keepingLogger(log)).read()).toBeNull();
-  expect(log).toEqual([`WARNING beat: ${path} is empty; all schedules begin anew`]);
+  expect(log).toEqual([`WARNING beat: ${path} is empty; all schedules start over`]);
   expect(readFileSync(path, 'utf8')).toBe('');
 });
 

@@ -93,7 +93,7 @@ describe('names', () => {
   test('names in capitals that are no settings belong to others, and are told of in one line', () => {
     const others = { CELERY_EMAIL_BACKEND: 'x', CELERY_SOFT_TIME_LIMIT: 5, DEBUG: true };
     expect(resolveConfig({ module: others }).warnings).toEqual([
-      'the settings module: no settings of Celery, and ignored: "CELERY_EMAIL_BACKEND", ' +
+      'the settings module: ignoring names that are not Celery settings: "CELERY_EMAIL_BACKEND", ' +
         '"CELERY_SOFT_TIME_LIMIT" (did you mean "CELERY_TASK_SOFT_TIME_LIMIT"?), "DEBUG"',
     ]);
     const many = Object.fromEntries(Array.from({ length: 15 }, (_, n) => [`OF_DJANGO_${n}`, n]));
@@ -103,7 +103,7 @@ describe('names', () => {
   test('leftovers and constants of an application in a shared file get one warning', () => {
     const module = { upload_folder: 'all', acks_late: true, site: { timezone: 'UTC', name: 'shop', port: 1 } };
     expect(resolveConfig({ module }).warnings).toEqual([
-      'the settings module: no settings of Celery, and ignored: "upload_folder", "acks_late" (did you mean "task_acks_late"?), "site"',
+      'the settings module: ignoring names that are not Celery settings: "upload_folder", "acks_late" (did you mean "task_acks_late"?), "site"',
     ]);
     expect(refusal({ module: { ...module, brokerURL: 'redis://h' } })).toContain('did you mean "brokerUrl"?');
   });
@@ -458,7 +458,7 @@ describe('environment variables', () => {
     ['CELERY_TASK_DEFAULT_QUEUE', 'None', 'leave it out for the default'],
     ['CELERIAC_MANAGER_API_KEYS', '{"ci": {key: hunter2}}', 'JSON has names in double quotes'],
     ['CELERY_TIMEZONE', 'new york', 'did you mean "America/New_York"\\?'],
-    ['CELERY_WORKER_CONCURRENCY', '${CPUS}', 'nothing has replaced \\$\\{CPUS\\} by its value, as a shell does'],
+    ['CELERY_WORKER_CONCURRENCY', '${CPUS}', '\\$\\{CPUS\\} was not expanded, as it would be by a shell'],
   ])('%s=%s is refused, with what to write: %s', (variable, value, advice) => {
     expect(refusal({ env: { [variable]: value } })).toMatch(new RegExp(`^${variable} must be .*; ${advice}$`, 's'));
   });
@@ -550,7 +550,7 @@ describe('options in a dict', () => {
 test('a comment that may be part of a name is warned of', () => {
   const warningsOf = (env: Record<string, string>) => resolveConfig({ env }).warnings;
   expect(warningsOf({ CELERY_TASK_DEFAULT_QUEUE: 'mails # all' })).toEqual([
-    'CELERY_TASK_DEFAULT_QUEUE is "mails # all": a comment behind a name is part of it, put it on a line of its own',
+    'CELERY_TASK_DEFAULT_QUEUE is "mails # all": a trailing comment becomes part of the value, put it on a line of its own',
   ]);
   expect(resolveConfig({ env: { CELERY_TASK_DEFAULT_QUEUE: 'mails #1' } }).taskDefaultQueue).toBe('mails #1');
   expect(warningsOf({ CELERY_TASK_DEFAULT_QUEUE: '"mails #1"' })).toEqual([]);

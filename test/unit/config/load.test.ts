@@ -125,9 +125,9 @@ describe('settings from elsewhere', () => {
     ['celeryconfig.py', 'is Python, which celeriac does not run'],
     ['settings.toml', 'is TOML, which celeriac does not read'],
     ['./.env', 'give it to celeriac --env-file'],
-    ['settings.conf', 'is no settings file: celeriac reads JSON, YAML'],
-    ['unmarked.json', 'unmarked.json, line 1: this is no UTF-8; save the file as UTF-8'],
-    ['latin-1.yaml', 'latin-1.yaml, line 2: this is no UTF-8; save the file as UTF-8'],
+    ['settings.conf', 'is not a settings file: celeriac reads JSON, YAML'],
+    ['unmarked.json', 'unmarked.json, line 1: this is not valid UTF-8; save the file as UTF-8'],
+    ['latin-1.yaml', 'latin-1.yaml, line 2: this is not valid UTF-8; save the file as UTF-8'],
     ['throws.cjs', 'throws.cjs: RangeError: no secret found'],
     ['proj.settings:nothing', 'has no export "nothing"'],
     [5, 'configFromObject: settings must be an object, not 5'],
@@ -140,7 +140,10 @@ describe('settings from elsewhere', () => {
   test('a name that stands twice in a JSON object is warned of, with its line', () => {
     expect(sourceOf(load('twice.json'))).toEqual({
       name: 'twice.json',
-      warnings: ['line 2: "b" is there twice; this one counts', 'line 4: "a" is there twice; this one counts'],
+      warnings: [
+        'line 2: "b" is a duplicate key; this value is used',
+        'line 4: "a" is a duplicate key; this value is used',
+      ],
     });
   });
 });

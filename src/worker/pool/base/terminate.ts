@@ -48,7 +48,7 @@ export class Terminator {
     const { pool, logger, isRunning, giveUp } = this.#options;
     if (!isRunning(request) || pool.terminate(request, signalOf(signum))) return;
     logger.warn(
-      `Task ${request.name}[${request.id}] goes on after it was terminated; its outcome is ignored`,
+      `Task ${request.name}[${request.id}] is still running after it was terminated; its outcome is ignored`,
       request.logFields,
     );
     giveUp(request, { kind: 'revoked', reason: 'terminated', signum });

@@ -148,7 +148,7 @@ function stray(what: string, error: unknown): void {
     if (!hasNeighbours) retire(`${what} ${whose}`);
     return;
   }
-  log.critical(`${what} ${whose}; its process ends`, { error });
+  log.critical(`${what} ${whose}; its process exits`, { error });
   void end(1);
 }
 

@@ -18,12 +18,12 @@ export function memoryCheck(maxKibibytes: number, read: () => number): MemoryChe
   const most = isBelowIdle ? idle + maxKibibytes : maxKibibytes;
   return {
     note: isBelowIdle
-      ? `worker_max_memory_per_child: a process that has run nothing takes ${idle} KiB already, so ${maxKibibytes} KiB are ` +
-        `what it may grow by: it is replaced beyond ${most} KiB`
+      ? `worker_max_memory_per_child: an idle process already uses ${idle} KiB, so the limit of ${maxKibibytes} KiB ` +
+        `applies to its growth: it is replaced above ${most} KiB`
       : null,
     exceeded: () => {
       const taken = kibibytes();
-      return taken <= most ? null : `it takes ${taken} KiB, more than ${most} KiB`;
+      return taken <= most ? null : `it uses ${taken} KiB, more than ${most} KiB`;
     },
   };
 }

@@ -230,7 +230,7 @@ export class AsyncPool implements Pool {
 
   #reportRunaway({ name, id, logFields }: Request, outcome: RunOutcome, seconds: number): void {
     this.#logger.warn(
-      `Task ${name}[${id}] ran on for ${seconds.toFixed(3)}s after its hard time limit; its outcome (${outcome.kind}) is ignored`,
+      `Task ${name}[${id}] kept running for ${seconds.toFixed(3)}s after its hard time limit; its outcome (${outcome.kind}) is ignored`,
       logFields,
     );
   }

@@ -68,7 +68,7 @@ export class LoopWatch {
     // task.
     if (idleMs > late / 2) {
       this.#options.logger.warn(
-        `This process stood still for ${(late / 1000).toFixed(1)}s: its container or machine was paused, or had no CPU for it`,
+        `This process was suspended for ${(late / 1000).toFixed(1)}s: its container or machine was paused, or had no CPU for it`,
       );
       return;
     }
@@ -91,7 +91,7 @@ export class LoopWatch {
           : `by one of the tasks that were running: ${names.slice(0, MOST_NAMES).join(', ')}${names.length > MOST_NAMES ? ' ...' : ''}`;
     logger.warn(
       `The event loop was blocked for ${(blockedMs / 1000).toFixed(1)}s ${by}; all other tasks waited. ` +
-        'Tasks that compute belong into a worker with --pool prefork (or threads)',
+        'Run CPU-bound tasks in a worker with --pool prefork (or threads)',
     );
   }
 }

@@ -67,7 +67,7 @@ export class ChildCalls {
     switch (call.verb) {
       case 'state': {
         const request = this.#options.requestOf(call.run);
-        if (request === undefined) throw new IllegalStateError('the run is over: it may store nothing any more');
+        if (request === undefined) throw new IllegalStateError('the run has finished and can no longer store state');
         const { taskId, state, children } = call;
         await runtime.updateState({ ...request, children: [...children] }, taskId, state, new EncodedJson(body));
         return null;

@@ -333,7 +333,7 @@ export class ChildPool implements Pool {
     } catch (error) {
       // An invalid frame means that task code wrote to the IPC channel, so no further frame from this child can be
       // trusted.
-      this.#options.logger.error(`Process '${child.name}' pid:${child.pid} says what is no answer; it is killed`, {
+      this.#options.logger.error(`Process '${child.name}' pid:${child.pid} sent an invalid message; it is killed`, {
         error,
       });
       child.kill('SIGKILL');

@@ -80,7 +80,9 @@ function join(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: numb
     try {
       reader.push(bytes);
     } catch {
-      why = { reason: `its code has written into file descriptor ${ANSWERS_FD}, by which it speaks to its worker` };
+      why = {
+        reason: `its code wrote to file descriptor ${ANSWERS_FD}, which is reserved for communication with the worker`,
+      };
       answers.destroy();
       kill('SIGKILL');
     }

@@ -290,7 +290,9 @@ export class Crew {
       this.#starting = undefined;
     }
     if (this.#restarting !== undefined && !this.#current('member').some(({ state }) => state === 'ready')) {
-      this.#restarting.reject(new ConfigError(`pool ${pool} could not be restarted, the old processes go on: ${why}`));
+      this.#restarting.reject(
+        new ConfigError(`pool ${pool} could not be restarted, the old processes keep running: ${why}`),
+      );
       this.#restarting = undefined;
       const old = others.filter(({ state }) => state === 'ready').map(({ generation }) => generation);
       this.#generation = Math.max(0, ...old);

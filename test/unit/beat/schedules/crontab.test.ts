@@ -41,7 +41,7 @@ describe('the fields of a crontab', () => {
     [{ minute: '*/' }, 'minute: "*/" has no step above 0'],
     [{ minute: '1-9/x' }, 'minute: "1-9/x" has no step above 0'],
     [{ minute: {} as never }, 'minute: "[object Object]" is not'],
-    [{ dayOfMonth: 30, monthOfYear: 2 }, '<crontab: * * 30 2 * (m/h/dM/MY/d)> has no day that ever comes'],
+    [{ dayOfMonth: 30, monthOfYear: 2 }, '<crontab: * * 30 2 * (m/h/dM/MY/d)> never matches any date'],
   ])('%j is refused: %s', (options, message) => {
     expect(() => crontab(options)).toThrow(message);
   });

@@ -39,7 +39,7 @@ describe('an interval', () => {
   });
 
   test('that ends after all dates is refused', () => {
-    expect(() => schedule(1e12, { relative: true })).toThrow('an interval of 1000000000000 seconds never ends');
+    expect(() => schedule(1e12, { relative: true })).toThrow('an interval of 1000000000000 seconds is too long');
   });
 
   test.each([0, -1, NaN, Infinity, '5' as never, null as never])('of %p seconds is refused', (seconds) => {

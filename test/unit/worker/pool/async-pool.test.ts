@@ -145,7 +145,7 @@ describe('the hard limit', () => {
     expect(refused).toEqual([expect.any(TimeLimitExceeded)]);
     expect(states).toEqual([]);
     expect(lines).toEqual([
-      'WARNING Task t.t[id-1] ran on for 2.500s after its hard time limit; its outcome (retry) is ignored',
+      'WARNING Task t.t[id-1] kept running for 2.500s after its hard time limit; its outcome (retry) is ignored',
     ]);
   });
 

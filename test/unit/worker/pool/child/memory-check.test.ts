@@ -18,12 +18,12 @@ test('a limit above what an idle process takes is held to as it is', () => {
   const { note, at } = processWith(200_000);
   expect(note).toBeNull();
   expect(at(200_000)).toBeNull();
-  expect(at(200_001)).toBe('it takes 200001 KiB, more than 200000 KiB');
+  expect(at(200_001)).toBe('it uses 200001 KiB, more than 200000 KiB');
 });
 
 test('one below it, right for Python, is what the process may grow by, and is told of', () => {
   const { note, at } = processWith(60_000);
-  expect(note).toContain('replaced beyond 140000 KiB');
+  expect(note).toContain('replaced above 140000 KiB');
   expect(at(90_000)).toBeNull();
-  expect(at(140_001)).toBe('it takes 140001 KiB, more than 140000 KiB');
+  expect(at(140_001)).toBe('it uses 140001 KiB, more than 140000 KiB');
 });

@@ -54,5 +54,5 @@ test('a late beat of a loop that had nothing to do is no fault of a task: the pr
   beat(45_500, 45_800);
   beat(500, 46_200);
   spy.mockRestore();
-  expect(lines).toEqual([expect.stringMatching(/process stood still for 45\.0s.*paused/)]);
+  expect(lines).toEqual([expect.stringMatching(/process was suspended for 45\.0s.*paused/)]);
 });

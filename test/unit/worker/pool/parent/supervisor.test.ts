@@ -216,7 +216,7 @@ test('a restart whose module does not load leaves the old ones at work', async (
   const restarted = crew.restart();
   made[3]?.say(FRAME.failed, 'SyntaxError: no');
   made[3]?.exit({ exitCode: 1, signal: null });
-  await expect(restarted).rejects.toThrow('the old processes go on: SyntaxError: no');
+  await expect(restarted).rejects.toThrow('the old processes keep running: SyntaxError: no');
   expect([pids(crew), crew.free]).toEqual([[100, 101], 2]);
 });
 
