@@ -8,13 +8,13 @@
 -- Returns 1 if the field was updated, 0 if the entry has changed since it was read, -1 if the caller has lost the lock.
 
 local entry_key, schedule_key, lock_key = unpack(KEYS)
-local digest, field, text, score, token, lock_ms = unpack(ARGV)
+local digest, field, value, score, token, lock_ms = unpack(ARGV)
 
 local definition, meta = unpack(redis.call('HMGET', entry_key, 'definition', 'meta'))
-if ({ definition = definition, meta = meta })[field] == text then return 1 end
+if ({ definition = definition, meta = meta })[field] == value then return 1 end
 if lock_key and redis.call('GET', lock_key) ~= token then return -1 end
 if not definition or redis.sha1hex(definition .. (meta or '')) ~= digest then return 0 end
-redis.call('HSET', entry_key, field, text)
+redis.call('HSET', entry_key, field, value)
 if score ~= '' then redis.call('ZADD', schedule_key, score, entry_key) end
 if lock_key then redis.call('PEXPIRE', lock_key, lock_ms) end
 return 1

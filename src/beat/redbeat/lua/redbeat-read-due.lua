@@ -9,9 +9,9 @@
 local schedule_key, statics_key, lock_key = unpack(KEYS)
 local now, horizon, token, lock_ms = unpack(ARGV)
 
-local is_forgotten = false
+local is_schedule_lost = false
 if not lock_key then
-  is_forgotten = redis.call('EXISTS', schedule_key, statics_key) == 0
+  is_schedule_lost = redis.call('EXISTS', schedule_key, statics_key) == 0
 else
   local holder = redis.call('GET', lock_key)
   if holder and holder ~= token then return { {}, false, redis.call('PTTL', lock_key) } end
@@ -19,7 +19,7 @@ else
     redis.call('PEXPIRE', lock_key, lock_ms)
   else
     redis.call('SET', lock_key, token, 'PX', lock_ms)
-    is_forgotten = redis.call('EXISTS', statics_key) == 0
+    is_schedule_lost = redis.call('EXISTS', statics_key) == 0
   end
 end
 
@@ -34,4 +34,4 @@ local function read(scored)
 end
 read(redis.call('ZRANGEBYSCORE', schedule_key, 0, now, 'WITHSCORES'))
 read(redis.call('ZRANGEBYSCORE', schedule_key, '(' .. now, horizon, 'WITHSCORES', 'LIMIT', 0, 1))
-return { entries, is_forgotten }
+return { entries, is_schedule_lost }
