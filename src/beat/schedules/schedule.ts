@@ -31,8 +31,8 @@ export interface Schedule {
    */
   toJSON(): Readonly<Record<string, unknown>>;
   /**
-   * Returns the schedule as Celery prints it, such as `<freq: 10.00 seconds>` or `<crontab: *\/5 * * * *
-   * (m/h/dM/MY/d)>`.
+   * Returns the schedule as Celery prints it, such as `<freq: 10.00 seconds>` or
+   * `<crontab: *\/5 * * * * (m/h/dM/MY/d)>`.
    */
   toString(): string;
 }

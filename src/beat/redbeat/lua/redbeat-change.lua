@@ -2,9 +2,8 @@
 -- lock. The script is idempotent: a call that is resent after a lost reply returns the same result as the first call.
 --
 -- KEYS  1 the entry, 2 schedule, 3 the lock, if the caller must own it
--- ARGV  1 SHA-1 of definition and meta as they were read, 2 field, 3 its new value, 4 the new score or '', 5 lock
--- token,
---       6 new lock timeout in milliseconds
+-- ARGV  1 SHA-1 of definition and meta as they were read, 2 field, 3 its new value, 4 the new score or '',
+--       5 lock token, 6 new lock timeout in milliseconds
 -- Returns 1 if the field was updated, 0 if the entry has changed since it was read, -1 if the caller has lost the lock.
 
 local entry_key, schedule_key, lock_key = unpack(KEYS)
