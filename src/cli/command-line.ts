@@ -1,4 +1,4 @@
-/** Runs a command line to its end, and tells what went wrong. */
+/** Parses and runs a command line, prints any error, and exits the process. */
 import { CeleriacError } from '../errors.ts';
 import { printableLines } from '../log/celery-log-lines.ts';
 import { errorOfModule } from '../tasks/loader.ts';
@@ -17,7 +17,7 @@ export async function runCommandLine(words: readonly string[]): Promise<void> {
   await end();
 }
 
-/** The command is done, whatever the module of the app has opened. */
+/** Flushes the output and exits. The exit is explicit because the app's module may have left sockets or timers open. */
 async function end(): Promise<never> {
   await flushTelemetry();
   for (const stream of [process.stdout, process.stderr]) {
@@ -26,13 +26,13 @@ async function end(): Promise<never> {
   process.exit();
 }
 
-/** `-Q=mails`, which would be a queue of the name `=mails`. */
+/** Rewrites `-Q=mails` to `-Qmails`. Otherwise commander would parse the value as `=mails`. */
 function withoutEquals(word: string): string {
   return word.replace(/^(-[a-z])=/iu, '$1');
 }
 
 async function fail(error: unknown): Promise<never> {
-  // What the user can mend needs no stack.
+  // Errors that the user can fix are printed without a stack trace.
   const text =
     error instanceof CommandError
       ? error.message

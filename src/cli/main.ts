@@ -1,5 +1,8 @@
 #!/usr/bin/env node
-/** The `celeriac` command as a process: what has to stand before all else is loaded, which is most of a start. */
+/**
+ * Entry point of the `celeriac` command. It installs process-level handlers before importing the rest of the CLI,
+ * because that import takes most of the startup time.
+ */
 import * as nodeModule from 'node:module';
 import { endWithReader } from './process/closed-pipes.ts';
 import { endOnTerm, isService } from './process/early-stop.ts';
@@ -9,7 +12,7 @@ const isServing = isService(process.argv);
 endWithReader(isServing);
 if (isServing) endOnTerm();
 else dieBeforeWorkers();
-// From Node.js 22 on: what was compiled once is read from the folder for temporary files.
+// On Node.js 22 and later, cache compiled modules in the temporary directory to speed up later starts.
 (nodeModule as { enableCompileCache?: () => unknown }).enableCompileCache?.();
 const { runCommandLine } = await import('./command-line.ts');
 await runCommandLine(process.argv.slice(2));

@@ -1,12 +1,15 @@
-/** An error in a module of the user's is told as Node.js tells it: with the file, the line and the stack. */
+/** Reports errors in the user's modules the way Node.js does, with the file, line and stack trace. */
 import { fileURLToPath } from 'node:url';
 
 const ours = fileURLToPath(new URL('..', import.meta.url));
 
-/** The places in the user's own code that the error's stack names, innermost first, a line each; empty where it has none. */
+/**
+ * Returns the stack frames that are in the user's code, innermost first and one per line. Returns an empty string if
+ * there are none.
+ */
 export function placesIn({ stack = '' }: Error): string {
   const lines = stack.split('\n');
-  // What called the module is ours.
+  // Stop at the first celeriac frame. The frames from there on only loaded the user's module.
   const end = lines.findIndex((line) => line.includes(ours));
   const places = lines
     .slice(0, end === -1 ? undefined : end)
@@ -15,8 +18,8 @@ export function placesIn({ stack = '' }: Error): string {
 }
 
 /**
- * Ends the process with an error that only Node.js can place: a syntax error in an ES module, whose line it keeps to itself
- * until nobody catches the error.
+ * Terminates the process by rethrowing the error as an uncaught exception. This is needed for a syntax error in an ES
+ * module, because Node.js prints its file and line only if the error is uncaught.
  */
 export async function failAsNodeDoes(error: Error, exitCode: number): Promise<never> {
   process.on('exit', () => {

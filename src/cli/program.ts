@@ -1,6 +1,6 @@
 /**
- * What the `celeriac` command understands: global options, and the sub-commands, one file each in `commands/`. A worker starts
- * often, so all others are loaded only where one of them is asked for.
+ * Defines the global options of the `celeriac` command and registers the subcommands from `commands/`. To keep worker
+ * startup fast, the other subcommands are not loaded when the command is `worker`.
  */
 import { Command } from 'commander';
 import type { GlobalOptions } from './base/app-option.ts';
@@ -12,7 +12,10 @@ import { loadEnvFile } from '../config/env-file.ts';
 import { packageVersion } from '../util/system/package-version.ts';
 import { workerCommand } from './commands/worker.ts';
 
-/** @param words - the command line. @defaultValue all commands are there */
+/**
+ * @param args - the command-line arguments, which determine the subcommands to load. @defaultValue none, which loads
+ * all subcommands
+ */
 export async function createProgram(words: readonly string[] = []): Promise<Command> {
   const program = new Command('celeriac')
     .description('Celery tasks in Node.js: worker, client and tools that share a Redis with Python.')
@@ -51,7 +54,10 @@ export async function createProgram(words: readonly string[] = []): Promise<Comm
   return program;
 }
 
-/** A process that this command started once more is there already, and a relative path would lead further on. */
+/**
+ * Applies `--workdir`. A process respawned by `--detach` or `--reload` skips this: it already starts in that directory,
+ * and a relative path would be applied twice.
+ */
 function changeTo(folder: string | undefined): void {
   if (folder === undefined || startedTo !== undefined) return;
   try {
@@ -63,14 +69,14 @@ function changeTo(folder: string | undefined): void {
   }
 }
 
-/** Names and ids are pasted with the blanks beside them. */
+/** Trims arguments, because names and ids are often pasted with surrounding whitespace. */
 function withoutBlanks(argument: unknown): unknown {
   if (Array.isArray(argument)) return argument.map(withoutBlanks);
   return typeof argument === 'string' ? argument.trim() : argument;
 }
 
 function endWithCelerysCodes(command: Command, words: readonly string[]): void {
-  // As in Celery no command at all is a question, not a mistake.
+  // As in Celery, running the CLI without a subcommand prints the help and is not an error.
   const isQuestion = command.parent === null;
   command.configureOutput({
     writeErr: (text) => (isQuestion && text.startsWith('Usage:') ? process.stdout : process.stderr).write(text),

@@ -1,7 +1,7 @@
-"""Describes a Celery app as JSON, for `celeriac adopt`. It runs in the team's own Python, 3.8 or later, and connects to nothing.
+"""Describes a Celery app as JSON, for `celeriac adopt`. Runs in the app's own Python (3.8 or later) and opens no connections.
 
-Usage: python - APP SETTING ...  with this file as the standard input. The answer is the last line of the standard output;
-python-app.ts has its type.
+Usage: python - APP SETTING ...  with this file on stdin. The JSON is the last line of stdout.
+Its TypeScript type is declared in python-app.ts.
 """
 import collections.abc
 import datetime
@@ -19,7 +19,7 @@ import uuid
 import weakref
 from urllib.parse import quote, urlencode
 
-# What the app prints while it is imported must not mix with the answer.
+# Redirect stdout to stderr, so that output printed while the app is imported does not mix with the JSON.
 answer = os.fdopen(os.dup(1), "w")
 os.dup2(2, 1)
 
@@ -42,7 +42,7 @@ def path_of(value):
 
 
 def plain(value):
-    """The value as JSON. An object that JSON cannot hold becomes {"__python__": its name}."""
+    """Converts a value to JSON data. An object that JSON cannot represent becomes {"__python__": its name}."""
     if isinstance(value, enum.Enum):
         return plain(value.value)
     if isinstance(value, float) and not math.isfinite(value):
@@ -79,7 +79,7 @@ def plain_binding(bound):
 
 def plain_queue(queue):
     if isinstance(queue, Broadcast):
-        # Its own name is random.
+        # A broadcast queue's real name is random, so use its alias.
         return {"name": queue.alias, "exchange": queue.exchange.name, "exchange_type": "fanout", "broadcast": True}
     fields = {"name": queue.name, **plain_binding(queue)}
     if queue.alias:
@@ -93,7 +93,7 @@ def plain_queue(queue):
 
 
 def changed_settings(conf, known):
-    """The settings that differ from this Celery's defaults, as this Celery reads them."""
+    """Returns the settings that differ from the defaults, as the installed Celery version resolves them."""
     # Celery derives these from task_default_queue, as celeriac does.
     defaults = dict(DEFAULTS, task_default_exchange=conf.task_default_queue, task_default_routing_key=conf.task_default_queue)
     defaults.update(broker_read_url=conf.broker_url, broker_write_url=conf.broker_url)
@@ -105,7 +105,7 @@ def changed_settings(conf, known):
 
 
 def result_store(app, found):
-    """The settings that say where results are, also those that only Django knows."""
+    """Returns the settings that locate the result backend, including those from Django's settings."""
     if not app.conf.result_backend:
         return {}
     backend, _ = backends.by_url(app.conf.result_backend, app.loader)
@@ -179,7 +179,7 @@ def literal(value):
 
 
 def hints_of(owner):
-    """One hint that cannot be resolved, such as a name imported under TYPE_CHECKING, does not cost the others."""
+    """Resolves type hints. If one fails, such as a name imported under TYPE_CHECKING, the others are still returned."""
     try:
         return typing.get_type_hints(owner)
     except Exception:
@@ -194,7 +194,7 @@ def hints_of(owner):
 
 
 def typescript(hint, outer=()):
-    """The TypeScript type of what arrives for a type hint."""
+    """Returns the TypeScript type of the value that celeriac receives for a Python type hint."""
     if hint in outer:
         return "unknown"
     inner = lambda each: typescript(each, (*outer, hint))
@@ -216,7 +216,7 @@ def typescript(hint, outer=()):
         optional = getattr(origin, "__optional_keys__", ())
         return object_type((name, name in optional, inner(each)) for name, each in hints_of(origin).items())
     if hasattr(origin, "model_fields"):
-        # Celery sends a model as pydantic's JSON, in which such values are text.
+        # Celery sends a model as pydantic's JSON, in which dates, decimals, UUIDs and bytes are strings.
         fields = object_type((name, not field.is_required(), inner(field.annotation)) for name, field in origin.model_fields.items())
         return re.sub(r'(?<!["\w])(Date|PlainDate|PlainTime|Decimal|Uuid|Uint8Array)(?!["\w])', "string", fields)
     if issubclass(origin, collections.abc.Mapping):
@@ -263,7 +263,7 @@ def describe_parameter(parameter, hints):
 
 
 def own_options(task, app):
-    """What the decorator, a base class or an annotation sets otherwise than the app does for all its tasks."""
+    """Returns the options that the decorator, a base class or an annotation sets differently from the app's defaults."""
     from_settings = {attribute: app.conf.get(setting) for attribute, setting in celery.Task.from_config}
     options = {}
     for name in OPTIONS:
@@ -282,7 +282,7 @@ def own_options(task, app):
 
 
 def describe_lock(task, parameters, settings, found):
-    """The option python_lock. Adds the lock's Redis to the settings."""
+    """Returns the task's python_lock option, and adds the URL of the lock's Redis to the settings."""
     bases = {path_of(base): base for base in type(task).__mro__}
     params = [{"args": "*", "kwargs": "**"}.get(each["kind"], "") + each["name"] for each in parameters]
     if "celery_once.tasks.QueueOnce" in bases:

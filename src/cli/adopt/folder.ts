@@ -1,6 +1,6 @@
 /**
- * The folder that `adopt` writes to. adopt.lock has two kinds of fingerprints: of the files as they were written, to tell
- * which were edited since, and of the Python app, for `--check`.
+ * Manages the output folder of `celeriac adopt`. The file adopt.lock stores two kinds of fingerprints: hashes of the
+ * generated files, to detect later edits, and hashes of the Python app's settings and tasks, for `--check`.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -32,14 +32,17 @@ export class AdoptedFolder {
     return existsSync(join(this.#path, name));
   }
 
-  /** Writes a file that belongs to the user from then on. Returns a line that says what happened. */
+  /** Creates a file unless it exists. `adopt` never updates such a file afterwards. Returns a status line to print. */
   create(name: string, text: string): string {
     if (this.has(name)) return `kept    ${join(this.#path, name)}`;
     this.#write(name, text);
     return `written ${join(this.#path, name)}`;
   }
 
-  /** Brings the generated files up to date. An edited file stays, and gets the new text beside it. Returns a line for each. */
+  /**
+   * Updates the generated files. If the user has edited a file, it is kept and the new content is written to
+   * `<name>.new`. Returns one status line per file.
+   */
   update(files: Readonly<Record<string, string>>, adoption: Adoption): string[] {
     const lines = Object.entries(files).map(([name, text]) => this.#update(name, text));
     const written = Object.fromEntries(Object.entries(files).map(([name, text]) => [name, fingerprint(text)]));
@@ -50,7 +53,10 @@ export class AdoptedFolder {
     return lines;
   }
 
-  /** What has changed in Python since the last `adopt`, or was never taken over. */
+  /**
+   * Lists the changes in the Python app since the last `adopt`, and the generated files that are missing or not merged
+   * yet.
+   */
   differences(adoption: Adoption): string[] {
     if (this.#lock === null) return [`${join(this.#path, LOCK)} is missing: nothing was adopted into this folder`];
     const [before, now] = [this.#lock.python, fingerprintsOf(adoption)];
@@ -81,7 +87,7 @@ export class AdoptedFolder {
   #write(name: string, text: string): void {
     const path = join(this.#path, name);
     mkdirSync(dirname(path), { recursive: true });
-    // By a rename: half a file would count as edited.
+    // Write to a temporary file and rename it, because a partially written file would later look like a user's edit.
     writeFileSync(`${path}.tmp`, text);
     renameSync(`${path}.tmp`, path);
   }
@@ -96,7 +102,7 @@ export class AdoptedFolder {
         return lock as unknown as Lock;
       }
     } catch {
-      // Most likely a merge conflict; the error below covers it.
+      // Invalid JSON is most likely a merge conflict. The error below reports it.
     }
     throw new CommandError(
       EX_CANTCREAT,
@@ -105,12 +111,15 @@ export class AdoptedFolder {
   }
 }
 
-/** Git may have changed the line ends. */
+/** Returns a short hash of a file's content. Line endings are normalized first, because Git may have converted them. */
 function fingerprint(text: string): string {
   return createHash('sha256').update(text.replaceAll('\r\n', '\n')).digest('hex').slice(0, 12);
 }
 
-/** Addresses and passwords differ between a laptop, CI and production, so they do not count. The kind of backend does. */
+/**
+ * Returns the fingerprints of the Python app's settings, tasks and findings. URLs and passwords are excluded, because
+ * they differ between development, CI and production. Only the type of the result backend is included.
+ */
 function fingerprintsOf({ settings, variables, tasks, findings }: Adoption): Fingerprints {
   const given = Object.entries(settings).filter(
     ([name]) => !/^celeriac_(?:python_tasks|required_variables)$/u.test(name),

@@ -1,4 +1,4 @@
-/** Asks a Celery app about itself, in its own Python, by describe_app.py. */
+/** Inspects a Python Celery app by running describe_app.py in the app's own Python interpreter. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 
 export interface PythonApp {
   readonly name: string;
-  /** Celery's version. */
+  /** The Celery version that the app uses. */
   readonly celery: string;
   /** The settings that differ from Celery's defaults. */
   readonly settings: Readonly<Record<string, unknown>>;
@@ -18,12 +18,12 @@ export interface PythonApp {
 
 export interface PythonTask {
   readonly name: string;
-  /** The first paragraph of its docstring. */
+  /** The first paragraph of the task's docstring. */
   readonly doc: string;
   readonly isBound: boolean;
-  /** Without `self`. */
+  /** The task function's parameters, excluding `self`. */
   readonly parameters: readonly PythonParameter[];
-  /** A TypeScript type. */
+  /** The task's return type, as TypeScript source code. */
   readonly result: string;
   /** The options that differ from those of the app's other tasks, under Celery's names. */
   readonly options: Readonly<Record<string, unknown>>;
@@ -32,13 +32,15 @@ export interface PythonTask {
 export interface PythonParameter {
   readonly name: string;
   readonly kind: 'positional' | 'keyword' | 'args' | 'kwargs';
-  /** A TypeScript type; for `args` and `kwargs` that of one value. */
+  /**
+   * The parameter's type, as TypeScript source code. For `*args` and `**kwargs`, this is the type of a single value.
+   */
   readonly type: string;
-  /** Absent if the parameter is required. */
+  /** The default value. Absent if the parameter is required. */
   readonly default?: unknown;
 }
 
-/** Something that cannot be carried over. report.ts says what to do about each kind. */
+/** A feature of the Python app that `adopt` cannot migrate. report.ts has the advice for each kind. */
 export interface Finding {
   // prettier-ignore
   readonly kind:
@@ -48,7 +50,10 @@ export interface Finding {
   readonly details: readonly string[];
 }
 
-/** The names of the Python objects in a value, for which JSON has only a stand-in. */
+/**
+ * Returns the names of the Python objects nested in a value. JSON cannot represent such objects, so describe_app.py
+ * writes them as `{ "__python__": name }`.
+ */
 export function pythonObjectsIn(value: unknown): string[] {
   if (Array.isArray(value)) return value.flatMap(pythonObjectsIn);
   if (!isObjectNotArray(value)) return [];
@@ -58,12 +63,15 @@ export function pythonObjectsIn(value: unknown): string[] {
 }
 
 /**
- * @param python - the interpreter. @defaultValue that of the active virtual environment, of `.venv`, or on the PATH
- * @throws CommandError with Python's own error if the app does not import.
+ * Runs describe_app.py and returns its description of the Celery app.
+ *
+ * @param python - the Python interpreter. @defaultValue the interpreter of the active virtual environment, of `.venv`,
+ * or on the PATH
+ * @throws CommandError with Python's error output if the app cannot be imported.
  */
 export function askPythonApp(app: string, python = usualPython()): PythonApp {
   const { error, status, signal, stdout, stderr } = spawnSync(python, ['-', app, ...SETTING_NAMES], {
-    // Not by its path: the interpreter may be a script that enters a container.
+    // Pass the script on stdin, not by path: the interpreter may be a wrapper that runs Python in a container.
     input: readFileSync(join(import.meta.dirname, 'describe_app.py')),
     env: { ...process.env, PYTHONDONTWRITEBYTECODE: '1' },
     encoding: 'utf8',

@@ -1,4 +1,7 @@
-/** The report of `adopt`: the variables to set, and what cannot be carried over, each with what to do. */
+/**
+ * Builds the report of `celeriac adopt`. It lists the environment variables to set and the features that cannot be
+ * migrated, with advice for each.
+ */
 
 import type { Finding } from './python-app.ts';
 import type { Adoption } from './settings.ts';
@@ -52,7 +55,7 @@ const DRIVERS: readonly (readonly [RegExp, string])[] = [
   [/^(?:db\+)?sqlite/u, 'libsql'],
 ];
 
-/** A finding names at most this many tasks or handlers. */
+/** Maximum number of tasks or handlers listed per finding. */
 const MOST_DETAILS = 5;
 
 export function report(adoption: Adoption): string {
@@ -95,7 +98,7 @@ function stepsOf({ settings, variables }: Adoption): string[] {
   return steps;
 }
 
-/** One line for each subject. */
+/** Formats findings as a Markdown list. Findings with the same subject are merged into one line. */
 function linesOf(findings: readonly Finding[]): string[] {
   const subjects = new Map<string, Set<string>>();
   for (const { subject, details } of findings) {

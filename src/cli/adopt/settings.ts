@@ -1,4 +1,7 @@
-/** From the settings and decorators of a Python app to settings.json. Whatever is left out is named in the result. */
+/**
+ * Converts the settings and task decorator options of a Python app to settings.json. Settings that cannot be converted
+ * are reported as findings.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { Routes } from '../../client/routes.ts';
 import { checkSetting, isDefault } from '../../config/check.ts';
@@ -18,21 +21,27 @@ export interface Adoption {
   readonly celery: string;
   /** The content of settings.json. */
   readonly settings: Options;
-  /** The settings with a password, by their variables. The values are masked. */
+  /** The settings that contain a password, keyed by environment variable name. The values are masked. */
   readonly variables: Options;
-  /** With only the options that celeriac takes. */
+  /** The app's tasks, with only the options that celeriac accepts. */
   readonly tasks: readonly PythonTask[];
   readonly findings: readonly Finding[];
 }
 
-/** The other `worker_` settings size and place Python's processes, and would mislead a worker with another pool. */
+/**
+ * The `worker_` settings that also apply to celeriac workers. The other `worker_` settings configure the size and
+ * layout of Python's process pool, and their values would be wrong for celeriac's pools.
+ */
 const SHARED_BY_WORKERS =
   /^worker_(?:send_task_events|enable_remote_control|direct|disable_rate_limits|deduplicate_successful_tasks|(?:task_)?log_(?:format|datefmt))$/u;
 
-/** Python's modules, and the settings of other backends and brokers. */
+/** Settings that are dropped silently: Python module lists, and options of backends that do not apply to celeriac. */
 const MEANINGLESS = /^(?:imports|include|cache_backend.*|database_(?:engine_.*|short_lived_sessions))$/u;
 
-/** Their keys are names of tasks and queues, such as `users.reset_password`; `security_key` is the path of a file. */
+/**
+ * Settings that are never treated as secrets. Their keys are task and queue names, which can look like secrets
+ * (`users.reset_password`), and `security_key` is only a file path.
+ */
 const WITHOUT_SECRETS = /^(?:task_.*|celeriac_queue_limits|security_key)$/u;
 
 const SECRET = { __python__: 'its default looks like a secret, and is left out' };
@@ -51,7 +60,7 @@ export function adopt(app: PythonApp): Adoption {
 
   const tasks = app.tasks.map((task) => ({
     ...task,
-    // Python has evaluated the defaults, also `api_key=settings.API_KEY`.
+    // Python has already evaluated the defaults, so `api_key=settings.API_KEY` would expose the actual secret.
     parameters: task.parameters.map((each) =>
       hasSecret(each.default, each.name) ? { ...each, default: SECRET } : each,
     ),
@@ -65,13 +74,13 @@ export function adopt(app: PythonApp): Adoption {
   return { name: app.name, celery: app.celery, settings, variables, tasks, findings };
 }
 
-/** An empty password, as in `redis://:@localhost`, is none. */
+/** Returns true if the value contains a secret. An empty password, as in `redis://:@localhost`, does not count. */
 function hasSecret(given: unknown, name: string): boolean {
   const value = typeof given === 'string' ? given.replace(/(\/\/[^:@/]*):@/u, '$1@') : given;
   return value !== '' && !isDeepStrictEqual(maskSecrets(value, name), value);
 }
 
-/** The value for settings.json; undefined if the setting is left out. */
+/** Returns the value to write to settings.json, or undefined if the setting is omitted. */
 function carriedOver(name: string, given: unknown, findings: Finding[]): unknown {
   const leaveOut = (kind: Finding['kind'], ...details: string[]): void =>
     void findings.push({ kind, subject: name, details });
@@ -92,7 +101,9 @@ function carriedOver(name: string, given: unknown, findings: Finding[]): unknown
   return undefined;
 }
 
-/** A dict without the entries that contain Python objects. Any other value with such an object is left out whole. */
+/**
+ * Removes the entries of a dict that contain Python objects. Returns undefined for any other value that contains one.
+ */
 function withoutObjects(value: unknown, tell: (object: string, key: string) => void): unknown {
   const isPlain = (item: unknown, key: string): boolean => {
     const objects = pythonObjectsIn(item);
@@ -103,7 +114,10 @@ function withoutObjects(value: unknown, tell: (object: string, key: string) => v
   return Object.fromEntries(Object.entries(value).filter(([key, item]) => isPlain(item, `${key}: `)));
 }
 
-/** The tables of `task_routes`, in their order, without router functions and regular expressions. */
+/**
+ * Returns the routing tables of `task_routes` in their original order, without router functions and regular
+ * expressions.
+ */
 function staticRoutes(setting: unknown, findings: Finding[]): unknown {
   const isPair = (value: unknown): boolean => Array.isArray(value) && value.length === 2 && !Array.isArray(value[0]);
   const routers = Array.isArray(setting) && !isPair(setting[0]) ? (setting as unknown[]) : [setting];
@@ -115,7 +129,7 @@ function staticRoutes(setting: unknown, findings: Finding[]): unknown {
     }
     const pairs = (Array.isArray(router) ? router : Object.entries(router)) as [unknown, unknown][];
     const routes = pairs.flatMap(([pattern, given]): [string, unknown][] => {
-      // A kombu Queue as the destination stands for its name.
+      // If the destination is a kombu Queue object, use the queue's name.
       const route =
         isObjectNotArray(given) && isObjectNotArray(given['queue'])
           ? { ...given, queue: given['queue']['name'] }

@@ -1,17 +1,25 @@
-/** The TypeScript that `adopt` writes. Text from Python goes only into strings and comments, escaped. */
+/**
+ * Generates the TypeScript files of `celeriac adopt`. Strings from the Python app are escaped, and appear only in
+ * string literals and comments.
+ */
 import { camelCase } from '../../config/table.ts';
 import { SHARED_OPTIONS } from '../../tasks/python-tasks.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
 import { pythonObjectsIn, type PythonParameter, type PythonTask } from './python-app.ts';
 
-/** Words of JavaScript that Python allows as names, and the names that the generated modules use. */
+/**
+ * Names that generated identifiers must avoid: JavaScript's reserved words, and names that the generated modules use.
+ */
 const TAKEN: ReadonlySet<string> = new Set(
   `app arguments await break case catch class const continue debugger default delete do else enum eval export extends false
   finally for function if implements import in instanceof interface let new null package private protected public return
   static super switch this throw true try typeof undefined var void while with yield Error`.split(/\s+/u),
 );
 
-/** A moved task needs these itself, although other workers are told of them too. */
+/**
+ * Options that affect how a task runs. They are shared through settings.json, but a migrated task must also declare
+ * them itself.
+ */
 const OF_RUNS: ReadonlySet<string> = new Set(['timeLimit', 'softTimeLimit', 'ignoreResult']);
 
 export function appModule(name: string): string {
@@ -29,7 +37,11 @@ if (existsSync(moved)) app.autodiscoverTasks([moved.href]);
 `;
 }
 
-/** The module with a typed `app.remote` for each task. @param appFile - the module of the app, as it is imported */
+/**
+ * Generates the module that exports a typed `app.remote()` for each Python task.
+ *
+ * @param appFile - the file name of the app's module, as written in the import
+ */
 export function remoteTasksModule(tasks: readonly PythonTask[], appFile: string): string {
   const names = exportNames(tasks);
   const remotes = tasks.map(({ name, doc, parameters, result }) => {
@@ -40,7 +52,7 @@ export function remoteTasksModule(tasks: readonly PythonTask[], appFile: string)
   return [head + imports(tasks, `./${appFile}`), ...remotes].join('\n');
 }
 
-/** The file name and content of a task to fill in. */
+/** Returns the file name and source code of a task skeleton for the user to implement. */
 export function skeleton(task: PythonTask, all: readonly PythonTask[], appFile: string): [string, string] {
   const name = exportNames(all).get(task.name) ?? '';
   const { parameters, params } = handlerParameters(task);
@@ -64,7 +76,10 @@ ${comment(task.doc)}export const ${name} = app.task(
   return [`${snakeCase(name).replaceAll('_', '-').replace(/^-+/u, '')}.ts`, code];
 }
 
-/** The end of each task's name, with as many of its parts as make it unique. */
+/**
+ * Maps each task name to an export name, built from the shortest dotted suffix that is unique: `shop.tasks.resize`
+ * becomes `resize`.
+ */
 function exportNames(tasks: readonly PythonTask[]): Map<string, string> {
   const ending = (name: string, parts: number): string => identifier(name.split('.').slice(-parts).join('_'), 'Task');
   const names = new Map<string, string>();
@@ -103,14 +118,20 @@ function argumentsType(parameters: readonly PythonParameter[]): string {
   return `[${members.join(', ')}]`;
 }
 
-/** Nothing if the task takes any keyword. */
+/**
+ * Returns the type of the task's keyword arguments, or an empty array if the task has no named parameters or accepts
+ * `**kwargs`.
+ */
 function keywordsType(parameters: readonly PythonParameter[]): string[] {
   const named = parameters.filter(({ kind }) => kind !== 'args');
   if (named.length === 0 || named.some(({ kind }) => kind === 'kwargs')) return [];
   return [`{ ${named.map(({ name, type }) => `${name}?: ${type}`).join('; ')} }`];
 }
 
-/** The handler's parameters, and the option `params` if celeriac cannot tell Python's names from them. */
+/**
+ * Returns the handler's parameter declarations, and the `params` task option. `params` is null if celeriac can derive
+ * the Python parameter names from the declarations.
+ */
 function handlerParameters(task: PythonTask): { parameters: string[]; params: string[] | null } {
   const used = new Set<string>();
   const hasArgs = task.parameters.some(({ kind }) => kind === 'args');
@@ -123,7 +144,7 @@ function handlerParameters(task: PythonTask): { parameters: string[]; params: st
       return { code: `${name}: Array<${parameter.type}>`, param: `*${parameter.name}`, isRead: false };
     return { code: withDefault(name, parameter), param: parameter.name, isRead: snakeCase(name) === parameter.name };
   });
-  // `**kwargs`, and keywords behind `*args`, arrive as one object.
+  // The handler receives `**kwargs`, and keyword-only parameters after `*args`, as one object.
   const collected = task.parameters.filter((parameter) => !own.includes(parameter));
   if (collected.length > 0) {
     const [type = 'Record<string, unknown>'] = keywordsType(collected);
@@ -158,7 +179,7 @@ const comment = (doc: string): string => (doc === '' ? '' : `/** ${inComment(doc
 
 const inComment = (text: string): string => text.replace(/\s+/gu, ' ').replaceAll('*/', '*\\/');
 
-/** A value on one line, with simple texts in single quotes. */
+/** Formats a value as a single-line JavaScript literal. Simple strings use single quotes. */
 function literal(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(literal).join(', ')}]`;
   if (typeof value === 'string' && /^[\w .:/*@-]*$/u.test(value)) return `'${value}'`;

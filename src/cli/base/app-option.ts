@@ -1,4 +1,4 @@
-/** Loads the app that `-A` names and lays the command line's options over its settings. */
+/** Loads the app given with `-A`, and overrides its settings with the command-line options. */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -22,21 +22,29 @@ export interface GlobalOptions {
 }
 
 export interface AppNeeds {
-  /** False: a command that needs only Redis makes do with an app of no tasks, if it is told which Redis. @defaultValue true */
+  /**
+   * Whether the command needs the user's app. If false, the command can run with an empty app, because it needs only
+   * the Redis connection settings. @defaultValue true
+   */
   readonly isRequired?: boolean;
-  /** Without -A, look for the project's app. @defaultValue as isRequired */
+  /** Whether to search for the project's app if `-A` is not given. @defaultValue the value of `isRequired` */
   readonly isLookedFor?: boolean;
 }
 
 export interface CommandApp {
   readonly app: Celeriac;
-  /** The module it came from; null where there was no -A. */
+  /** The path of the app's module, or null if no module was loaded. */
   readonly file: string | null;
-  /** For other processes, which load it again. */
+  /** The information that other processes need to load the same app. */
   readonly source: AppSource;
 }
 
-/** @throws CommandError, with Celery's exit code of a wrong -A, when it can't be loaded; ConfigError for its settings. */
+/**
+ * Loads and configures the app for a command.
+ *
+ * @throws CommandError if the app cannot be loaded, with the exit code that Celery uses for an invalid `-A`.
+ * @throws ConfigError if the app's settings are invalid.
+ */
 export async function appOf(command: Command, cli: Settings = {}, needs: AppNeeds = {}): Promise<CommandApp> {
   const options = command.optsWithGlobals<GlobalOptions>();
   const { isRequired = true, isLookedFor = isRequired } = needs;
@@ -59,12 +67,15 @@ export async function appOf(command: Command, cli: Settings = {}, needs: AppNeed
     },
   };
   const opened = await open(source);
-  // Where nothing says which Redis is meant, the project's app may.
+  // If no option or variable specifies the broker, fall back to the project's app, which may configure one.
   const isTold = spec !== undefined || options.broker !== undefined || opened.app.config.brokerUrl !== DEFAULT_BROKER;
   return (isTold ? undefined : await openProject(source)) ?? opened;
 }
 
-/** The app that a worker would find here. Undefined where there is none. */
+/**
+ * Loads the app that a worker started in this directory would find. Returns undefined if there is no such app or it
+ * fails to load.
+ */
 async function openProject(source: AppSource): Promise<CommandApp | undefined> {
   const spec = await findApp(source.cwd);
   if (spec === undefined) return undefined;
@@ -95,7 +106,10 @@ async function opened(source: AppSource): Promise<SourcedApp> {
   }
 }
 
-/** `-A proj` as Celery's users type it, beside a proj.py. */
+/**
+ * Returns the Python file that `-A` refers to, if it exists. Celery users may type `-A proj` in a directory with
+ * proj.py.
+ */
 function pythonOf({ spec, cwd }: AppSource): string | undefined {
   const [, path = ''] = /^([\w./-]+?)(?::[\w.]+)?$/u.exec(spec ?? '') ?? [];
   const places = [path, path.replaceAll('.', '/')].flatMap((place) => [`${place}.py`, `${place}/__init__.py`]);

@@ -1,4 +1,4 @@
-/** The broker for the length of one command. */
+/** Opens a broker connection for the duration of one CLI command. */
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { openRedis } from '../../redis/connection/connection.ts';

@@ -1,8 +1,11 @@
-/** Asks before something that has no way back. Counterpart: click.confirm with abort, as Celery uses it. */
+/**
+ * Prompts for confirmation before an irreversible operation. Counterpart: `click.confirm(abort=True)`, as Celery uses
+ * it.
+ */
 import { createInterface } from 'node:readline/promises';
 import { CommandError, EX_FAILURE } from './exit-codes.ts';
 
-/** Resolves when the user says yes; anything else, and the end of the input, is a no. */
+/** Resolves if the user answers yes. Rejects on any other answer, or when stdin is closed. */
 export async function confirm(warning: string, question: string): Promise<void> {
   const reader = createInterface({ input: process.stdin, output: process.stdout });
   const aborted = new Promise<string>((resolve) => reader.once('close', () => resolve('')));

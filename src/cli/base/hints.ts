@@ -1,8 +1,8 @@
-/** What to type instead, where a command line is as older or other versions of Celery have it. */
+/** Hints for usage errors, such as commands and options that follow the syntax of another Celery version. */
 import type { Command } from 'commander';
 import { nearestName } from '../../util/values/nearest.ts';
 
-/** Commands of Celery's that are none here. */
+/** Celery commands that celeriac does not have, each with the suggested alternative. */
 const INSTEAD: Readonly<Record<string, string>> = {
   multi:
     'Start each worker by itself: celeriac worker -n w1@%h --detach --pidfile /run/%n.pid, or by a service manager (docs/run/deploying.md).',
@@ -13,7 +13,12 @@ const INSTEAD: Readonly<Record<string, string>> = {
   logtool: 'Logs can be JSON, which other programs read: --log-format json (docs/run/monitoring.md).',
 };
 
-/** @param message - commander's error. @param words - the command line. @returns a sentence; undefined where none is known. */
+/**
+ * Returns a hint for a usage error, or undefined if there is none.
+ *
+ * @param message - commander's error message.
+ * @param args - the command-line arguments.
+ */
 export function hintFor(message: string, command: Command, words: readonly string[]): string | undefined {
   if (message.includes("too many arguments for 'call'"))
     return "The task's own arguments go behind -a, as in -a '[1, 2]'.";
@@ -30,7 +35,10 @@ export function hintFor(message: string, command: Command, words: readonly strin
   return `${given} is an option of ${meant.name()}: write it behind that, as in celeriac -A <module> ${meant.name()} ${given} ...`;
 }
 
-/** Older names had fewer dashes: `--maxtasksperchild=5`. commander compares with the value. */
+/**
+ * Suggests the option that the user probably meant. Older Celery options had fewer dashes, as in
+ * `--maxtasksperchild=5`. commander's own suggestion misses these, because it includes the `=5` in the comparison.
+ */
 function nearestOption(command: Command, given: string): string | undefined {
   const [long = ''] = given.split('=');
   const names = command.options.flatMap((option) => (option.hidden || !option.long ? [] : [option.long]));
@@ -40,7 +48,9 @@ function nearestOption(command: Command, given: string): string | undefined {
   return nearest === null ? undefined : `(Did you mean ${nearest}?)`;
 }
 
-/** `-l`, `-linfo`, `--loglevel` or `--loglevel=info`. */
+/**
+ * Returns true if the command has the given option, in any spelling: `-l`, `-linfo`, `--loglevel` or `--loglevel=info`.
+ */
 function hasOption(command: Command, given: string): boolean {
   const [long] = given.split('=');
   return command.options.some((option) =>

@@ -1,4 +1,7 @@
-/** The files of a small project with tasks, as `celeriac init` writes them. Pure: what is there already comes in as text. */
+/**
+ * Templates for the starter project that `celeriac init` creates. This module does no I/O: the caller passes in the
+ * content of existing files.
+ */
 
 export interface ProjectFacts {
   /** The app's name. */
@@ -6,7 +9,7 @@ export interface ProjectFacts {
   readonly isTypeScript: boolean;
 }
 
-/** Names to texts. `package.json` is made by {@link withScripts}. */
+/** Returns a map from file name to content. `package.json` is built separately, by {@link withScripts}. */
 export function projectFiles({ name, isTypeScript }: ProjectFacts): ReadonlyMap<string, string> {
   const tasks = isTypeScript ? 'tasks.ts' : 'tasks.mjs';
   const files: [string, string][] = [
@@ -80,7 +83,7 @@ const TSCONFIG = `{
 }
 `;
 
-/** `exec`, so that the worker gets the signals that npm is sent. */
+/** Returns the npm scripts. They use `exec`, so that the worker receives the signals sent to npm. */
 const scripts = (isTypeScript: boolean): Readonly<Record<string, string>> => ({
   worker: 'exec celeriac worker -l info',
   dev: 'exec celeriac worker -l debug --reload',
@@ -93,15 +96,18 @@ export interface Manifest {
   readonly [field: string]: unknown;
 }
 
-/** What `npm init` writes where there is no test yet. */
+/** Matches the placeholder test script that `npm init` writes. */
 const NO_TEST = /no test specified/u;
 
-/** What `npm install` leaves in an empty folder says nothing yet of the project. */
+/** Returns true if package.json lists only dependencies, as it does after `npm install` in an empty folder. */
 function saysNothing(manifest: Manifest): boolean {
   return Object.keys(manifest).every((field) => /dependencies$/iu.test(field));
 }
 
-/** The manifest with the scripts that it lacks, and their names. A new project's files are ES modules. */
+/**
+ * Adds the missing scripts to package.json, and returns the result with the names of the added scripts. A new project
+ * also gets `"type": "module"`.
+ */
 export function withScripts(
   manifest: Manifest,
   { isTypeScript }: ProjectFacts,
@@ -120,7 +126,11 @@ export function withScripts(
   };
 }
 
-/** @param before - the file as it was: its indentation and its line ends stay, as with npm */
+/**
+ * Serializes package.json.
+ *
+ * @param before - the previous file content. Its indentation and line endings are preserved, as npm does.
+ */
 export function manifestText(manifest: Manifest, before = ''): string {
   const [indentation = '  '] = /^[ \t]+(?=")/mu.exec(before) ?? [];
   const text = `${JSON.stringify(manifest, null, indentation)}\n`;

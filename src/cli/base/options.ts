@@ -1,21 +1,30 @@
-/** Readers of option values; what they throw is a usage error that names the option. */
+/** Parsers for option values. commander reports the errors they throw as usage errors that name the option. */
 import { InvalidArgumentError, Option } from 'commander';
 import { adviceOnJson, numberIn, quantityIn } from '../../config/env-values.ts';
 import { readWrittenData } from '../../config/lenient-json.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
-/** `--json-object`: what a list becomes that may get more fields, such as a cursor. */
+/**
+ * Creates the `--json-object` option. It prints a list wrapped in an object, so that fields such as a cursor can be
+ * added later.
+ */
 export function jsonObject(shape: string): Option {
   return new Option('--json-object', `print ${shape}`);
 }
 
-/** `--json` of commands that have {@link jsonObject}. */
+/**
+ * Creates the deprecated `--json` option, which prints a bare array, for commands that also have {@link jsonObject}.
+ */
 export function jsonArray(): Option {
   return new Option('--json', 'print the list alone (deprecated: use --json-object)');
 }
 
-/** @param unit - what it counts, where people write that too: `200MB` */
+/**
+ * Returns a parser for integers with a lower bound.
+ *
+ * @param unit - the unit of the result. If given, the input may include a unit too, as in `200MB`.
+ */
 export function wholeNumber(least: number, unit?: string): (text: string) => number {
   return (text) => {
     const value = quantityIn(text, unit) ?? numberIn(text);
@@ -25,29 +34,32 @@ export function wholeNumber(least: number, unit?: string): (text: string) => num
   };
 }
 
-/** 0, also for `auto`: as many as the pool has by itself. (commander has no options that are null.) */
+/**
+ * Parses a concurrency value. Both `0` and `auto` return 0, which selects the pool's default. (commander does not
+ * support null as an option value.)
+ */
 export function slots(text: string): number {
   return /^\s*auto\s*$/iu.test(text) ? 0 : wholeNumber(0)(text);
 }
 
-/** 0: any free one. */
+/** Parses a TCP port. 0 means any free port. */
 export function port(text: string): number {
   const value = Number(text);
   if (!/^\d+$/u.test(text) || value > 65_535) throw new InvalidArgumentError('It must be a port, 0 to 65535.');
   return value;
 }
 
-/** Also fractions, and `10m`. */
+/** Parses a duration in seconds. Accepts fractions, and values with a unit such as `10m`. */
 export function seconds(text: string): number {
   const value = quantityIn(text, 'seconds') ?? numberIn(text);
   if (typeof value === 'number' && Number.isFinite(value) && value >= 0) return value;
   throw new InvalidArgumentError('It must be a number of seconds from 0.');
 }
 
-/** As Celery has them. */
+/** Parses a memory size in KiB, the unit that Celery uses. */
 export const kib = wholeNumber(1, 'KiB');
 
-/** `a,b,c`, also given several times. */
+/** Parses a comma-separated list such as `a,b,c`. If the option is repeated, the lists are concatenated. */
 export function list(text: string, previous: readonly string[] = []): string[] {
   return [
     ...previous,
@@ -58,7 +70,10 @@ export function list(text: string, previous: readonly string[] = []): string[] {
   ];
 }
 
-/** Of a {@link list} of queues: commas separate them, and any other sign is part of a name. */
+/**
+ * Returns a warning if an unknown queue name contains whitespace, `;` or `|`. Only commas separate a {@link list}, so
+ * such a name is probably a mistyped list of queues.
+ */
 export function adviceOnQueues(names: readonly string[] = [], isKnown: (name: string) => boolean): string | undefined {
   const name = names.find((each) => /[\s;|]/u.test(each) && !isKnown(each));
   return name && `-Q: "${name}" is one queue; to name several, put commas between them`;
@@ -89,9 +104,12 @@ export function jsonDict(text: string): Record<string, unknown> {
   return value;
 }
 
-/** A moment in ISO 8601; one without a time zone is UTC, as Celery takes it. A year alone would be a number of something else. */
+/**
+ * Parses an ISO 8601 date and time. As in Celery, a value without a time zone is UTC. A year alone is rejected, because
+ * such a number probably means something else.
+ */
 export function moment(text: string): Date {
-  // Nothing else can be meant by `7:05`, or by a blank before the zone.
+  // Accept two unambiguous deviations from ISO 8601: a one-digit hour (`7:05`), and a space before the time zone.
   const written = text
     .trim()
     .replace(/^(\S+)[T\s]+(?=\d:)/iu, '$1T0')
@@ -102,13 +120,13 @@ export function moment(text: string): Date {
   return new Date(instant.epochMs);
 }
 
-/** Seconds from now, or a moment. */
+/** Parses either a number of seconds from now, or an ISO 8601 date and time. */
 export function secondsOrMoment(text: string): number | Date {
   const value = quantityIn(text, 'seconds') ?? numberIn(text);
   return typeof value === 'number' && Number.isFinite(value) ? value : moment(text);
 }
 
-/** As chmod writes it: octal with a leading 0, as Celery reads it, else decimal. */
+/** Parses a umask. As in Celery, a value with a leading 0 is octal, and any other value is decimal. */
 export function umask(text: string): number {
   const written = text.trim();
   const value = /^0[0-7]*$/u.test(written) ? parseInt(written, 8) : /^[1-9]\d*$/u.test(written) ? Number(written) : NaN;
@@ -127,7 +145,10 @@ function json(text: string, expected: string): unknown {
   }
 }
 
-/** `10,3` or `3,10`; `10` alone: from 1 on. Celery: celery/bin/worker.py Autoscale. */
+/**
+ * Parses the `--autoscale` range, in either order: `10,3` or `3,10`. A single number is the maximum, with a minimum of
+ * 1. Counterpart: Autoscale in celery/bin/worker.py.
+ */
 export function range(text: string): { readonly max: number; readonly min: number } {
   const numbers = text.split(',').map((part) => part.trim());
   if (numbers.length > 2 || !numbers.every((part) => /^\d+$/u.test(part))) {
@@ -138,18 +159,18 @@ export function range(text: string): { readonly max: number; readonly min: numbe
   return { max, min };
 }
 
-/** A moment, or how long ago it was: `1h`. */
+/** Parses an ISO 8601 date and time, or a duration before now, such as `1h`. */
 export function pastMoment(text: string): Date {
   return shiftedMoment(text, -1);
 }
 
-/** A moment, or how far ahead it is: `1h`. */
+/** Parses an ISO 8601 date and time, or a duration from now, such as `1h`. */
 export function futureMoment(text: string): Date {
   return shiftedMoment(text, 1);
 }
 
 function shiftedMoment(text: string, direction: 1 | -1): Date {
-  // A bare number could be a date, 20261231.
+  // A duration must have a unit, because a bare number such as 20261231 could be a date.
   const distance = /[a-z]\s*\d*$/iu.test(text) ? quantityIn(text, 'seconds') : undefined;
   const shifted = new Date(Date.now() + direction * (distance ?? NaN) * 1000);
   return Number.isNaN(shifted.getTime()) ? moment(text) : shifted;

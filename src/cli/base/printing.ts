@@ -1,19 +1,22 @@
-/** How commands print: on the standard output, values as Python's str() shows them, since Celery's commands do. */
+/**
+ * Output helpers for the commands. Values are formatted like Python's `str()`, to match the output of Celery's
+ * commands.
+ */
 import { printableLines } from '../../log/celery-log-lines.ts';
 import { pyStr } from '../../protocol/exceptions.ts';
 import { jsonText as plainJson } from '../../util/values/json-text.ts';
 
-/** Whatever is in the text, the terminal shows it and obeys none of it. */
+/** Prints to stdout. Control characters are escaped, so that the terminal does not interpret them. */
 export function print(text: string): void {
   printStyled(printableLines(text));
 }
 
-/** Beside the output, for people. */
+/** Prints a human-readable message to stderr, separate from the command's output. */
 export function warn(text: string): void {
   process.stderr.write(`${printableLines(text)}\n`);
 }
 
-/** For text with colours of ours, in which all that comes from others was made printable before. */
+/** Prints to stdout without escaping, so that color codes work. The caller must escape any untrusted parts first. */
 export function printStyled(text: string): void {
   process.stdout.write(`${text}\n`);
 }
@@ -22,19 +25,28 @@ export function printJson(value: unknown): void {
   print(jsonText(value));
 }
 
-/** JSON has the first 32 control characters escaped only; terminals obey the others too. */
+/**
+ * Serializes a value as JSON with all control characters escaped. JSON itself escapes only U+0000 to U+001F, but
+ * terminals also interpret U+007F to U+009F.
+ */
 export function jsonText(value: unknown): string {
   return plainJson(value).replace(/[^ -~\xa0-\uffff]/g, (char) => `\\u00${char.charCodeAt(0).toString(16)}`);
 }
 
-/** click prints None as an empty line. What is no terminal gets a text as it is. */
+/**
+ * Prints a value like Python's `str()`. Null prints an empty line, as `None` does in click. Control characters are
+ * escaped only if stdout is a terminal.
+ */
 export function printValue(value: unknown): void {
   const text = value === null || value === undefined ? '' : pyStr([value]);
   if (process.stdout.isTTY) print(text);
   else printStyled(text);
 }
 
-/** `1 message`, `2 messages`. Celery: utils/text.py pluralize. */
+/**
+ * Returns the noun in singular or plural form, as in `1 message` and `2 messages`. Counterpart: pluralize in
+ * celery/utils/text.py.
+ */
 export function pluralize(count: number, noun: string): string {
   return count === 1 ? noun : `${noun}s`;
 }

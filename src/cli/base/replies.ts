@@ -1,4 +1,7 @@
-/** How answers of workers are printed. Celery: _say_remote_command_reply of celery/bin/control.py, CLIContext of base.py. */
+/**
+ * Prints the replies of workers to remote control commands. Counterpart: _say_remote_command_reply in
+ * celery/bin/control.py, and CLIContext in celery/bin/base.py.
+ */
 import { styleText } from 'node:util';
 import type { NodeReply } from '../../client/control/mailbox.ts';
 import { printable, printableLines } from '../../log/celery-log-lines.ts';
@@ -9,9 +12,9 @@ import { isPlainObject } from '../../util/values/objects.ts';
 type Style = Parameters<typeof styleText>[0];
 
 export interface Printing {
-  /** The text only, no arrows. */
+  /** True to omit the `->` prefix before each reply. */
   readonly isQuiet: boolean;
-  /** Colours, where a terminal shows them. */
+  /** True if colors are enabled and the terminal supports them. */
   readonly hasColor: boolean;
 }
 
@@ -20,12 +23,15 @@ export function printingOf(options: { readonly quiet?: boolean; readonly color: 
   return { isQuiet, hasColor: options.color && process.stdout.isTTY && process.stdout.hasColors() };
 }
 
-/** What is shown of an answer: as it came where that is known. */
+/**
+ * Prepares a reply for display. If the raw JSON is available, it is parsed again so that numbers keep Python's
+ * formatting (`120.0`).
+ */
 export function asShown(reply: NodeReply, text: string | null): Readonly<Record<string, unknown>> {
   return (text === null ? reply : readWireJson(text, reply)) as Readonly<Record<string, unknown>>;
 }
 
-/** Prints `->  node: OK` and, where `showsReply`, what it said. */
+/** Prints the status line `->  node: OK`, followed by the body of the reply if `showsReply` is true. */
 export function sayReply(shown: Readonly<Record<string, unknown>>, showsReply: boolean, printing: Printing): void {
   const [[node, reply] = ['', null]] = Object.entries(shown);
   const style = (text: string, how: Style): string => (printing.hasColor ? styleText(how, text) : text);

@@ -1,6 +1,6 @@
 /**
- * Options from the environment, as click gives them to Celery (auto_envvar_prefix): CELERY_WORKER_QUEUES is `worker -Q`. An
- * empty variable counts as not set. What stands on the command line comes first.
+ * Reads options from environment variables, as Celery does through click's `auto_envvar_prefix`. For example,
+ * CELERY_WORKER_QUEUES sets `worker -Q`. An empty variable counts as unset. The command line takes precedence.
  */
 import { InvalidArgumentError, type Command, type Option } from 'commander';
 import { flag } from '../../config/kinds.ts';
@@ -9,8 +9,8 @@ import { isServiceLink } from '../../config/service-links.ts';
 import { variableText } from '../../config/env-values.ts';
 
 /**
- * Global options with other variables, the first that is set counts. CELERY_RESULT_BACKEND is read as a setting. Celery:
- * celery/bin/celery.py.
+ * Global options whose variables do not follow the naming pattern. The first variable that is set wins.
+ * CELERY_RESULT_BACKEND is not listed because it is read as a setting. Counterpart: celery/bin/celery.py.
  */
 const GLOBALS: Readonly<Record<string, readonly string[]>> = {
   broker: ['BROKER_URL', 'CELERY_BROKER'],
@@ -20,7 +20,10 @@ const GLOBALS: Readonly<Record<string, readonly string[]>> = {
   color: ['NO_COLOR', 'CELERY_NO_COLOR'],
 };
 
-/** The variables of an option of `command`: CELERY_APP, CELERY_WORKER_LOGLEVEL, CELERY_LIST_BINDINGS_JSON. */
+/**
+ * Returns the names of the environment variables for an option, such as CELERY_APP, CELERY_WORKER_LOGLEVEL or
+ * CELERY_LIST_BINDINGS_JSON.
+ */
 export function variablesOf(command: Command, option: Option): readonly string[] {
   const own = command.parent === null ? GLOBALS[option.attributeName()] : undefined;
   if (own !== undefined) return own;
@@ -31,8 +34,8 @@ export function variablesOf(command: Command, option: Option): readonly string[]
 }
 
 /**
- * Takes the blanks around values away, and fills in what the command line left open, also by an empty value, such as
- * `--pidfile=`. A value that can't be read is a usage error that names the variable.
+ * Trims the option values, and fills in missing options from environment variables. An option with an empty value, such
+ * as `--pidfile=`, counts as missing. An invalid value causes a usage error that names the variable.
  */
 export function readVariables(command: Command, env: NodeJS.ProcessEnv = process.env): void {
   const given = withBareNames(env);
@@ -55,21 +58,24 @@ export function readVariables(command: Command, env: NodeJS.ProcessEnv = process
   }
 }
 
-/** Names of files, queues and hosts are kept whole: only what is read as something else can have a comment behind it. */
+/**
+ * Cleans up the value of a variable. A trailing comment is stripped only from values that are parsed further, such as
+ * numbers. File, queue and host names are kept whole.
+ */
 function textOf(option: Option, text: string): string {
   const isName = !option.isBoolean() && (option.parseArg === undefined || /queue/iu.test(option.attributeName()));
   return isName ? variableText(text, true) : variableText(text);
 }
 
 function valueOf(command: Command, option: Option, variable: string, text: string): unknown {
-  // no-color.org: any value.
+  // Any value of a negating variable such as NO_COLOR turns the option off (see no-color.org).
   if (option.negate) return false;
   if (option.isBoolean()) {
     const value = flag.fromText(text);
     if (typeof value === 'boolean') return value;
     command.error(`error: the variable ${variable} must be ${flag.expected}, not "${text}"`);
   }
-  // What the types of commander take for a function that answers nothing.
+  // The cast is needed because commander's typings do not give `parseArg` a usable return type.
   const parse = option.parseArg as ((text: string, previous: unknown) => unknown) | undefined;
   if (parse === undefined) return text;
   try {

@@ -1,6 +1,7 @@
 /**
- * JSON of a Python member, to be shown as Python shows it: `120.0` stays `120.0`, although to JavaScript it is 120. Only for
- * printing; what is to be used as a value comes through protocol/serializers/json.ts.
+ * Parses JSON from a Python worker so that it can be displayed as Python would display it. For example, `120.0` stays
+ * `120.0` instead of becoming `120`. Use this only for printing; protocol/serializers/json.ts decodes values for all
+ * other uses.
  */
 import { floatRepr } from '../../protocol/values/python-number.ts';
 import { isDict, pyRepr } from '../../protocol/values/python-repr.ts';
@@ -12,12 +13,18 @@ class Float {
   }
 }
 
-/** Strings first, so that no digits in them are taken for numbers. */
+/**
+ * Matches a JSON string or number. Strings are matched too, so that digits inside them are not mistaken for numbers.
+ */
 const TOKEN = /"(?:[^"\\]|\\.)*"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/gsu;
 const FLOAT = '\u0000float';
 const BIGINT = '\u0000int';
 
-/** @param otherwise - what to show for a text that JavaScript has no JSON for: Python's NaN and Infinity. */
+/**
+ * Parses JSON, preserving floats and large integers.
+ *
+ * @param fallback - the value to return if `JSON.parse` rejects the input, as it does for Python's NaN and Infinity.
+ */
 export function readWireJson(text: string, otherwise: unknown): unknown {
   const marked = text.replace(TOKEN, (token) => {
     if (token.startsWith('"')) return token;
@@ -36,7 +43,7 @@ export function readWireJson(text: string, otherwise: unknown): unknown {
   }
 }
 
-/** As str() shows it in a sentence: a text as it is, anything else by its repr. */
+/** Formats a value like Python's `str()`: a string is returned unchanged, and any other value as its repr. */
 export function pythonStr(value: unknown): string {
   return typeof value === 'string' ? value : pythonRepr(value);
 }
@@ -51,12 +58,12 @@ export function pythonRepr(value: unknown): string {
   return pyRepr(value);
 }
 
-/** json.dumps(value). */
+/** Formats a value like Python's `json.dumps(value)`. */
 export function dumpJson(value: unknown): string {
   return dump(value, { indent: 0, isSorted: false }, '');
 }
 
-/** json.dumps(value, sort_keys=True, indent=4). */
+/** Formats a value like Python's `json.dumps(value, sort_keys=True, indent=4)`. */
 export function dumpPrettyJson(value: unknown): string {
   return dump(value, { indent: 4, isSorted: true }, '');
 }
@@ -98,7 +105,7 @@ function bracketed(brackets: string, items: readonly string[], { indent }: Style
   return `${open}${inner}${items.join(`,${inner}`)}\n${margin}${close}`;
 }
 
-/** ASCII only, as Python writes it. */
+/** Quotes a string as JSON, escaping all non-ASCII characters as Python's `json.dumps` does. */
 function quoted(text: string): string {
   return JSON.stringify(text).replace(/[\u007f-\uffff]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

@@ -1,4 +1,7 @@
-/** `celeriac adopt`: takes the settings and the tasks of a Python app over into a folder. Not in Celery. */
+/**
+ * `celeriac adopt`: converts the settings and tasks of a Python app to files for a celeriac project. Celery has no such
+ * command.
+ */
 import { Command } from 'commander';
 import { nearestName } from '../../util/values/nearest.ts';
 import { AdoptedFolder } from '../adopt/folder.ts';

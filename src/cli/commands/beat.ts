@@ -39,7 +39,7 @@ interface BeatFlags extends DaemonFlags {
   readonly detach?: boolean;
 }
 
-/** How long messages under way may take when the beat stops. */
+/** Maximum time to wait for in-flight messages when beat stops. */
 const CLOSE_PATIENCE_MS = 5_000;
 
 export function beatCommand(): Command {
@@ -73,7 +73,7 @@ export function beatCommand(): Command {
 }
 
 async function runBeat(extra: readonly string[], command: Command): Promise<void> {
-  // Read here, since variables filled in options after they were parsed.
+  // Read the options again, because environment variables may have filled in some of them after parsing.
   const flags = command.optsWithGlobals<BeatFlags & GlobalOptions>();
   const { logfile, pidfile, executable } = flags;
   const { app, source } = await appOf(command, {
@@ -105,18 +105,18 @@ async function serve(app: Celeriac, beat: Beat, logger: RootLogger): Promise<voi
   try {
     await Promise.race([told, beat.run()]);
   } catch (error) {
-    // Errors that the user can mend are printed; others belong into the log too.
+    // The CLI prints every error. Unexpected errors, unlike configuration errors, are also written to the log.
     if (!(error instanceof ConfigError)) logger.critical('beat has failed', { error });
     throw error;
   } finally {
     await beat.stop();
-    // While the broker is away this may never settle.
+    // `app.close()` may never resolve while the broker is unreachable, so limit the wait.
     await Promise.race([app.close(), sleep(CLOSE_PATIENCE_MS)]);
     await Promise.all([logger.close(), flushTelemetry()]);
   }
 }
 
-/** Celery's fields, under Celery's names. */
+/** Returns the startup banner, with the same fields and labels as the banner of `celery beat`. */
 function banner(
   app: Celeriac,
   scheduler: Scheduler,

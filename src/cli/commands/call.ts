@@ -22,7 +22,7 @@ interface CallFlags {
   readonly routingKey?: string;
   readonly priority?: number;
   readonly json?: boolean;
-  /** Seconds, or true: for ever. */
+  /** Maximum number of seconds to wait for the result, or true to wait forever. */
   readonly wait?: number | true;
 }
 
@@ -63,7 +63,7 @@ export function callCommand(): Command {
     });
 }
 
-/** How long a task may take before it is asked whether anybody runs it. */
+/** Time to wait for the result before checking whether any worker can run the task. */
 const USUAL_MS = 2000;
 
 async function tellIfUnserved(app: Celeriac, result: AsyncResult): Promise<void> {
@@ -73,13 +73,16 @@ async function tellIfUnserved(app: Celeriac, result: AsyncResult): Promise<void>
     const reason = await app.canvas.results.whyPending?.(result);
     if (reason !== undefined) warn(`${result.id}: ${reason}`);
   } catch {
-    // The app was closed meanwhile, or Redis went away, which the call itself tells.
+    // The app has been closed in the meantime, or Redis is unreachable. The main wait for the result reports that
+    // error.
   }
 }
 
 /**
- * Whoever waits for the result is told before it is sent that the arguments do not fit. Anybody else is warned, since the
- * worker's code may be another. A name that the app lacks may be a Python worker's, or mistyped.
+ * Validates the task name and arguments against the local app before the task is sent.
+ *
+ * With `--wait`, invalid arguments are an error. Without it they only cause a warning, because the worker may run
+ * different code. An unknown task name is never an error: it may be a typo, but it may also belong to a Python worker.
  */
 async function checkCall(app: Celeriac, name: string, { args, kwargs, wait }: CallFlags): Promise<void> {
   try {

@@ -1,6 +1,6 @@
 /**
- * `celeriac dead-letter`: what could not be run, or failed for good, and its way back. Celery has no such command: it drops
- * these messages.
+ * `celeriac dead-letter`: lists, requeues and discards messages that could not be run or that failed permanently.
+ * Celery has no such command, because it drops these messages.
  */
 import { Command } from 'commander';
 import type { DeadLetter, DeadLetterChoice } from '../../broker/admin/dead-letters.ts';
@@ -36,7 +36,7 @@ interface ChoiceFlags extends JsonFlag {
 }
 
 const EXAMPLE_ID = '1760000000000-0';
-/** Bytes of a body that are printed for people; --json has them all. */
+/** Maximum number of body bytes in the human-readable output. `--json` prints the whole message. */
 const MOST_SHOWN = 4096;
 
 export function deadLetterCommand(): Command {
@@ -78,7 +78,7 @@ function listCommand(): Command {
       const nextCursor = await withLetters(command, async (app) => {
         let last = '';
         let left = query.limit;
-        // One more than is shown tells whether there is another page.
+        // Fetch one extra entry to find out whether there is another page.
         for await (const letter of app.deadLetters.each({ ...query, limit: query.limit + 1 })) {
           if (left === 0) return last;
           if (isJson) summaries.push(summaryOf(letter));
@@ -173,7 +173,10 @@ function choiceOf(ids: readonly string[], { all = false, queue }: ChoiceFlags): 
   return queue === undefined ? 'all' : { queue };
 }
 
-/** Replaces the ids of tasks by those of their dead letters, which are what the answer lists. */
+/**
+ * Replaces task ids with the ids of their dead letters, in place. `requeue` and `discard` return dead letter ids, and
+ * the caller compares the two lists.
+ */
 async function replaceTaskIds({ deadLetters }: Celeriac, ids: string[]): Promise<void> {
   for (const [at, id] of ids.entries()) ids[at] = (await deadLetters.get(id))?.id ?? id;
 }
@@ -187,7 +190,11 @@ function missing(ids: readonly string[]): CommandError {
   return new CommandError(EX_FAILURE, `Error: not among the dead letters, or not to be moved: ${ids.join(', ')}`);
 }
 
-/** @throws CommandError, code 69, when Redis is away. */
+/**
+ * Loads the app, calls `use`, and closes the app.
+ *
+ * @throws CommandError with exit code 69 if Redis is unreachable.
+ */
 async function withLetters<T>(command: Command, use: (app: Celeriac) => Promise<T>): Promise<T> {
   const { app } = await appOf(command, ONE_TRY, { isRequired: false });
   try {
@@ -238,7 +245,7 @@ async function describe(letter: DeadLetter, maxBytes: number): Promise<string[]>
   try {
     envelope = decodeEnvelope(letter.message.toString());
   } catch {
-    // The reason above says what is wrong with the envelope.
+    // The envelope is malformed, so show the raw bytes. The `reason` line already describes the problem.
     return [...lines, `message: ${shownBytes(letter.message)}`].map(printable);
   }
   lines.push(
@@ -267,7 +274,10 @@ function bytesOf(envelope: Envelope): string {
   }
 }
 
-/** As Python writes bytes: ASCII, with escapes, so that none of them reaches the terminal as a command. */
+/**
+ * Formats bytes like Python's `repr()`. Non-printable bytes are escaped, so the terminal cannot interpret them as
+ * control sequences.
+ */
 function shownBytes(bytes: Buffer): string {
   const rest = bytes.length - MOST_SHOWN;
   return pyRepr(bytes.subarray(0, MOST_SHOWN)) + (rest > 0 ? `... and ${rest} more` : '');

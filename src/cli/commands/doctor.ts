@@ -1,4 +1,7 @@
-/** `celeriac doctor`: what would lose work, delay it or surprise, and the cure. Celery has no such command. */
+/**
+ * `celeriac doctor`: reports problems that can lose tasks, delay them or cause unexpected behavior, and how to fix
+ * each. Celery has no such command.
+ */
 import { Command } from 'commander';
 import { appOf } from '../base/app-option.ts';
 import { examine } from '../doctor/examine.ts';

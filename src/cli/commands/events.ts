@@ -1,6 +1,6 @@
 /**
- * `celeriac events`: the cluster live in the terminal, its events as lines (`--dump`), or pictures of it for a program of
- * yours (`--camera`). Celery: celery/bin/events.py, 5.6.3.
+ * `celeriac events`: shows a live terminal view of workers and tasks, prints events line by line (`--dump`), or passes
+ * periodic state snapshots to a user function (`--camera`). Counterpart: celery/bin/events.py, 5.6.3.
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { Celeriac } from '../../client/app.ts';
@@ -34,7 +34,7 @@ interface EventFlags extends DaemonFlags {
   readonly detach?: boolean;
 }
 
-/** What `--camera` names: called with the state of the cluster, again and again. */
+/** The user function that `--camera` specifies. It is called periodically with the state of all workers and tasks. */
 type Camera = (state: ClusterState) => unknown;
 
 export function eventsCommand(): Command {
@@ -56,7 +56,7 @@ export function eventsCommand(): Command {
         '  $ celeriac -A ./tasks.mjs events --camera ./camera.mjs:shoot --frequency 10\n',
     )
     .action(async (_parsed: EventFlags, command: Command) => {
-      // Read here, since variables filled in options after they were parsed.
+      // Read the options again, because environment variables may have filled in some of them after parsing.
       const flags = command.optsWithGlobals<EventFlags>();
       if (flags.json === true && flags.dump !== true)
         throw new CommandError(EX_USAGE, 'error: --json belongs to --dump');
@@ -128,7 +128,7 @@ async function shoot(app: Celeriac, spec: string, flags: EventFlags): Promise<vo
   await signalled('SIGINT', 'SIGTERM');
   ending.abort();
   await shooting;
-  // Shows what came since the last picture.
+  // Take a final snapshot, so that the camera sees the events that arrived since the last one.
   await camera(state);
   await receiver.stop();
 }
@@ -151,7 +151,7 @@ function positive(text: string): number {
   return value;
 }
 
-/** Pictures a second. Celery: utils/time.py rate. */
+/** Parses a rate such as `10/m` into snapshots per second. Counterpart: rate in celery/utils/time.py. */
 function rate(text: string): number {
   const { count, seconds } = readRate(text) ?? { count: 0, seconds: 1 };
   if (count === 0) throw new InvalidArgumentError(`It ${wrongRate(text)}.`);

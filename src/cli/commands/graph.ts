@@ -1,7 +1,8 @@
 /**
- * `celeriac graph`: a canvas, or the tree of a result, as text or in the language DOT.
- * Celery: celery/bin/graph.py, 5.6.3, which draws bootsteps and workers instead; celeriac has no bootsteps, and `status`
- * lists the workers.
+ * `celeriac graph`: prints a canvas or a result tree as text or in Graphviz DOT format.
+ *
+ * Differs from Celery (celery/bin/graph.py, 5.6.3), which draws bootsteps and workers instead. celeriac has no
+ * bootsteps, and `celeriac status` lists the workers.
  */
 import { Command, Option } from 'commander';
 import { readFileSync } from 'node:fs';

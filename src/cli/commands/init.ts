@@ -1,4 +1,6 @@
-/** `celeriac init`: a small project to start from. It asks nothing and overwrites nothing. Not in Celery. */
+/**
+ * `celeriac init`: creates a starter project. It never prompts and never overwrites files. Celery has no such command.
+ */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, join, resolve } from 'node:path';
@@ -47,7 +49,7 @@ function textOfManifest(home: string): string | undefined {
 
 function readManifest(home: string, text: string | undefined): Manifest | undefined {
   try {
-    // Editors of Windows put a mark before it, which Node.js and npm skip.
+    // Strip the byte order mark that Windows editors may add. Node.js and npm ignore it too.
     return text === undefined ? undefined : (JSON.parse(text.replace(/^\uFEFF/u, '')) as Manifest);
   } catch (cause) {
     throw new CommandError(EX_CANTCREAT, `Error: ${join(home, 'package.json')} is no JSON: ${String(cause)}`, {
@@ -66,7 +68,7 @@ function writeFiles(home: string, facts: ProjectFacts): void {
   for (const [name, text] of projectFiles(facts)) {
     const file = join(home, name);
     const isThere = existsSync(file);
-    // "wx": nor is a file overwritten that somebody writes in this very moment.
+    // The "wx" flag prevents overwriting a file that another process has created since the check above.
     if (!isThere) writeFileSync(file, text, { flag: 'wx' });
     print(`${isThere ? 'kept   ' : 'written'} ${name}`);
   }
@@ -85,7 +87,7 @@ function addScripts(home: string, { text, manifest }: Found, facts: ProjectFacts
   print(`${how} package.json${manifest !== undefined && added.length > 0 ? `: scripts ${added.join(', ')}` : ''}`);
 }
 
-/** npm takes lower case letters, digits and a few signs. */
+/** Converts a name to a valid npm package name, which allows only lowercase letters, digits, `.`, `_` and `-`. */
 const packageName = (name: string): string =>
   name
     .toLowerCase()
@@ -101,9 +103,9 @@ function nextSteps(folder: string, home: string, { isTypeScript }: ProjectFacts)
       return true;
     }
   };
-  // The copy that runs here, since it may come from a folder or from git.
+  // Suggest installing the running copy of celeriac by path, because it may have come from a local folder or from git.
   const missing = lacks('celeriac') ? [fileURLToPath(new URL('../../..', import.meta.url))] : [];
-  // Not among the development dependencies: the worker runs TypeScript with it.
+  // tsx is a regular dependency, not a development dependency, because the worker needs it to run TypeScript.
   if (isTypeScript && lacks('tsx')) missing.push('tsx');
   const steps = [
     ...(resolve(folder) === process.cwd() ? [] : [`cd ${folder}`]),

@@ -1,4 +1,7 @@
-/** `celeriac jobs export` and `import`: all that is kept of jobs, a line of JSON for each. Both go on where they were broken off. */
+/**
+ * `celeriac jobs export` and `celeriac jobs import`: transfer all stored job data as JSON Lines, one job per line. Both
+ * commands can resume after an interruption.
+ */
 import { Command } from 'commander';
 import { once } from 'node:events';
 import { open, type FileHandle } from 'node:fs/promises';
@@ -11,10 +14,10 @@ import { pluralize, print, warn } from '../base/printing.ts';
 import { withJobs } from './with-jobs.ts';
 
 const TELL_EVERY_MS = 1000;
-/** Bytes of a file that are read at once, from its end. */
+/** Number of bytes per read when scanning a file backward from its end. */
 const CHUNK = 65_536;
 const LINE_BEGINS = '{"job_id":';
-/** Lines that are written to Redis at once. */
+/** Number of lines that are imported into Redis concurrently. */
 const AT_ONCE = 20;
 
 export function exportCommand(): Command {
@@ -69,7 +72,7 @@ export function importCommand(): Command {
         for await (const line of createInterface({ input, crlfDelay: Infinity })) {
           number += 1;
           if (line.trim() === '') continue;
-          // Editors of Windows put a mark before the first.
+          // Strip the byte order mark that Windows editors may add before the first line.
           batch.push(addLine(archive, line.replace(/^\uFEFF/u, ''), number, counts));
           if (batch.length < AT_ONCE) continue;
           await Promise.all(batch);
@@ -98,7 +101,7 @@ async function addLine(
   }
 }
 
-/** Tells how far it is, on the standard error, now and then. */
+/** Returns a function that prints progress to stderr, at most once per second. */
 function progress(command: Command): (text: string) => void {
   const { quiet = false } = command.optsWithGlobals<GlobalOptions>();
   let toldAt = performance.now();
@@ -114,9 +117,10 @@ async function toOutput(text: string): Promise<void> {
 }
 
 /**
- * The job of the last whole line; what was begun behind it is cut off. Undefined for an empty file.
+ * Returns the position from which an interrupted export resumes: the job on the last complete line. Truncates an
+ * incomplete line after it. Returns undefined if the file has no complete line.
  *
- * @throws CommandError for a file that is no export, which stays as it is.
+ * @throws CommandError if the file is not a job export. The file is left unchanged.
  */
 async function lastPlace(file: FileHandle): Promise<ArchivePlace | undefined> {
   const { size } = await file.stat();
@@ -136,7 +140,7 @@ async function textOf(file: FileHandle, start: number, end: number): Promise<str
   return buffer.toString();
 }
 
-/** Where the last line break before a place is; -1 for none. */
+/** Returns the offset of the last newline before the given offset, or -1 if there is none. */
 async function newlineBefore(file: FileHandle, place: number): Promise<number> {
   for (let end = place; end > 0; end -= CHUNK) {
     const start = Math.max(0, end - CHUNK);

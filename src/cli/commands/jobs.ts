@@ -1,4 +1,4 @@
-/** `celeriac jobs`: looks at jobs and steers them, as the HTTP API does, from a terminal. No counterpart in Celery. */
+/** `celeriac jobs`: inspects and controls jobs from a terminal, like the HTTP API does. Celery has no such command. */
 import { Command, InvalidArgumentError } from 'commander';
 import { JOB_STATUSES, type JobStatus } from '../../jobs/status.ts';
 import type { Job } from '../../manager/job.ts';
@@ -111,7 +111,7 @@ function timeAgo(text: string): Date {
   return moment;
 }
 
-/** Loaded here, since the other commands need no schemas. */
+/** Loads the API schemas lazily, because the other commands do not need them. */
 const apiSchemas = () => import('../../manager/api/schemas.ts');
 
 function showCommand(): Command {

@@ -38,7 +38,7 @@ export function managerCommand(): Command {
         '\n    celeriac -A ./tasks.mjs manager --host 0.0.0.0\n',
     )
     .action(async (flags: ManagerFlags, command: Command) => {
-      // Loaded here: a web server would slow the start of every other command.
+      // Import lazily, because loading the web server would slow down the startup of every other command.
       const [{ serve }, { JobManager }] = await Promise.all([
         import('../../manager/api/server.ts'),
         import('../../manager/manager.ts'),

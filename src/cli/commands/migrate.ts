@@ -53,7 +53,7 @@ export function migrateCommand(): Command {
       const { app } = await appOf(command, ONE_TRY, { isRequired: false });
       const { quiet = false } = command.optsWithGlobals<GlobalOptions>();
       if (flags.forever === true) for (const warning of await settingsWarnings(app)) warn(`warning: ${warning}`);
-      // The first signal lets the message under way finish; a second one ends the process.
+      // The first signal lets the in-flight message finish. A second signal terminates the process.
       const ending = new AbortController();
       for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => ending.abort());
       const advice = adviceOnQueues(flags.queues, (name) => app.queues.has(name));
@@ -90,7 +90,10 @@ export function migrateCommand(): Command {
     });
 }
 
-/** Celery: contrib/migrate.py prepare_queues. */
+/**
+ * Parses the `old:new` entries of `--queues` into a map from source queue to destination queue. Counterpart:
+ * prepare_queues in celery/contrib/migrate.py.
+ */
 function readNames(queues: readonly string[] = []): Map<string, string> {
   return new Map(
     queues.map((queue) => {
@@ -100,7 +103,10 @@ function readNames(queues: readonly string[] = []): Map<string, string> {
   );
 }
 
-/** Transport options, such as a key prefix, apply to both brokers; in Celery to neither. */
+/**
+ * Returns the app's broker settings with another URL. Differs from Celery: transport options, such as a key prefix,
+ * apply to both brokers, whereas Celery applies them to neither.
+ */
 function settingsOf({ config }: Celeriac, url: string): BrokerSettings {
   return brokerSettings({ ...config, brokerUrl: url, brokerReadUrl: null, brokerWriteUrl: null }, 'write');
 }
@@ -108,7 +114,7 @@ function settingsOf({ config }: Celeriac, url: string): BrokerSettings {
 async function isOneOf(names: readonly string[], envelope: Envelope, maxBytes: number): Promise<boolean> {
   const { task } = envelope.headers;
   if (typeof task === 'string') return names.includes(task);
-  // Message protocol 1 has the name in its body.
+  // In message protocol 1, the task name is in the body instead of the headers.
   const body = await readAnyBody(envelope, maxBytes).catch(() => null);
   return (
     typeof body === 'object' &&
@@ -127,7 +133,7 @@ async function bodyText(envelope: Envelope, maxBytes: number): Promise<string> {
   }
 }
 
-/** Cuts a text to the width of the terminal. */
+/** Truncates a line to the width of the terminal. */
 function fitted(text: string): string {
   const line = printable(text);
   const { isTTY, columns } = process.stdout;

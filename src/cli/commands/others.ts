@@ -1,4 +1,4 @@
-/** All sub-commands but `worker`, in the order in which --help tells of them. */
+/** All subcommands except `worker`, in the order in which `--help` lists them. */
 import type { Command } from 'commander';
 import { adoptCommand } from './adopt.ts';
 import { beatCommand } from './beat.ts';

@@ -1,4 +1,4 @@
-/** `celeriac purge`: erases what waits in queues. Celery: celery/bin/purge.py, 5.6.3. */
+/** `celeriac purge`: deletes the messages waiting in queues. Counterpart: celery/bin/purge.py, 5.6.3. */
 import { Command } from 'commander';
 import { appOf } from '../base/app-option.ts';
 import { confirm } from '../base/confirm.ts';

@@ -1,6 +1,7 @@
 /**
- * `celeriac python-stub`: the names of the app's tasks as a Python module. Flower offers its buttons (apply, rate limit,
- * time limits) only for tasks that its own app knows: `celery -A celeriac_tasks flower`.
+ * `celeriac python-stub`: generates a Python module with a stub for each of the app's tasks. Flower needs it, because
+ * it offers its actions (apply, rate limit, time limits) only for tasks registered in its own app: `celery -A
+ * celeriac_tasks flower`.
  */
 import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
@@ -19,7 +20,7 @@ interface StubFlags {
 
 interface StubTask {
   readonly name: string;
-  /** The queue that the task's own options name; null: none. */
+  /** The queue set in the task's options, or null if none is set. */
   readonly queue: string | null;
 }
 
@@ -51,7 +52,10 @@ function tasksOf({ registry }: Celeriac): StubTask[] {
     .map((name) => ({ name, queue: registry.get(name).options.queue ?? null }));
 }
 
-/** Leaves out URLs: they may contain passwords, and Celery reads them from the environment. */
+/**
+ * Generates the Python module. Broker and backend URLs are omitted, because they may contain passwords and Celery reads
+ * them from the environment.
+ */
 function pythonStub(app: Pick<Celeriac, 'name' | 'config'>, tasks: readonly StubTask[]): string {
   const { taskDefaultQueue, controlExchange, eventExchange } = app.config;
   const settings = [
@@ -59,7 +63,7 @@ function pythonStub(app: Pick<Celeriac, 'name' | 'config'>, tasks: readonly Stub
     ['control_exchange', controlExchange, 'celery'],
     ['event_exchange', eventExchange, 'celeryev'],
   ].filter(([, value, usual]) => value !== usual);
-  // Other transport options may contain passwords.
+  // Copy only the key prefix, because other transport options may contain passwords.
   const prefixes = Object.entries({
     broker_transport_options: app.config.brokerTransportOptions['global_keyprefix'],
     result_backend_transport_options: app.config.resultBackendTransportOptions['global_keyprefix'],

@@ -1,4 +1,7 @@
-/** `celeriac recover`: puts back and takes away what dead members left in Redis. Celery has no such command. */
+/**
+ * `celeriac recover`: requeues the messages of dead workers, or removes the keys that dead workers and clients left in
+ * Redis. Celery has no such command.
+ */
 import { Command } from 'commander';
 import { giveBackAbandoned } from '../../broker/places/abandoned.ts';
 import { findOrphans, removeOrphans, type Orphan } from '../../broker/admin/orphans.ts';

@@ -1,6 +1,6 @@
 /**
- * `celeriac inspect` and `celeriac control`: a remote control command for the workers, and what they answer. Also what
- * `status` shares with them. Celery: celery/bin/control.py, 5.6.3.
+ * `celeriac inspect` and `celeriac control`: send a remote control command to the workers and print their replies.
+ * `celeriac status` uses the same helpers. Counterpart: celery/bin/control.py, 5.6.3.
  */
 import { Command, InvalidArgumentError } from 'commander';
 import type { Celeriac } from '../../client/app.ts';
@@ -75,15 +75,15 @@ function remoteCommand(kind: CommandKind, description: string): Command {
 }
 
 /**
- * Seconds to wait for the next answer: what the user says, else what the command needs. Differs from Celery, whose command
- * line no longer reads `default_timeout` (celery/bin/control.py, 5.6.3).
+ * Returns the number of seconds to wait for the next reply: `--timeout` if given, otherwise the remote command's
+ * default. Differs from Celery, whose CLI no longer reads `default_timeout` (celery/bin/control.py, 5.6.3).
  */
 export function timeoutOf({ defaultTimeout }: Pick<CommandInfo, 'defaultTimeout'>, command: Command): number {
   const given = command.getOptionValue('timeout') as number;
   return command.getOptionValueSource('timeout') === 'default' ? (defaultTimeout ?? given) : given;
 }
 
-/** A broker that does not answer is not tried for minutes. */
+/** Settings that make a command fail immediately if the broker is unreachable, instead of retrying for minutes. */
 export const ONE_TRY = { broker_connection_retry_on_startup: false } as const;
 
 interface Question {
@@ -91,11 +91,18 @@ interface Question {
   readonly args: Readonly<Record<string, unknown>>;
   readonly flags: RemoteFlags;
   readonly showsReply: boolean;
-  /** Prints the number of answers at the end. As JSON: one object of all answers, not a list. */
+  /**
+   * If true, the number of nodes that replied is printed at the end, and `--json` merges all replies into one object
+   * instead of a list.
+   */
   readonly counts: boolean;
 }
 
-/** @throws CommandError, code 69, when nobody answers or there is no broker. */
+/**
+ * Broadcasts a remote control command and prints the replies.
+ *
+ * @throws CommandError with exit code 69 if no worker replies or the broker is unreachable.
+ */
 export async function askWorkers(app: Celeriac, question: Question, command: Command): Promise<void> {
   const { method, args, flags, showsReply, counts } = question;
   const printing: Printing = printingOf(command.optsWithGlobals<GlobalOptions>());
@@ -120,7 +127,8 @@ export async function askWorkers(app: Celeriac, question: Question, command: Com
   if (replies.length === 0) throw new CommandError(EX_UNAVAILABLE, 'Error: No nodes replied within time constraint');
   const names = replies.flatMap((reply) => Object.keys(reply));
   const nodes = new Set(names);
-  // Celery: flatten_reply. Containers may have equal host names.
+  // Warn about duplicate node names, which occur when containers share a host name. Counterpart: Celery's
+  // flatten_reply.
   if (counts && nodes.size < names.length) {
     const shared = [...nodes].filter((node) => names.indexOf(node) !== names.lastIndexOf(node));
     const text = `several workers share the name ${shared.map(printable).join(', ')}: give each its own, by -n or its host name`;
@@ -134,7 +142,9 @@ export async function askWorkers(app: Celeriac, question: Question, command: Com
   print(`\n${nodes.size} ${pluralize(nodes.size, 'node')} online.`);
 }
 
-/** Celery: handle_remote_command_error. */
+/**
+ * Wraps an error in a CommandError with exit code 69 and Celery's wording. Counterpart: handle_remote_command_error.
+ */
 export function unavailable(error: unknown, what: string): CommandError {
   const reason = error instanceof Error ? error.message : String(error);
   const message =
@@ -160,7 +170,10 @@ function find(
   );
 }
 
-/** Arguments by name. For those left out the worker has a default, or answers with an error. */
+/**
+ * Converts positional command-line arguments to the remote command's named arguments. For an omitted argument, the
+ * worker uses its default or replies with an error.
+ */
 function readArguments(info: CommandInfo, given: readonly string[], command: Command): Record<string, unknown> {
   const places = info.args ?? [];
   const rest = given.slice(places.length);

@@ -1,4 +1,7 @@
-/** `celeriac report`: what to put into a bug report, secrets masked. Celery: bugreport of celery/app/utils.py, 5.6.3. */
+/**
+ * `celeriac report`: prints information for a bug report, with secrets masked. Counterpart: bugreport in
+ * celery/app/utils.py, 5.6.3.
+ */
 import { Command } from 'commander';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
@@ -9,10 +12,10 @@ import { appOf } from '../base/app-option.ts';
 import { print, printJson } from '../base/printing.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 
-/** How long a server that does not answer holds up the report. */
+/** Maximum time to wait for an unresponsive Redis server. */
 const PATIENCE_MS = 3000;
 
-/** Of a broker that is there. */
+/** Returns warnings about the Redis server's configuration, or an empty list if the broker is unreachable. */
 async function serverWarnings(app: Celeriac): Promise<string[]> {
   const { target, connection } = brokerSettings(app.config, 'read');
   const redis = openRedis(target, {
@@ -25,7 +28,8 @@ async function serverWarnings(app: Celeriac): Promise<string[]> {
     const warning = evictionWarning(await serverInfo(redis));
     return warning === undefined ? [] : [warning];
   } catch {
-    // The report is of the settings; whether the broker is there, other commands tell.
+    // Ignore connection errors. The report is about the settings, and other commands check whether the broker is
+    // reachable.
     return [];
   } finally {
     redis.destroy();

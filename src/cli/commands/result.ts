@@ -50,15 +50,18 @@ export function resultCommand(): Command {
 
 const WHY_PATIENCE_MS = 5000;
 
-/** Adds the answer of `celeriac why`. The time-out stands alone if the broker gives none in time. */
+/**
+ * Appends the explanation from `celeriac why` to a timeout error. Returns the error unchanged if that lookup fails or
+ * takes too long.
+ */
 async function withReason(app: Celeriac, id: string, error: TimeoutError): Promise<TimeoutError> {
   const whereabouts = await Promise.race([app.why(id).catch(() => undefined), sleep(WHY_PATIENCE_MS)]);
   return whereabouts === undefined ? error : new TimeoutError(`${error.message}\n${inWords(whereabouts)}`);
 }
 
 /**
- * What is stored of a task, under the names that Celery stores it by. The names behind them, in camelCase, are deprecated:
- * released versions printed only those.
+ * Converts a task's stored result metadata to JSON with Celery's field names. The camelCase fields at the end are
+ * deprecated. They remain because earlier releases printed only those.
  */
 function storedJson(meta: TaskMeta): Record<string, unknown> {
   const { taskId, status, result, traceback, children, dateDone, groupId, parentId, extra } = meta;
@@ -81,8 +84,9 @@ function storedJson(meta: TaskMeta): Record<string, unknown> {
 }
 
 /**
- * Waits for the task and prints its result; with `json`, everything stored about it. @throws CommandError when it
- * failed
+ * Waits for the task and prints its result. With `json`, prints all of the stored metadata instead.
+ *
+ * @throws CommandError if the task failed.
  */
 export async function printResult(
   result: AsyncResult,

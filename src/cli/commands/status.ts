@@ -1,4 +1,4 @@
-/** `celeriac status`: which workers are there. Celery: status of celery/bin/control.py, 5.6.3. */
+/** `celeriac status`: lists the workers that are online. Counterpart: status in celery/bin/control.py, 5.6.3. */
 import { Command } from 'commander';
 import { appOf } from '../base/app-option.ts';
 import { askWorkers, ONE_TRY, withRemoteOptions, type RemoteFlags } from './remote.ts';

@@ -1,4 +1,4 @@
-/** `celeriac tasks`: what has happened to tasks, and running failed ones again. Celery has no such command. */
+/** `celeriac tasks`: shows the task history and reruns failed tasks. Celery has no such command. */
 import { Command } from 'commander';
 import type { Celeriac } from '../../client/app.ts';
 import type { PastTask, RerunReport } from '../../client/history/history.ts';
@@ -141,7 +141,7 @@ async function rerunMatching({ history }: Celeriac, given: TaskFilter, isForced:
   if (latest.state !== 'FAILURE')
     throw new CommandError(EX_USAGE, 'error: only failed tasks run again: leave --state out');
   if (!isForced) await confirm(`This will run ${total} failed ${pluralize(total, 'task')} again.`, 'Are you sure?');
-  // Tasks that fail after the count are not meant.
+  // Exclude tasks that failed after the count was taken, because the user did not confirm those.
   return history.rerunAll({ ...given, until: new Date(latest.atMs) });
 }
 

@@ -1,4 +1,4 @@
-/** `celeriac why`: where a task is, and what it waits for. Celery has no such command. */
+/** `celeriac why`: shows where a task is and what it is waiting for. Celery has no such command. */
 import { Command } from 'commander';
 import type { SearchProgress } from '../../broker/places/search.ts';
 import { searched } from '../../client/operations/explain.ts';
@@ -44,7 +44,7 @@ export function inWords({ summary, advice }: Whereabouts): string {
   return advice === null ? printable(summary) : `${printable(summary)}\n${printable(advice)}`;
 }
 
-/** Says nothing during a short search. */
+/** Returns a throttled callback that prints search progress to stderr. A short search prints nothing. */
 function showProgress(): (progress: SearchProgress) => void {
   let shownAt = performance.now();
   return (progress) => {

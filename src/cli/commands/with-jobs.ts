@@ -1,4 +1,4 @@
-/** The job manager for one command. */
+/** Opens a JobManager for the duration of one CLI command. */
 import type { Command } from 'commander';
 import { BackendError, BrokerConnectionError, InputError } from '../../errors.ts';
 import { JobManager } from '../../manager/manager.ts';
@@ -6,10 +6,12 @@ import { appOf } from '../base/app-option.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 import { ONE_TRY, unavailable } from './remote.ts';
 
-/** @throws CommandError, code 69, when Redis is away; 2 for a cursor or a limit that is none. */
+/**
+ * @throws CommandError with exit code 69 if Redis is unreachable, or 2 for invalid input such as a bad cursor or limit.
+ */
 export async function withJobs<T>(command: Command, use: (manager: JobManager) => Promise<T>): Promise<T> {
   const { app, file } = await appOf(command, ONE_TRY, { isRequired: false });
-  // The task's options say how a job is sent again.
+  // Load the tasks, because their options determine how a resumed or restarted job is sent.
   if (file !== null) await app.loadTasks();
   const manager = new JobManager(app);
   try {

@@ -1,4 +1,7 @@
-/** `celeriac worker`: its options, as `celery worker` has them. Celery: celery/bin/worker.py and base.py, 5.6.3. */
+/**
+ * Defines `celeriac worker`, with the same options as `celery worker`. Counterpart: celery/bin/worker.py and base.py,
+ * 5.6.3.
+ */
 import { Command, Option } from 'commander';
 import { daemonOptions, levelOption } from '../process/daemon.ts';
 import { runWorker, type WorkerFlags } from '../worker/run-worker.ts';

@@ -1,10 +1,10 @@
-/** What to know about an app in a Redis Cluster: docs/run/redis.md. */
+/** Doctor checks for apps that run on Redis Cluster. See docs/run/redis.md. */
 import { nameOf, slotFor } from '../../redis/dialing/cluster.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { RedisTarget } from '../../redis/address/url.ts';
 import { delays, surprises, type Finding } from './finding.ts';
 
-/** @param redis - connected to `target` */
+/** @param redis - an open connection to `target` */
 export async function clusterFindings(target: RedisTarget, redis: RedisPort): Promise<Finding[]> {
   const slot = slotFor(target);
   if (slot?.isCluster !== true) return [];

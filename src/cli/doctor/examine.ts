@@ -1,4 +1,7 @@
-/** All that `celeriac doctor` looks at, in the order in which one thing needs another. */
+/**
+ * Runs all checks of `celeriac doctor`. The checks run in dependency order, so a check is skipped if its prerequisite
+ * fails.
+ */
 import { ResultKeys } from '../../backend/redis/keys.ts';
 import { resultTarget } from '../../backend/open.ts';
 import { boundQueues } from '../../broker/admin/bound-queues.ts';
@@ -23,10 +26,14 @@ import { settingsFindings } from './settings.ts';
 import { unackedFacts, unackedFindings } from './unacked.ts';
 import { visibilityFindings, visibilityTimeouts } from './visibility.ts';
 
-/** It does not wait for a server that does not answer. */
+/** Connection options that fail fast if a server does not respond. */
 const CONNECTION = { connectTimeoutMs: 3000, retryOnConnect: false, busyLimitMs: 3000 } as const;
 
-/** @param answerSeconds - how long workers may take to answer */
+/**
+ * Runs all checks and returns the findings.
+ *
+ * @param replyTimeoutSeconds - how long to wait for replies from workers
+ */
 export async function examine(app: Celeriac, answerSeconds: number): Promise<Finding[]> {
   const { config } = app;
   const settings = brokerSettings(config, 'write');
@@ -46,7 +53,8 @@ export async function examine(app: Celeriac, answerSeconds: number): Promise<Fin
       ? await otherBackendFindings(app)
       : await withServer(results, async (redis) => {
           const facts = await serverFacts(redis, 'results');
-          // Another database of the same server has all of it in common.
+          // Skip the server checks if the result backend is on the broker's server. They apply to all databases of a
+          // server.
           const isTold =
             results.displayUrl === target.displayUrl || (facts.info.runId !== null && facts.info.runId === brokerRun);
           const ofServer = isTold ? [] : serverFindings(facts);
@@ -64,7 +72,9 @@ export async function examine(app: Celeriac, answerSeconds: number): Promise<Fin
   ];
 }
 
-/** What needs a server that can be written to. */
+/**
+ * Runs the checks that need a writable broker: permissions, queues, unacknowledged messages and visibility timeouts.
+ */
 async function membersFindings(
   app: Celeriac,
   settings: BrokerSettings,
@@ -102,7 +112,10 @@ async function membersFindings(
   }
 }
 
-/** A server that cannot be reached, or lets nobody in, is what is to be told. */
+/**
+ * Connects to a Redis server and runs the given checks. A connection or authentication failure is returned as a finding
+ * instead of being thrown.
+ */
 async function withServer(target: RedisTarget, use: (redis: RedisPort) => Promise<Finding[]>): Promise<Finding[]> {
   const redis = openRedis(target, CONNECTION);
   try {

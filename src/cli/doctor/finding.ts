@@ -1,8 +1,11 @@
-/** What `celeriac doctor` finds, in words for whoever runs the workers. */
+/** A problem that `celeriac doctor` reports to the operator. */
 export interface Finding {
-  /** `loses`: work would be lost. `delays`: it would wait, or take longer than it must. `surprises`: it would be otherwise than expected. */
+  /**
+   * The impact of the problem: `loses` if tasks can be lost, `delays` if tasks wait or run longer than necessary, and
+   * `surprises` if the behavior may be unexpected.
+   */
   readonly cost: 'loses' | 'delays' | 'surprises';
-  /** What is so, what follows from it, and the cure. */
+  /** Describes the problem, its consequence, and the fix. */
   readonly text: string;
 }
 

@@ -1,4 +1,4 @@
-/** Whether the pool fits the CPUs and the memory that this process may use, as a worker in its place would. */
+/** Checks whether a worker started in the current environment would fit within the available CPUs and memory. */
 import { readFileSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
 import type { Config } from '../../config/config.ts';
@@ -11,15 +11,18 @@ export interface MachineFacts {
   readonly pool: PoolName;
   readonly concurrency: number;
   readonly cpus: number;
-  /** Of the container; null: no limit. */
+  /** The container's memory limit, or null if there is no limit. */
   readonly memoryBytes: number | null;
-  /** Of one process that has loaded the app. */
+  /** The estimated memory usage of one process that has loaded the app. */
   readonly processBytes: number;
-  /** The size to which Node.js lets the heap of one process grow. */
+  /** The maximum heap size of one Node.js process. */
   readonly heapLimitBytes: number;
 }
 
-/** Beyond, processes that compute mostly wait for each other. */
+/**
+ * Maximum recommended number of child processes or threads per CPU. Above this, CPU-bound tasks mostly wait for CPU
+ * time.
+ */
 const MOST_FOR_A_CPU = 4;
 const MEBIBYTE = 1024 * 1024;
 
@@ -52,7 +55,7 @@ function heapFindings({ memoryBytes, heapLimitBytes }: MachineFacts): Finding[] 
 function poolFindings({ pool, concurrency, cpus, memoryBytes, processBytes }: MachineFacts): Finding[] {
   if (pool !== 'prefork' && pool !== 'threads') return [];
   const findings: Finding[] = [];
-  // The worker itself is one more.
+  // Add one for the worker's main process.
   const needed = (concurrency + 1) * processBytes;
   const them = `${concurrency} ${pool === 'prefork' ? 'processes' : 'threads'}`;
   if (memoryBytes !== null && needed > memoryBytes) {
@@ -70,7 +73,7 @@ function poolFindings({ pool, concurrency, cpus, memoryBytes, processBytes }: Ma
   return findings;
 }
 
-/** Without the program itself, which all processes share. */
+/** Returns this process's anonymous resident memory. That excludes the Node.js binary, which all processes share. */
 function ownBytes(): number {
   try {
     const [, kibibytes] = /^RssAnon:\s+(\d+)/mu.exec(readFileSync('/proc/self/status', 'latin1')) ?? [];

@@ -1,4 +1,4 @@
-/** Whether results can be read from a database or from Django's cache. */
+/** Checks that results can be read from a non-Redis backend: a database or Django's cache. */
 import { openBackend } from '../../backend/open.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { BackendError, ConfigError } from '../../errors.ts';

@@ -1,4 +1,7 @@
-/** Whether the Redis user may do what a worker does: one who may not would be refused in the middle of it. */
+/**
+ * Checks that the Redis user has all ACL permissions that a worker needs. Otherwise commands would be rejected while
+ * the worker is processing tasks.
+ */
 import { randomUUID } from 'node:crypto';
 import type { ResultKeys } from '../../backend/redis/keys.ts';
 import type { BrokerKeys } from '../../broker/base/keys.ts';
@@ -8,7 +11,11 @@ import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import { loses, type Finding } from './finding.ts';
 
-/** @param lists - of queues, one for each priority */
+/**
+ * Checks the permissions on the broker's keys.
+ *
+ * @param lists - the Redis lists of the app's queues, one per queue and priority
+ */
 export async function rightsFindings(redis: RedisPort, keys: BrokerKeys, lists: readonly string[]): Promise<Finding[]> {
   const refusals: unknown[] = [];
   try {
@@ -17,7 +24,7 @@ export async function rightsFindings(redis: RedisPort, keys: BrokerKeys, lists: 
     if (!(error instanceof RedisReplyError)) throw error;
     refusals.push(error);
   }
-  // None of them ever has a time to live, so this is a write that changes nothing.
+  // These keys never have a TTL, so PERSIST tests write permission without changing anything.
   const written = [keys.unacked, keys.unackedIndex, ...lists];
   const replies = await redis.pipeline([
     ['HLEN', keys.unacked],
@@ -29,10 +36,13 @@ export async function rightsFindings(redis: RedisPort, keys: BrokerKeys, lists: 
   return first === undefined ? [] : [loses(`${redis.displayUrl}: ${explainRefusal(first, keys)}`)];
 }
 
-/** Whether he may keep results, and publish them. The broker's rule need not allow it. */
+/**
+ * Checks that the Redis user may store and publish results. An ACL rule that covers the broker's keys may not cover
+ * result keys.
+ */
 export async function resultRightsFindings(redis: RedisPort, keys: ResultKeys): Promise<Finding[]> {
   const key = keys.task(randomUUID());
-  // Nobody waits for this task.
+  // The task id is random, so no client receives the published message.
   const replies = await redis.pipeline([
     ['PERSIST', key],
     ['GET', key],
@@ -47,7 +57,7 @@ export async function resultRightsFindings(redis: RedisPort, keys: ResultKeys): 
   ];
 }
 
-/** Whether he may also hear what is published: a worker that may not does not start. */
+/** Checks that the Redis user may subscribe to the channel. A worker cannot start without this permission. */
 export async function hearingFindings(
   subscriber: SubscriberPort,
   channel: string,

@@ -1,11 +1,11 @@
-/** Queues whose tasks wait, and nobody takes them. */
+/** Finds queues that have waiting tasks but no consumer. */
 import type { Places } from '../../broker/places/places.ts';
 import { delays, type Finding } from './finding.ts';
 
 export interface QueueFacts {
-  /** How many messages wait, by queue. */
+  /** The number of waiting messages per queue. */
   readonly waiting: ReadonlyMap<string, number>;
-  /** Those that workers take from; null: no worker answers. */
+  /** The queues that workers consume, or null if no worker replied. */
   readonly served: ReadonlySet<string> | null;
 }
 

@@ -1,4 +1,4 @@
-/** How the Redis server keeps what it is given: its memory, its disk, its replicas. */
+/** Checks how reliably the Redis server stores data: memory limit, persistence and replication. */
 import { ConfigError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import {
@@ -15,21 +15,24 @@ export interface ServerFacts {
   readonly url: string;
   readonly holds: 'tasks' | 'results';
   readonly info: ServerInfo;
-  /** null: the server does not tell, as those of most clouds. */
+  /**
+   * How the server persists data (`log` means AOF). Null if the server does not disclose it, like most managed
+   * services.
+   */
   readonly persistence: 'log' | 'snapshots' | 'none' | null;
   readonly hasFailedToSave: boolean;
   readonly replicas: number;
-  /** `min-replicas-to-write`; null: the server does not tell. */
+  /** The `min-replicas-to-write` setting, or null if the server does not disclose it. */
   readonly replicasToWrite: number | null;
-  /** Of `maxmemory`, 0 to 1; 0 where there is none. */
+  /** Used memory as a fraction of `maxmemory`, from 0 to 1. It is 0 if `maxmemory` is not set. */
   readonly usedMemory: number;
-  /** By how many seconds the clock of this machine is ahead of the server's; 0 where the server does not tell. */
+  /** The number of seconds by which the local clock is ahead of the server's clock, or 0 if TIME is unavailable. */
   readonly lead: number;
 }
 
-/** From here on a burst of tasks may fill it. */
+/** The fraction of `maxmemory` above which a burst of tasks may fill the server. */
 const NEARLY_FULL = 0.9;
-/** Seconds by which clocks may differ that nobody sets. */
+/** The clock difference, in seconds, from which the doctor reports that the clocks are not synchronized. */
 const MOST_LEAD = 5;
 
 export async function serverFacts(redis: RedisPort, holds: 'tasks' | 'results'): Promise<ServerFacts> {
@@ -60,7 +63,7 @@ async function readLead(redis: RedisPort): Promise<number> {
   return Array.isArray(reply) ? now - Number(reply[0]) - Number(reply[1]) / 1e6 : 0;
 }
 
-/** null: the user may not ask, or the server has no such command. */
+/** Reads a server setting. Returns null if the user lacks permission or the server has no CONFIG command. */
 async function readSetting(redis: RedisPort, name: string): Promise<string | null> {
   const [reply] = await redis.pipeline([['CONFIG', 'GET', name]]);
   const value: unknown = Array.isArray(reply) ? reply[1] : undefined;

@@ -1,13 +1,13 @@
-/** Settings that are sound, and mean something else than many expect. */
+/** Finds settings that are valid but often behave differently than users expect. */
 import type { Config } from '../../config/config.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import { delays, surprises, type Finding } from './finding.ts';
 
 export interface SettingsFacts {
   readonly config: Config;
-  /** What commands that go on tell of the settings. */
+  /** The settings warnings that long-running commands, such as `worker`, log at startup. */
   readonly warnings: readonly string[];
-  /** The app's own. */
+  /** The app's tasks, excluding the built-in `celery.*` tasks. */
   readonly tasks: readonly TaskDefinition[];
   readonly visibilityTimeoutSeconds: number;
 }

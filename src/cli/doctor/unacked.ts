@@ -1,18 +1,26 @@
-/** Messages that were taken and that nobody has in hand any more. */
+/** Finds messages in `unacked` that no running worker is processing. */
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { delays, type Finding } from './finding.ts';
 
 export interface UnackedFacts {
-  /** celeriac workers whose lease has run out, and that others should have recovered. */
+  /**
+   * The number of celeriac workers whose lease expired so long ago that other workers should have recovered their
+   * messages.
+   */
   readonly deadWorkers: number;
-  /** What they hold. */
+  /** The number of messages that those dead workers still hold. */
   readonly heldByDead: number;
-  /** Messages taken longer ago than the visibility timeout, by whomever, and not put back. */
+  /**
+   * The number of messages, taken by any worker, that have exceeded the visibility timeout and have not been requeued.
+   */
   readonly overdue: number;
 }
 
-/** Living workers look for dead ones every half minute, and for what Python members left about every two. */
+/**
+ * Grace period before abandoned messages are reported. Running workers check for dead celeriac workers every 30
+ * seconds, and for messages of dead Python workers about every two minutes.
+ */
 const PATIENCE_SECONDS = 180;
 
 export async function unackedFacts(

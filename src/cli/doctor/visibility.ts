@@ -1,11 +1,11 @@
-/** Members that disagree on when a message counts as abandoned. */
+/** Finds workers with different visibility timeouts, which disagree on when a message counts as abandoned. */
 import type { ByNode, WorkerStats } from '../../client/control/replies.ts';
 import { surprises, type Finding } from './finding.ts';
 
-/** kombu's, where a member says nothing. */
+/** kombu's default visibility timeout, assumed for workers that do not report one. */
 const STANDARD_SECONDS = 3600;
 
-/** In seconds, by node name, as `inspect stats` tells it. */
+/** Returns each worker's visibility timeout in seconds, keyed by node name, from the replies to `inspect stats`. */
 export function visibilityTimeouts(stats: ByNode<WorkerStats>): Map<string, number> {
   return new Map(
     Object.entries(stats).flatMap(([node, { broker }]: [string, Partial<WorkerStats>]) => {
@@ -16,7 +16,7 @@ export function visibilityTimeouts(stats: ByNode<WorkerStats>): Map<string, numb
   );
 }
 
-/** @param ownSeconds - of the settings looked at */
+/** @param ownSeconds - the visibility timeout of the app that is being checked */
 export function visibilityFindings(byNode: ReadonlyMap<string, number>, ownSeconds: number): Finding[] {
   const all = new Map([['these settings', ownSeconds], ...byNode]);
   const values = [...new Set(all.values())].sort((one, other) => one - other);

@@ -1,4 +1,4 @@
-/** One event as a line of text. Counterpart: celery/events/dumper.py Dumper, 5.7.0. */
+/** Formats events as lines for `celeriac events --dump`. Counterpart: Dumper in celery/events/dumper.py, 5.7.0. */
 import type { ReceivedEvent } from '../../events/receiver.ts';
 import { floatRepr } from '../../protocol/values/python-number.ts';
 import { pythonStr } from '../base/wire-json.ts';
@@ -8,7 +8,10 @@ const HUMAN_TYPES: Readonly<Record<string, string>> = {
   'worker-online': 'started',
   'worker-heartbeat': 'heartbeat',
 };
-/** Names of tasks whose later events do not say them. */
+/**
+ * Maximum number of cached task names. Only `task-sent` and `task-received` carry the name, so it is cached for the
+ * task's later events.
+ */
 const MAX_NAMES = 4095;
 
 export class EventDump {
@@ -28,7 +31,10 @@ export class EventDump {
     return `${head}${fields === '' ? '' : ':'} ${task} ${fields}`;
   }
 
-  /** Takes the fields that it shows out of `fields`. */
+  /**
+   * Returns the task's label with its name, id and arguments. Deletes the fields used in the label from `fields`, so
+   * that they are not printed twice.
+   */
   #nameOf(type: string, uuid: string, fields: Record<string, unknown>): string {
     if (type !== 'task-received' && type !== 'task-sent') return this.#names.get(uuid) ?? '';
     const { name, args, kwargs } = fields;
@@ -50,10 +56,14 @@ function fieldsOf(fields: Readonly<Record<string, unknown>>, event: ReceivedEven
     .join(', ');
 }
 
-/** What Python has as a float, it shows as one; JavaScript does not know. */
+/**
+ * Formats a field as Python would. JavaScript cannot distinguish `2.0` from `2`, so the fields that are floats in
+ * Python are recognized by name.
+ */
 function shown(key: string, value: unknown, event: ReceivedEvent): string {
   if (key === 'loadavg' && Array.isArray(value)) return `[${value.map((load) => float(load)).join(', ')}]`;
-  // The answer to the command `heartbeat` has a whole one, and tells no load.
+  // The event sent in response to the `heartbeat` command has an integer `freq`. It is recognized by its missing
+  // `active` field.
   if (key === 'freq' && event['active'] === undefined) return pythonStr(value);
   return ['freq', 'runtime', 'local_received', 'utcoffset'].includes(key) ? float(value) : pythonStr(value);
 }
@@ -62,10 +72,10 @@ function float(value: unknown): string {
   return typeof value === 'number' ? floatRepr(value) : pythonStr(value);
 }
 
-/** str() of a datetime in UTC. */
+/** Formats a Unix timestamp like Python's `str()` of a UTC datetime. */
 function moment(seconds: number): string {
   const whole = Math.floor(seconds);
-  // Of the fraction alone: together with the seconds the last digit is lost.
+  // Scale only the fractional part. Scaling the whole timestamp would lose the last digit of precision.
   const microseconds = Math.round((seconds - whole) * 1e6);
   const date = new Date((whole + Math.floor(microseconds / 1e6)) * 1000);
   if (Number.isNaN(date.getTime())) return String(seconds);

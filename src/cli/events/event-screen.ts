@@ -1,6 +1,6 @@
 /**
- * What the live view of `celeriac events` shows: from the state of the cluster to lines of text, nothing else. Counterpart:
- * celery/events/cursesmon.py CursesMonitor, 5.6.3, whose keys these are.
+ * Renders the live view of `celeriac events`. These pure functions turn the state of workers and tasks into lines of
+ * text. Counterpart: CursesMonitor in celery/events/cursesmon.py, 5.6.3, which has the same key bindings.
  */
 import { styleText } from 'node:util';
 import type { MonitoredTask } from '../../events/monitored-task.ts';
@@ -9,7 +9,7 @@ import type { EventRates } from '../../events/rates.ts';
 import type { ClusterState } from '../../events/state.ts';
 import { pythonStr } from '../base/wire-json.ts';
 
-/** A page instead of the tables: about one task, or what workers answered. */
+/** A full-screen page that replaces the tables. It shows the details of one task, or the replies of workers. */
 export interface Page {
   readonly title: string;
   readonly lines: readonly string[];
@@ -21,12 +21,12 @@ export interface ScreenModel {
   readonly rates: EventRates;
   readonly selected: string | null;
   readonly page: Page | null;
-  /** What is being typed, with its question. */
+  /** The input line, consisting of the prompt and the text typed so far. Null if no prompt is open. */
   readonly prompt: string | null;
   readonly width: number;
   readonly height: number;
   readonly hasColor: boolean;
-  /** Unix seconds. */
+  /** The current time in Unix seconds. */
   readonly now: number;
 }
 
@@ -43,7 +43,7 @@ const STATE_STYLES: Readonly<Record<string, Style>> = {
   STARTED: 'yellow',
 };
 
-/** As many lines as the terminal has, each no longer than it is wide. */
+/** Returns one string per terminal row, each padded or truncated to the terminal's width. */
 export function renderScreen(model: ScreenModel): string[] {
   const { width, height } = model;
   const lines = model.page === null ? tables(model) : page(model, model.page);
@@ -51,7 +51,7 @@ export function renderScreen(model: ScreenModel): string[] {
   return rows.map((row) => row.padEnd(width).slice(0, width)).map((row, at) => paint(model, row, at));
 }
 
-/** How many tasks there is room for. */
+/** Returns the number of task rows that fit on the screen. */
 export function roomForTasks({ height, state }: Pick<ScreenModel, 'height' | 'state'>): number {
   return Math.max(1, height - 9 - Math.min(MOST_WORKERS, Math.max(1, state.workers.size)));
 }
@@ -138,9 +138,9 @@ function selectedInfo({ state, selected }: ScreenModel): string {
     .join(' ');
 }
 
-/** Lengths are counted without colours, so these come last. */
+/** Applies colors to a row. This is the last step, because escape codes would distort the width calculations. */
 function paint({ hasColor, selected, page: shown, height }: ScreenModel, row: string, at: number): string {
-  // Texts of others must not move the cursor.
+  // Replace control characters, so that event data cannot move the cursor.
   const text = row.replace(/[^ -~\xa0-\uffff]/g, ' ');
   if (!hasColor) return text;
   if (at === 0 || (at === height - 1 && shown !== null)) return styleText('bold', text);
@@ -157,7 +157,7 @@ function abbreviate(text: string, width: number): string {
   return text.length > width ? `${text.slice(0, Math.max(0, width - 3))}...` : text;
 }
 
-/** Celery: utils/text.py abbrtask. */
+/** Shortens a task name while keeping its last component. Counterpart: abbrtask in celery/utils/text.py. */
 function abbreviateTask(name: string, width: number): string {
   if (name.length <= width) return name;
   const dot = name.lastIndexOf('.');

@@ -1,6 +1,6 @@
 /**
- * The live view of `celeriac events`: the screen, the keys, and what they do. What is shown is event-screen.ts'; this file
- * owns the terminal, and gives it back as it was, however the view ends.
+ * Runs the live view of `celeriac events` and handles keyboard input. event-screen.ts renders the content. This module
+ * controls the terminal, and restores its original state however the view exits.
  */
 import { emitKeypressEvents } from 'node:readline';
 import type { ReadStream, WriteStream } from 'node:tty';
@@ -38,7 +38,7 @@ export class EventView {
   readonly #state = new ClusterState({ onEvent: (_state, event) => this.#rates.note(event.type) });
   #selected: string | null = null;
   #page: Page | null = null;
-  /** A new rate limit, as far as it is typed. */
+  /** The text typed so far at the rate limit prompt, or null if the prompt is closed. */
   #typed: string | null = null;
   #end: () => void = () => undefined;
 
@@ -46,7 +46,7 @@ export class EventView {
     this.#options = options;
   }
 
-  /** Settles when the user wants no more. */
+  /** Shows the view. Resolves when the user quits. */
   async run(): Promise<void> {
     const { app, input, output } = this.#options;
     const ended = new Promise<void>((resolve) => (this.#end = resolve));
@@ -55,7 +55,7 @@ export class EventView {
     const onKey = (text: string | undefined, key: Key): void => this.#press(key.name ?? text ?? '', key, text);
     const onResize = (): void => this.#draw();
     output.write(ENTER_SCREEN);
-    // A crash, too, gives the terminal back.
+    // Restore the terminal even if the process crashes.
     const leave = (): void => void output.write(LEAVE_SCREEN);
     process.once('exit', leave);
     const timer = setInterval(onResize, REDRAW_MS);

@@ -1,10 +1,13 @@
-/** Who reads what a command prints may have read enough and go, as `head` does. */
+/** Handles a stdout or stderr pipe that the reader closes early, as `head` does. */
 import { EX_FAILURE, EX_OK } from '../base/exit-codes.ts';
 
-/** On the stream, since the command may run several times in one process, from copies of this module too. */
+/**
+ * Marks a stream that already has the error handler. The mark is stored on the stream, because the CLI may run several
+ * times in one process, even from different copies of this module.
+ */
 const HEARD = Symbol.for('celeriac.heard');
 
-/** A command is done then, and says nothing of it. A service goes on without its reader. */
+/** Makes a one-off command exit silently when its output pipe closes. A service, such as a worker, keeps running. */
 export function endWithReader(isService: boolean): void {
   for (const stream of [process.stdout, process.stderr] as (NodeJS.WriteStream & { [HEARD]?: true })[]) {
     if (stream[HEARD] === true) continue;

@@ -1,4 +1,7 @@
-/** What commands that go on in the background have in common. Counterpart: CeleryDaemonCommand of celery/bin/base.py, 5.6.3. */
+/**
+ * Options shared by the commands that can run as daemons. Counterpart: CeleryDaemonCommand in celery/bin/base.py,
+ * 5.6.3.
+ */
 import { Option } from 'commander';
 import { oneOf, umask } from '../base/options.ts';
 
@@ -11,7 +14,7 @@ export function levelOption(byDefault: Level): Option {
     .default(byDefault);
 }
 
-/** What the options below and `--loglevel` give. */
+/** The parsed values of `--loglevel` and the options from `daemonOptions`. */
 export interface DaemonFlags {
   readonly loglevel: Level;
   readonly logfile?: string;
@@ -22,7 +25,7 @@ export interface DaemonFlags {
   readonly executable?: string;
 }
 
-/** @param names - what may stand for parts of the node's name in a path. */
+/** @param names - a suffix for the help text that lists the node name placeholders allowed in paths, such as `%n`. */
 export function daemonOptions(names = ''): Option[] {
   return [
     new Option('-f, --logfile <path>', `log to this file instead of the standard error${names}`),

@@ -1,6 +1,6 @@
 /**
- * -D: starts the same command again as a process of its own, without a terminal, and ends. Counterpart: detach of
- * celery/bin/worker.py and detached of celery/platforms.py, 5.6.3.
+ * Implements `--detach`: starts the same command as a background process without a terminal, so that the current
+ * process can exit. Counterpart: detach in celery/bin/worker.py and detached in celery/platforms.py, 5.6.3.
  */
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
@@ -10,22 +10,25 @@ import { refuseIfHeld } from './pidfile.ts';
 import { startAgain, startedTo } from './respawn.ts';
 
 export interface DetachOptions {
-  /** Where what it writes besides its log goes too; else nowhere. */
+  /** The file that also receives the background process's stdout and stderr. If undefined, that output is discarded. */
   readonly logfile: string | undefined;
   readonly pidfile: string | undefined;
-  /** Instead of this Node. */
+  /** The Node.js executable to run. Defaults to the current one. */
   readonly executable: string | undefined;
 }
 
 /**
- * @returns false in the process that is to go on: it is in the background already. @throws CommandError for what that one could
- * tell nobody.
+ * Starts the background process.
+ *
+ * @returns true in the original process, which should exit. Returns false in the background process, which should
+ * continue.
+ * @throws CommandError for problems that the background process could not report, such as an unwritable log file.
  */
 export async function detach(options: DetachOptions): Promise<boolean> {
   if (startedTo === 'detach') return false;
   if (options.pidfile !== undefined) refuseIfHeld(options.pidfile);
   const log = openLog(options.logfile);
-  // It goes on without npm, too.
+  // Remove npm's environment variables, so that the background process does not stop when npm exits.
   const unmarked = Object.fromEntries(MARKS_OF_NPM.map((name) => [name, undefined]));
   const child = startAgain(
     'detach',

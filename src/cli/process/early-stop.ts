@@ -1,16 +1,20 @@
 /**
- * TERM while a service loads its modules. It holds nothing yet, so it ends at once, with the exit code of any other stop by
- * TERM. Without a listener Node would end with 143, and as process 1 of a container not at all.
+ * Handles SIGTERM while a service is still loading its modules. The service holds no messages yet, so it exits
+ * immediately with code 0, as after a normal shutdown. Without a handler, Node.js would exit with code 143, or ignore
+ * the signal if it runs as PID 1 in a container.
  */
 import { EX_OK } from '../base/exit-codes.ts';
 import { stopWithNpm } from './parent-watch.ts';
 
-/** The commands that run until they are told to end. */
+/** The commands that run until they are stopped. */
 const SERVICES = ['worker', 'beat', 'manager'];
 
 const end = (): void => process.exit(EX_OK);
 
-/** Asked before the command line is understood: it is no more than likely. */
+/**
+ * Guesses whether the command is a long-running service. This is only a heuristic, because it runs before the command
+ * line is parsed.
+ */
 export function isService(argv: readonly string[]): boolean {
   return SERVICES.some((name) => argv.includes(name));
 }
@@ -20,7 +24,7 @@ export function endOnTerm(): void {
   stopWithNpm();
 }
 
-/** For a command that hears TERM itself from here on. */
+/** Removes the early SIGTERM handler. A command calls this after installing its own handler. */
 export function endOnTermNoMore(): void {
   process.off('SIGTERM', end);
 }

@@ -1,8 +1,9 @@
 /**
- * The signals around the set-up of a worker's log. Counterpart: celery/app/log.py setup_logging_subsystem, 5.6.3.
+ * Sends the Celery signals that surround the setup of a worker's logger. Counterpart: setup_logging_subsystem in
+ * celery/app/log.py, 5.6.3.
  *
- * Differs from Celery: there, a receiver of setup_logging sets up Python's logging, and Celery leaves it alone. Here it
- * returns the Logger to use; one that returns nothing leaves the choice to celeriac.
+ * Differs from Celery: in Celery, a `setup_logging` receiver configures Python's logging itself, and Celery skips its
+ * own setup. Here the receiver returns the logger to use. If it returns nothing, celeriac creates its default logger.
  */
 import type { LogFields, RootLogger } from '../../log.ts';
 import { flushUsersLogger } from '../../log/flush.ts';
@@ -11,11 +12,11 @@ import { signals, type LoggingPayload } from '../../signals/signals.ts';
 
 export type LoggingOptions = Omit<LoggingPayload, 'sender'>;
 
-/** @param create - makes celeriac's own, unless a receiver brought one. */
+/** @param create - creates the default logger. It is called only if no `setupLogging` receiver returns a logger. */
 export async function setUpLogging(options: LoggingOptions, create: () => RootLogger): Promise<RootLogger> {
   const { setupLogging, afterSetupLogger } = signals;
   const payload = { sender: null, ...options };
-  // Nothing is there yet that could log the failure of a receiver.
+  // There is no logger yet, so buffer the errors of receivers and log them afterwards.
   const errors: [message: string, fields: LogFields][] = [];
   const responses = setupLogging.isListened
     ? await setupLogging.send(payload, { error: (message, fields = {}) => errors.push([message, fields]) })
@@ -25,12 +26,15 @@ export async function setUpLogging(options: LoggingOptions, create: () => RootLo
   if (responses.some((response) => typeof response === 'object' && response !== null && !isUsersLogger(response)))
     logger.error('A receiver of the signal setupLogging returned an object that is no logger celeriac can use');
   for (const line of errors) logger.error(...line);
-  // As in Celery: who brings a logger knows when it is set up.
+  // As in Celery, `afterSetupLogger` is not sent if the user supplied the logger.
   if (brought === undefined && afterSetupLogger.isListened) await afterSetupLogger.send({ ...payload, logger }, logger);
   return logger;
 }
 
-/** The command ends the process after `close`, so the user's transports are flushed there. */
+/**
+ * Wraps the user's logger as a RootLogger. `close` flushes the user's transports, because the process exits right after
+ * that call.
+ */
 function asRoot(brought: UsersLogger): RootLogger {
   const logger = adoptLogger(brought);
   let closed: Promise<void> | undefined;

@@ -1,6 +1,7 @@
 /**
- * For a command that somebody runs beside a worker, as `kubectl exec` does. If the container has no room for both, the kernel kills the
- * largest process, which would be the worker.
+ * Makes this process the first target of the Linux OOM killer. One-off commands often run in a worker's container, for
+ * example through `kubectl exec`. If memory ran out, the kernel would otherwise kill the largest process, which is the
+ * worker.
  */
 import { writeFileSync } from 'node:fs';
 
@@ -8,6 +9,6 @@ export function dieBeforeWorkers(): void {
   try {
     writeFileSync('/proc/self/oom_score_adj', '1000');
   } catch {
-    // Not Linux, or /proc is read-only: the kernel chooses by itself.
+    // This is not Linux, or /proc is read-only. Keep the default OOM score.
   }
 }

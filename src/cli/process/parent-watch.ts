@@ -1,15 +1,19 @@
 /**
- * npx and npm scripts end at a TERM without handing it on. What they started would go on with nobody to stop it, so it
- * notices that they are gone and stops as if it had got the TERM itself.
+ * Stops the process when the npm or npx process that started it exits. They exit on SIGTERM without forwarding the
+ * signal, which would leave a worker running as an orphan. This module polls the parent processes, and sends SIGTERM to
+ * the current process when they change.
  */
 import { readFileSync } from 'node:fs';
 import { setInterval } from '../../util/async/timers.ts';
 
 const LOOK_EVERY_MS = 1_000;
-/** What npm puts between itself and the command. */
+/** Matches the names of the shells that npm uses to run a command. */
 export const SHELLS = /^(?:ba|da|a|z|k)?sh$|^busybox$/u;
 
-/** Set by npm, pnpm and yarn for what they start; a process that goes on by itself (`--detach`) is started without them. */
+/**
+ * Environment variables that npm, pnpm and yarn set for their child processes. `--detach` removes them, so that a
+ * background process outlives npm.
+ */
 export const MARKS_OF_NPM = ['npm_command', 'npm_lifecycle_event'] as const;
 
 export function stopWithNpm(env: NodeJS.ProcessEnv = process.env): void {
@@ -23,7 +27,10 @@ export function stopWithNpm(env: NodeJS.ProcessEnv = process.env): void {
   timer.unref();
 }
 
-/** The ids of the shells above this process and of what started them: another parent takes over when one ends. */
+/**
+ * Returns the PIDs of this process's ancestors, up to and including the first that is not a shell. The result changes
+ * when one of them exits, because its child is reparented.
+ */
 function starters(): string {
   const pids = [process.ppid];
   for (;;) {
@@ -33,7 +40,7 @@ function starters(): string {
   }
 }
 
-/** Known on Linux only. */
+/** Reads a process's name and parent PID from /proc. Works only on Linux. */
 function look(pid: number): { readonly name: string; readonly parent?: number } {
   try {
     const [, name = '', parent] = /^\d+ \((.*)\) \S (\d+)/su.exec(readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? [];

@@ -1,15 +1,20 @@
 /**
- * A shell that is process 1 of a container. `docker stop` and Kubernetes send TERM to it alone, and the kernel drops a signal for
- * process 1 that it has no handler for. So nobody tells the worker to stop, and in the end it is killed.
+ * Detects a shell that runs as PID 1 in a container. `docker stop` and Kubernetes send SIGTERM only to PID 1, and the
+ * kernel drops the signal if PID 1 has no handler for it. The worker then never shuts down gracefully, and is
+ * eventually killed.
  */
 import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { SHELLS } from './parent-watch.ts';
 
-/** @param status - of process 1, as /proc has it; what a worker should know of it, or undefined */
+/**
+ * Returns a warning if PID 1 is a shell that does not handle SIGTERM, or undefined otherwise.
+ *
+ * @param status - the content of /proc/1/status
+ */
 export function adviceOnProcessOne(status = readStatus()): string | undefined {
   const name = field(status, 'Name');
-  // One that blocks it waits for it in another way.
+  // A process that blocks SIGTERM also counts as handling it, because it waits for the signal by other means.
   const hears = ['SigCgt', 'SigBlk'].some((set) => (BigInt(`0x${field(status, set) || '0'}`) & TERM) !== 0n);
   if (!SHELLS.test(name) || hears) return undefined;
   return (
@@ -24,7 +29,7 @@ function field(status: string, name: string): string {
   return new RegExp(`^${name}:\\s+(\\S+)`, 'mu').exec(status)?.[1] ?? '';
 }
 
-/** Known on Linux only. */
+/** Reads the status of PID 1. Returns an empty string on systems other than Linux. */
 function readStatus(): string {
   try {
     return readFileSync('/proc/1/status', 'utf8');

@@ -1,8 +1,8 @@
 /**
- * The file that says which process runs, and keeps a second one from starting. Counterpart: Pidfile and create_pidlock of
- * celery/platforms.py, 5.6.3.
+ * Manages the pidfile, which records the running process and prevents a second one from starting. Counterpart: Pidfile
+ * and create_pidlock in celery/platforms.py, 5.6.3.
  *
- * Differs from Celery: a process that may not be signalled (EPERM) lives, and is not taken for dead.
+ * Differs from Celery: a process that cannot be signaled (EPERM) is considered alive, not dead.
  */
 import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -10,15 +10,19 @@ import { fileBehind, isSpecial } from '../../util/system/replace-file.ts';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
 
 export interface Pidfile {
-  /** Removes the file, if it is still ours. Idempotent. */
+  /** Removes the file if it still contains this process's PID. Idempotent. */
   release(): void;
 }
 
-/** @throws CommandError when a living process holds it, or it can't be written. */
+/**
+ * Creates the pidfile.
+ *
+ * @throws CommandError if the file belongs to a running process or cannot be written.
+ */
 export function acquirePidfile(given: string, pid = process.pid): Pidfile {
   const path = fileBehind(resolve(given));
   refuseIfHeld(given, pid);
-  // `/dev/null`, for no file at all.
+  // A special file such as `/dev/null` means that no pidfile is wanted.
   if (isSpecial(path)) return { release: () => undefined };
   write(path, pid);
   return {
@@ -28,19 +32,28 @@ export function acquirePidfile(given: string, pid = process.pid): Pidfile {
   };
 }
 
-/** For as long as this process lives. @param path - undefined: nothing to hold. @throws CommandError, as acquirePidfile */
+/**
+ * Creates the pidfile and removes it when the process exits.
+ *
+ * @param path - the path of the pidfile. If undefined, the function does nothing.
+ * @throws CommandError in the same cases as `acquirePidfile`.
+ */
 export function holdPidfile(path: string | undefined): void {
   if (path === undefined) return;
   const lock = acquirePidfile(path);
   process.on('exit', () => lock.release());
 }
 
-/** Takes a stale file away. @throws CommandError when a living process holds it. */
+/**
+ * Removes the pidfile if it is stale or corrupt.
+ *
+ * @throws CommandError if the file belongs to a running process.
+ */
 export function refuseIfHeld(given: string, pid = process.pid): void {
   const path = fileBehind(resolve(given));
   const holder = isSpecial(path) ? null : readPid(path);
   if (holder === null) return;
-  // Our own number: a container whose last process had the same.
+  // A file with this process's own PID is stale: a restarted container often reuses the same PID.
   if (holder !== 'broken' && holder !== pid && isAlive(holder)) {
     throw new CommandError(
       EX_CANTCREAT,
@@ -53,7 +66,10 @@ export function refuseIfHeld(given: string, pid = process.pid): void {
   takeAway(path, holder, pid);
 }
 
-/** Of several processes that find the same old file, none removes the new one of another. */
+/**
+ * Removes a stale pidfile. Several processes may do this concurrently, so the file is renamed first, and restored if it
+ * turns out to be the new pidfile of another process.
+ */
 function takeAway(path: string, holder: number | 'broken', pid: number): void {
   const aside = `${path}.${pid}.old`;
   try {
@@ -62,7 +78,7 @@ function takeAway(path: string, holder: number | 'broken', pid: number): void {
     rmSync(aside);
   } catch (cause) {
     rmSync(aside, { force: true });
-    // Another one took it away, or has its own there.
+    // ENOENT and EEXIST mean that another process has removed the stale file or created its own.
     if (!['ENOENT', 'EEXIST'].includes(codeOf(cause))) throw unwritable(path, cause);
   }
 }
@@ -75,7 +91,7 @@ function readPid(path: string): number | 'broken' | null {
     if (codeOf(error) === 'ENOENT') return null;
     throw new CommandError(EX_CANTCREAT, `ERROR: cannot read the pidfile ${path}: ${(error as Error).message}`);
   }
-  // Without the line's end it was not written whole.
+  // A missing trailing newline means that the file was only partially written.
   const [, digits] = /^\s*(\d+)\s*\n/u.exec(text) ?? [];
   return digits === undefined || Number(digits) === 0 ? 'broken' : Number(digits);
 }
@@ -89,7 +105,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** The file appears whole, and of several that start at once for one only. */
+/** Creates the pidfile atomically with a hard link. If several processes start at the same time, only one succeeds. */
 function write(path: string, pid: number): void {
   const own = `${path}.${pid}.new`;
   const text = `${pid}\n`;
@@ -99,7 +115,7 @@ function write(path: string, pid: number): void {
       linkSync(own, path);
     } catch (error) {
       if (codeOf(error) === 'EEXIST') throw error;
-      // A file system without links.
+      // The file system does not support hard links, so fall back to an exclusive write.
       writeFileSync(path, text, { mode: 0o644, flag: 'wx' });
     }
   } catch (cause) {

@@ -1,29 +1,33 @@
-/** --uid, --gid and --umask. Counterpart: maybe_drop_privileges of celery/platforms.py, 5.6.3. */
+/** Implements `--uid`, `--gid` and `--umask`. Counterpart: maybe_drop_privileges in celery/platforms.py, 5.6.3. */
 import { execFileSync } from 'node:child_process';
 import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
 
 type InitGroups = (user: number | string, group: number | string) => void;
 
 export interface Identity {
-  /** A user's name or number. */
+  /** A user name or numeric user id. */
   readonly uid?: string | undefined;
-  /** A group's name or number. Left out: the user's own. */
+  /** A group name or numeric group id. Defaults to the user's primary group. */
   readonly gid?: string | undefined;
   readonly umask?: number | undefined;
 }
 
-/** @throws CommandError when there is no such user or group, or this process may not become it. */
+/**
+ * Sets the umask, and switches the process to the given user and group.
+ *
+ * @throws CommandError if the user or group does not exist, or the process is not permitted to switch.
+ */
 export function becomeUser({ uid, gid, umask }: Identity): void {
   if (umask !== undefined) process.umask(umask);
   if (uid === undefined && gid === undefined) return;
   const { setuid, setgid } = process;
-  // Not in the types of Node 20.
+  // `process.initgroups` is missing from the type definitions for Node.js 20.
   const initgroups = Reflect.get(process, 'initgroups') as InitGroups | undefined;
   if (setuid === undefined || setgid === undefined || initgroups === undefined) {
     throw new CommandError(EX_FAILURE, 'Error: --uid and --gid are not possible on this system');
   }
   try {
-    // The group first: a user who is not root may not change it any more.
+    // Set the group first, because the process can no longer change it after dropping root.
     const group = gid ?? (uid === undefined ? undefined : primaryGroup(uid));
     if (group !== undefined) setgid(idOf(group));
     if (uid === undefined) return;
@@ -48,7 +52,7 @@ function idOf(given: string): number | string {
   return /^\d+$/u.test(given) ? Number(given) : given;
 }
 
-/** Node has no getpwnam; `id` is everywhere where users are. */
+/** Returns the user's primary group id. It runs the standard `id` command, because Node.js does not expose getpwnam. */
 function primaryGroup(uid: string): string {
   try {
     return execFileSync('id', ['-g', '--', uid], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim();

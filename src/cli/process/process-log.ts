@@ -1,4 +1,6 @@
-/** The log of a command that goes on, a worker's or a beat's, as settings and options want it. */
+/**
+ * Creates the logger of a long-running command, such as `worker` or `beat`, from the settings and command-line options.
+ */
 import { settingWithOrigin, type Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
 import { severityOf } from '../../log/levels.ts';
@@ -11,7 +13,7 @@ export interface LogFlags {
   readonly color: boolean;
 }
 
-/** @param stream - where it goes without a `file`. @defaultValue the standard error */
+/** @param stream - the log destination if `file` is undefined. @defaultValue stderr */
 export function openProcessLog(
   config: Config,
   { loglevel, color }: LogFlags,
@@ -37,7 +39,11 @@ export function openProcessLog(
   );
 }
 
-/** @throws ConfigError that names the setting */
+/**
+ * Returns the validated `celeriac_task_log_level` setting.
+ *
+ * @throws ConfigError, naming the setting, if the level is unknown.
+ */
 function taskLevelOf(config: Config): string | null {
   const { celeriacTaskLogLevel: level } = config;
   try {

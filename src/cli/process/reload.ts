@@ -1,7 +1,7 @@
 /**
- * --reload, for development: the worker runs as a child; when a file of the app changes it is stopped warmly, so that what
- * runs is finished and the rest put back, and started again. A worker that does not start, say for a syntax error, is tried
- * again with the next change.
+ * Implements `--reload` for development. The worker runs as a child process. When a file of the app changes, the worker
+ * is restarted with a warm shutdown: running tasks finish and the other messages are requeued. If the worker fails to
+ * start, for example because of a syntax error, it is started again on the next change.
  */
 import type { ChildProcess } from 'node:child_process';
 import { basename, dirname, extname, relative } from 'node:path';
@@ -17,10 +17,10 @@ export interface ReloadOptions {
 }
 
 const SOURCES = new Set(['.js', '.mjs', '.cjs', '.ts', '.mts', '.cts', '.json', '.yaml', '.yml']);
-/** Editors write a file in several steps. */
+/** Debounce delay for file changes, because editors write a file in several steps. */
 const SETTLE_MS = 200;
 
-/** Resolves to the exit code when a signal ended it. */
+/** Runs and restarts the worker until a signal stops this process. Resolves to the exit code. */
 export function runReloading({ directories, say }: ReloadOptions): Promise<number> {
   return new Promise((resolve) => {
     let child: ChildProcess | undefined;
@@ -84,9 +84,9 @@ export function directoryOf(file: string): string {
 
 function startChild(): ChildProcess {
   return startAgain('reload', {
-    // A group of its own: Ctrl+C reaches it once, from here.
+    // Use a separate process group, so that the child receives Ctrl+C only once, forwarded by this process.
     detached: true,
-    // The channel tells it that this process has died.
+    // The IPC channel lets the child detect that this process has died.
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });
 }

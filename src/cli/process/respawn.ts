@@ -1,6 +1,6 @@
 /**
- * This command once more, as a process of its own: for --detach and --reload. It begins in the folder where this one is now,
- * and knows what it was started for, so that it does not do the same in turn.
+ * Runs the current command again in a new process, for `--detach` and `--reload`. The new process starts in the current
+ * working directory. An environment variable records why it was started, so that it does not respawn itself again.
  */
 import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process';
 
@@ -8,13 +8,14 @@ type Purpose = 'detach' | 'reload';
 
 const VARIABLE = 'CELERIAC_STARTED_TO';
 
-/** Undefined where somebody else started this process. */
+/** The reason this process was respawned, or undefined if it was started normally. */
 export const startedTo = process.env[VARIABLE] as Purpose | undefined;
-// What tasks start is not meant.
+// Delete the variable, so that processes spawned by tasks do not inherit it.
 Reflect.deleteProperty(process.env, VARIABLE);
 
 export function startAgain(purpose: Purpose, { env, ...options }: SpawnOptions, node = process.execPath): ChildProcess {
-  // The new process inherits the file's variables, and may begin in a folder from which a relative path leads elsewhere.
+  // Drop `--env-file`. The new process already inherits the file's variables, and a relative path may resolve
+  // differently after `--workdir`.
   const words = process.argv
     .slice(1)
     .filter((word, at, all) => !/^--env-file(?:=|$)/u.test(word) && all[at - 1] !== '--env-file');

@@ -1,15 +1,15 @@
 /**
- * What signals mean to a worker. Counterpart: the handlers of celery/apps/worker.py, 5.6.3, whose sentences and exit codes
- * these are:
+ * Maps process signals to worker shutdown modes. The messages and exit codes match the signal handlers in
+ * celery/apps/worker.py, 5.6.3:
  *
- *   TERM             warm: what runs is finished; further ones change nothing
- *   INT              warm, and the next INT is a QUIT
- *   QUIT             soft, where worker_soft_shutdown_timeout gives tasks time to end; else cold
- *   QUIT, INT again  cold at once; and once more: the process ends
- *   HUP              as TERM: whoever supervises the worker starts it again
+ *   TERM             Warm shutdown: running tasks finish. Further TERM signals have no effect.
+ *   INT              Warm shutdown. The next INT acts as QUIT.
+ *   QUIT             Soft shutdown if worker_soft_shutdown_timeout is set, otherwise cold shutdown.
+ *   QUIT, INT again  Immediate cold shutdown. One more signal exits the process.
+ *   HUP              Same as TERM. The service manager is expected to restart the worker.
  *
- * The remote command `shutdown` is a TERM, which REMAP_SIGTERM does not change.
- * REMAP_SIGTERM=SIGQUIT makes TERM a QUIT. A cold stop that takes longer than its deadline is cut off.
+ * REMAP_SIGTERM=SIGQUIT makes TERM act as QUIT. The remote `shutdown` command always causes a warm shutdown, regardless
+ * of REMAP_SIGTERM. If a cold shutdown exceeds its deadline, the process exits.
  */
 import { EX_FAILURE, EX_OK } from '../base/exit-codes.ts';
 import { setTimeout } from '../../util/async/timers.ts';
@@ -17,13 +17,13 @@ import { setTimeout } from '../../util/async/timers.ts';
 export type ShutdownMode = 'warm' | 'soft' | 'cold';
 
 export interface Stoppable {
-  /** Called again with a harder mode while the first still lasts. */
+  /** Stops the worker. May be called again with a more forceful mode while a shutdown is in progress. */
   stop(mode: ShutdownMode, signal: NodeJS.Signals | null): Promise<void>;
 }
 
 export interface ShutdownOptions {
   readonly worker: Stoppable;
-  /** Seconds that running tasks have before a cold stop; 0: none. */
+  /** The number of seconds that running tasks get to finish before a cold shutdown. 0 disables the soft shutdown. */
   readonly softTimeoutSeconds: number;
   readonly say: (sentence: string) => void;
   readonly exit: (code: number) => void;
@@ -31,19 +31,22 @@ export interface ShutdownOptions {
   readonly signals: Pick<NodeJS.EventEmitter, 'on'>;
 }
 
-/** How long a cold stop may take, after the soft timeout: what is held has to be put back. */
+/**
+ * Maximum duration of a cold shutdown, in addition to the soft timeout. The worker needs this time to requeue the
+ * messages it holds.
+ */
 const COLD_DEADLINE_MS = 10_000;
 
 export interface Stopping {
   readonly failed: Promise<never>;
-  /** As TERM: what runs is finished. */
+  /** Starts a warm shutdown, as SIGTERM does: running tasks are allowed to finish. */
   readonly warm: () => void;
 }
 
 export function stopOnSignals(options: ShutdownOptions): Stopping {
   const { worker, softTimeoutSeconds, say, exit, env, signals } = options;
   const isRemapped = env['REMAP_SIGTERM'] === 'SIGQUIT';
-  /** How hard it is being stopped: 0 not at all, 1 warm, 2 soft or cold, 3 cold in the middle of soft. */
+  /** The shutdown stage: 0 = running, 1 = warm, 2 = soft or cold, 3 = escalated to cold by a further signal. */
   let stage = 0;
   let exitCode = EX_OK;
   let interrupts = 0;
@@ -66,7 +69,7 @@ export function stopOnSignals(options: ShutdownOptions): Stopping {
     if (stage < 2) {
       stage = 2;
       say('worker: Hitting Ctrl+C again will terminate all running tasks!');
-      // Celery leaves it out where Ctrl+C brought us here.
+      // Celery omits this line if the shutdown was triggered by Ctrl+C.
       if (signal !== 'SIGINT') say('worker: Cold shutdown (MainProcess)');
       const isSoft = softTimeoutSeconds > 0;
       setTimeout(() => exit(EX_FAILURE), softTimeoutSeconds * 1000 + COLD_DEADLINE_MS).unref();

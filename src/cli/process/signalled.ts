@@ -1,9 +1,15 @@
-/** Under npm and npx a Ctrl+C arrives twice: from the terminal, and passed on by them. */
+/**
+ * Repeated signals within this time are ignored. Under npm and npx, Ctrl+C arrives twice: once from the terminal, and
+ * once forwarded by npm.
+ */
 import { setTimeout } from '../../util/async/timers.ts';
 
 const REPEATED_WITHIN_MS = 1_000;
 
-/** Settles with the first of these signals. One that comes later ends the process, as if nobody had listened. */
+/**
+ * Resolves with the first of the given signals to arrive. After a short delay the handlers are removed, so a later
+ * signal terminates the process.
+ */
 export function signalled(...names: readonly NodeJS.Signals[]): Promise<NodeJS.Signals> {
   return new Promise((resolve) => {
     const ignore = (): void => undefined;

@@ -1,10 +1,14 @@
 /**
- * Errors that reach nobody: a promise that nobody awaits, a callback or an 'error' event without a listener. Node ends the
- * process for each. Where a task's code left it behind, that would take a hundred neighbours along, so it is logged and the
- * worker stays; it changes nothing for the task, which may long have ended. Anything else may be our own, with who knows
- * what state left behind: the process ends, loudly, and what it held is recovered by others.
+ * Handles unhandled rejections and uncaught exceptions, which would normally terminate the Node.js process.
  *
- * Not told apart from our own: what is thrown in a bare `queueMicrotask`, for which Node keeps no context.
+ * If the error comes from a task's async context, it is logged and the worker keeps running, because exiting would also
+ * kill all other running tasks. The outcome of the task is not affected; the task may have finished long ago.
+ *
+ * Any other error may be a bug in celeriac that has left inconsistent state. It is logged as critical and the process
+ * exits. Other workers then recover its messages.
+ *
+ * An error thrown in a bare `queueMicrotask` callback also exits the process, because Node.js keeps no async context
+ * for it.
  */
 import type { RootLogger } from '../../log.ts';
 import { findCurrentTask } from '../../tasks/context/context.ts';
@@ -18,7 +22,7 @@ export function guardStrayErrors(
     const task = findCurrentTask();
     if (task === undefined) {
       logger.critical(`${what} outside of any task; this process ends`, { error });
-      // Its last line is the one that is looked for.
+      // Flush the log before exiting, because its last line explains the crash.
       void Promise.all([logger.close(), flushTelemetry()]).finally(() => exit(1));
       return;
     }

@@ -1,11 +1,14 @@
 /**
- * Tells of each file that is written in a folder or below it. Folders are watched, not files: many editors write a new file
- * and rename it over the old one, and a watched file would be the old one for ever.
+ * Watches a directory tree for file changes. It watches directories rather than files, because many editors save by
+ * renaming a new file over the old one, and a file watcher would stay attached to the old file.
  */
 import { readdirSync, statSync, watch, type FSWatcher } from 'node:fs';
 import { join } from 'node:path';
 
-/** @param isWatched - of a path: what is not, is left out with all below it. @returns what ends it */
+/**
+ * @param isWatched - returns false to ignore a path and everything below it.
+ * @returns a function that stops watching.
+ */
 export function watchTree(
   root: string,
   isWatched: (path: string) => boolean,
@@ -31,14 +34,14 @@ export function watchTree(
         else tell(path);
       }
     } catch {
-      // It has gone again.
+      // The directory was removed in the meantime.
       forget(folder);
     }
   };
   const look = (path: string): void => {
     if (!isWatched(path)) return;
     if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) {
-      // A folder that was removed may come again, as another one.
+      // If the path was a directory, drop its watcher, so that a recreated directory gets a new one.
       forget(path);
       changed(path);
     } else add(path, changed);

@@ -1,4 +1,6 @@
-/** What a starting worker shows: Celery's fields in Celery's places. Celery: celery/apps/worker.py, 5.6.3. */
+/**
+ * The worker's startup banner, with the same fields and layout as Celery's. Counterpart: celery/apps/worker.py, 5.6.3.
+ */
 import { platform, release } from 'node:os';
 import type { QueueDeclaration } from '../../broker/routing/queue.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
@@ -14,11 +16,14 @@ export interface BannerFacts {
   readonly concurrency: number;
   readonly autoscale: AutoscaleRange | undefined;
   readonly queues: readonly QueueDeclaration[];
-  /** `[tasks]` too: from level info, Celery's own (`celery.*`) only at debug. */
+  /**
+   * Which tasks the `[tasks]` section lists: the app's tasks at log level info, and also the built-in `celery.*` tasks
+   * at debug.
+   */
   readonly tasks: 'none' | 'own' | 'all';
 }
 
-/** A root with its leaves, beside the lines. */
+/** ASCII art of a celeriac root, printed to the left of the banner's lines. */
 const ART = [
   String.raw`   \ | | /      `,
   String.raw`    \|||/       `,
@@ -60,7 +65,7 @@ function queueLine({ name, exchange, exchangeType, routingKey }: QueueDeclaratio
   return `.> ${name.padEnd(16)} exchange=${exchange}(${exchangeType}) key=${routingKey}`;
 }
 
-/** Local time, as Python prints it without fractions. */
+/** Formats a date in local time as `YYYY-MM-DD HH:MM:SS`, like a Python datetime without microseconds. */
 export function timestamp(now: Date): string {
   const shifted = new Date(now.getTime() - now.getTimezoneOffset() * 60_000);
   return shifted.toISOString().slice(0, 19).replace('T', ' ');

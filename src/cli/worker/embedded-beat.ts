@@ -1,17 +1,23 @@
-/** `worker -B`: a beat in the worker's own process. Counterpart: Beat of celery/worker/components.py, 5.6.3, a process of its own. */
+/**
+ * Implements `worker -B`: runs beat inside the worker process. Counterpart: Beat in celery/worker/components.py, 5.6.3,
+ * which uses a separate process.
+ */
 import { createScheduler } from '../../beat/schedulers.ts';
 import { Beat } from '../../beat/service.ts';
 import type { Celeriac } from '../../client/app.ts';
 
 export interface EmbeddedBeat {
-  /** It could not start, or go on. */
+  /** True if beat failed to start or stopped with an error. */
   readonly hasFailed: boolean;
-  /** @param shutDown - for when it fails: a worker that seems to send periodic tasks, and does not, helps nobody. */
+  /**
+   * @param shutDown - called to stop the worker if beat fails. Otherwise the worker would look healthy while no
+   * periodic tasks are sent.
+   */
   start(shutDown: () => void): void;
   stop(): Promise<void>;
 }
 
-/** @throws ConfigError when there is no such scheduler. */
+/** @throws ConfigError if the configured scheduler does not exist. */
 export async function embeddedBeat(app: Celeriac): Promise<EmbeddedBeat> {
   const beat = new Beat(app, await createScheduler(app), { isEmbedded: true });
   let hasFailed = false;

@@ -1,4 +1,6 @@
-/** The life of `celeriac worker` as a process: from its options to its exit code. Celery: celery/bin/worker.py, 5.6.3. */
+/**
+ * Runs the `celeriac worker` process, from reading the options to exiting. Counterpart: celery/bin/worker.py, 5.6.3.
+ */
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -56,7 +58,7 @@ export interface WorkerFlags extends SettingFlags {
 const METHODS: Readonly<Record<string, LogMethod>> = { WARNING: 'warn', FATAL: 'critical' };
 
 export async function runWorker(extra: readonly string[], _parsed: WorkerFlags, command: Command): Promise<void> {
-  // Read here, since variables filled in options after they were parsed.
+  // Read the options again, because environment variables may have filled in some of them after parsing.
   const flags = command.optsWithGlobals<WorkerFlags & GlobalOptions>();
   const originals = keepOriginals();
   const { app, file, source: ofApp } = await appOf(command, settingsOf(flags, extra));
@@ -87,7 +89,7 @@ export async function runWorker(extra: readonly string[], _parsed: WorkerFlags, 
   if (config.celeriacCollectWhenIdle) collectWhenIdle();
   const source = { ...ofApp, include: flags.include };
   await loadTaskModules(app, source);
-  // Before anything stops at one of them.
+  // Log the warnings now, before a bad setting can abort the startup.
   for (const warning of await settingsWarnings(app)) logger.warn(warning);
   await serve({ app, source, flags, pool, nodename, logger, originals });
 }
@@ -119,7 +121,7 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
     source,
     redirect,
     queues,
-    // A slot's one message is the one it runs.
+    // With prefetching disabled, each slot takes only the message that it runs.
     prefetchMultiplier: config.workerDisablePrefetch ? 1 : config.workerPrefetchMultiplier,
     onShutdownRequest: () => shutDown(),
     withoutGossip: flags.withoutGossip === true,
@@ -165,18 +167,18 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
   try {
     const probes = await observe(worker, tally, app, logger);
     await worker.start();
-    // Stopped meanwhile: the stop ends the process.
+    // If a shutdown began during startup, wait here. The shutdown handler exits the process.
     if (worker.isStopping) await failed;
     probes?.changed();
     logger.info(sentences.ready(nodename));
     beat?.start(shutDownWarm);
-    // As Celery names it where setproctitle is installed: platforms.set_mp_process_title.
+    // Use the same process title as Celery with setproctitle installed (platforms.set_mp_process_title).
     process.title = `[celeryd: ${nodename}:MainProcess] -active- (${process.argv.slice(2).join(' ')})`;
     await Promise.race([failed, rejectedBy(worker.failure)]);
   } catch (error) {
     if (worker.isStopping) await failed;
     stateDb?.stop();
-    // Other beats need not wait for its lock.
+    // Stop beat so that it releases its lock, and other beat processes need not wait for the lock to expire.
     await beat?.stop();
     undoRedirect();
     await flush();
@@ -202,7 +204,7 @@ function selectQueues(
   return app.queues.select({ include: queues, exclude: excludeQueues, nodename });
 }
 
-/** What was asked for and has no effect beside the rest. */
+/** Warns about settings that have no effect with the selected pool or with autoscaling. */
 function warnOfIdle({ config }: Celeriac, pool: PoolName, logger: Logger): void {
   if (config.workerAutoscaleMax !== null && isGiven(config, 'worker_concurrency')) {
     logger.warn(
@@ -221,7 +223,7 @@ function warnOfIdle({ config }: Celeriac, pool: PoolName, logger: Logger): void 
 
 async function purge(app: Celeriac, queues: readonly QueueDeclaration[], originals: Originals): Promise<void> {
   const names = queues.map(({ name }) => name);
-  // Waits for a broker that is not there yet, as the worker does.
+  // `withBroker` waits for a broker that is not up yet, as the worker itself does.
   const erased = await withBroker(app, 'write', () => app.control.purge({ queues: names }));
   if (erased > 0) originals.stdout(`purge: Erased ${erased} ${pluralize(erased, 'message')} from the queue.\n\n`);
 }
@@ -233,7 +235,7 @@ function methodOf(level: string): LogMethod {
   throw new CommandError(EX_FAILURE, `Error: worker_redirect_stdouts_level: unknown log level "${level}"`);
 }
 
-/** Under --reload the channel closes when the process that restarts this one has died. */
+/** With `--reload`, stops the worker if its parent process dies, which closes the IPC channel. */
 function stopWithParent(): void {
   if (startedTo !== 'reload' || process.channel === undefined) return;
   process.on('disconnect', () => process.kill(process.pid, 'SIGTERM'));

@@ -1,4 +1,4 @@
-/** What the options of `celeriac worker` mean as settings, and what they ask that cannot be had. */
+/** Converts the options of `celeriac worker` to settings, and rejects invalid values and combinations. */
 import type { Config, Settings } from '../../config/config.ts';
 import { SETTINGS, SETTING_NAMES, type Row } from '../../config/table.ts';
 import { nearestName } from '../../util/values/nearest.ts';
@@ -35,7 +35,12 @@ export interface SettingFlags {
   readonly scheduler?: string;
 }
 
-/** @param given - `task_acks_late=true`, `prefetch_multiplier=2`. @throws CommandError (usage) for an unknown name. */
+/**
+ * Returns the settings that the command line specifies.
+ *
+ * @param given - positional settings such as `task_acks_late=true` or `prefetch_multiplier=2`.
+ * @throws CommandError (usage) for an unknown setting name.
+ */
 export function settingsOf(flags: SettingFlags, given: readonly string[]): Settings {
   const settings: Settings = {
     worker_concurrency: flags.concurrency,
@@ -67,9 +72,10 @@ export function settingsOf(flags: SettingFlags, given: readonly string[]): Setti
 }
 
 /**
- * Settings as arguments of a command. Celery: config_from_cmdline.
+ * Parses `name=value` command-line arguments into settings. Counterpart: Celery's config_from_cmdline.
  *
- * @param namespace - put before a name that is none alone. @throws CommandError (usage) for an unknown name.
+ * @param namespace - the prefix to try if a name is not a setting by itself.
+ * @throws CommandError (usage) for an unknown setting name.
  */
 export function readSettings(given: readonly string[], namespace: 'worker' | 'beat'): Settings {
   return Object.fromEntries(given.map((text) => readSetting(text, namespace)));
@@ -77,7 +83,8 @@ export function readSettings(given: readonly string[], namespace: 'worker' | 'be
 
 function readSetting(text: string, namespace: string): [string, unknown] {
   const at = text.indexOf('=');
-  // As Celery: in any case, `_x` for the namespace of the command, and a type in parentheses, which the table knows.
+  // As in Celery, names are case-insensitive, and `_x` refers to the command's namespace. A type prefix such as `(int)`
+  // in the value is accepted and ignored, because the settings table defines the type.
   const key = text.slice(0, at).trim().toLowerCase().replaceAll('.', '_').replace(/^_/u, '');
   if (at < 1) {
     const advice = /\.[cm]?[jt]s$/iu.test(text) ? `give the module of your app by -A ${text}` : 'write name=value';
@@ -96,7 +103,12 @@ function readSetting(text: string, namespace: string): [string, unknown] {
   return [name, kind.fromText(text.slice(at + 1).replace(/^\([a-z]+\)/u, ''))];
 }
 
-/** By all names: Celery's others, and `auto`, which leaves it to us and to the advice in the log. @throws CommandError */
+/**
+ * Resolves a pool name. Also accepts Celery's other pool names, and `auto`, which selects the default pool (the worker
+ * may log advice about a better one).
+ *
+ * @throws CommandError if the name is unknown.
+ */
 export function poolOf(setting: string | null): PoolName {
   const pool = poolNamed(setting);
   if (pool !== undefined) return pool;
@@ -106,7 +118,11 @@ export function poolOf(setting: string | null): PoolName {
   );
 }
 
-/** @throws CommandError where it is none. */
+/**
+ * Parses the `worker_umask` setting.
+ *
+ * @throws CommandError if the value is not a valid umask.
+ */
 export function umaskOf(setting: string | null): number | undefined {
   if (setting === null) return undefined;
   try {
@@ -120,7 +136,11 @@ export function umaskOf(setting: string | null): number | undefined {
   }
 }
 
-/** The range of `--autoscale`; undefined: the pool's size is fixed. @throws CommandError for pool solo, which has one slot. */
+/**
+ * Returns the `--autoscale` range, or undefined if the pool size is fixed.
+ *
+ * @throws CommandError for the solo pool, which always has one slot.
+ */
 export function autoscaleOf(
   { workerAutoscaleMax: max, workerAutoscaleMin: min }: Config,
   pool: PoolName,
