@@ -1,4 +1,4 @@
-/** Changes to JSON text that leave every other character as it is: nothing is decoded and encoded again. */
+/** Edits a JSON string in place, without parsing and serializing it again. All other characters stay unchanged. */
 import type { MemberSpan } from './json-scan.ts';
 
 export interface Edit {
@@ -11,14 +11,14 @@ export function apply(raw: string, edit: Edit): string {
   return raw.slice(0, edit.start) + edit.text + raw.slice(edit.end);
 }
 
-/** Adds a member behind the last one of an object that ends at `end`. */
+/** Returns an edit that appends a member to the JSON object that ends at offset `end`. */
 export function insertMember(members: readonly MemberSpan[], end: number, member: string): Edit {
   const last = members.at(-1);
   if (last !== undefined) return { start: last.valueEnd, end: last.valueEnd, text: `, ${member}` };
   return { start: end - 1, end: end - 1, text: member };
 }
 
-/** Takes a member out, with what stands between it and its neighbour: what `insertMember` added leaves no trace. */
+/** Returns an edit that removes a member and its separator. This exactly reverses `insertMember`. */
 export function removeMember(members: readonly MemberSpan[], member: MemberSpan): Edit {
   const at = members.indexOf(member);
   const before = members[at - 1];

@@ -1,8 +1,10 @@
 /**
- * A JSON parser that takes exactly what Python's takes: NaN and the infinities, integers of any size up to 4300 digits,
- * lone surrogates; and refuses what Python refuses. Marked objects become typed values on the way up, as object_hook
- * does. Counterpart: json.loads of CPython 3.11 with kombu's object_hook. Slower than JSON.parse; json.ts comes here
- * only for texts that JSON.parse would refuse or get wrong.
+ * A JSON parser that accepts and rejects exactly the same input as Python's. It accepts NaN, Infinity, integers of up
+ * to 4300 digits, and lone surrogates. `{"__type__", "__value__"}` objects are converted to typed values bottom-up, as
+ * with `object_hook`.
+ *
+ * Counterpart: json.loads in CPython 3.11 with kombu's object_hook. This parser is slower than `JSON.parse`, so json.ts
+ * uses it only for input that `JSON.parse` would reject or parse differently.
  */
 import { DecodeError } from '../../errors.ts';
 import { MAX_DEPTH } from '../values/encodable.ts';
@@ -170,7 +172,7 @@ class JsonParser {
       const hex = this.#text.slice(this.#at + 2, this.#at + 6);
       if (!/^[0-9a-fA-F]{4}$/.test(hex)) this.#fail('four hexadecimal digits after \\u');
       this.#at += 6;
-      return String.fromCharCode(parseInt(hex, 16)); // the halves of a surrogate pair meet by themselves
+      return String.fromCharCode(parseInt(hex, 16)); // two escaped surrogates concatenate into a valid pair
     }
     const character = ESCAPES.get(letter);
     if (character === undefined) this.#fail('a known escape');
@@ -197,7 +199,8 @@ class JsonParser {
     if (text[this.#at] === '0') this.#at += 1;
     else if (this.#skipDigits() === 0) this.#fail('a value', start);
     const end = this.#at;
-    // A part that is not complete is not part of the number: what follows then is refused as not expected there.
+    // An incomplete fraction or exponent, as in `1.` or `1e`, is not consumed. The caller then rejects it as unexpected
+    // input.
     if (text.charCodeAt(this.#at) === DOT) {
       this.#at += 1;
       if (this.#skipDigits() === 0) this.#at = end;
@@ -221,12 +224,19 @@ function asTyped(object: Record<string, unknown>): unknown {
   return decodeTyped(object['__type__'], object['__value__']);
 }
 
-/** @throws DecodeError naming the character where Python would raise too */
+/**
+ * Parses JSON with Python's rules, including kombu's typed values.
+ *
+ * @throws DecodeError, with the character offset, for input that Python also rejects.
+ */
 export function parsePythonJson(text: string): unknown {
   return new JsonParser(text, asTyped).parse();
 }
 
-/** The same with marked objects as they are written, whether their types are known or not. */
+/**
+ * Like `parsePythonJson`, but leaves `{"__type__", "__value__"}` objects as plain objects, whether or not the type is
+ * known.
+ */
 export function parseUntypedJson(text: string): unknown {
   return new JsonParser(text, (object) => object).parse();
 }

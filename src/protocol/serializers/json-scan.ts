@@ -1,25 +1,26 @@
 /**
- * Walks JSON text without building values, so that text can be checked, cut and patched without re-encoding it.
- * Grammar: Python's json.loads, which is strict JSON plus the bare tokens NaN, Infinity and -Infinity.
- * Never recurses: nesting costs heap, not stack. Works alike on text and on bytes read as latin1, because every
- * character the grammar names is ASCII.
+ * Scans JSON without building values, so that callers can validate, slice and patch it without serializing it again.
+ *
+ * The grammar is that of Python's json.loads: strict JSON plus the bare tokens NaN, Infinity and -Infinity. The scanner
+ * is iterative, so deep nesting cannot overflow the stack. It also works on bytes decoded as latin1, because all
+ * characters in the grammar are ASCII.
  */
 import { DecodeError } from '../../errors.ts';
 
 export interface ScanLimits {
-  /** Deepest nesting of objects and arrays allowed. @defaultValue no limit */
+  /** Maximum nesting depth of objects and arrays. @defaultValue no limit */
   maxDepth?: number;
-  /** Digits allowed in an integer. @defaultValue no limit */
+  /** Maximum number of digits in an integer. @defaultValue no limit */
   maxIntDigits?: number;
 }
 
-/** A piece of the text: `text.slice(start, end)`. */
+/** A range of the JSON string, for use as `text.slice(start, end)`. */
 export interface Span {
   start: number;
   end: number;
 }
 
-/** One member of an object, by position: `text.slice(keyStart, keyEnd)` is the quoted key. */
+/** The offsets of one object member. `text.slice(keyStart, keyEnd)` is the key, including its quotes. */
 export interface MemberSpan {
   keyStart: number;
   keyEnd: number;
@@ -39,11 +40,11 @@ const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
 
 const NUMBER = /-?(?:0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?/y;
-/** All but control characters, quotes and backslashes. */
+/** Matches a run of characters other than control characters, double quotes and backslashes. */
 const UNESCAPED = /[ !#-[\]-\uffff]+/y;
 const WORD = /true|false|null|NaN|-?Infinity/y;
 
-/** First position at or after `pos` that is no white space. */
+/** Returns the first offset at or after `pos` that is not whitespace. */
 export function skipSpace(text: string, pos: number): number {
   for (;;) {
     const code = text.charCodeAt(pos);
@@ -53,13 +54,13 @@ export function skipSpace(text: string, pos: number): number {
 }
 
 /**
- * End of the value that begins at `pos` (white space before it allowed).
- * @throws DecodeError when there is no valid value, or when it exceeds a limit
+ * Returns the offset just after the value that starts at `pos`. Leading whitespace is skipped.
+ * @throws DecodeError if the value is invalid or exceeds a limit
  */
 export function skipValue(text: string, pos: number, limits: ScanLimits = {}): number {
   const maxDepth = limits.maxDepth ?? Infinity;
   const maxIntDigits = limits.maxIntDigits ?? Infinity;
-  /** The closing bracket each open container waits for. */
+  /** A stack with the expected closing bracket of each open object or array. */
   const open: number[] = [];
   for (;;) {
     pos = skipSpace(text, pos);
@@ -96,16 +97,16 @@ export function skipValue(text: string, pos: number, limits: ScanLimits = {}): n
   }
 }
 
-/** @throws DecodeError when anything but white space follows `pos` */
+/** @throws DecodeError if anything other than whitespace follows `pos` */
 export function expectEnd(text: string, pos: number): void {
   pos = skipSpace(text, pos);
   if (pos < text.length) throw unexpected(text, pos);
 }
 
 /**
- * The members of the object at `pos`, in order, repeated keys included, and where the object ends.
- * @param limits hold for each value: its depth is counted from the value
- * @throws DecodeError when there is no object, or not a valid one
+ * Returns the members of the object at `pos` in order, including duplicate keys, and the offset where the object ends.
+ * @param limits apply to each member's value separately, so depth is counted from that value
+ * @throws DecodeError if there is no valid object at `pos`
  */
 export function scanMembers(text: string, pos: number, limits?: ScanLimits): { members: MemberSpan[]; end: number } {
   pos = expect(text, skipSpace(text, pos), OPEN_OBJECT);
@@ -125,8 +126,8 @@ export function scanMembers(text: string, pos: number, limits?: ScanLimits): { m
 }
 
 /**
- * Where the elements of the array at `pos` start and end, and where the array ends.
- * @throws DecodeError when there is no array, or not a valid one
+ * Returns the ranges of the elements of the array at `pos`, and the offset where the array ends.
+ * @throws DecodeError if there is no valid array at `pos`
  */
 export function scanElements(text: string, pos: number): { elements: Span[]; end: number } {
   pos = expect(text, skipSpace(text, pos), OPEN_ARRAY);
@@ -143,7 +144,10 @@ export function scanElements(text: string, pos: number): { elements: Span[]; end
   }
 }
 
-/** The last member of that name, which is the one every parser keeps; escapes in the key are read. */
+/**
+ * Finds the last member with the given name, because parsers keep the last of duplicate keys. Escape sequences in keys
+ * are decoded for the comparison.
+ */
 export function lastMember(text: string, members: readonly MemberSpan[], name: string): MemberSpan | undefined {
   const quoted = JSON.stringify(name);
   return members.findLast(({ keyStart, keyEnd }) => {
@@ -165,7 +169,7 @@ function skipKey(text: string, pos: number): number {
 }
 
 function skipString(text: string, pos: number): number {
-  // One pattern for all of it would not do: V8's matcher runs out of stack on a string of some million escapes.
+  // Use a loop instead of one regular expression, because V8 overflows its stack on a string with millions of escapes.
   pos = expect(text, pos, QUOTE);
   for (;;) {
     const code = text.charCodeAt(pos);
@@ -174,7 +178,10 @@ function skipString(text: string, pos: number): number {
   }
 }
 
-/** The body of a message is one such stretch, and may have megabytes. */
+/**
+ * Skips a run of unescaped characters with one regex match. This must be fast, because a message body is one such run
+ * and can be megabytes long.
+ */
 function skipUnescaped(text: string, pos: number): number {
   UNESCAPED.lastIndex = pos;
   if (!UNESCAPED.test(text)) throw unexpected(text, pos);

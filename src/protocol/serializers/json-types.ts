@@ -1,6 +1,8 @@
 /**
- * kombu's typed JSON objects, {"__type__": T, "__value__": V}. Counterpart: kombu/utils/json.py (register_type), 5.6.2.
- * A value is as lenient here as the Python constructor that kombu hands it to, and no more.
+ * Encodes and decodes kombu's typed JSON objects, `{"__type__": T, "__value__": V}`. Counterpart: register_type in
+ * kombu/utils/json.py, 5.6.2.
+ *
+ * Each decoder is as lenient as the Python constructor that kombu calls for that type, and no more.
  */
 import { isUtf8 } from 'node:buffer';
 import { types } from 'node:util';
@@ -15,18 +17,19 @@ interface OwnType {
   readonly decode: (value: never) => unknown;
 }
 
-/** Types of the user's by their markers. */
+/** The custom types registered with `registerType`, keyed by marker. */
 const ownTypes = oneForAllCopies('types', () => new Map<string, OwnType>());
 
 const BUILT_IN = ['datetime', 'date', 'time', 'decimal', 'uuid', 'bytes', 'base64'];
 
 /**
- * Sends and receives instances of a class in JSON, as Python programs do that called `register_type` of `kombu.utils.json`
- * with the same marker.
+ * Registers a class so that its instances can be sent and received in JSON messages and results. This is compatible
+ * with Python programs that call `kombu.utils.json.register_type` with the same marker.
  *
- * @param encode - gives what the message is to hold; anything that can be sent itself
- * @param decode - makes an instance of that
- * @throws ConfigError if celeriac has a type of this marker itself
+ * @param marker - the type name that is stored in the `__type__` field
+ * @param encode - converts an instance to any serializable value
+ * @param decode - creates an instance from the value that `encode` returned
+ * @throws ConfigError if the marker belongs to a built-in type, such as `datetime`
  */
 export function registerType<Type, Encoded>(
   type: abstract new (...given: never[]) => Type,
@@ -38,13 +41,16 @@ export function registerType<Type, Encoded>(
   ownTypes.set(marker, { type, encode, decode });
 }
 
-/** Whether it is of a type that each reader knows: a date, a Decimal, bytes ... */
+/**
+ * Returns true if the value has a built-in typed encoding that every receiver understands, such as a Date, a Decimal or
+ * bytes.
+ */
 export function isOfKnownType(value: object): boolean {
   const typed = encodeTyped(value);
   return typed !== null && BUILT_IN.includes(typed.type);
 }
 
-/** The type name and value of an object that kombu marks, or null for any other object. */
+/** Returns the `__type__` and `__value__` for a value with a typed JSON encoding, or null for any other object. */
 export function encodeTyped(value: object): { type: string; value: unknown } | null {
   for (const [marker, { type, encode }] of ownTypes) {
     if (value instanceof type) return { type: marker, value: encode(value as never) };
@@ -86,7 +92,11 @@ function decodeDecimal(value: unknown): Decimal {
   throw new DecodeError('__value__ of type decimal must be a string or a number');
 }
 
-/** The value of a marked object. @throws DecodeError on an unknown type or a value that the type does not take */
+/**
+ * Decodes the `__type__` and `__value__` of a typed JSON object.
+ *
+ * @throws DecodeError if the type is unknown or the value is invalid for the type
+ */
 export function decodeTyped(type: unknown, value: unknown): unknown {
   switch (type) {
     case 'datetime':

@@ -1,7 +1,9 @@
 /**
- * kombu's JSON, both ways. Counterpart: kombu/utils/json.py over json of CPython 3.11; `dumps` writes the same bytes.
- * Two limits are JavaScript's: 1.0 is 1 (so a float without a fraction is written back as an integer), and keys that
- * look like array indices come first in an object (a Map keeps its order).
+ * Encodes and decodes JSON as kombu does. Counterpart: kombu/utils/json.py on CPython 3.11; `dumps` produces the same
+ * bytes.
+ *
+ * JavaScript causes two differences. `1.0` equals `1`, so a float without a fraction is written back as an integer.
+ * Keys that look like array indices come first in an object; use a Map to preserve their order.
  */
 import { types } from 'node:util';
 import { DecodeError } from '../../errors.ts';
@@ -11,7 +13,7 @@ import { encodeTyped } from './json-types.ts';
 import { isTooLongInt, numberText } from '../values/python-number.ts';
 
 /**
- * Reads JSON as Python does (see json-parser.ts), typed values included.
+ * Parses JSON with Python's rules (see json-parser.ts), including kombu's typed values.
  * @throws DecodeError
  */
 export function loads(text: string): unknown {
@@ -20,7 +22,7 @@ export function loads(text: string): unknown {
   try {
     value = JSON.parse(text);
   } catch {
-    return parsePythonJson(text); // NaN and infinities, or an error to be named
+    return parsePythonJson(text); // accepts NaN and Infinity, or throws a precise DecodeError
   }
   if (text.length > 2 * MAX_DEPTH && isNestedDeeper(value, MAX_DEPTH)) {
     throw new DecodeError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
@@ -29,8 +31,8 @@ export function loads(text: string): unknown {
 }
 
 /**
- * Whether JSON.parse might accept the text and yet give another value than Python: typed objects (their key perhaps
- * written with escapes), integers that a number cannot hold, and the integer -0.
+ * Returns true if `JSON.parse` might accept the input but return a different value than Python. This applies to typed
+ * objects (whose `__type__` key may contain escapes), integers too large for a number, and the integer `-0`.
  */
 function needsPythonRules(text: string): boolean {
   if (text.includes('__type__') || hasLongInteger(text)) return true;
@@ -38,7 +40,10 @@ function needsPythonRules(text: string): boolean {
   return text.includes('\\u00') && /\\u00(?:5f|65|7[049])/i.test(text);
 }
 
-/** Ids are full of `-0`, so a regular expression would be asked for each of them: only what begins a number counts. */
+/**
+ * Returns true if the JSON may contain the integer `-0`. UUIDs often contain `-0`, so the cheap check of the preceding
+ * character comes first, and the regular expression runs only where a number can start.
+ */
 function hasMinusZero(text: string): boolean {
   for (let at = text.indexOf('-0'); at !== -1; at = text.indexOf('-0', at + 2)) {
     const before = at === 0 ? 0x20 : text.charCodeAt(at - 1);
@@ -51,8 +56,9 @@ function hasMinusZero(text: string): boolean {
 const isDigit = (code: number): boolean => code >= 0x30 && code <= 0x39;
 
 /**
- * Whether 16 digits stand in a row, but not as a float's fraction. Such a row covers a multiple of 16, so looking at
- * each 16th character is enough: a quarter of what a regular expression takes (0.1 us a message, 0.1 ms a megabyte).
+ * Returns true if the JSON contains 16 consecutive digits outside the fraction of a float. Any such run includes one of
+ * every 16th character, so only those positions are probed. This takes a quarter of the time of a regular expression
+ * (0.1 us per message, 0.1 ms per megabyte).
  */
 function hasLongInteger(text: string): boolean {
   for (let at = 15; at < text.length; at += 16) {
@@ -78,9 +84,11 @@ function isNestedDeeper(value: unknown, levels: number): boolean {
 }
 
 /**
- * Writes JSON byte for byte as kombu does. `undefined` is left out of objects and null in arrays; an object with
- * toJSON() is what that returns (kombu: __json__); a Map is an object, its keys as Python writes them.
- * @throws EncodeError on what kombu refuses too (sets, errors, cycles ...), naming its path
+ * Serializes a value to the same JSON as kombu, byte for byte. `undefined` is omitted from objects and becomes null in
+ * arrays. An object with `toJSON()` is replaced by that method's result (`__json__` in kombu). A Map becomes an object,
+ * with keys converted as in Python.
+ * @throws EncodeError, with the path of the offending value, for values that kombu also rejects, such as sets, errors
+ * and cycles
  */
 export function dumps(value: unknown): string {
   const ancestors: object[] = [];
@@ -113,7 +121,7 @@ function encode(value: unknown, ancestors: object[]): string {
   }
 }
 
-/** Remembered by code unit: text beyond ASCII is written twice as fast. */
+/** Cache of `\uXXXX` escapes, indexed by code unit. It doubles the speed of encoding non-ASCII strings. */
 const ESCAPES: string[] = [];
 
 function escapeUnits(units: string): string {
@@ -127,7 +135,7 @@ function escapeUnits(units: string): string {
 
 function encodeString(text: string): string {
   if (!/[^ !#-[\]-~]/.test(text)) return `"${text}"`;
-  // What JSON.stringify escapes, it escapes as Python does.
+  // `JSON.stringify` uses the same escapes as Python, so only the remaining non-ASCII characters need escaping.
   return JSON.stringify(text).replace(/[^ -~]+/g, escapeUnits);
 }
 
@@ -162,7 +170,7 @@ function encodeNonArray(value: object, ancestors: object[]): string {
   if (types.isBoxedPrimitive(value)) return encode(value.valueOf(), ancestors);
   refuseForeign(value);
   const record = value as Record<string, unknown>;
-  // Joined once at the end: adding part to part would make a string of each step.
+  // Collect the parts and join them once, because concatenation would allocate a string at every step.
   const parts: string[] = [];
   for (const key of Object.keys(record)) {
     const item = record[key];
@@ -174,7 +182,7 @@ function encodeNonArray(value: object, ancestors: object[]): string {
   return parts.join('');
 }
 
-/** Keys as they stand between members, `, "key": `. Those of messages come again and again. */
+/** Cache of encoded keys with their separators, as in `, "key": `. Messages repeat the same keys. */
 const keyTexts = new Map<string, string>();
 const REMEMBERED_KEYS = 1000;
 
@@ -197,11 +205,11 @@ function encodeMap(map: ReadonlyMap<unknown, unknown>, ancestors: object[]): str
 }
 
 /**
- * A value as the JSON that stands for it already: what a task returned in another process goes into its stored result, or
- * into the arguments of the next task, without having been read on the way.
+ * Wraps a value that is already serialized as JSON. It lets the worker copy a return value from a child process into
+ * the stored result, or into the next task's arguments, without parsing it.
  */
 export class EncodedJson {
-  /** As `dumps` wrote it. */
+  /** The JSON string, as produced by `dumps`. */
   readonly text: string;
   #value: unknown;
   #isRead = false;
@@ -210,7 +218,7 @@ export class EncodedJson {
     this.text = text;
   }
 
-  /** Read when first asked for. */
+  /** The decoded value. It is parsed on first access and then cached. */
   get value(): unknown {
     if (!this.#isRead) {
       this.#value = loads(this.text);
@@ -219,13 +227,13 @@ export class EncodedJson {
     return this.#value;
   }
 
-  /** For whoever makes something else of it: another serializer, a repr. */
+  /** Returns the decoded value, for code that converts it to another format, such as another serializer or a repr. */
   toJSON(): unknown {
     return this.value;
   }
 }
 
-/** The value itself, read where it came as JSON. */
+/** Returns the decoded value of an EncodedJson, or any other value unchanged. */
 export function plainValue(value: unknown): unknown {
   return value instanceof EncodedJson ? value.value : value;
 }

@@ -1,8 +1,9 @@
 /**
- * Reads msgpack as Python's unpackb(raw=False, strict_map_key=True) does.
- * Our own, though msgpackr could read too: msgpackr trusts the sizes in the bytes, renames the key `__proto__`, and
- * builds regular expressions, errors and record classes out of extensions that no Python writes.
- * A size is never believed before as many bytes are there.
+ * Decodes msgpack like Python's `unpackb(raw=False, strict_map_key=True)`.
+ *
+ * msgpackr is not used for decoding, because it trusts the declared sizes, renames the key `__proto__`, and builds
+ * regular expressions, errors and record classes from extension types that Python never writes. This decoder checks
+ * every declared size against the remaining input.
  */
 import { DecodeError } from '../../errors.ts';
 import { decodeUtf8 } from '../values/bytes.ts';
@@ -30,7 +31,7 @@ class MsgpackReader {
     throw new DecodeError(`invalid msgpack at byte ${this.#at}: ${reason}`);
   }
 
-  /** Moves past `size` bytes and returns where they began. */
+  /** Advances by `size` bytes and returns the previous offset. */
   #take(size: number): number {
     const start = this.#at;
     if (size > this.#data.length - start) this.#fail('it ends too early');
@@ -113,7 +114,7 @@ class MsgpackReader {
     return decodeUtf8(this.#data.subarray(start, this.#at));
   }
 
-  /** A copy, so that the value does not keep the whole message in memory. */
+  /** Returns a copy of the bytes, so that the value does not keep the whole message buffer in memory. */
   #bytes(size: number): Buffer {
     const start = this.#take(size);
     return Buffer.from(this.#data.subarray(start, this.#at));

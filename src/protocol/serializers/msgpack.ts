@@ -1,7 +1,9 @@
 /**
- * kombu's msgpack, both ways. Counterpart: kombu/serialization.py (register_msgpack): packb(use_bin_type=True) and
- * unpackb(raw=False), msgpack 1.x. Written by msgpackr, from a copy made plain first: msgpackr writes undefined as an
- * extension, integers above 32 bits as floats, and lone surrogates as other characters.
+ * Encodes msgpack as kombu does. Counterpart: register_msgpack in kombu/serialization.py, which uses
+ * `packb(use_bin_type=True)` and `unpackb(raw=False)` of msgpack 1.x.
+ *
+ * The value is normalized before msgpackr encodes it. Otherwise msgpackr would write `undefined` as an extension type,
+ * write integers above 32 bits as floats, and replace lone surrogates.
  */
 import { types } from 'node:util';
 import type { Packr } from 'msgpackr';
@@ -13,8 +15,9 @@ import { setOwn } from '../values/own-property.ts';
 let packr: Packr | undefined;
 
 /**
- * Integers are written as integers up to 64 bits, bytes as bin; `undefined` as in JSON.
- * @throws EncodeError, as Python, on dates, decimals, UUIDs, sets and wider integers
+ * Encodes a value as msgpack. Integers of up to 64 bits stay integers, bytes use the bin type, and `undefined` is
+ * treated as in JSON.
+ * @throws EncodeError for dates, decimals, UUIDs, sets and larger integers, which Python also rejects
  */
 export function packMsgpack(value: unknown): Buffer {
   const ancestors: object[] = [];
@@ -68,7 +71,7 @@ function toPlainNonArray(value: object, ancestors: object[]): unknown {
   const plain: Record<string, unknown> = {};
   for (const [key, item] of isMap ? (value as ReadonlyMap<unknown, unknown>) : Object.entries(value)) {
     if (item === undefined) continue;
-    // Python's unpackb refuses other keys by default, so what we would write nobody could read.
+    // Python's `unpackb` rejects other key types by default, so the message would be unreadable.
     if (typeof key !== 'string') throw new Refusal('a msgpack key must be a string', key);
     setOwn(plain, toPlain(key, ancestors) as string, toPlain(item, ancestors));
   }

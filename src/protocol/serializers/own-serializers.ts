@@ -1,4 +1,7 @@
-/** Serializers of the user's, for programs that registered theirs with kombu. Counterpart: register of kombu/serialization.py, 5.7.0. */
+/**
+ * Custom serializers, for interoperating with Python programs that register their own with kombu. Counterpart: register
+ * in kombu/serialization.py, 5.7.0.
+ */
 import { types } from 'node:util';
 import { ConfigError, DecodeError, EncodeError } from '../../errors.ts';
 import { oneForAllCopies } from '../../util/values/global-singleton.ts';
@@ -6,11 +9,14 @@ import { decodeUtf8, toBuffer } from '../values/bytes.ts';
 import { describe } from '../values/encodable.ts';
 
 export interface SerializerOptions {
-  /** The MIME type that messages carry, as `application/x-orjson`. */
+  /** The MIME type to set on messages, such as `application/x-orjson`. */
   readonly contentType: string;
-  /** With `binary`, `encode` gives bytes and `decode` is given a Buffer; else both have text. @defaultValue 'utf-8' */
+  /**
+   * With `binary`, `encode` must return bytes and `decode` receives a Buffer. With `utf-8`, both use
+   * strings. @defaultValue 'utf-8'
+   */
   readonly contentEncoding?: 'utf-8' | 'binary';
-  /** What a message or a result holds: for the arguments of a task that is `[args, kwargs, options]`. */
+  /** Serializes a message body or a result. For a task message, the value is `[args, kwargs, options]`. */
   readonly encode: (value: unknown) => string | Uint8Array;
   readonly decode: (data: never) => unknown;
 }
@@ -28,11 +34,13 @@ const BUILT_IN_TYPE = /^(?:application\/(?:x-msgpack|x-yaml|data|text|x-python-s
 const registered = oneForAllCopies('serializers', () => new Map<string, OwnSerializer>());
 
 /**
- * Reads and writes messages and results as Python programs do that called `kombu.serialization.register` with the same name.
- * Settings such as `accept_content` and `task_serializer` know the name then. Call it in the module of your app.
- * With the content type `application/json` it reads all messages of that type, as in kombu.
+ * Registers a custom serializer for messages and results. This is compatible with Python programs that call
+ * `kombu.serialization.register` with the same name.
  *
- * @throws ConfigError if it is a name or content type of celeriac's own
+ * Call it in your app's module. You can then use the name in settings such as `accept_content` and `task_serializer`.
+ * As in kombu, a serializer with the content type `application/json` decodes all messages of that type.
+ *
+ * @throws ConfigError if the name or content type belongs to a built-in serializer
  */
 export function registerSerializer(name: string, options: SerializerOptions): void {
   const { contentType, contentEncoding = 'utf-8', encode, decode } = options;
@@ -59,12 +67,15 @@ export function registerSerializer(name: string, options: SerializerOptions): vo
   });
 }
 
-/** One that celeriac makes itself may have a content type that stands for anything. */
+/**
+ * Registers a serializer without validation. celeriac's internal serializers use this, because they may have a generic
+ * content type such as `application/data`.
+ */
 export function keepSerializer(name: string, serializer: OwnSerializer): void {
   registered.set(name, serializer);
 }
 
-/** By its name, or by its content type. */
+/** Finds a custom serializer by name or by content type. */
 export function ownSerializer(name: string): OwnSerializer | undefined {
   if (registered.size === 0) return undefined;
   return registered.get(name) ?? [...registered.values()].find(({ contentType }) => contentType === name);

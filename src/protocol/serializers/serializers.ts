@@ -1,6 +1,8 @@
 /**
- * Payload to bytes and back by content type. Counterpart: kombu/serialization.py, 5.6.2.
- * What may be decoded is decided before a byte of it is looked at. Pickle is read as data, and runs nothing.
+ * Encodes and decodes payloads by content type. Counterpart: kombu/serialization.py, 5.6.2.
+ *
+ * The content type is checked against the accepted types before any data is read. Pickles are decoded as plain data and
+ * never execute code.
  */
 import { types } from 'node:util';
 import { ConfigError, ContentDisallowedError, DecodeError, EncodeError } from '../../errors.ts';
@@ -28,7 +30,7 @@ const TEXT_TYPE = 'text/plain';
 const DATA_TYPE = 'application/data';
 export const PICKLE_TYPE = 'application/x-python-serialize';
 
-/** The names that people write, and what they mean on the wire. */
+/** Maps serializer names to the content types used in messages. */
 const CONTENT_TYPES = new Map([
   ['json', JSON_TYPE],
   ['msgpack', MSGPACK_TYPE],
@@ -39,7 +41,7 @@ const CONTENT_TYPES = new Map([
   ['pickle', PICKLE_TYPE],
 ]);
 
-/** Decoded whatever is accepted: nothing in them is interpreted. */
+/** Content types that are always accepted, because their data is never interpreted. */
 const TRUSTED = new Set([DATA_TYPE, 'application/text']);
 
 const known = (): string => [...CONTENT_TYPES.keys(), ...ownSerializerNames()].join(', ');
@@ -47,14 +49,15 @@ const known = (): string => [...CONTENT_TYPES.keys(), ...ownSerializerNames()].j
 const unknown = (name: string): string =>
   `unknown serializer "${name}" (known: ${known()}). One of your own needs registerSerializer() in the module of the app`;
 
-/** The content type that a serializer's name stands for; a mime type stands for itself. */
+/** Returns the content type for a serializer name. A MIME type is returned unchanged. */
 export function contentTypeOf(name: string): string | undefined {
   return name.includes('/') ? name : (CONTENT_TYPES.get(name) ?? ownSerializer(name)?.contentType);
 }
 
 /**
- * The content types to accept, from names (`json`, `msgpack`, `yaml`, `pickle`, `text`, `raw`) or mime types.
- * @throws ConfigError on an unknown name
+ * Builds the set of accepted content types from serializer names (`json`, `msgpack`, `yaml`, `pickle`, `text`, `raw`)
+ * or MIME types.
+ * @throws ConfigError if a name is unknown
  */
 export function acceptSet(names: Iterable<string>): ReadonlySet<string> {
   const accepted = new Set<string>();
@@ -69,15 +72,16 @@ export function acceptSet(names: Iterable<string>): ReadonlySet<string> {
 const typeOf = (contentType: string | null | undefined): string =>
   contentType === null || contentType === undefined || contentType === '' ? DATA_TYPE : contentType;
 
-/** Whether `decodePayload` would decode that content type; absent means application/data. */
+/** Returns true if `decodePayload` accepts the content type. A missing content type means application/data. */
 export function isAccepted(contentType: string | null | undefined, accept: ReadonlySet<string>): boolean {
   const type = typeOf(contentType);
   return TRUSTED.has(type) || accept.has(type);
 }
 
 /**
- * Serializes a payload. Without a serializer (null) a string is text/plain, bytes are application/data, all else JSON.
- * `data` is a string where the encoding is UTF-8 text, so that the caller encodes it only once.
+ * Serializes a payload. If `serializer` is null, a string becomes text/plain, bytes become application/data, and
+ * anything else becomes JSON. For UTF-8 formats, `data` is returned as a string, so that the caller converts it to
+ * bytes only once.
  * @throws EncodeError
  */
 export function encodePayload(value: unknown, serializer: string | null): EncodedPayload {
@@ -116,11 +120,11 @@ function asText(value: unknown): string {
 }
 
 /**
- * The payload back from its bytes (or from its text, when the envelope carried it as such). An accepted type that no
- * decoder knows is text, or bytes when its encoding is binary; an empty payload is returned as it is.
- * @param contentType absent or empty means application/data
- * @param accept from `acceptSet`
- * @throws ContentDisallowedError before looking at the data
+ * Deserializes a payload from bytes, or from a string if the envelope carried one. An accepted content type without a
+ * decoder yields a string, or bytes if the encoding is binary. An empty payload is returned unchanged.
+ * @param contentType if missing or empty, application/data is assumed
+ * @param accept the accepted content types, from `acceptSet`
+ * @throws ContentDisallowedError if the content type is not accepted. The data is not read in that case.
  * @throws DecodeError
  */
 export function decodePayload(
@@ -168,7 +172,7 @@ function decodeText(data: Buffer, contentEncoding: string): string | Buffer {
       return data.toString('latin1');
     case 'latin-1':
     case 'latin1':
-    case 'iso-8859-1': // TextDecoder would take this for windows-1252
+    case 'iso-8859-1': // TextDecoder would treat these names as windows-1252
       return data.toString('latin1');
     default:
       try {

@@ -1,6 +1,7 @@
 /**
- * Signed messages: a payload of another serializer with the signature of its sender, whose certificate the reader must have.
- * Counterpart: celery/security/serialization.py and certificate.py, 5.7.0.
+ * The serializer for signed messages. It wraps the output of another serializer with the sender's signature, which the
+ * receiver verifies with the sender's certificate. Counterpart: celery/security/serialization.py and certificate.py,
+ * 5.7.0.
  */
 import { constants, sign, verify, type KeyObject, type X509Certificate } from 'node:crypto';
 import { ConfigError, DecodeError } from '../../errors.ts';
@@ -11,18 +12,18 @@ import { acceptSet, decodePayload, encodePayload } from './serializers.ts';
 export interface SigningOptions {
   readonly key: KeyObject;
   readonly certificate: X509Certificate;
-  /** Of all whose messages are read. */
+  /** The certificates of all senders whose messages are accepted. */
   readonly certificates: readonly X509Certificate[];
-  /** As Python calls it: `sha256`, `SHA3_256`. */
+  /** The digest algorithm, under its Python name, such as `sha256` or `SHA3_256`. */
   readonly digest: string;
-  /** What is signed is written with it. */
+  /** The serializer that encodes the payload before it is signed. */
   readonly serializer: string;
 }
 
 const SEPARATOR = Buffer.from([0, 1]);
 const PADDING = { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_MAX_SIGN } as const;
 
-/** @throws ConfigError for a key or certificate that is of no use */
+/** @throws ConfigError if a certificate is expired or not RSA, or the key does not match its certificate */
 export function signingSerializer({
   key,
   certificate,
@@ -90,14 +91,17 @@ function fieldsOf(packed: Buffer): Fields {
 
 const hasExpired = ({ validTo }: X509Certificate): boolean => Date.parse(validTo) <= Date.now();
 
-/** The values of the issuer's name, and the serial number. */
+/** Returns the signer id of a certificate: the values of the issuer's name, followed by the serial number. */
 function idOf({ issuer, serialNumber }: X509Certificate): string {
-  // A part of the name has a line, and ` + ` stands between its values. A plus within a value is escaped.
+  // `issuer` has one name component per line, with ` + ` between multiple values. A plus sign inside a value is
+  // escaped.
   const values = [...issuer.matchAll(/=((?:\\.|[^\\\n])*?)(?: \+ |\n|$)/gsu)].map(([, value = '']) => unescaped(value));
   return `${values.join(' ')} ${BigInt(`0x${serialNumber}`)}`;
 }
 
-/** OpenSSL puts a backslash before characters with a meaning in names, and writes control characters as hex. */
+/**
+ * Reverses OpenSSL's escaping of names: a backslash before special characters, and hex codes for control characters.
+ */
 function unescaped(value: string): string {
   return value.replace(/\\([0-9A-F]{2}|.)/gsu, (_, of: string) =>
     of.length === 2 ? String.fromCharCode(Number.parseInt(of, 16)) : of,

@@ -1,8 +1,9 @@
 /**
- * YAML as PyYAML's safe_dump writes it: block style, sorted keys, ASCII only. Counterpart: yaml/emitter.py and
+ * Writes YAML like PyYAML's safe_dump: block style, sorted keys, ASCII only. Counterpart: yaml/emitter.py and
  * yaml/representer.py, PyYAML 6.0.3.
- * Differs from PyYAML: long lines are not folded, text of several lines is double-quoted, and a value that occurs twice
- * is written twice instead of being given an anchor. All of it reads back the same.
+ *
+ * Differs from PyYAML: long lines are not folded, multiline strings are double-quoted, and a repeated value is written
+ * twice instead of getting an anchor. The output still parses to the same values.
  */
 import { types } from 'node:util';
 import { toBuffer } from '../values/bytes.ts';
@@ -12,25 +13,30 @@ import { isTooLongInt, numberText } from '../values/python-number.ts';
 import { dateIsoformat, PlainDate } from '../values/typed-values.ts';
 import { resolvePlain } from './yaml-scalar.ts';
 
-/** PyYAML writes longer keys as `? key`; it counts the tag !!str too. */
+/**
+ * Maximum length of a plain `key:`. PyYAML writes longer keys as `? key`, and includes the `!!str` tag in the length.
+ */
 const LONGEST_SIMPLE_KEY = 127 - '!!str'.length;
 const BASE64_LINE = 76;
 
-/** A written node: what stands after `-` or `key:` (empty for a plain collection), and its own lines, not indented. */
+/**
+ * A serialized YAML node. `head` is the text directly after `-` or `key:`, and is empty for an untagged block
+ * collection. `lines` are the lines that follow, not yet indented.
+ */
 interface Written {
   readonly head: string;
   readonly lines: readonly string[];
   readonly isSequence?: boolean;
 }
 
-/** @throws EncodeError on what safe_dump refuses too: decimals, UUIDs, times, errors, cycles */
+/** @throws EncodeError for values that safe_dump also rejects: decimals, UUIDs, times, errors and cycles */
 export function dumpYaml(value: unknown): string {
   const ancestors: object[] = [];
   try {
     const { head, lines } = write(value, ancestors);
     if (head === '') return `${lines.join('\n')}\n`;
     if (head === '!!set') return `${[head, ...lines].join('\n')}\n`;
-    // A plain scalar alone in a document has no end of its own.
+    // A document that is only a plain scalar gets the end marker `...`, because the scalar has no closing delimiter.
     const end = /^["'![{]/.test(head) ? [] : ['...'];
     return `${[head, ...indented(lines), ...end].join('\n')}\n`;
   } catch (error) {
@@ -94,7 +100,7 @@ function writeMapping(entries: readonly (readonly [unknown, unknown])[], ancesto
   const present = entries.filter(([, item]) => item !== undefined);
   if (present.length === 0) return { head: '{}', lines: [] };
   if (present.every(([key]) => typeof key === 'string')) {
-    present.sort(([a], [b]) => ((a as string) < (b as string) ? -1 : 1)); // as safe_dump; of mixed keys it gives up
+    present.sort(([a], [b]) => ((a as string) < (b as string) ? -1 : 1)); // safe_dump does not sort mixed key types either
   }
   const lines: string[] = [];
   for (const [key, item] of present) {
@@ -118,7 +124,7 @@ function isSimpleKey(key: unknown): boolean {
   return typeof key !== 'string' || (key.length <= LONGEST_SIMPLE_KEY && /^[^\n\u0085\u2028\u2029]+$/.test(key));
 }
 
-/** A node behind a two-character mark. */
+/** Returns the lines of a node, prefixed with a two-character indicator such as `- ` or `: `. */
 function inItem(mark: string, { head, lines }: Written): string[] {
   if (head !== '') return [mark + head, ...indented(lines)];
   return [mark + (lines[0] ?? ''), ...indented(lines.slice(1))];
@@ -126,7 +132,7 @@ function inItem(mark: string, { head, lines }: Written): string[] {
 
 const indented = (lines: readonly string[]): string[] => lines.map((line) => `  ${line}`);
 
-/** Not by spreading into push: a long list would overflow the stack. */
+/** Appends in a loop, because `push(...lines)` would overflow the stack for a long list. */
 function append(target: string[], lines: readonly string[]): void {
   for (const line of lines) target.push(line);
 }
@@ -153,7 +159,7 @@ function numberScalar(value: number): string {
   if (Number.isNaN(value)) return '.nan';
   if (!Number.isFinite(value)) return value < 0 ? '-.inf' : '.inf';
   const text = numberText(value);
-  return text.includes('.') ? text : text.replace('e', '.0e'); // YAML 1.1 asks for the point
+  return text.includes('.') ? text : text.replace('e', '.0e'); // YAML 1.1 floats require a decimal point
 }
 
 const SHORT_ESCAPES = new Map([
@@ -188,7 +194,10 @@ function stringScalar(text: string): string {
   return isPlain(text) ? text : `'${text.replaceAll("'", "''")}'`;
 }
 
-/** Whether printable ASCII can stand without quotes, in block style, and is still read as a string. */
+/**
+ * Returns true if a printable ASCII string can be written without quotes in block style and still be parsed as a
+ * string.
+ */
 function isPlain(text: string): boolean {
   if (text.startsWith('---') || text.startsWith('...') || text.startsWith(' ') || text.endsWith(' ')) return false;
   if (/^(?:[#,[\]{}&*!|>'"%@`]|[-?:](?: |$))/.test(text)) return false;

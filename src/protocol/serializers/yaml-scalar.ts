@@ -1,7 +1,9 @@
 /**
- * What a YAML scalar means to PyYAML's SafeLoader: YAML 1.1 as PyYAML resolves and constructs it.
- * Counterpart: yaml/resolver.py and SafeConstructor of yaml/constructor.py, PyYAML 6.0.3. Notable against YAML 1.2 and
- * other 1.1 readers: y and n are strings, 1e3 is a string (an exponent needs a point and a sign), 017 is 15, 1:30 is 90.
+ * Converts YAML scalars to values with the YAML 1.1 rules of PyYAML's SafeLoader. Counterpart: yaml/resolver.py and
+ * SafeConstructor in yaml/constructor.py, PyYAML 6.0.3.
+ *
+ * Notable differences from YAML 1.2 or other 1.1 parsers: `y` and `n` are strings, `1e3` is a string (an exponent
+ * requires a decimal point and a sign), `017` is 15, and `1:30` is 90.
  */
 import { DecodeError } from '../../errors.ts';
 import { decodeBase64 } from '../values/bytes.ts';
@@ -13,7 +15,7 @@ export type ScalarTag = 'bool' | 'float' | 'int' | 'merge' | 'null' | 'timestamp
 
 const CLOCK = String.raw`(\d\d?):(\d\d):(\d\d)(?:\.(\d*))?(?:[ \t]*(?:(Z)|([-+])(\d\d?)(?::(\d\d))?))?`;
 const TIMESTAMP = new RegExp(String.raw`^(\d{4})-(\d\d?)-(\d\d?)(?:(?:[Tt]|[ \t]+)${CLOCK})?$`);
-/** A date without a time needs all its digits, unless tagged. */
+/** An untagged date without a time is recognized only if its month and day have two digits. */
 const FULL_DAY = /^\d{4}-\d\d-\d\d$/;
 
 const BOOL = /^(?:yes|Yes|YES|no|No|NO|true|True|TRUE|false|False|FALSE|on|On|ON|off|Off|OFF)$/;
@@ -28,7 +30,7 @@ const FLOAT = new RegExp(
     String.raw`^\.(?:nan|NaN|NAN)$`,
   ].join('|'),
 );
-/** The tag of a plain scalar without a tag of its own. */
+/** Infers the tag of an unquoted scalar that has no explicit tag. */
 export function resolvePlain(text: string): ScalarTag {
   if (NULL.test(text)) return 'null';
   if (/^[-+.0-9]/.test(text)) {
@@ -63,7 +65,7 @@ function toInt(text: string): number | bigint {
     else if (decimal === undefined) size = octal === undefined || octal === '' ? 0n : BigInt(`0o${octal}`);
     else for (const part of decimal.split(':')) size = size * 60n + BigInt(part);
   } catch {
-    throw bad('int', text); // 0b12
+    throw bad('int', text); // invalid digits for the base, as in 0b12
   }
   return narrowInt(sign === '-' ? -size : size);
 }
@@ -78,7 +80,7 @@ function toFloat(text: string): number {
   let sum = 0;
   let base = 1;
   for (const part of size.split(':').reverse()) {
-    sum += Number(part) * base; // in PyYAML's order, so that it rounds as PyYAML does
+    sum += Number(part) * base; // add in PyYAML's order, to get the same rounding
     base *= 60;
   }
   return sign * sum;
@@ -107,7 +109,11 @@ function toBinary(text: string): Buffer {
   return decodeBase64(text);
 }
 
-/** @throws DecodeError when the text is not what its tag says, or the tag has no value (a lone `=` or `<<`) */
+/**
+ * Converts a scalar to the value for its tag.
+ *
+ * @throws DecodeError if the scalar is invalid for the tag, or is a lone `=` or `<<`, which has no value
+ */
 export function constructScalar(tag: ScalarTag, text: string): unknown {
   switch (tag) {
     case 'str':

@@ -1,8 +1,10 @@
 /**
- * YAML as PyYAML's safe_load reads it (what safe_dump writes: yaml-dump.ts). Counterpart: yaml/constructor.py, 6.0.3.
- * The syntax is read by the yaml package; what nodes mean is decided here, since its 1.1 schema differs from PyYAML's.
- * Mappings become objects, so a key that is no string becomes its text as in JSON; !!set is a Set, !!omap and !!pairs
- * are lists of pairs. Aliases share one value as in Python, but their expanded size is limited.
+ * Parses YAML like PyYAML's safe_load. Counterpart: yaml/constructor.py, 6.0.3. For writing, see yaml-dump.ts.
+ *
+ * The `yaml` package parses the syntax, but this module builds the values, because the package's 1.1 schema differs
+ * from PyYAML's. Mappings become objects, so non-string keys are converted to strings as in JSON. `!!set` becomes a
+ * Set, and `!!omap` and `!!pairs` become arrays of pairs. As in Python, aliases share one value, but their expanded
+ * size is limited.
  */
 import type { CST, Node, YAMLMap } from 'yaml';
 import { DecodeError } from '../../errors.ts';
@@ -13,18 +15,23 @@ import { numberText } from '../values/python-number.ts';
 import { DateTime, PlainDate } from '../values/typed-values.ts';
 import { constructScalar, resolvePlain, type ScalarTag } from './yaml-scalar.ts';
 
-/** How many nodes a document may have once its aliases are written out: encoding or printing a value writes them out. */
+/**
+ * Maximum number of nodes in a document with all aliases expanded. The limit is needed because encoding or printing a
+ * value expands them.
+ */
 const MAX_EXPANDED_NODES = 1_000_000;
 
 const TAG_PREFIX = 'tag:yaml.org,2002:';
 const SCALAR_TAGS = new Set<string>(['bool', 'float', 'int', 'null', 'timestamp', 'str', 'binary']);
 
-// As PyYAML's reader: printable characters, tab, line breaks, NEL; a byte order mark may come first.
+// Matches characters that PyYAML rejects. It allows printable characters, tab, line breaks, NEL and a leading byte
+// order mark.
 const UNPRINTABLE = /[^\t\n\r -~\u0085\u00a0-\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]/u;
 
 /**
- * One YAML document; none is null.
- * @throws DecodeError on bad syntax, a tag that safe_load does not know, several documents, too deep or large a value
+ * Parses a single YAML document. Returns null for empty input.
+ * @throws DecodeError for invalid syntax, a tag that safe_load does not support, multiple documents, or a value that is
+ * too deep or too large
  */
 export function loadYaml(text: string): unknown {
   const unprintable = UNPRINTABLE.exec(text);
@@ -45,8 +52,9 @@ export function loadYaml(text: string): unknown {
 }
 
 /**
- * The package composes nodes by recursion, and running out of stack inside it can end the process (a regular expression
- * compiled there finds no memory), which no catch prevents. Its tokens, made without recursion, tell the depth before.
+ * Checks the nesting depth on the parser's tokens, which are produced without recursion. The `yaml` package then
+ * composes nodes recursively, and a stack overflow there can crash the process uncatchably, if it happens while a
+ * regular expression is being compiled.
  */
 function checkDepth(token: CST.Token | null | undefined, depth: number): void {
   if (token === null || token === undefined) return;
@@ -63,11 +71,14 @@ function checkDepth(token: CST.Token | null | undefined, depth: number): void {
 
 interface Constructed {
   readonly value: unknown;
-  /** How many nodes it has with all aliases written out. */
+  /** The number of nodes in the value with all aliases expanded. */
   readonly size: number;
 }
 
-/** A mapping's pairs with their merges, in the order in which they are set: later ones win. */
+/**
+ * The key-value pairs of a mapping, including merged (`<<`) pairs, in assignment order. Later pairs override earlier
+ * ones.
+ */
 type Pairs = (readonly [key: string, value: unknown])[];
 
 class YamlConstructor {
@@ -132,7 +143,8 @@ class YamlConstructor {
       if (isMerge) {
         const { pairs, count } = this.#mergedPairs(item.value);
         size += count;
-        // What a single << names comes in order; of a list of mappings the first wins.
+        // The pairs are already in assignment order. If `<<` lists several mappings, the first mapping takes
+        // precedence.
         for (const pair of pairs) merged.push(pair);
       } else {
         own.push([keyText(this.#constructKey(key)), item.value]);
@@ -149,7 +161,7 @@ class YamlConstructor {
   }
 
   #constructKey(key: Node | null): unknown {
-    // A bare = is the "default value" key of YAML 1.1; PyYAML reads it as a string, in this place only.
+    // A bare `=` is the "default value" key of YAML 1.1. PyYAML reads it as a string, but only when it is a key.
     if (yaml().isScalar(key) && key.tag === undefined && key.type === 'PLAIN' && key.value === '=') return '=';
     return this.construct(key).value;
   }
@@ -171,7 +183,7 @@ class YamlConstructor {
 
 function scalarTag(tag: string | undefined, isPlain: boolean, text: string): ScalarTag {
   if (tag === undefined) return isPlain ? resolvePlain(text) : 'str';
-  if (tag === '!') return resolvePlain(text); // PyYAML resolves it as if it were plain
+  if (tag === '!') return resolvePlain(text); // PyYAML treats the tag `!` like an unquoted scalar
   const name = tag.startsWith(TAG_PREFIX) ? tag.slice(TAG_PREFIX.length) : tag;
   if (tag.startsWith(TAG_PREFIX) && SCALAR_TAGS.has(name)) return name as ScalarTag;
   throw unknownTag(tag);

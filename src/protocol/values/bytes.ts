@@ -1,21 +1,26 @@
-/** Bytes as Python's codecs take them: UTF-8 or base64, refused or skipped where Python refuses or skips. */
+/** UTF-8 and base64 decoding that rejects or skips the same invalid input as Python's codecs. */
 import { isUtf8 } from 'node:buffer';
 import { DecodeError } from '../../errors.ts';
 
-/** Any Uint8Array as a Buffer on the same memory. */
+/** Wraps a Uint8Array in a Buffer without copying. */
 export function toBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** @throws DecodeError when the bytes are no UTF-8 (lone surrogates included), as `bytes.decode()` */
+/**
+ * Decodes UTF-8 strictly, like Python's `bytes.decode()`.
+ *
+ * @throws DecodeError if the bytes are not valid UTF-8, which includes encoded lone surrogates
+ */
 export function decodeUtf8(bytes: Uint8Array): string {
   if (!isUtf8(bytes)) throw new DecodeError('the bytes are not valid UTF-8');
   return toBuffer(bytes).toString('utf8');
 }
 
 /**
- * As `base64.b64decode`: foreign characters are skipped, what follows the padding is ignored.
- * @throws DecodeError when the padding is missing
+ * Decodes base64 like Python's `base64.b64decode`. Characters outside the base64 alphabet are skipped, and anything
+ * after the padding is ignored.
+ * @throws DecodeError if the padding is missing
  */
 export function decodeBase64(text: string): Buffer {
   const known = text.replace(/[^A-Za-z0-9+/=]+/g, '');
@@ -29,7 +34,7 @@ export function decodeBase64(text: string): Buffer {
       if (place >= 2 && place + padding >= 4) return Buffer.from(digits, 'base64');
     } else {
       digits += character;
-      padding = 0; // Python forgets a lone = inside a group of four
+      padding = 0; // Python ignores a lone = inside a group of four
     }
   }
   if (digits.length % 4 !== 0) throw new DecodeError('base64 text is cut short');

@@ -1,4 +1,7 @@
-/** Python's timedelta and tzinfo. Only pickle carries them; other serializers write what `toJSON()` returns. */
+/**
+ * Equivalents of Python's timedelta and tzinfo. Only pickle preserves these types; other serializers write the result
+ * of `toJSON()`.
+ */
 import { DecodeError } from '../../errors.ts';
 import { zoneOffsetMinutes } from './iso8601.ts';
 import { shareType } from './typed-values.ts';
@@ -6,15 +9,19 @@ import { shareType } from './typed-values.ts';
 const SECONDS_PER_DAY = 86_400;
 const MAX_DAYS = 999_999_999;
 
-/** Python's timedelta. As there, only `days` can be negative. */
+/** The equivalent of Python's `timedelta`. As in Python, only `days` can be negative. */
 export class Duration {
   readonly days: number;
-  /** 0 to 86,399. */
+  /** The seconds component, from 0 to 86,399. */
   readonly seconds: number;
-  /** 0 to 999,999. */
+  /** The microseconds component, from 0 to 999,999. */
   readonly microseconds: number;
 
-  /** Takes what `timedelta(days, seconds, microseconds)` takes. @throws DecodeError beyond 999,999,999 days */
+  /**
+   * Accepts and normalizes the same arguments as Python's `timedelta(days, seconds, microseconds)`.
+   *
+   * @throws DecodeError if the duration exceeds 999,999,999 days
+   */
   constructor(days = 0, seconds = 0, microseconds = 0) {
     const allSeconds = (days % 1) * SECONDS_PER_DAY + seconds;
     const allMicroseconds = Math.round((allSeconds % 1) * 1e6 + microseconds);
@@ -34,11 +41,11 @@ export class Duration {
   }
 }
 
-/** Python's ZoneInfo, which has a name, or its timezone, which has a fixed offset. */
+/** A time zone: either a named zone (Python's `ZoneInfo`) or a fixed UTC offset (Python's `timezone`). */
 export class TimeZone {
-  /** `Europe/Berlin`; null for a fixed offset. */
+  /** The IANA zone name, such as `Europe/Berlin`, or null for a fixed offset. */
   readonly name: string | null;
-  /** Seconds ahead of UTC; null for a named zone. */
+  /** The offset in seconds ahead of UTC, or null for a named zone. */
   readonly offsetSeconds: number | null;
 
   /** @throws DecodeError if the name is unknown, or the offset is a day or more */

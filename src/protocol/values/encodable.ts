@@ -1,15 +1,21 @@
 /**
- * What JavaScript value may leave as data, the same for every serializer: limits, refusals and the path that an error
- * names. The encoders keep their open containers in `ancestors`, outermost first.
+ * Rules that all serializers share: the nesting limit, the values that cannot be encoded, and the property path in
+ * error messages. Encoders track the containers they are currently inside in an `ancestors` array, outermost first.
  */
 import { types } from 'node:util';
 import { EncodeError } from '../../errors.ts';
 import { isTooLongInt, numberText } from './python-number.ts';
 
-/** Deepest nesting of arrays and objects that is read or written; Python's recursion limit ends not far above. */
+/**
+ * Maximum nesting depth of arrays and objects, for both encoding and decoding. Python's recursion limit is not much
+ * higher.
+ */
 export const MAX_DEPTH = 512;
 
-/** Thrown inside encoders only; `toEncodeError` finds the path afterwards, so that it costs nothing while all is well. */
+/**
+ * Internal error that an encoder throws for an unsupported value. `toEncodeError` computes the property path
+ * afterwards, so successful encoding does not pay for tracking it.
+ */
 export class Refusal extends Error {
   readonly value: unknown;
   constructor(message: string, value: unknown) {
@@ -18,21 +24,26 @@ export class Refusal extends Error {
   }
 }
 
-/** Opens a container; the encoder pops it when it is done. */
+/**
+ * Checks the depth limit and cycles, then pushes a container onto `ancestors`. The encoder must pop it when it has
+ * finished the container.
+ */
 export function enterObject(value: object, ancestors: object[]): void {
   if (ancestors.length >= MAX_DEPTH) throw new Refusal(`it is nested more than ${MAX_DEPTH} levels deep`, value);
   if (ancestors.length > 0 && ancestors.includes(value)) throw new Refusal('it contains itself', value);
   ancestors.push(value);
 }
 
-/** What an encoder tells the caller: which part of the value could not be encoded, and why. */
+/** Converts an error thrown during encoding to an EncodeError that states which part of the value failed, and why. */
 export function toEncodeError(error: unknown, ancestors: readonly object[]): EncodeError {
   const reason = error instanceof Error ? error.message : String(error);
   const message = `cannot encode ${describePath(ancestors, error)}: ${reason}`;
   return error instanceof Refusal ? new EncodeError(message) : new EncodeError(message, { cause: error });
 }
 
-/** Python writes None, numbers and booleans as keys by their JSON text. */
+/**
+ * Converts a Map key to a string. As in Python's json module, null, numbers and booleans use their JSON representation.
+ */
 export function mapKey(key: unknown): string {
   if (typeof key === 'string') return key;
   if (key === null || typeof key === 'boolean') return String(key);
@@ -41,7 +52,10 @@ export function mapKey(key: unknown): string {
   throw new Refusal(`a key of a Map must be a string, a number, a boolean or null, not ${describe(key)}`, key);
 }
 
-/** Refuses objects that would silently become {} or lose what they are; kombu refuses their like too. */
+/**
+ * Throws for objects that would silently be encoded as `{}` or lose their type, such as promises, sets and errors.
+ * kombu rejects the Python equivalents too.
+ */
 export function refuseForeign(value: object): void {
   if (Object.getPrototypeOf(value) === Object.prototype) return;
   if (types.isPromise(value)) throw new Refusal('a Promise is no data (is an await missing?)', value);
@@ -60,14 +74,17 @@ export function refuseForeign(value: object): void {
   }
 }
 
-/** For error texts: `an object of type Foo`, `a function`. */
+/** Describes a value's type for an error message, such as `an object of type Foo` or `a function`. */
 export function describe(value: unknown): string {
   if (typeof value !== 'object' || value === null) return `a ${typeof value}`;
   const maker = (value as { constructor?: unknown }).constructor;
   return `an object of type ${typeof maker === 'function' ? maker.name : 'unknown'}`;
 }
 
-/** `value.args[0].callback`, as far as the parents tell; `?` where a toJSON or a getter hides the way. */
+/**
+ * Returns the path of the value that failed, such as `value.args[0].callback`. A step is shown as `?` if `toJSON()` or
+ * a getter makes it impossible to determine.
+ */
 function describePath(ancestors: readonly object[], error: unknown): string {
   const trail: unknown[] = [...ancestors];
   if (error instanceof Refusal && error.value !== ancestors.at(-1)) trail.push(error.value);

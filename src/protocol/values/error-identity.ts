@@ -1,11 +1,16 @@
 /**
- * Under which name, module and arguments a thrown JavaScript value goes to Python.
- * The class speaks first (static `excType`, `excModule`; instance `excType`, `excModule`, `excArgs`), then the name that it
- * was registered under, then its own. The statics are inherited: a subclass that wants a name of its own declares its own.
+ * Determines the exception class name, module and arguments that Python sees for a thrown JavaScript value.
+ *
+ * Explicit declarations take precedence: `excType`, `excModule` and `excArgs` on the instance, or static `excType` and
+ * `excModule` on the class. Next comes the name under which the class was registered, and finally the class's own name.
+ * Static properties are inherited, so a subclass must redeclare them to get a different name.
  */
 import { types } from 'node:util';
 
-/** What Python makes an exception of: qualified class name, module, constructor arguments. */
+/**
+ * The data from which Python reconstructs an exception: the qualified class name, the module, and the constructor
+ * arguments.
+ */
 export interface ErrorIdentity {
   excType: string;
   excModule: string | null;
@@ -13,18 +18,22 @@ export interface ErrorIdentity {
 }
 
 /**
- * Module of JavaScript classes that Python has no namesake for. No Python process has loaded one of that name, so a
- * Python reader makes a class `celery.exceptions.<excType>` on the spot; with null it would name it celery.backends.base.
+ * The module name used for JavaScript error classes without a Python equivalent. Python never has this module loaded,
+ * so Celery creates a class `celery.exceptions.<excType>` dynamically. With a null module, Celery would put the class
+ * in `celery.backends.base`.
  */
 export const JS_ERROR_MODULE = 'celeriac.errors';
 
 const BUILTINS = 'builtins';
 
-/** A class that stands for one of Python's, as `app.errorClass` says. */
+/** The Python identity of an error class that was registered with `app.errorClass`. */
 export interface SharedErrorClass {
   readonly excType: string;
   readonly excModule: string | null;
-  /** Names of the constructor's parameters: an error that has a field for each is made anew from them. */
+  /**
+   * The names of the constructor's parameters. If an error has a property for each, their values become the exception's
+   * arguments.
+   */
   readonly parameters: readonly string[] | undefined;
 }
 
@@ -35,9 +44,11 @@ export function shareErrorClass(errorClass: object, identity: SharedErrorClass):
 }
 
 /**
- * Python's built-in exceptions that can be made of one message. Not here: those that take other arguments
- * (UnicodeDecodeError, ExceptionGroup ...), and those that end the reader's loop or process (StopIteration, SystemExit,
- * KeyboardInterrupt ...); PythonError can still name them.
+ * Python's built-in exceptions that can be constructed from a single message.
+ *
+ * The list excludes exceptions that need other arguments (such as UnicodeDecodeError and ExceptionGroup), and
+ * exceptions that would stop the receiver's loop or process (such as StopIteration, SystemExit and KeyboardInterrupt).
+ * Those can still be raised explicitly with PythonError.
  */
 const PYTHON_BUILTINS: ReadonlySet<string> = new Set([
   'ArithmeticError',
@@ -87,7 +98,10 @@ const PYTHON_BUILTINS: ReadonlySet<string> = new Set([
   'ZeroDivisionError',
 ]);
 
-/** Python's other built-in exceptions, but for those that end the reader: they are meant only where PythonError names them. */
+/**
+ * Further Python built-in exceptions, which map to `builtins` only if a PythonError names them explicitly. Exceptions
+ * that would exit the receiving process are excluded.
+ */
 const OTHER_PYTHON_BUILTINS: ReadonlySet<string> = new Set([
   'BytesWarning',
   'DeprecationWarning',
@@ -108,7 +122,7 @@ const OTHER_PYTHON_BUILTINS: ReadonlySet<string> = new Set([
   'Warning',
 ]);
 
-/** Names an error class inherits from the language when it sets none. */
+/** The names of JavaScript's built-in errors. A subclass inherits one of these if it does not set `name`. */
 const JS_BUILTINS: ReadonlySet<string> = new Set([
   'Error',
   'AggregateError',
@@ -120,17 +134,20 @@ const JS_BUILTINS: ReadonlySet<string> = new Set([
   'URIError',
 ]);
 
-/** The module a class of that name is looked for in when nobody says. */
+/** Returns the Python module for an error class that does not declare one. */
 export function defaultModule(excType: string): string {
   return PYTHON_BUILTINS.has(excType) ? BUILTINS : JS_ERROR_MODULE;
 }
 
-/** The same for a name that was given as that of a Python class. */
+/**
+ * Like `defaultModule`, but for a name that the user explicitly gave as a Python class name, so more built-ins are
+ * recognized.
+ */
 export function moduleOfPythonClass(excType: string): string {
   return OTHER_PYTHON_BUILTINS.has(excType) ? BUILTINS : defaultModule(excType);
 }
 
-/** An Error of any realm, or an object that looks like one. */
+/** Returns true for an Error from any realm, or an object with a string `name` and `message`. */
 export function isErrorLike(value: unknown): value is object & { name: unknown; message: unknown } {
   if (typeof value !== 'object' || value === null) return false;
   if (types.isNativeError(value) || value instanceof Error) return true;
@@ -138,8 +155,8 @@ export function isErrorLike(value: unknown): value is object & { name: unknown; 
 }
 
 /**
- * Name, module and arguments of whatever was thrown. What is no error becomes an `Error` with the value as its argument.
- * Never throws, not even where a property of the value does.
+ * Returns the Python class name, module and arguments for any thrown value. A non-error value becomes an `Error` with
+ * the value as its argument. Never throws, even if a getter on the value does.
  */
 export function identifyError(thrown: unknown): ErrorIdentity {
   if (!isErrorLike(thrown)) {
@@ -157,7 +174,10 @@ export function identifyError(thrown: unknown): ErrorIdentity {
   };
 }
 
-/** null is a declaration too: of "no module". */
+/**
+ * Reads a declared property from the error or its class. Returns undefined if it is not declared. An explicit null is
+ * returned as is, and means "no module".
+ */
 function declared(thrown: object, maker: unknown, property: 'excType' | 'excModule'): string | null | undefined {
   for (const holder of [thrown, maker]) {
     const value = read(holder, property);
@@ -179,7 +199,7 @@ function argsOf(thrown: object, parameters: readonly string[] | undefined): read
   const args = read(thrown, 'excArgs');
   if (Array.isArray(args)) return args as unknown[];
   const message = read(thrown, 'message');
-  // A last parameter such as `options` may have left nothing behind.
+  // Drop trailing parameters, such as `options`, that the constructor did not store as properties.
   const kept = parameters?.slice(0, parameters.findLastIndex((name) => Object.hasOwn(thrown, name)) + 1) ?? [];
   if (kept.length > 0 && kept.every((name) => Object.hasOwn(thrown, name)))
     return kept.map((name) => read(thrown, name));

@@ -1,21 +1,28 @@
 /**
- * ISO 8601 as Celery reads and writes it in eta, expires and date_done.
- * Counterparts: dateutil.parser.isoparse (celery/utils/time.py, maybe_iso8601) and Python's datetime.isoformat.
- * Instants are milliseconds with a fraction, which keeps Python's microseconds exact from 1830 to 2109.
+ * Parses and formats the ISO 8601 timestamps in Celery's `eta`, `expires` and `date_done` fields. Counterparts:
+ * dateutil.parser.isoparse (maybe_iso8601 in celery/utils/time.py) and Python's datetime.isoformat.
+ *
+ * Instants are fractional milliseconds, which represent Python's microseconds exactly for the years 1830 to 2109.
  */
 import { formatIsoDate, formatIsoTime, fromInstant } from './python-iso.ts';
 
 export interface IsoInstant {
-  /** Milliseconds since 1970 with the microseconds as fraction. A naive time is read as UTC, as protocol 2 demands. */
+  /**
+   * Milliseconds since 1970, with microseconds as the fraction. A time without an offset is read as UTC, as message
+   * protocol 2 requires.
+   */
   epochMs: number;
-  /** False for a naive time, which protocol 1 with `utc: false` means in the worker's own zone. */
+  /**
+   * False if the time has no UTC offset. In message protocol 1 with `utc: false`, such a time is in the worker's time
+   * zone.
+   */
   hasOffset: boolean;
-  /** Minutes east of UTC as written; null for a naive time. */
+  /** The UTC offset in the input, in minutes east of UTC. Null if the input has no offset. */
   offsetMinutes: number | null;
 }
 
 const DATE = /^(\d{4})(?:-(\d\d)-(\d\d)|(\d\d)(\d\d)|-W(\d\d)-(\d)|W(\d\d)(\d)|-(\d{3})|(\d{3}))/;
-/** Forms that stand alone: a time cannot follow them. */
+/** Matches truncated dates such as `2026`, `2026-01` and `2026-W01`, which cannot be followed by a time. */
 const SHORT_DATE = /^(\d{4})(?:-(\d\d)|-?W(\d\d))?$/;
 const TIME = /^(?:(\d\d)(?:(:?)(\d\d)(?:\2(\d\d)(?:[.,](\d+))?)?)?)?(?:([Zz])|([+-])(\d\d)(?::?(\d\d))?)?$/;
 
@@ -23,9 +30,10 @@ const DAY_MS = 86_400_000;
 const MAX_YEAR = 9999;
 
 /**
- * Reads basic and extended forms, week and ordinal dates, `Z` and numeric offsets, `,` or `.` before the fraction (cut
- * after six digits), 24:00 as the next midnight. Any one character may stand between date and time.
- * @returns null when the text is no such date; the empty text too.
+ * Parses an ISO 8601 timestamp. Accepts the basic and extended formats, week and ordinal dates, `Z` and numeric
+ * offsets, and 24:00 as the next midnight. The fraction may follow `,` or `.`, and is truncated to six digits. Any
+ * single character may separate the date and time.
+ * @returns null if the string is empty or not a valid timestamp.
  */
 export function parseIso8601(text: string): IsoInstant | null {
   const short = SHORT_DATE.exec(text);
@@ -58,7 +66,7 @@ function withTime(dayMs: number, text: string): IsoInstant | null {
   if ((hour > 23 && !isNextMidnight) || minute > 59 || second > 59) return null;
 
   const localMs = dayMs + hour * 3_600_000 + minute * 60_000 + second * 1000;
-  // The fraction is added last: rounded once, it stays the nearest number to its microsecond.
+  // Add the fraction last, so that the result is rounded only once and is the closest number to the exact microsecond.
   if (zulu !== undefined) return { epochMs: localMs + micros / 1000, hasOffset: true, offsetMinutes: 0 };
   if (sign === undefined) return naive(localMs + micros / 1000);
   const offsetHour = Number(offsetHourText);
@@ -81,7 +89,7 @@ function calendarDay(year: string | undefined, month: string | undefined, day: s
 function weekDay(year: string | undefined, week: string | undefined, day: string | undefined): number | null {
   const [y, w, d] = [Number(year), Number(week), Number(day)];
   if (y < 1 || w < 1 || w > 53 || d < 1 || d > 7) return null;
-  // Week 1 is the one with 4 January in it.
+  // ISO week 1 is the week that contains January 4.
   const january4 = utcDay(y, 0, 4);
   const weekdayOfJanuary4 = (new Date(january4).getUTCDay() + 6) % 7;
   const dayMs = january4 + ((w - 1) * 7 + (d - 1) - weekdayOfJanuary4) * DAY_MS;
@@ -99,20 +107,25 @@ function daysInMonth(year: number, month: number): number {
   return new Date(utcDay(year, month, 0)).getUTCDate();
 }
 
-/** Date.UTC reads years below 100 as 19xx; setUTCFullYear does not. */
+/**
+ * Returns midnight UTC of a date in epoch milliseconds. Uses setUTCFullYear, because Date.UTC maps years below 100 to
+ * 19xx.
+ */
 function utcDay(year: number, monthIndex: number, day: number): number {
   return new Date(0).setUTCFullYear(year, monthIndex, day);
 }
 
 /**
- * Python's isoformat of an aware datetime: six fraction digits unless they are all zero, offset as `+HH:MM`.
- * @param epochMs milliseconds since 1970, fraction allowed
- * @param offsetMinutes minutes east of UTC to write the time in; null writes a naive UTC time without offset
- * @throws RangeError when the instant is outside the years 1 to 9999
+ * Formats an instant like Python's `datetime.isoformat()`: six fractional digits unless all are zero, and the offset as
+ * `+HH:MM`.
+ * @param epochMs milliseconds since 1970, which may have a fraction
+ * @param offsetMinutes the offset to format the time in, in minutes east of UTC. Null produces a UTC time without an
+ * offset.
+ * @throws RangeError if the instant is outside the years 1 to 9999
  */
 export function isoformat(epochMs: number, offsetMinutes: number | null = 0): string {
   if (offsetMinutes === 0 && epochMs > 0 && epochMs < YEAR_10000_MS && Number.isInteger(epochMs)) {
-    // The common case by V8's own formatter: 2026-01-02T03:04:05.678Z.
+    // Fast path for the common case: adapt the output of `toISOString()`, such as 2026-01-02T03:04:05.678Z.
     if (epochMs === latest.epochMs) return latest.text;
     const iso = new Date(epochMs).toISOString();
     const text = epochMs % 1000 === 0 ? `${iso.slice(0, 19)}+00:00` : `${iso.slice(0, 23)}000+00:00`;
@@ -128,23 +141,25 @@ export function isoformat(epochMs: number, offsetMinutes: number | null = 0): st
 }
 
 /**
- * As Python writes the ETA or the expiry of a message when it has read it: with an offset, UTC's where the sender gave none.
- * What is no time stays as it came.
+ * Normalizes a message's ETA or expiry the way a Python worker formats it after parsing: always with an offset, which
+ * defaults to UTC. A value that is not a valid timestamp is returned unchanged.
  */
 export function awareText<Time extends string | number | null>(time: Time): Time | string {
-  // As nearly all senders write it.
+  // Fast path: nearly all senders already use the `+00:00` form.
   if (typeof time !== 'string' || time.endsWith('+00:00')) return time;
   const instant = parseIso8601(time);
   return instant === null ? time : isoformat(instant.epochMs, instant.offsetMinutes ?? 0);
 }
 
 const YEAR_10000_MS = Date.UTC(10000, 0);
-/** A busy worker ends twenty tasks in a millisecond. */
+/** Caches the last formatted timestamp, because a busy worker finishes about twenty tasks in the same millisecond. */
 let latest = { epochMs: 0, text: '' };
 
 interface Zone {
   readonly format: Intl.DateTimeFormat;
-  /** By minute; formatting costs more than all that a schedule computes. */
+  /**
+   * Cache of UTC offsets, keyed by epoch minute. Intl formatting costs more than all other computations of a schedule.
+   */
   readonly offsets: Map<number, number>;
 }
 
@@ -152,11 +167,12 @@ const zones = new Map<string, Zone>();
 const MOST_OFFSETS = 1000;
 
 /**
- * Offset of an IANA zone at an instant, in minutes east of UTC.
- * @throws RangeError for a zone this runtime does not know
+ * Returns the offset of an IANA time zone at an instant, in minutes east of UTC.
+ * @throws RangeError if the runtime does not know the zone
  */
 export function zoneOffsetMinutes(timeZone: string, epochMs: number): number {
-  // Intl ignores case, and messages can name zones: one entry for all spellings keeps the cache bounded.
+  // Zone names are case-insensitive and can come from messages. Use a lowercase key, so that different spellings cannot
+  // grow the cache without bound.
   const key = timeZone.toLowerCase();
   let zone = zones.get(key);
   if (zone === undefined) {

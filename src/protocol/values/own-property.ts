@@ -1,4 +1,7 @@
-/** Sets an own property under any name: `__proto__` from the wire is data like any other and never a prototype. */
+/**
+ * Sets an own property safely. A `__proto__` key from a message becomes an ordinary property instead of changing the
+ * prototype.
+ */
 export function setOwn(target: Record<string, unknown>, key: string, value: unknown): void {
   if (key === '__proto__') {
     Object.defineProperty(target, key, { value, enumerable: true, configurable: true, writable: true });

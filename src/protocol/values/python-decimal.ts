@@ -1,15 +1,15 @@
 /**
- * Decimal numbers as text: what `str(Decimal(x))` of Python prints for what `Decimal(x)` accepts.
- * Counterpart: the decimal module of CPython 3.11. No arithmetic happens here.
+ * Normalizes decimal strings: accepts the same input as Python's `Decimal(x)`, and returns the same string as
+ * `str(Decimal(x))`. Counterpart: the decimal module of CPython 3.11. This module does no arithmetic.
  */
 
 const NUMBER = /^([-+]?)(?:(\d+)(?:\.(\d*))?|\.(\d+))(?:[eE]([-+]?\d+))?$/;
 const SPECIAL = /^([-+]?)(?:(inf(?:inity)?)|(s?nan)(\d*))$/i;
-/** Python's own bounds on 64 bits (MAX_EMAX, MIN_ETINY); beyond them Decimal() raises. */
+/** Python's exponent limits on 64-bit systems (MAX_EMAX and MIN_ETINY). `Decimal()` raises an error outside them. */
 const MAX_ADJUSTED = 999_999_999_999_999_999n;
 const MIN_EXPONENT = -1_999_999_999_999_999_997n;
 
-/** Scientific notation as the General Decimal Arithmetic specification's to-scientific-string. */
+/** Formats a decimal according to to-scientific-string in the General Decimal Arithmetic specification. */
 function print(sign: string, digits: string, exponent: bigint): string {
   const pointAt = exponent + BigInt(digits.length);
   const isPlain = exponent <= 0n && pointAt > -6n;
@@ -21,7 +21,7 @@ function print(sign: string, digits: string, exponent: bigint): string {
   return `${sign}${whole}${fraction === '' ? '' : `.${fraction}`}${suffix}`;
 }
 
-/** Python's text of that decimal, or null where Python raises InvalidOperation. */
+/** Returns Python's `str(Decimal(text))`, or null if Python would raise InvalidOperation. */
 export function normalizeDecimal(text: string): string | null {
   const bare = text.trim().replaceAll('_', '');
   const number = NUMBER.exec(bare);
@@ -42,14 +42,14 @@ export function normalizeDecimal(text: string): string | null {
   return sign + name + (special[4] ?? '').replace(/^0+/, '');
 }
 
-/** A number exactly, to the last binary digit, as `Decimal(0.1)` does. */
+/** Returns the exact decimal expansion of a floating-point number, as Python's `Decimal(0.1)` does. */
 export function decimalOfNumber(value: number): string {
   if (Number.isInteger(value)) return BigInt(value).toString();
   if (!Number.isFinite(value)) return Number.isNaN(value) ? 'NaN' : value < 0 ? '-Infinity' : 'Infinity';
   let scaled = value;
   let halvings = 0;
   while (!Number.isInteger(scaled)) {
-    scaled *= 2; // exact; ends after at most 1074 steps
+    scaled *= 2; // doubling is exact, and the loop runs at most 1074 times
     halvings += 1;
   }
   // value = scaled / 2^halvings = scaled * 5^halvings / 10^halvings

@@ -1,7 +1,8 @@
 /**
- * Dates and times in ISO 8601 as Python reads and prints them.
- * Counterpart: datetime.fromisoformat, time.fromisoformat and isoformat of CPython 3.11 (which the recordings ran on).
- * Fields are checked against the calendar here, once; whoever holds an Iso... value holds a real date or time.
+ * Parses and formats ISO 8601 dates and times as Python does. Counterpart: datetime.fromisoformat, time.fromisoformat
+ * and isoformat in CPython 3.11, the version that the test fixtures were recorded with.
+ *
+ * The parsers validate all fields, so other code can assume that an IsoDate or IsoTime is valid.
  */
 
 export interface IsoDate {
@@ -15,7 +16,7 @@ export interface IsoTime {
   readonly minute: number;
   readonly second: number;
   readonly microsecond: number;
-  /** What the clock is ahead of UTC, in microseconds (Python allows such offsets); null is Python's naive time. */
+  /** The offset ahead of UTC in microseconds, which is the precision that Python allows. Null for a naive time. */
   readonly offsetMicroseconds: number | null;
 }
 
@@ -29,16 +30,16 @@ const WEEK = String.raw`(?<weekYear>\d{4})(?:-W(?<week>\d\d)(?:-(?<weekday>\d))?
 const CLOCK = String.raw`\d\d(?::\d\d(?::\d\d(?:[.,]\d+)?)?|\d\d(?:\d\d(?:[.,]\d+)?)?)?`;
 const TIME = String.raw`(?<clock>${CLOCK})(?<offset>Z|[-+]${CLOCK})?`;
 
-// Any single character may part date and time, as in Python.
+// As in Python, any single character may separate the date and time.
 const DATE_TIME_PATTERN = new RegExp(`^(?:${CALENDAR}|${WEEK})(?:.${TIME})?$`, 'su');
 const TIME_PATTERN = new RegExp(`^T?${TIME}$`, 'u');
 
-/** Midnight UTC of a date in epoch milliseconds; unlike Date.UTC it does not take year 99 for 1999. */
+/** Returns midnight UTC of a date in epoch milliseconds. Unlike Date.UTC, it does not map year 99 to 1999. */
 function utcMidnight(year: number, month: number, day: number): number {
   return new Date(0).setUTCFullYear(year, month - 1, day);
 }
 
-/** Whether the date exists in Python's calendar: years 1 to 9999. */
+/** Returns true if the date exists and is within Python's range of years, 1 to 9999. */
 export function isRealDate({ year, month, day }: IsoDate): boolean {
   if (year < 1 || year > 9999 || month < 1 || month > 12 || day < 1) return false;
   return new Date(utcMidnight(year, month, day)).getUTCDate() === day;
@@ -51,10 +52,10 @@ function isRealTime(time: IsoTime): boolean {
 
 function fromIsoWeek(year: number, week: number, weekday: number): IsoDate | null {
   if (year < 1 || week < 1 || week > 53 || weekday < 1 || weekday > 7) return null;
-  const fourth = utcMidnight(year, 1, 4); // always in week 1
+  const fourth = utcMidnight(year, 1, 4); // January 4 is always in ISO week 1
   const firstMonday = fourth - ((new Date(fourth).getUTCDay() + 6) % 7) * MS_PER_DAY;
   const thursday = new Date(firstMonday + ((week - 1) * 7 + 3) * MS_PER_DAY);
-  if (thursday.getUTCFullYear() !== year) return null; // a 53rd week that this year does not have
+  if (thursday.getUTCFullYear() !== year) return null; // this year has no week 53
   const date = new Date(firstMonday + ((week - 1) * 7 + weekday - 1) * MS_PER_DAY);
   return { year: date.getUTCFullYear(), month: date.getUTCMonth() + 1, day: date.getUTCDate() };
 }
@@ -83,7 +84,10 @@ function toTime(clock: string, offset: string | undefined): IsoTime | null {
   return isRealTime(time) ? time : null;
 }
 
-/** As `datetime.fromisoformat`: a date alone is its midnight. Null where Python raises ValueError. */
+/**
+ * Parses like Python's `datetime.fromisoformat`. A date without a time means midnight. Returns null if Python would
+ * raise ValueError.
+ */
 export function parseIsoDateTime(text: string): IsoDateTime | null {
   const groups = DATE_TIME_PATTERN.exec(text)?.groups;
   if (groups === undefined) return null;
@@ -102,7 +106,7 @@ export function parseIsoDateTime(text: string): IsoDateTime | null {
   return date === null || time === null || !isRealDate(date) ? null : { ...date, ...time };
 }
 
-/** As `time.fromisoformat`. Null where Python raises ValueError. */
+/** Parses like Python's `time.fromisoformat`. Returns null if Python would raise ValueError. */
 export function parseIsoTime(text: string): IsoTime | null {
   const groups = TIME_PATTERN.exec(text)?.groups;
   return groups?.['clock'] === undefined ? null : toTime(groups['clock'], groups['offset']);
@@ -131,7 +135,10 @@ export function formatIsoTime(time: IsoTime): string {
   return formatClock(time.hour, time.minute, time.second, time.microsecond) + formatOffset(time.offsetMicroseconds);
 }
 
-/** The instant in epoch milliseconds, and the microseconds that do not fit in them. Naive is taken as UTC. */
+/**
+ * Converts date and time fields to epoch milliseconds plus the remaining microseconds. A time without an offset is
+ * treated as UTC.
+ */
 export function toInstant(value: IsoDateTime): { epochMs: number; extraMicroseconds: number } {
   const wholeMs =
     utcMidnight(value.year, value.month, value.day) + ((value.hour * 60 + value.minute) * 60 + value.second) * 1000;
@@ -140,7 +147,10 @@ export function toInstant(value: IsoDateTime): { epochMs: number; extraMicroseco
   return { epochMs: wholeMs + ms, extraMicroseconds: microseconds - ms * 1000 };
 }
 
-/** The way back from `toInstant`, on a clock of the given offset. Null outside the years 1 to 9999. */
+/**
+ * The inverse of `toInstant`: returns the date and time fields at the given UTC offset, or null outside the years 1 to
+ * 9999.
+ */
 export function fromInstant(
   epochMs: number,
   extraMicroseconds: number,
@@ -150,7 +160,7 @@ export function fromInstant(
   const ms = Math.floor(microseconds / 1000);
   const local = new Date(epochMs + ms);
   const year = local.getUTCFullYear();
-  if (!(year >= 1 && year <= 9999)) return null; // also an invalid date, whose year is NaN
+  if (!(year >= 1 && year <= 9999)) return null; // also catches an invalid date, whose year is NaN
   return {
     year,
     month: local.getUTCMonth() + 1,

@@ -1,6 +1,9 @@
 /**
- * Values as Python's repr() prints them, whole: for logs, events and error texts. saferepr.ts is the one with limits.
- * Counterpart: repr() of CPython 3.11 on the values kombu's JSON can carry; numbers as python-number.ts maps them.
+ * Formats values like Python's `repr()`, for logs, events and error messages. The length is not limited; saferepr.ts
+ * has the truncating variant.
+ *
+ * Counterpart: repr() in CPython 3.11, for the values that kombu's JSON can carry. python-number.ts defines how numbers
+ * are mapped.
  */
 import { types } from 'node:util';
 import { Duration, TimeZone } from './durations-and-zones.ts';
@@ -9,7 +12,7 @@ import { floatRepr } from './python-number.ts';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from './typed-values.ts';
 import { fromInstant, parseIsoDateTime, type IsoTime } from './python-iso.ts';
 
-/** A list that Python is to see as a tuple; on the wire both are arrays. */
+/** Marks a list to be formatted as a Python tuple. In JSON it is serialized as an ordinary array. */
 export class Tuple {
   readonly items: readonly unknown[];
 
@@ -22,23 +25,31 @@ export class Tuple {
   }
 }
 
-/** A method of objects that Python prints otherwise than their JSON would be: with tuples, say. */
+/**
+ * The key of an optional method that returns the value to show in an object's repr. Objects define it if their Python
+ * repr differs from their JSON form, for example by containing tuples.
+ */
 export const PYTHON_VIEW: unique symbol = Symbol('celeriac.pythonView');
 
-/** Deeper values are printed as `...`: nobody reads them, and the stack is finite. */
+/**
+ * Values nested deeper than this are printed as `...`, which keeps the output readable and prevents stack overflows.
+ */
 const MAX_DEPTH = 64;
 
-/** Python's repr of a value. Never throws: what Python has no word for is printed as `<ClassName object>`. */
+/**
+ * Returns Python's repr of a value. Never throws. An object without a Python equivalent is printed as `<ClassName
+ * object>`.
+ */
 export function pyRepr(value: unknown): string {
   return repr(value, []);
 }
 
-/** `Name(arg, arg)`, as Python prints an exception and celery prints it in events. */
+/** Formats `Name(arg, arg)`, which is how Python prints an exception and how Celery shows it in events. */
 export function callRepr(name: string, args: readonly unknown[]): string {
   return `${name}(${args.map((arg) => pyRepr(arg)).join(', ')})`;
 }
 
-/** Numbers, booleans and null as both repr() and str() print them; null for any other value. */
+/** Formats a number, boolean or null as both `repr()` and `str()` do in Python. Returns null for any other value. */
 export function scalarRepr(value: unknown): string | null {
   switch (typeof value) {
     case 'number':
@@ -56,7 +67,9 @@ export function scalarRepr(value: unknown): string | null {
   }
 }
 
-/** An object that is no container: dates, decimals, errors, functions, instances of unknown classes. */
+/**
+ * Returns the repr of a non-container object, such as a date, decimal, error, function or instance of an unknown class.
+ */
 export function opaqueRepr(value: unknown): string {
   if (typeof value === 'function') return `<function ${value.name || '<lambda>'}>`;
   if (typeof value === 'symbol') return `<${value.toString()}>`;
@@ -68,8 +81,8 @@ export function opaqueRepr(value: unknown): string {
 }
 
 /**
- * What stands for an object on the wire: the result of its toJSON(), as a signature or an URL has it. Dates, Tuples,
- * Python's types and the results of tasks stand for themselves.
+ * Returns the value to format in place of an object. For objects such as signatures and URLs, this is the result of
+ * `toJSON()`. Dates, tuples, typed Python values and task results are returned unchanged.
  */
 export function wireView(value: object): unknown {
   try {
@@ -77,23 +90,29 @@ export function wireView(value: object): unknown {
     if (isResult(value)) return value;
     if (PYTHON_VIEW in value) return (value as { [PYTHON_VIEW](): unknown })[PYTHON_VIEW]();
   } catch {
-    return UNREPRESENTABLE; // a proxy may throw at any question
+    return UNREPRESENTABLE; // a Proxy can throw on any property access
   }
   if (Array.isArray(value) || types.isDate(value) || value instanceof Tuple || isPythonType(value)) return value;
   try {
     if ('toJSON' in value && typeof value.toJSON === 'function') return (value as { toJSON(): unknown }).toJSON();
   } catch {
-    // What throws in toJSON is printed as the object it is.
+    // If `toJSON()` throws, format the object itself.
   }
   return value;
 }
 
-/** Printed by the name of its class, as every object without a word of its own. */
+/**
+ * Placeholder for an object that throws when it is inspected. It is printed by its class name, as `<unrepresentable
+ * object>`.
+ */
 const UNREPRESENTABLE: object = new (class unrepresentable {
   readonly why = 'it throws at every question';
 })();
 
-/** The result of a task or of a group, which this layer knows by its form alone: results/result-base.ts. */
+/**
+ * The shape of an AsyncResult or GroupResult (results/result-base.ts). This layer cannot import those classes, so it
+ * detects them structurally.
+ */
 interface ResultLike {
   readonly id: string;
   readonly results?: readonly ResultLike[];
@@ -103,7 +122,7 @@ export function isResult(value: object): value is ResultLike {
   return 'asTuple' in value && 'id' in value && typeof value.id === 'string';
 }
 
-/** Celery: __repr__ of AsyncResult and GroupResult, celery/result.py. */
+/** Counterpart: `__repr__` of AsyncResult and GroupResult in celery/result.py. */
 function resultRepr({ id, results }: ResultLike): string {
   return results === undefined
     ? `<AsyncResult: ${id}>`
@@ -122,14 +141,14 @@ function isPythonType(value: object): boolean {
   );
 }
 
-/** Whether repr prints the object as a dict: a plain object or a Map. */
+/** Returns true for a plain object or a Map, which are both printed as a dict. */
 export function isDict(value: object): boolean {
   if (types.isMap(value)) return true;
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === Object.prototype || prototype === null;
 }
 
-/** Keys and values of a dict, in order. */
+/** Returns the entries of a Map or plain object in order. Object properties that are undefined are skipped. */
 export function dictEntries(value: object): [unknown, unknown][] {
   return types.isMap(value) ? [...value] : Object.entries(value).filter(([, item]) => item !== undefined);
 }
@@ -162,7 +181,10 @@ function repr(value: unknown, ancestors: object[]): string {
   return text;
 }
 
-/** The object counts as an ancestor, lest a toJSON that gives ever new objects never end. */
+/**
+ * Formats the `toJSON()` result of an object. The object counts toward the depth limit, so that a `toJSON()` that keeps
+ * returning new objects cannot recurse forever.
+ */
 function replacedRepr(value: object, view: unknown, ancestors: object[]): string {
   ancestors.push(value);
   const text = repr(view, ancestors);
@@ -195,9 +217,9 @@ const SHORT_ESCAPES = new Map([
   ['\\', '\\\\'],
 ]);
 
-/** Most texts: ASCII that is printable, without the backslash. */
+/** Matches strings that need no escape sequences, the common case: printable ASCII without backslashes. */
 const PLAIN = /^[ -[\]-~]*$/;
-/** What str.isprintable() denies, and the backslash. */
+/** Matches backslashes, and the characters that Python's `str.isprintable()` rejects. */
 const ESCAPED = /[\\\p{C}\p{Z}]/gu;
 
 function stringRepr(text: string): string {
@@ -252,14 +274,14 @@ function objectRepr(value: object): string {
 
 function datetimeRepr(date: Date): string {
   const iso = date instanceof DateTime ? date.isoformat() : null;
-  // isoformat is the one door to a DateTime's offset and microseconds.
+  // A DateTime exposes its offset and microseconds only through `isoformat()`, so parse that string.
   const fields = iso === null ? fromInstant(date.getTime(), 0, 0) : parseIsoDateTime(iso);
   if (fields === null) return '<invalid Date>';
   const clock = clockFields(fields, 2);
   return `datetime.datetime(${[fields.year, fields.month, fields.day, ...clock, ...zoneField(fields)].join(', ')})`;
 }
 
-/** Hour, minute, second, microsecond without the zeros at the end, but at least `least` of them. */
+/** Returns hour, minute, second and microsecond without trailing zeros, keeping at least `minFields` values. */
 function clockFields(time: IsoTime, least: number): number[] {
   const fields = [time.hour, time.minute, time.second, time.microsecond];
   while (fields.length > least && fields.at(-1) === 0) fields.pop();

@@ -1,18 +1,19 @@
 /**
- * Arguments as producers print them into argsrepr and kwargsrepr: Python's repr, cut at a length and a depth.
- * Counterpart: celery/utils/saferepr.py, 5.7.0, faults included: strings escape nothing but `'`. Monitors show the text and
- * Flower compares it, so it is Celery's to the letter.
- * Lengths count characters as Python does (code points).
+ * Formats task arguments for the `argsrepr` and `kwargsrepr` headers: Python's repr, truncated to a maximum length and
+ * depth. Lengths are counted in code points, as in Python.
+ *
+ * Counterpart: celery/utils/saferepr.py, 5.7.0, including its quirks; for example, only `'` is escaped in strings. The
+ * output must match Celery's exactly, because monitors display it and Flower compares it.
  */
 import { types } from 'node:util';
 import { dictEntries, isDict, opaqueRepr, scalarRepr, Tuple, wireView } from './python-repr.ts';
 
-/** Celery: app.amqp.argsrepr_maxsize. */
+/** The default of Celery's `app.amqp.argsrepr_maxsize`. */
 const DEFAULT_MAX_LENGTH = 1024;
-/** Celery: task_repr_maxlevels. */
+/** The default of Celery's `task_repr_maxlevels`. */
 const MAX_LEVELS = 3;
 
-/** Containers still open: what is left to print of them, and the bracket that closes them. */
+/** A container that is being printed, with its remaining items and its closing bracket. */
 interface Frame {
   items: Iterator<Piece>;
   container: object;
@@ -22,16 +23,17 @@ interface Frame {
 type Piece = { kind: 'value' | 'key'; value: unknown } | { kind: 'separator'; text: string };
 
 /**
- * @param value what is printed; a `Tuple` prints as a tuple, an array as a list, a Map or plain object as a dict
- * @param maxLength characters after which `...` is printed instead; null prints everything
- * @param maxLevels containers in containers that are printed; null or 0: all
+ * @param value the value to format. A `Tuple` is printed as a tuple, an array as a list, and a Map or plain object as a
+ * dict.
+ * @param maxLength the number of characters after which the output is truncated with `...`, or null for no limit
+ * @param maxLevels the maximum nesting depth to print, or null or 0 for no limit
  */
 export function saferepr(
   value: unknown,
   maxLength: number | null = DEFAULT_MAX_LENGTH,
   maxLevels: number | null = MAX_LEVELS,
 ): string {
-  // What most tasks return: it needs none of what follows.
+  // Fast path for numbers, the most common return value of tasks.
   if (typeof value === 'number' && (maxLength === null || maxLength > 0)) {
     return truncate(scalarRepr(value) as string, maxLength);
   }
@@ -40,7 +42,9 @@ export function saferepr(
   let text = '';
   let left = maxLength;
 
-  /** False when there was no room: then only the brackets of what is open follow. */
+  /**
+   * Appends a token. Returns false if the length limit has been reached; after that, only closing brackets are added.
+   */
   const print = (token: string): boolean => {
     if (left !== null && left <= 0) {
       text += ', ...';
@@ -59,7 +63,7 @@ export function saferepr(
     if (typeof item !== 'object' || item === null) return print(truncate(opaqueRepr(item), left));
     if (types.isUint8Array(item)) return print(left === null || left > 0 ? bytesText(item, left) : '');
 
-    // A word of its own, which no depth limit shortens.
+    // An empty set is printed as the literal `set()`, regardless of the depth limit.
     if (types.isSet(item) && item.size === 0) return print(truncate('set()', left));
     const container = containerOf(item);
     if (container === null) return print(truncate(opaqueRepr(item), left));
@@ -78,7 +82,8 @@ export function saferepr(
     if (next.done === true) {
       frames.pop();
       ancestors.delete(frame.container);
-      // What it closes is shown whole: nothing is left out here.
+      // The container is complete, so append its closing bracket without `...`, even if the length limit has been
+      // reached.
       if (left !== null && left <= 0) text += frame.close;
       else print(frame.close);
     } else if (next.value.kind === 'separator') {
@@ -143,7 +148,10 @@ function quoted(text: string, maxLength: number | null): string {
   return `'${truncate(text, maxLength).replaceAll("'", "\\'")}'`;
 }
 
-/** Cuts at the last space before the limit, even where the text would just fit. Celery: utils/text.py, truncate. */
+/**
+ * Truncates a string at the last space before the limit. Like Celery's truncate in utils/text.py, it also truncates a
+ * string that is exactly at the limit.
+ */
 function truncate(text: string, maxLength: number | null): string {
   if (maxLength === null || maxLength <= 0 || text.length < maxLength) return text;
   const head = firstCharacters(text, maxLength);
@@ -154,7 +162,10 @@ function truncate(text: string, maxLength: number | null): string {
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Text where the bytes are UTF-8 (cut in the middle of a character they no longer are), else hexadecimal digits. */
+/**
+ * Formats bytes as text if they are valid UTF-8, and as hex otherwise. Truncating in the middle of a character makes
+ * them invalid.
+ */
 function bytesText(bytes: Uint8Array, maxLength: number | null): string {
   const isCut = maxLength !== null && bytes.length > maxLength;
   const shown = isCut ? bytes.subarray(0, maxLength) : bytes;
@@ -167,7 +178,7 @@ function bytesText(bytes: Uint8Array, maxLength: number | null): string {
   return `b'${text}${isCut ? '...' : ''}'`;
 }
 
-/** Python's len(): a surrogate pair is one character. */
+/** Counts code points, like Python's `len()`. A surrogate pair counts as one character. */
 function countCharacters(text: string): number {
   let count = text.length;
   for (let i = 0; i + 1 < text.length; i++) if (isPairAt(text, i)) count--;

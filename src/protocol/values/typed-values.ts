@@ -1,7 +1,9 @@
 /**
- * Python's typed values as JavaScript holds them, without loss: reading and writing them again gives Python's text.
- * Counterpart: the types of kombu/utils/json.py (datetime, date, time, Decimal, UUID), 5.6.2.
- * Bytes are Buffers and integers beyond 2^53 - 1 are bigints; neither needs a class. All but DateTime are immutable.
+ * Lossless JavaScript equivalents of Python's typed values: decoding and encoding them again reproduces Python's
+ * string. Counterpart: the types in kombu/utils/json.py (datetime, date, time, Decimal, UUID), 5.6.2.
+ *
+ * Bytes use Buffer and integers beyond 2^53 - 1 use bigint, so neither needs a class. All classes except DateTime are
+ * immutable.
  */
 import { DecodeError } from '../../errors.ts';
 import { decimalOfNumber, normalizeDecimal } from './python-decimal.ts';
@@ -17,21 +19,23 @@ import {
   type IsoTime,
 } from './python-iso.ts';
 
-/** What `console.log` asks an object for. */
+/** The key of the method that `console.log` calls to format an object. */
 const INSPECT = Symbol.for('nodejs.util.inspect.custom');
 
 const shown = (text: string): string => JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}...` : text);
 
 /**
- * A Date that keeps what a Date cannot: microseconds, the offset, and whether it was naive (taken as UTC).
- * It stays a Date in every other way. Once changed by a setter it keeps its offset and drops the extra microseconds.
+ * A Date that also preserves the microseconds and UTC offset of a Python `datetime`, and whether it was naive. A naive
+ * datetime is interpreted as UTC.
+ *
+ * It behaves like a normal Date otherwise. Calling a setter keeps the offset but discards the sub-millisecond part.
  */
 export class DateTime extends Date {
   readonly #epochMs: number;
   readonly #extraMicroseconds: number;
   readonly #offsetMicroseconds: number | null;
 
-  /** @throws DecodeError where Python's datetime.fromisoformat raises ValueError */
+  /** @throws DecodeError if Python's `datetime.fromisoformat` would reject the string */
   constructor(iso: string) {
     const fields = parseIsoDateTime(iso);
     if (fields === null) throw new DecodeError(`${shown(iso)} is no ISO 8601 date and time`);
@@ -42,12 +46,15 @@ export class DateTime extends Date {
     this.#offsetMicroseconds = fields.offsetMicroseconds;
   }
 
-  /** Whether Python would call it naive: it came without an offset. */
+  /** True if the value has no UTC offset, which Python calls a naive datetime. */
   get isNaive(): boolean {
     return this.#offsetMicroseconds === null;
   }
 
-  /** Python's isoformat(): `2026-01-02T03:04:05.000006+05:30`. Null when a setter left Python's years 1 to 9999. */
+  /**
+   * Formats the value like Python's `isoformat()`, such as `2026-01-02T03:04:05.000006+05:30`. Returns null if a setter
+   * has moved the date outside the years 1 to 9999.
+   */
   isoformat(separator = 'T'): string | null {
     const extra = this.getTime() === this.#epochMs ? this.#extraMicroseconds : 0;
     return isoformat(this.getTime(), extra, this.#offsetMicroseconds, separator);
@@ -63,18 +70,21 @@ function isoformat(epochMs: number, extra: number, offset: number | null, separa
   return fields === null ? null : formatIsoDate(fields) + separator + formatIsoTime(fields);
 }
 
-/** Any Date as Python prints it; a plain one is in UTC, `+00:00`. Null for an invalid date and outside years 1 to 9999. */
+/**
+ * Formats any Date like Python's `isoformat()`. A plain Date is formatted in UTC, with `+00:00`. Returns null if the
+ * date is invalid or outside the years 1 to 9999.
+ */
 export function dateIsoformat(date: Date, separator = 'T'): string | null {
   return date instanceof DateTime ? date.isoformat(separator) : isoformat(date.getTime(), 0, 0, separator);
 }
 
-/** Python's datetime.date. */
+/** A calendar date without a time, the equivalent of Python's `datetime.date`. */
 export class PlainDate implements IsoDate {
   readonly year: number;
   readonly month: number;
   readonly day: number;
 
-  /** @throws DecodeError when there is no such day in the years 1 to 9999 */
+  /** @throws DecodeError if the date does not exist or is outside the years 1 to 9999 */
   constructor(year: number, month: number, day: number) {
     this.year = year;
     this.month = month;
@@ -84,14 +94,18 @@ export class PlainDate implements IsoDate {
     }
   }
 
-  /** As kombu reads it: a time after the date is dropped. @throws DecodeError */
+  /**
+   * Parses an ISO 8601 date. As in kombu, a time after the date is ignored.
+   *
+   * @throws DecodeError if the string is not a valid date
+   */
   static from(iso: string): PlainDate {
     const fields = parseIsoDateTime(iso);
     if (fields === null) throw new DecodeError(`${shown(iso)} is no ISO 8601 date`);
     return new PlainDate(fields.year, fields.month, fields.day);
   }
 
-  /** `YYYY-MM-DD` */
+  /** Returns the date as `YYYY-MM-DD`. */
   toString(): string {
     return formatIsoDate(this);
   }
@@ -105,7 +119,7 @@ export class PlainDate implements IsoDate {
   }
 }
 
-/** Python's datetime.time, of microseconds and perhaps with an offset. */
+/** A time of day with microsecond precision and an optional UTC offset, the equivalent of Python's `datetime.time`. */
 export class PlainTime implements IsoTime {
   readonly hour: number;
   readonly minute: number;
@@ -113,7 +127,7 @@ export class PlainTime implements IsoTime {
   readonly microsecond: number;
   readonly offsetMicroseconds: number | null;
 
-  /** @throws DecodeError where Python's time.fromisoformat raises ValueError */
+  /** @throws DecodeError if Python's `time.fromisoformat` would reject the string */
   constructor(iso: string) {
     const fields = parseIsoTime(iso);
     if (fields === null) throw new DecodeError(`${shown(iso)} is no ISO 8601 time`);
@@ -124,7 +138,7 @@ export class PlainTime implements IsoTime {
     this.offsetMicroseconds = fields.offsetMicroseconds;
   }
 
-  /** `HH:MM:SS[.ffffff][+HH:MM]` */
+  /** Returns the time as `HH:MM:SS[.ffffff][+HH:MM]`. */
   toString(): string {
     return formatIsoTime(this);
   }
@@ -138,18 +152,25 @@ export class PlainTime implements IsoTime {
   }
 }
 
-/** Python's Decimal as its text; hand it to the decimal library of your choice to calculate. */
+/**
+ * A Python `Decimal`, stored as a string. It does not support arithmetic; pass its string to a decimal library to
+ * calculate with it.
+ */
 export class Decimal {
   readonly #text: string;
 
-  /** A number is taken exactly as Python does: `new Decimal(0.1)` has 55 digits. @throws DecodeError */
+  /**
+   * Creates a Decimal. As in Python, a number is converted exactly, so `new Decimal(0.1)` has 55 digits.
+   *
+   * @throws DecodeError if the value is not a valid decimal
+   */
   constructor(value: string | number | bigint) {
     const text = typeof value === 'number' ? decimalOfNumber(value) : normalizeDecimal(String(value));
     if (text === null) throw new DecodeError(`${shown(String(value))} is no decimal number`);
     this.#text = text;
   }
 
-  /** As Python prints it: `1.10`, `1E+5`, `NaN`. */
+  /** Returns the same string as Python's `str()`, such as `1.10`, `1E+5` or `NaN`. */
   toString(): string {
     return this.#text;
   }
@@ -163,9 +184,11 @@ export class Decimal {
   }
 
   /**
-   * Text in a template and as a key, a number where one is asked for: `a < b`, `a - b`, `Number(a)`.
+   * Converts to a string in template literals and property keys, and to a number in numeric contexts such as `a < b`,
+   * `a - b` and `Number(a)`.
    *
-   * @throws TypeError for `+`, which would join two texts, and for `==`, which JavaScript cannot tell from it.
+   * @throws TypeError for `+`, which would concatenate two strings, and for `==`, which uses the same conversion as
+   * `+`.
    */
   [Symbol.toPrimitive](hint: string): string | number {
     if (hint === 'string') return this.#text;
@@ -177,12 +200,16 @@ export class Decimal {
   }
 }
 
-/** Python's UUID. */
+/** A UUID, the equivalent of Python's `uuid.UUID`. */
 export class Uuid {
-  /** 32 lower-case hexadecimal digits. */
+  /** The UUID as 32 lowercase hexadecimal digits. */
   readonly hex: string;
 
-  /** Takes what Python's UUID(...) takes: with or without hyphens, braces, `urn:uuid:`. @throws DecodeError */
+  /**
+   * Accepts the same formats as Python's `UUID()`. Hyphens, braces and the `urn:uuid:` prefix are optional.
+   *
+   * @throws DecodeError if the string is not a valid UUID
+   */
   constructor(text: string) {
     const hex = text
       .replace(/urn:|uuid:/g, '')
@@ -192,14 +219,18 @@ export class Uuid {
     this.hex = hex;
   }
 
-  /** @throws DecodeError outside 0 to 2^128 - 1 */
+  /**
+   * Creates a UUID from its 128-bit integer value.
+   *
+   * @throws DecodeError if the value is outside 0 to 2^128 - 1
+   */
   static fromInt(value: number | bigint): Uuid {
     const wide = typeof value === 'bigint' ? value : Number.isInteger(value) ? BigInt(value) : -1n;
     if (wide < 0n || wide >= 1n << 128n) throw new DecodeError('a UUID is an integer from 0 to 2^128 - 1');
     return new Uuid(wide.toString(16).padStart(32, '0'));
   }
 
-  /** With hyphens: `12345678-1234-5678-1234-567812345678`. */
+  /** Returns the UUID with hyphens, such as `12345678-1234-5678-1234-567812345678`. */
   toString(): string {
     return this.hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
   }
@@ -213,13 +244,16 @@ export class Uuid {
   }
 }
 
-/** Values of another copy of the package are instances too, or they would be sent as mere text. */
+/**
+ * Makes `instanceof` also match instances created by another installed copy of celeriac. Otherwise such values would be
+ * serialized as plain strings and lose their type.
+ */
 export function shareType(type: abstract new (...args: never[]) => object, name: string): void {
   const mark = Symbol.for(`celeriac.value.${name}`);
   Object.defineProperty(type.prototype, mark, { value: true });
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
-      // A program's own subclass is itself alone.
+      // User subclasses inherit this method, but must keep the standard `instanceof` behavior.
       if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
       return typeof value === 'object' && value !== null && mark in value;
     },

@@ -1,6 +1,7 @@
 /**
- * The time that clocks of a zone show, as the milliseconds that Date.UTC would make of it. Where a change of clocks
- * leaves no or two instants for it, `instantOf` chooses as Python's datetime.
+ * Converts between instants and wall-clock times in a time zone. A wall-clock time is represented as the milliseconds
+ * that Date.UTC returns for its fields. If a daylight saving change skips or repeats a wall-clock time, `instantOf`
+ * chooses the same instant as Python's datetime.
  */
 import { zoneOffsetMinutes } from './iso8601.ts';
 
@@ -15,8 +16,8 @@ export function wallTimeAt(instant: number, zone: string): number {
 }
 
 /**
- * When the clocks show this time: once, or twice where they are set back. One that they skip is read with the offset before
- * the change.
+ * Returns the instants at which the zone's clocks show the given time: normally one, or two if the clocks are set back.
+ * A time that is skipped when the clocks go forward is interpreted with the offset before the change.
  */
 export function instantsOf(wallTime: number, zone: string): readonly [first: number, second?: number] {
   const before = offset(zone, wallTime - DAY);
