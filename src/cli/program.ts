@@ -19,21 +19,24 @@ import { workerCommand } from './commands/worker.ts';
 export async function createProgram(words: readonly string[] = []): Promise<Command> {
   const program = new Command('celeriac')
     .description('Celery tasks in Node.js: worker, client and tools that share a Redis with Python.')
-    .option('-A, --app <module>', 'module of your app: a path or a package, with :export where it is not "app"')
+    .option(
+      '-A, --app <module>',
+      'module of your app: a path or a package, with :export if the export is not named "app"',
+    )
     .option('-b, --broker <url>', 'URL of the broker (redis://, rediss://, redis+socket://, sentinel://)')
     .option('--result-backend <url>', 'URL of the result backend')
     .option('--config <module>', 'settings: a path (JSON, YAML, JavaScript) or a package')
-    .option('--env-file <path>', 'read environment variables from this file; those that are set already win')
+    .option('--env-file <path>', 'read environment variables from this file; existing variables take precedence')
     .option('--workdir <dir>', 'first change to this directory')
     .option('-q, --quiet', 'print less')
-    .option('-C, --no-color', 'no colours')
+    .option('-C, --no-color', 'disable colors')
     .option('--skip-checks', 'accepted, no effect')
     .option('--loader <name>', 'accepted, no effect')
     .version(packageVersion(), '--version')
     .addHelpText(
       'after',
       '\nOptions before the command are global; each is also read from the environment: CELERY_APP, BROKER_URL,' +
-        '\nRESULT_BACKEND, CONFIG_MODULE, CELERY_WORKDIR, NO_COLOR; those of a command as CELERY_WORKER_QUEUES.' +
+        '\nRESULT_BACKEND, CONFIG_MODULE, CELERY_WORKDIR, NO_COLOR; command options use names like CELERY_WORKER_QUEUES.' +
         '\n\nExample:\n  $ celeriac -A ./tasks.mjs worker -l info -Q celery,mails -c 50\n',
     )
     .hook('preAction', (global, command) => {

@@ -81,7 +81,7 @@ export class AdoptedFolder {
     }
     if (wanted === last && !this.has(`${name}.new`)) return `kept    ${path}, which was edited`;
     this.#write(`${name}.new`, text);
-    return `kept    ${path}, which was edited. Merge ${path}.new into it, and delete that`;
+    return `kept    ${path}, which was edited. Merge ${path}.new into it, then delete the .new file`;
   }
 
   #write(name: string, text: string): void {
@@ -106,7 +106,7 @@ export class AdoptedFolder {
     }
     throw new CommandError(
       EX_CANTCREAT,
-      `Error: ${path} is damaged. Delete it, and run adopt again; no file is overwritten then`,
+      `Error: ${path} is damaged. Delete it and run adopt again, which will not overwrite any file`,
     );
   }
 }

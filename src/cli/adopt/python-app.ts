@@ -86,7 +86,7 @@ export function askPythonApp(app: string, python = usualPython()): PythonApp {
   const answer = stdout.trimEnd().split('\n').at(-1) ?? '';
   if (status === 0 && answer.startsWith('{"name":')) return JSON.parse(answer) as PythonApp;
   const advice = stderr.includes("No module named 'celery'") ? " Name the app's Python with --python." : '';
-  const reason = stderr.trimEnd() || `It ended with ${signal ?? `code ${String(status)}`} and no answer.`;
+  const reason = stderr.trimEnd() || `Python exited with ${signal ?? `code ${String(status)}`} and returned no result.`;
   throw new CommandError(
     EX_USAGE,
     `${reason}\n\nError: ${python} cannot load the app ${app}. Nothing was written.${advice}`,

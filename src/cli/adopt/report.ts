@@ -9,11 +9,11 @@ import type { Adoption } from './settings.ts';
 const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: string]>> = {
   router: [
     'Routers',
-    'Tasks that a celeriac worker sends, such as the next one of a chain, go without them. Write them again as functions or regular expressions in `taskRoutes` in tasks.ts, which replaces the routes of settings.json.',
+    'Tasks that a celeriac worker sends, such as the next task of a chain, do not use these routers. Rewrite them as functions or regular expressions in `taskRoutes` in tasks.ts, which replaces the routes of settings.json.',
   ],
   base: [
     'Methods of task classes',
-    "They do not run for a moved task. Give it the hooks of the same names, such as `onFailure`. Python's `apply_async` still runs in Python callers, but not when a celeriac worker sends the task.",
+    "These methods do not run for a moved task. Add the hooks of the same names to it, such as `onFailure`. Python's `apply_async` still runs in Python callers, but not when a celeriac worker sends the task.",
   ],
   signal: [
     'Signal handlers',
@@ -21,7 +21,7 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
   ],
   errback: [
     'Errbacks that take `request, exc, traceback`',
-    'A celeriac worker sends an errback only the id of the failed task. Let them take that id, and read `AsyncResult(id)`.',
+    'A celeriac worker sends an errback only the id of the failed task. Change these errbacks to accept that id and read `AsyncResult(id)`.',
   ],
   lock: [
     'Locks with a backend or key of your own',
@@ -30,12 +30,12 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
   serializer: ['Serializers', 'If messages or results use one, register it in tasks.ts with `registerSerializer()`.'],
   backend: [
     'A result backend of your own',
-    'celeriac stores results as its base class does. What your class adds, or a model of your own, is not written.',
+    'celeriac stores results like the base class of your backend. It does not write the data that your subclass or custom model adds.',
   ],
   bootstep: ['Bootsteps', 'Do their work in handlers of the signals `workerReady` and `workerShutdown`.'],
   option: [
     'Task options',
-    'celeriac does not take these values. Set the option of that name, or a hook, when you move the task.',
+    'celeriac does not accept these values. Set the option of that name, or a hook, when you move the task.',
   ],
   setting: ['Settings', 'They are left out. If moved tasks need one, give it to `new Celeriac()` in tasks.ts.'],
   eager: [
@@ -44,7 +44,7 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
   ],
   workers: [
     "Settings of Python's workers",
-    'They are left out, because a celeriac worker needs other numbers. Start with its defaults.',
+    'They are left out, because a celeriac worker needs different values. Start with its defaults.',
   ],
   beat: ['Beat', "Keep Python's beat running. It sends moved tasks like any others."],
 };
@@ -85,15 +85,14 @@ function stepsOf({ settings, variables }: Adoption): string[] {
   const database =
     backend === 'django-db' ? valueOf('celeriac_django_database_url', 'CELERIAC_DJANGO_DATABASE_URL') : backend;
   const [, driver] = DRIVERS.find(([scheme]) => scheme.test(database)) ?? [];
-  if (driver !== undefined)
-    steps.push(`- Install the driver of the database with the results: \`npm install ${driver}\``);
+  if (driver !== undefined) steps.push(`- Install the driver for the result database: \`npm install ${driver}\``);
   if (!/^(?:$|redis|sentinel|unix|socket|disabled|django-(?:db|cache)$)/u.test(backend) && driver === undefined) {
     steps.push(`- Keep results in Redis or a database. celeriac cannot use the result backend \`${backend}\`.`);
   }
   const broker = valueOf('broker_url', 'CELERY_BROKER_URL');
   if (!/^(?:redis|sentinel|unix|socket)/u.test(broker)) {
     const now = broker === '' ? "has no `broker_url`, so Celery's default is RabbitMQ" : `uses \`${broker}\``;
-    steps.push(`- Make Redis the broker. celeriac has no other, and the app ${now}.`);
+    steps.push(`- Make Redis the broker. celeriac supports no other broker, and the app ${now}.`);
   }
   return steps;
 }

@@ -83,7 +83,7 @@ async function openProject(source: AppSource): Promise<CommandApp | undefined> {
     return await open({ ...source, spec });
   } catch (error) {
     const { message } = error as Error;
-    warn(`warning: ${spec} is not used, so the default settings count: ${message.replace(/^Error: /u, '')}`);
+    warn(`warning: ${spec} is not used, so the default settings apply: ${message.replace(/^Error: /u, '')}`);
     return undefined;
   }
 }

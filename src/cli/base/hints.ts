@@ -5,12 +5,12 @@ import { nearestName } from '../../util/values/nearest.ts';
 /** Celery commands that celeriac does not have, each with the suggested alternative. */
 const INSTEAD: Readonly<Record<string, string>> = {
   multi:
-    'Start each worker by itself: celeriac worker -n w1@%h --detach --pidfile /run/%n.pid, or by a service manager (docs/run/deploying.md).',
+    'Start each worker separately: celeriac worker -n w1@%h --detach --pidfile /run/%n.pid, or use a service manager (docs/run/deploying.md).',
   shell: 'Start node, and import the module of your app.',
-  flower: 'Flower is a program of its own, and shows these workers too (docs/run/monitoring.md).',
-  upgrade: 'celeriac reads old names of settings, and its log says the new ones.',
-  amqp: 'celeriac uses Redis only; redis-cli shows what is there (docs/reference/redis-keys.md).',
-  logtool: 'Logs can be JSON, which other programs read: --log-format json (docs/run/monitoring.md).',
+  flower: 'Flower is a separate program, and it shows celeriac workers too (docs/run/monitoring.md).',
+  upgrade: 'celeriac accepts the old setting names, and logs the new names.',
+  amqp: 'celeriac uses Redis only; inspect its keys with redis-cli (docs/reference/redis-keys.md).',
+  logtool: 'To analyze logs with other tools, write them as JSON: --log-format json (docs/run/monitoring.md).',
 };
 
 /**
@@ -21,7 +21,7 @@ const INSTEAD: Readonly<Record<string, string>> = {
  */
 export function hintFor(message: string, command: Command, words: readonly string[]): string | undefined {
   if (message.includes("too many arguments for 'call'"))
-    return "The task's own arguments go behind -a, as in -a '[1, 2]'.";
+    return "The task's own arguments go after -a, as in -a '[1, 2]'.";
   const [, kind, given = ''] = /unknown (command|option) '([^']*)'/u.exec(message) ?? [];
   if (kind === 'command') return Object.hasOwn(INSTEAD, given) ? INSTEAD[given] : undefined;
   if (kind !== 'option') return undefined;
@@ -30,9 +30,9 @@ export function hintFor(message: string, command: Command, words: readonly strin
   const meant = having.find((child) => words.includes(child.name()));
   if (meant === undefined) {
     const names = having.map((child) => child.name()).join(', ');
-    return having.length === 0 ? undefined : `${given} is an option of a command: write it behind ${names}.`;
+    return having.length === 0 ? undefined : `${given} is an option of a command: put it after ${names}.`;
   }
-  return `${given} is an option of ${meant.name()}: write it behind that, as in celeriac -A <module> ${meant.name()} ${given} ...`;
+  return `${given} is an option of ${meant.name()}: put it after the command, as in celeriac -A <module> ${meant.name()} ${given} ...`;
 }
 
 /**

@@ -31,7 +31,7 @@ app.configFromObject('./settings.yaml');
 // From Python: app.send_task('tasks.add', args=[2, 2]).get()
 export const add = app.task('tasks.add', ${isTypeScript ? '(x: number, y: number)' : '(x, y)'} => x + y);
 
-// With \`bind\` the first parameter is the running task: its log, its progress, its signal to stop.
+// With \`bind\` the first parameter is the running task, with its logger, progress reporting and abort signal.
 export const greet = app.task('tasks.greet', { bind: true, maxRetries: 5 }, async (task, ${isTypeScript ? 'name: string' : 'name'}) => {
   task.logger.info(\`greeting \${name}\`);
   return \`Hello, \${name}!\`;
@@ -54,7 +54,7 @@ test('greets', async () => {
 });
 `;
 
-const SETTINGS = `# Celery's settings under Celery's names. Variables such as CELERY_BROKER_URL win over this file.
+const SETTINGS = `# Celery's settings under Celery's names. Variables such as CELERY_BROKER_URL override this file.
 broker_url: redis://localhost:6379/0
 result_backend: redis://localhost:6379/1
 
@@ -62,9 +62,9 @@ result_backend: redis://localhost:6379/1
 task_acks_late: true
 `;
 
-const DOCKERFILE = `# The base is celeriac's own image. Make it once, in your checkout of celeriac: docker build -t celeriac .
+const DOCKERFILE = `# The base is celeriac's own image. Build it once, in your checkout of celeriac: docker build -t celeriac .
 FROM celeriac
-# Keeps the heap small. In a container of 256 MiB or less, add what "celeriac doctor" names.
+# Keeps the heap small. In a container of 256 MiB or less, add the options that "celeriac doctor" suggests.
 ENV NODE_OPTIONS=--max-semi-space-size=8
 COPY package*.json ./
 RUN npm ci && npm cache clean --force

@@ -116,7 +116,7 @@ export function moment(text: string): Date {
     .replace(/\s+(?=(?:Z|[+-]\d\d:?\d\d)$)/iu, '');
   const instant = /^\d{4}-?(?:\d\d-?\d\d|W\d\d-?\d)/u.test(written) ? parseIso8601(written) : null;
   if (instant === null)
-    throw new InvalidArgumentError('It must be a moment in ISO 8601, as 2026-12-31T23:59:00+01:00.');
+    throw new InvalidArgumentError('It must be an ISO 8601 date and time, such as 2026-12-31T23:59:00+01:00.');
   return new Date(instant.epochMs);
 }
 
@@ -141,7 +141,7 @@ function json(text: string, expected: string): unknown {
     const written = readWrittenData(text);
     if (written !== undefined) return written;
     const why = error instanceof Error ? error.message : String(error);
-    throw new InvalidArgumentError(`It must be ${expected}, and is no JSON: ${why}${adviceOnJson(text)}.`);
+    throw new InvalidArgumentError(`It must be ${expected}, but is not valid JSON: ${why}${adviceOnJson(text)}.`);
   }
 }
 

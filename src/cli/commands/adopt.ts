@@ -21,10 +21,10 @@ interface AdoptFlags {
 
 export function adoptCommand(): Command {
   return new Command('adopt')
-    .description('Take over the settings and tasks of a Python app. Does not overwrite files that were edited.')
+    .description('Import the settings and tasks of a Python app. Does not overwrite files that were edited.')
     .argument('<app>', 'the Python app, as for celery -A')
     .option('--python <path>', "the app's Python (default: that of .venv, or python3)")
-    .option('--out <folder>', 'where to write', '.')
+    .option('--out <folder>', 'output folder', '.')
     .option('--task <name>', 'also write a TypeScript skeleton of this task; can be repeated', collect)
     .option('--check', 'write nothing, and exit with 1 if the Python app has changed')
     .addHelpText('after', '\nExample:\n  $ celeriac adopt shop --out worker --task shop.tasks.resize\n')
@@ -77,7 +77,7 @@ function write(folder: AdoptedFolder, adoption: Adoption, moved: readonly Python
   const lines = folder.update(generated, adoption);
   if (ownApp === undefined) lines.push(folder.create('tasks.ts', appModule(name)));
   else if (isFirst)
-    lines.push(`${ownApp} is yours. Let it load settings.json and the folder moved:\n\n${appModule(name)}`);
+    lines.push(`${ownApp} already exists. Make it load settings.json and the folder "moved":\n\n${appModule(name)}`);
   if (!folder.has('package.json'))
     lines.push(folder.create('package.json', '{\n  "private": true,\n  "type": "module"\n}\n'));
   for (const task of moved) {

@@ -51,19 +51,19 @@ export function beatCommand(): Command {
     )
     .addHelpText(
       'after',
-      '\nTERM, Ctrl+C or HUP ends it; what it missed meanwhile it sends when it starts again, once.' +
+      '\nTERM, Ctrl+C or HUP stops beat. After a restart, it sends each missed task once.' +
         '\n\nExamples:\n  $ celeriac -A ./tasks.mjs beat -l info -s /var/lib/shop/beat-schedule\n',
     )
     .action(async (settings: string[], _parsed: BeatFlags, self: Command) => runBeat(settings, self));
   command.optionsGroup('Beat Options:');
   for (const option of [
     new Option('--detach', 'run in the background'),
-    new Option('-s, --schedule <path>', 'file with the last runs (default: celerybeat-schedule)'),
+    new Option('-s, --schedule <path>', 'file that stores the last run times (default: celerybeat-schedule)'),
     new Option('-S, --scheduler <name>', 'the scheduler (docs/write/beat.md)'),
-    new Option('--max-interval <seconds>', 'longest sleep').argParser(seconds),
-    new Option('--enable-remote-control', 'answer `celery inspect ping`, for health checks'),
-    new Option('--no-enable-remote-control', 'do not answer, even if a setting says so'),
-    new Option('-n, --hostname <name>', 'node name for these answers (default: celerybeat@%h)'),
+    new Option('--max-interval <seconds>', 'maximum time between schedule checks').argParser(seconds),
+    new Option('--enable-remote-control', 'reply to `celery inspect ping`, for health checks'),
+    new Option('--no-enable-remote-control', 'do not reply, even if a setting enables it'),
+    new Option('-n, --hostname <name>', 'node name for these replies (default: celerybeat@%h)'),
     levelOption('warning'),
   ])
     command.addOption(option);

@@ -32,10 +32,10 @@ export function callCommand(): Command {
     .argument('<name>', 'name of the task')
     .option('-a, --args <json>', 'positional arguments, as a JSON list', jsonList, [])
     .option('-k, --kwargs <json>', 'keyword arguments, as a JSON object', jsonDict, {})
-    .option('--eta <moment>', 'start at this time (ISO 8601; without a time zone: UTC), or in 1h', futureMoment)
+    .option('--eta <time>', 'start at this time (ISO 8601, UTC by default), or after a delay such as 1h', futureMoment)
     .option('--countdown <seconds>', 'start after this many seconds', seconds)
-    .option('--expires <moment>', 'do not start after this time, or this many seconds', secondsOrMoment)
-    .option('--serializer <name>', 'how arguments are serialised', 'json')
+    .option('--expires <time>', 'do not start after this time, or this many seconds', secondsOrMoment)
+    .option('--serializer <name>', 'how arguments are serialized', 'json')
     .option('--queue <name>', 'queue to send to')
     .option('--exchange <name>', 'exchange to publish through')
     .option('--routing-key <key>', 'routing key to publish with')
@@ -94,7 +94,7 @@ async function checkCall(app: Celeriac, name: string, { args, kwargs, wait }: Ca
   const task = app.registry.find(name);
   if (task === undefined) {
     const nearest = nearestName(name, app.registry.names());
-    if (nearest !== null) warn(`the app has no task ${name}; did you mean ${nearest}? It is sent all the same.`);
+    if (nearest !== null) warn(`the app has no task ${name}; did you mean ${nearest}? Sending it anyway.`);
     return;
   }
   try {
@@ -102,6 +102,6 @@ async function checkCall(app: Celeriac, name: string, { args, kwargs, wait }: Ca
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause);
     if (wait !== undefined) throw new CommandError(EX_USAGE, `Error: ${reason}`, { cause });
-    warn(`${reason}. It is sent all the same.`);
+    warn(`${reason}. Sending it anyway.`);
   }
 }

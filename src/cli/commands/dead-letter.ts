@@ -43,7 +43,7 @@ export function deadLetterCommand(): Command {
   return new Command('dead-letter')
     .summary('Show messages that could not run; send them back or delete them.')
     .description(
-      'Show messages that no celeriac worker could run, and tasks that failed for good if' +
+      'Show messages that no celeriac worker could run, and tasks that failed permanently if' +
         ' task_dead_letter_queue is set. Send them back to their queues, or delete them.',
     )
     .addHelpText(
@@ -60,9 +60,9 @@ export function deadLetterCommand(): Command {
 function listCommand(): Command {
   return new Command('list')
     .description('List dead letters, the latest first: id, time, queue, task, size, reason.')
-    .option('--limit <n>', 'how many', wholeNumber(1), 100)
+    .option('--limit <n>', 'maximum number to list', wholeNumber(1), 100)
     .option('-Q, --queue <name>', 'only messages of this queue, or of this dead letter queue')
-    .option('--cursor <cursor>', 'show the next page: the cursor that the last page ended with')
+    .option('--cursor <cursor>', 'show the next page: the cursor printed after the previous page')
     .addOption(
       jsonObject('{"dead_letters": [{"id", "time", "queue", "reason", "task", "task_id", "size"}], "next_cursor"}'),
     )
@@ -115,7 +115,7 @@ function requeueCommand(): Command {
   return withChoice(new Command('requeue'))
     .description(
       'Send messages back to their queues. Correct the cause first: a message that still cannot run comes back,' +
-        ' and some messages end Python workers that take them. Tasks that failed run again under their old ids.',
+        ' and some messages crash Python workers that take them. Tasks that failed run again under their old ids.',
     )
     .option('--json', 'print {"requeued": [...]}')
     .addHelpText(
@@ -129,7 +129,7 @@ function requeueCommand(): Command {
         return app.deadLetters.requeue(choice);
       });
       if (flags.json === true) printJson({ requeued });
-      else print(`${requeued.length} ${pluralize(requeued.length, 'message')} put back.`);
+      else print(`${requeued.length} ${pluralize(requeued.length, 'message')} requeued.`);
       expectAll(ids, requeued);
     });
 }
@@ -137,7 +137,7 @@ function requeueCommand(): Command {
 function discardCommand(): Command {
   return withChoice(new Command('discard'))
     .description('Delete messages. This cannot be undone.')
-    .option('-f, --force', 'do not ask')
+    .option('-f, --force', 'do not ask for confirmation')
     .option('--json', 'print {"discarded": [...]}; needs -f')
     .addHelpText(
       'after',
@@ -168,7 +168,7 @@ function withChoice(command: Command): Command {
 
 function choiceOf(ids: readonly string[], { all = false, queue }: ChoiceFlags): DeadLetterChoice {
   if (all === ids.length > 0) throw new CommandError(EX_USAGE, 'error: give ids, or --all');
-  if (!all && queue !== undefined) throw new CommandError(EX_USAGE, 'error: --queue goes with --all');
+  if (!all && queue !== undefined) throw new CommandError(EX_USAGE, 'error: --queue requires --all');
   if (!all) return ids;
   return queue === undefined ? 'all' : { queue };
 }
@@ -187,7 +187,7 @@ function expectAll(ids: readonly string[], done: readonly string[]): void {
 }
 
 function missing(ids: readonly string[]): CommandError {
-  return new CommandError(EX_FAILURE, `Error: not among the dead letters, or not to be moved: ${ids.join(', ')}`);
+  return new CommandError(EX_FAILURE, `Error: not among the dead letters, or cannot be moved: ${ids.join(', ')}`);
 }
 
 /**

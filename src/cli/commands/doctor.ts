@@ -27,9 +27,9 @@ export function doctorCommand(): Command {
     .summary('Check Redis, settings, machine and workers.')
     .description(
       'Check Redis, settings, machine and workers for anything that can lose work, delay it or surprise you,' +
-        ' and say what to do. Exits with 1 if work can be lost.',
+        ' and suggest fixes. Exits with 1 if work can be lost.',
     )
-    .option('-t, --timeout <seconds>', 'how long to wait for answers of workers', seconds, 1)
+    .option('-t, --timeout <seconds>', 'how long to wait for replies from workers', seconds, 1)
     .addOption(jsonObject('{"findings": [{"cost", "text"}]}'))
     .addOption(jsonArray())
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs doctor\n')

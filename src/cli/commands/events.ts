@@ -58,10 +58,9 @@ export function eventsCommand(): Command {
     .action(async (_parsed: EventFlags, command: Command) => {
       // Read the options again, because environment variables may have filled in some of them after parsing.
       const flags = command.optsWithGlobals<EventFlags>();
-      if (flags.json === true && flags.dump !== true)
-        throw new CommandError(EX_USAGE, 'error: --json belongs to --dump');
+      if (flags.json === true && flags.dump !== true) throw new CommandError(EX_USAGE, 'error: --json requires --dump');
       if (flags.detach === true && flags.camera === undefined)
-        throw new CommandError(EX_USAGE, 'error: --detach belongs to --camera');
+        throw new CommandError(EX_USAGE, 'error: --detach requires --camera');
       const { logfile, pidfile, executable } = flags;
       if (flags.detach === true && (await detach({ logfile, pidfile, executable }))) return;
       const { app } = await appOf(command, ONE_TRY, { isRequired: false });

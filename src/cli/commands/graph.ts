@@ -33,7 +33,7 @@ export function graphCommand(): Command {
 
 function canvasCommand(): Command {
   return new Command('canvas')
-    .description('What runs after what in a canvas, given as the JSON of its signature.')
+    .description('Draw the order of the tasks in a canvas, given as the JSON of its signature.')
     .argument('[file]', 'the JSON; - for standard input', '-')
     .addOption(formatOption())
     .addHelpText('after', '\nExample:\n  $ celeriac graph canvas signature.json\n')
@@ -45,9 +45,9 @@ function canvasCommand(): Command {
 
 function resultTreeCommand(): Command {
   return new Command('result')
-    .description('The tasks that a task sent, and those they sent, with their states.')
+    .description('Draw the tree of tasks that a task sent, with their states.')
     .argument('<task-id>', 'id of the task, as `call` prints it')
-    .option('--intermediate', 'also of tasks that have not ended yet')
+    .option('--intermediate', 'include tasks that have not finished yet')
     .addOption(formatOption())
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs graph result 4f1b4c4e-06d5-4d59-9b07-a1a1b3b4f1a5\n')
     .action(async (id: string, flags: GraphFlags & { readonly intermediate?: boolean }, command: Command) => {
@@ -70,11 +70,11 @@ function textOf(file: string): string {
   }
   const text = decodeText(bytes);
   if (typeof text === 'string') return text;
-  throw new CommandError(EX_FAILURE, `Error: ${file}, line ${text.wrongLine}: this is no UTF-8`);
+  throw new CommandError(EX_FAILURE, `Error: ${file}, line ${text.wrongLine}: invalid UTF-8`);
 }
 
 function formatOption(): Option {
-  return new Option('--format <format>', 'how it is printed').choices(['text', 'dot']).default('text');
+  return new Option('--format <format>', 'output format').choices(['text', 'dot']).default('text');
 }
 
 function draw(format: GraphFlags['format'], graph: Graph, tree: TreeNode): void {

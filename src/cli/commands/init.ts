@@ -17,7 +17,7 @@ interface InitFlags {
 export function initCommand(): Command {
   return new Command('init')
     .description('Write a small project: tasks, settings, a test, a Dockerfile. Does not change existing files.')
-    .argument('[folder]', 'where', '.')
+    .argument('[folder]', 'project folder', '.')
     .option('--js', 'in JavaScript (default: TypeScript, unless the folder has a project without it)')
     .addHelpText('after', '\nExample:\n  $ npx celeriac init shop\n')
     .action((folder: string, { js }: InitFlags) => {
@@ -52,7 +52,7 @@ function readManifest(home: string, text: string | undefined): Manifest | undefi
     // Strip the byte order mark that Windows editors may add. Node.js and npm ignore it too.
     return text === undefined ? undefined : (JSON.parse(text.replace(/^\uFEFF/u, '')) as Manifest);
   } catch (cause) {
-    throw new CommandError(EX_CANTCREAT, `Error: ${join(home, 'package.json')} is no JSON: ${String(cause)}`, {
+    throw new CommandError(EX_CANTCREAT, `Error: ${join(home, 'package.json')} is not valid JSON: ${String(cause)}`, {
       cause,
     });
   }

@@ -22,8 +22,8 @@ const AT_ONCE = 20;
 
 export function exportCommand(): Command {
   return new Command('export')
-    .description('Write all jobs with their arguments, results, checkpoints and logs, one JSON object a line.')
-    .option('-o, --output <file>', 'write there; an export that is there and was broken off is gone on with')
+    .description('Write all jobs with their arguments, results, checkpoints and logs, one JSON object per line.')
+    .option('-o, --output <file>', 'write to this file; resumes an interrupted export in it')
     .addHelpText(
       'after',
       '\nExamples:\n  $ celeriac jobs export -o jobs.jsonl\n  $ celeriac jobs export | gzip > jobs.jsonl.gz\n',
@@ -46,7 +46,7 @@ export function exportCommand(): Command {
           return done;
         });
         const text = `${count} ${pluralize(count, 'job')} exported`;
-        if (file !== null) print(after === undefined ? text : `${text}, behind those that were there`);
+        if (file !== null) print(after === undefined ? text : `${text}, appended to the existing export`);
       } finally {
         await file?.close();
       }
@@ -56,7 +56,7 @@ export function exportCommand(): Command {
 export function importCommand(): Command {
   return new Command('import')
     .description('Read exported jobs. Jobs that exist already do not change, so you can repeat this.')
-    .argument('[file]', 'what export wrote (default: the standard input)')
+    .argument('[file]', 'a file written by export (default: standard input)')
     .addHelpText(
       'after',
       '\nExamples:\n  $ celeriac jobs import jobs.jsonl\n  $ gunzip -c jobs.jsonl.gz | celeriac jobs import\n',
@@ -77,11 +77,11 @@ export function importCommand(): Command {
           if (batch.length < AT_ONCE) continue;
           await Promise.all(batch);
           batch = [];
-          tell(`${counts.new} jobs imported, ${counts.known} were there`);
+          tell(`${counts.new} jobs imported, ${counts.known} already existed`);
         }
         await Promise.all(batch);
       });
-      print(`${counts.new} ${pluralize(counts.new, 'job')} imported, ${counts.known} were there`);
+      print(`${counts.new} ${pluralize(counts.new, 'job')} imported, ${counts.known} already existed`);
       if (counts.bad > 0) throw new CommandError(EX_FAILURE, `Error: ${counts.bad} lines could not be read`);
     });
 }
@@ -129,7 +129,8 @@ async function lastPlace(file: FileHandle): Promise<ArchivePlace | undefined> {
   const last = await textOf(file, start, Math.max(start, end - 1));
   const begun = await textOf(file, end, Math.min(size, end + LINE_BEGINS.length));
   const isExport = LINE_BEGINS.startsWith(begun) && (end === 0 || last.startsWith(LINE_BEGINS));
-  if (!isExport) throw new CommandError(EX_USAGE, 'Error: the file is there and is no export; it stays as it is');
+  if (!isExport)
+    throw new CommandError(EX_USAGE, 'Error: the file exists and is not a job export; it was left unchanged');
   const place = end === 0 ? undefined : placeOf(last);
   if (end < size) await file.truncate(end);
   return place;

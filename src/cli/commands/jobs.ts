@@ -69,12 +69,12 @@ function listCommand(): Command {
     .option('--job-type <type>', 'only jobs of this type')
     .option('--task <name>', 'only jobs of this task')
     .option('--user <id>', 'only jobs of this user')
-    .option('--not-restarted', 'without jobs that were restarted after their end')
-    .option('--since <moment>', 'created at this time or later (ISO 8601, or 1h for an hour ago)', pastMoment)
-    .option('--until <moment>', 'created before this time (ISO 8601, or 1h)', pastMoment)
+    .option('--not-restarted', 'exclude jobs that were restarted after they finished')
+    .option('--since <time>', 'created at this time or later (ISO 8601, or 1h for an hour ago)', pastMoment)
+    .option('--until <time>', 'created before this time (ISO 8601, or 1h)', pastMoment)
     .option('--older-than <time>', 'created longer ago than this: 90s, 15m, 12h, 7d', timeAgo)
     .option('--limit <n>', 'how many jobs, at most 1000', wholeNumber(1), 100)
-    .option('--cursor <cursor>', 'show the next page: the cursor that the last page ended with')
+    .option('--cursor <cursor>', 'show the next page: the cursor printed after the previous page')
     .option('--json', 'print {"jobs": [...], "next_cursor": ...}')
     .addHelpText(
       'after',
@@ -148,7 +148,7 @@ function verb(name: string, description: string, act: (manager: JobManager, id: 
 
 function forgetCommand(): Command {
   return new Command('forget')
-    .description('Delete everything that is stored about ended jobs.')
+    .description('Delete everything that is stored about finished jobs.')
     .argument('<job-ids...>', 'ids of the jobs')
     .addHelpText(
       'after',
@@ -168,7 +168,7 @@ function logsCommand(): Command {
     .description('Print the last log lines of a job.')
     .argument('<job-id>', 'id of the job')
     .option('--tail <n>', 'how many lines', wholeNumber(1), 100)
-    .option('--json', 'print one JSON object a line')
+    .option('--json', 'print one JSON object per line')
     .addHelpText('after', `\nExample:\n  $ celeriac -A ./tasks.mjs jobs logs ${EXAMPLE_ID} --tail 20\n`)
     .action(async (id: string, { json, tail }: JsonFlag & { readonly tail: number }, command: Command) => {
       for (const line of await withJobs(command, (manager) => manager.getJobLogs(id, { tail }))) {

@@ -32,7 +32,7 @@ export function managerCommand(): Command {
     .option('--log-format <format>', "json, or a format in Python's %-style")
     .addHelpText(
       'after',
-      '\nWho may ask is set by celeriac_manager_api_keys, celeriac_manager_jwt_secret or celeriac_manager_jwks_url.' +
+      '\nConfigure authentication with celeriac_manager_api_keys, celeriac_manager_jwt_secret or celeriac_manager_jwks_url.' +
         '\n\nExamples:\n  $ celeriac -A ./tasks.mjs manager --port 8000 --open-access' +
         `\n  $ CELERIAC_MANAGER_API_KEYS='{"ci": {"key": "<16 characters or more>", "role": "admin"}}' \\` +
         '\n    celeriac -A ./tasks.mjs manager --host 0.0.0.0\n',
@@ -64,7 +64,8 @@ export function managerCommand(): Command {
         logger.info(
           `job manager ready at ${server.url}/api/v1, its page at ${server.url}/docs, its console at ${server.url}/ (${jobs})`,
         );
-        if (app.config.celeriacManagerOpenAccess) logger.warn('open access: whoever reaches this address is an admin');
+        if (app.config.celeriacManagerOpenAccess)
+          logger.warn('open access: anyone who can reach this address is an admin');
         const told = signalled('SIGTERM', 'SIGINT');
         endOnTermNoMore();
         const sig = await told;

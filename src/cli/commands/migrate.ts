@@ -32,18 +32,18 @@ export function migrateCommand(): Command {
       'Copy waiting messages from one broker to another, or move them with -a. Messages that workers have taken' +
         ' stay. If the command or a Redis fails, no message is lost; at worst some are at both brokers.',
     )
-    .argument('<source>', 'URL of the broker that has them')
-    .argument('<destination>', 'URL of the broker that is to have them')
-    .option('-n, --limit <n>', 'so many tasks at most', wholeNumber(1))
-    .option('-t, --timeout <seconds>', 'end when no task has come for so long', seconds, 1)
-    .option('-a, --ack-messages', 'take the messages away from the source')
+    .argument('<source>', 'URL of the source broker')
+    .argument('<destination>', 'URL of the destination broker')
+    .option('-n, --limit <n>', 'maximum number of tasks', wholeNumber(1))
+    .option('-t, --timeout <seconds>', 'exit when no task has arrived for this long', seconds, 1)
+    .option('-a, --ack-messages', 'remove the messages from the source')
     .option('-T, --tasks <names>', 'tasks of these names only, comma-separated', list)
     .option(
       '-Q, --queues <names>',
       'these queues, comma-separated; old:new renames one (default: those of the app)',
       list,
     )
-    .option('-F, --forever', 'go on until it is interrupted')
+    .option('-F, --forever', 'run until interrupted')
     .addHelpText(
       'after',
       '\nExamples:\n  $ celeriac -A ./tasks.mjs migrate -a redis://old/0 redis://new/0' +

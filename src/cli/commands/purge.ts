@@ -15,7 +15,7 @@ interface PurgeFlags {
 export function purgeCommand(): Command {
   return new Command('purge')
     .description('Delete all waiting messages in the queues of the app. This cannot be undone.')
-    .option('-f, --force', 'do not ask')
+    .option('-f, --force', 'do not ask for confirmation')
     .option('-Q, --queues <names>', 'only these queues, comma-separated', list)
     .option('-X, --exclude-queues <names>', 'all queues except these, comma-separated', list)
     .option('--json', 'print {"purged": ..., "queues": [...]}; needs -f')

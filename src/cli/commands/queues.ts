@@ -26,14 +26,16 @@ export function queuesCommand(): Command {
       '\nExamples:\n  $ celeriac -A ./tasks.mjs queues\n  $ celeriac -A ./tasks.mjs queues pause mails\n',
     )
     .addCommand(listCommand(), { isDefault: true })
-    .addCommand(changeCommand('pause', 'Stop starting the tasks of a queue, until it is resumed. Running tasks go on.'))
+    .addCommand(
+      changeCommand('pause', 'Stop starting the tasks of a queue, until it is resumed. Running tasks continue.'),
+    )
     .addCommand(changeCommand('resume', 'Start the tasks of a paused queue again.'));
 }
 
 function listCommand(): Command {
   return new Command('list')
-    .description('List each queue: the messages in each place, the age of the oldest, and the consumers.')
-    .option('-t, --timeout <seconds>', 'how long workers may take to answer', seconds, 1)
+    .description('List each queue: the message counts by state, the age of the oldest, and the consumers.')
+    .option('-t, --timeout <seconds>', 'how long to wait for replies from workers', seconds, 1)
     .option('--json', 'print {"queues": [...]}')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs queues list --json\n')
     .action(async ({ timeout, json = false }: QueuesFlags, command: Command) => {
@@ -72,9 +74,9 @@ function* pauseLines({ queue, wasPaused, confirmed, told, unconfirmed, silent }:
   yield `Queue "${queue}" ${wasPaused ? 'was paused already' : 'is paused'}.`;
   if (confirmed.length > 0) yield `These celeriac workers start none of its tasks: ${confirmed.join(', ')}.`;
   if (told.length > 0)
-    yield `Told by cancel_consumer: ${told.join(', ')}. These workers still run the tasks that they have prefetched, also those with an ETA.`;
+    yield `Notified with cancel_consumer: ${told.join(', ')}. These workers still run the tasks that they have prefetched, also those with an ETA.`;
   if (silent.length > 0)
-    yield `Not told, because they do not answer: ${silent.join(', ')}. If one of them lives, pause again.`;
+    yield `Not notified, because they do not reply: ${silent.join(', ')}. If one of them is running, pause again.`;
   if (confirmed.length + told.length + unconfirmed.length === 0 && !wasPaused)
     yield 'No worker consumes this queue now. Is its name right?';
   yield 'A Python worker or an older celeriac worker that starts or restarts does not know of the pause.';

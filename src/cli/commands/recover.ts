@@ -22,23 +22,23 @@ interface RecoverFlags {
 }
 
 const KINDS: Readonly<Record<Orphan['kind'], string>> = {
-  mailbox: 'mailbox of a worker that does not answer',
-  'reply-binding': 'reply queue of an asker that is gone',
+  mailbox: 'mailbox of a worker that does not reply',
+  'reply-binding': 'reply queue of a requester that is gone',
   'event-queue': 'event queue of a receiver that is gone',
-  'reply-list': 'replies that nobody reads',
+  'reply-list': 'replies that no client reads',
 };
 
 export function recoverCommand(): Command {
   return new Command('recover')
-    .summary('Put messages of dead workers back into their queues.')
+    .summary('Requeue the messages of dead workers.')
     .description(
-      'Put messages of dead celeriac workers back into their queues, and tasks that wait for a limit. Running' +
-        ' celeriac workers look after both; use this command if none runs. With --orphans, remove mailboxes and queues that dead' +
+      'Requeue the messages of dead celeriac workers, and tasks that wait for a limit. Running' +
+        ' celeriac workers handle both; use this command if none is running. With --orphans, remove mailboxes and queues that dead' +
         ' workers and clients left in Redis instead.',
     )
-    .option('--orphans', 'take away what no living worker or client uses')
-    .option('--dry-run', 'with --orphans: only list it')
-    .option('--wait <seconds>', 'how long a living asker may take to read its answers', seconds, 5)
+    .option('--orphans', 'remove mailboxes and queues that no running worker or client uses')
+    .option('--dry-run', 'with --orphans: only list them')
+    .option('--wait <seconds>', 'how long a running client may take to read its replies', seconds, 5)
     .option('--json', 'print {"messages": ...}, or {"orphans": [...], "removed": ...}')
     .addHelpText(
       'after',
@@ -46,7 +46,7 @@ export function recoverCommand(): Command {
     )
     .action(async (flags: RecoverFlags, command: Command) => {
       if (flags.dryRun === true && flags.orphans !== true)
-        throw new CommandError(EX_USAGE, 'error: --dry-run goes with --orphans');
+        throw new CommandError(EX_USAGE, 'error: --dry-run requires --orphans');
       const { app } = await appOf(command, {}, { isRequired: false });
       if (flags.orphans !== true) {
         await putBack(app, flags);
@@ -73,7 +73,7 @@ async function putBack(app: Celeriac, { json = false }: RecoverFlags): Promise<v
     giveBackAbandoned({ redis, settings, logger, quarantineMaxLength }),
   );
   if (json) printJson({ messages });
-  else print(`${messages} ${pluralize(messages, 'message')} put back.`);
+  else print(`${messages} ${pluralize(messages, 'message')} requeued.`);
 }
 
 function report(orphans: readonly Orphan[], { dryRun = false, json = false }: RecoverFlags): void {

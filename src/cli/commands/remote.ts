@@ -40,7 +40,7 @@ export function controlCommand(): Command {
 /** The options that `inspect`, `control` and `status` share. */
 export function withRemoteOptions(command: Command): Command {
   return command
-    .option('-t, --timeout <seconds>', 'how long to wait for another answer', seconds, 1)
+    .option('-t, --timeout <seconds>', 'how long to wait for the next reply', seconds, 1)
     .option('-d, --destination <names>', 'only these node names, comma-separated', list)
     .option('-j, --json', 'print JSON');
 }
@@ -131,7 +131,7 @@ export async function askWorkers(app: Celeriac, question: Question, command: Com
   // flatten_reply.
   if (counts && nodes.size < names.length) {
     const shared = [...nodes].filter((node) => names.indexOf(node) !== names.lastIndexOf(node));
-    const text = `several workers share the name ${shared.map(printable).join(', ')}: give each its own, by -n or its host name`;
+    const text = `several workers share the name ${shared.map(printable).join(', ')}: give each a unique name with -n, or a unique host name`;
     process.stderr.write(`Warning: ${text}\n`);
   }
   if (flags.json === true) {

@@ -27,7 +27,7 @@ export function resultCommand(): Command {
     .option('--traceback', 'print the traceback that is stored now')
     .option(
       '--timeout <seconds>',
-      'stop waiting after this many seconds, and tell where the task is (default: never)',
+      'stop waiting after this many seconds, and report where the task is (default: never)',
       seconds,
     )
     .option('--json', "do not wait; print everything that is stored about the task, under Celery's names")

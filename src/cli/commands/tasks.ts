@@ -50,8 +50,8 @@ export function tasksCommand(): Command {
 function listCommand(): Command {
   return withFilter(new Command('list'))
     .description('List tasks, the latest first: id, time, state, name, worker, and the error or result.')
-    .option('--limit <n>', 'how many', wholeNumber(1), 100)
-    .option('--cursor <cursor>', 'show the next page: the cursor that the last page ended with')
+    .option('--limit <n>', 'maximum number to list', wholeNumber(1), 100)
+    .option('--cursor <cursor>', 'show the next page: the cursor printed after the previous page')
     .option('--json', 'print {"tasks": [...], "total", "next_cursor", "gaps"}')
     .addHelpText('after', '\nExample:\n  $ celeriac tasks list --state failure --name "mails.*" --since 1h\n')
     .action(({ json, ...query }: ListFlags, command: Command) =>
@@ -86,7 +86,7 @@ function showCommand(): Command {
         if (task === null)
           throw new CommandError(
             EX_FAILURE,
-            `Error: the history has no task ${printable(id)}. "celeriac why" tells where a task is now`,
+            `Error: the history has no task ${printable(id)}. "celeriac why" shows where a task is now`,
           );
         if (json === true) {
           printJson(taskDocument(task));
@@ -108,7 +108,7 @@ function rerunCommand(): Command {
     .option('-a, --args <json>', 'other positional arguments, as a JSON array', jsonList)
     .option('-k, --kwargs <json>', 'keyword arguments to change, as a JSON object', jsonDict)
     .option('--all', 'all failed tasks')
-    .option('-f, --force', 'do not ask')
+    .option('-f, --force', 'do not ask for confirmation')
     .option('--json', 'print {"sent": [...], "refused": [...]}; with a filter it needs -f')
     .addHelpText(
       'after',
@@ -120,7 +120,7 @@ function rerunCommand(): Command {
       if (isByFilter === ids.length > 0)
         throw new CommandError(EX_USAGE, 'error: give ids, or a filter such as --since 1h, or --all');
       if (ids.length !== 1 && (args ?? kwargs) !== undefined)
-        throw new CommandError(EX_USAGE, 'error: --args and --kwargs go with one id');
+        throw new CommandError(EX_USAGE, 'error: --args and --kwargs require exactly one id');
       const { sent, refused } = await withApp(command, (app) =>
         isByFilter ? rerunMatching(app, filter, force === true) : app.history.rerunAll(ids, { args, kwargs }),
       );
@@ -139,7 +139,7 @@ async function rerunMatching({ history }: Celeriac, given: TaskFilter, isForced:
   const [latest] = tasks;
   if (latest === undefined) return { sent: [], refused: [] };
   if (latest.state !== 'FAILURE')
-    throw new CommandError(EX_USAGE, 'error: only failed tasks run again: leave --state out');
+    throw new CommandError(EX_USAGE, 'error: only failed tasks can be rerun: omit --state');
   if (!isForced) await confirm(`This will run ${total} failed ${pluralize(total, 'task')} again.`, 'Are you sure?');
   // Exclude tasks that failed after the count was taken, because the user did not confirm those.
   return history.rerunAll({ ...given, until: new Date(latest.atMs) });

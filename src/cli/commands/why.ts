@@ -21,11 +21,11 @@ const PROGRESS_MS = 500;
 
 export function whyCommand(): Command {
   return new Command('why')
-    .description('Tell where a task is, what it waits for, and what you can do.')
+    .description('Show where a task is, what it waits for, and what you can do.')
     .argument('<task-id>', "id of a task or job, or of the group that is a chord's header")
     .option('-Q, --queues <names>', 'search only these queues, comma-separated', list)
-    .option('--max-messages <count>', 'the most messages to look at in each list', wholeNumber(1), 100_000)
-    .option('-t, --timeout <seconds>', 'how long workers may take to answer', seconds, 1)
+    .option('--max-messages <count>', 'maximum number of messages to scan in each list', wholeNumber(1), 100_000)
+    .option('-t, --timeout <seconds>', 'how long to wait for replies from workers', seconds, 1)
     .option('--json', 'print {"place": ..., "summary": ..., ...}')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs why 4f1b4c4e-06d5-4d59-9b07-a1a1b3b4f1a5\n')
     .action(async (id: string, { json = false, ...options }: WhyFlags, command: Command) => {

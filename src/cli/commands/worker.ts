@@ -16,8 +16,8 @@ export function workerCommand(): Command {
     )
     .addHelpText(
       'after',
-      '\nTERM or Ctrl+C: finish what runs, put the rest back. Ctrl+C again, or QUIT: put back what runs too where it' +
-        '\nacknowledges late. Each option is also read from CELERY_WORKER_<OPTION>.' +
+      '\nTERM or Ctrl+C: finish running tasks and requeue the rest. Ctrl+C again, or QUIT: also requeue running tasks that' +
+        '\nacknowledge late. Each option is also read from CELERY_WORKER_<OPTION>.' +
         '\n\nExamples:\n  $ celeriac -A ./tasks.mjs worker -n w1@%h -Q celery,mails -c 50 -l info' +
         '\n  $ celeriac -A ./tasks.mjs worker --detach --pidfile /run/%n.pid -f /var/log/%n.log\n',
     )
@@ -36,11 +36,11 @@ function groups(): readonly (readonly [heading: string, options: readonly Option
       [
         new Option('-n, --hostname <name>', 'node name; %h host, %n name, %d domain (default: celery@%h)'),
         new Option('-D, --detach', 'run in the background'),
-        new Option('-S, --statedb <path>', 'file (JSON) that keeps revoked ids over restarts'),
+        new Option('-S, --statedb <path>', 'file (JSON) that keeps revoked ids across restarts'),
         levelOption('warning'),
         new Option(
           '-O, --optimization <profile>',
-          'accepted, no difference: a task always goes to a free process',
+          'accepted, no effect: a task always goes to a free process',
         ).argParser(oneOf(['default', 'fair'])),
         new Option('--prefetch-multiplier <n>', 'messages to take for each slot; 0: no limit').argParser(
           wholeNumber(0),
@@ -54,7 +54,7 @@ function groups(): readonly (readonly [heading: string, options: readonly Option
       [
         new Option(
           '-c, --concurrency <n>',
-          'how many tasks run at once (default, or auto: 100 in pool async, else one for each CPU, as far as memory allows)',
+          'how many tasks run at once (default, or auto: 100 in pool async, otherwise one per CPU, limited by memory)',
         ).argParser(slots),
         new Option(
           '-P, --pool <name>',
@@ -98,13 +98,13 @@ function groups(): readonly (readonly [heading: string, options: readonly Option
         ),
         new Option('--autoscale <max,min>', 'grow and shrink the pool between these sizes').argParser(range),
         new Option('-B, --beat', 'also send periodic tasks. Use it in one worker only (docs/write/beat.md)'),
-        new Option('-s, --schedule-filename <path>', 'for --beat: file with the last runs'),
+        new Option('-s, --schedule-filename <path>', 'for --beat: file that stores the last run times'),
         new Option('--schedule <path>', 'the same').hideHelp(),
         new Option('--scheduler <name>', 'for --beat: the scheduler'),
-        new Option('--health-port <port>', 'answer /livez and /readyz on this port').argParser(port),
+        new Option('--health-port <port>', 'serve /livez and /readyz on this port').argParser(port),
         new Option(
           '--metrics-port <port>',
-          'answer /metrics for Prometheus on this port; may be the same port',
+          'serve /metrics for Prometheus on this port; may be the same port',
         ).argParser(port),
       ],
     ],

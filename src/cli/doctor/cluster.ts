@@ -12,7 +12,7 @@ export async function clusterFindings(target: RedisTarget, redis: RedisPort): Pr
   const [coverage] = await redis.pipeline([['CONFIG', 'GET', 'cluster-require-full-coverage']]);
   return [
     surprises(
-      `${target.displayUrl} is a cluster, and the keys of ${slot.prefix} are in slot ${slot.number}${owner}. Python members do not follow the slot: give them an address that follows its primary, and a supervisor, since they exit at a failover`,
+      `${target.displayUrl} is a cluster, and the keys of ${slot.prefix} are in hash slot ${slot.number}${owner}. Python workers and clients do not follow the hash slot: give them an address that always points to its primary, and restart them automatically, because they exit on failover`,
     ),
     ...(Array.isArray(coverage) && coverage[1] === 'yes'
       ? [

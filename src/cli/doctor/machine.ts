@@ -61,13 +61,15 @@ function poolFindings({ pool, concurrency, cpus, memoryBytes, processBytes }: Ma
   if (memoryBytes !== null && needed > memoryBytes) {
     findings.push(
       loses(
-        `${them} and their worker need about ${mebibytes(needed)} MiB, and the container has ${mebibytes(memoryBytes)}: when it runs out, the kernel kills them, with the tasks they run. Lower worker_concurrency, or give it more memory`,
+        `${them} and their worker need about ${mebibytes(needed)} MiB, and the container has ${mebibytes(memoryBytes)}: when memory runs out, the kernel kills them and their running tasks. Lower worker_concurrency, or raise the memory limit`,
       ),
     );
   }
   if (concurrency > cpus * MOST_FOR_A_CPU) {
     findings.push(
-      delays(`${them} share ${cpus} CPUs: lower worker_concurrency, or take pool async if tasks mostly wait`),
+      delays(
+        `${them} share ${cpus} CPUs: lower worker_concurrency, or use the async pool if tasks mostly wait for I/O`,
+      ),
     );
   }
   return findings;

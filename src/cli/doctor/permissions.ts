@@ -53,7 +53,9 @@ export async function resultRightsFindings(redis: RedisPort, keys: ResultKeys): 
   const { message } = refused as RedisReplyError;
   const names = `${keys.taskPrefix}*`;
   return [
-    loses(`${redis.displayUrl}: no result can be kept: ${message}. Allow it: ACL SETUSER <name> ~${names} &${names}`),
+    loses(
+      `${redis.displayUrl}: results cannot be stored: ${message}. Allow it: ACL SETUSER <name> ~${names} &${names}`,
+    ),
   ];
 }
 

@@ -17,11 +17,11 @@ export async function countWaiting(places: Places, queues: readonly string[]): P
 export function queueFindings({ waiting, served }: QueueFacts): Finding[] {
   const left = [...waiting].filter(([queue, count]) => count > 0 && served?.has(queue) !== true);
   const findings = left.map(([queue, count]) =>
-    delays(`${count} tasks wait in queue "${queue}", which no worker takes from: start one with -Q ${queue}`),
+    delays(`${count} tasks wait in queue "${queue}", which no worker consumes: start one with -Q ${queue}`),
   );
   if (served !== null) return findings;
   return [
-    delays('No worker answers, so no task runs: start one, or look whether its event loop is blocked'),
+    delays('No worker replies, so no task runs: start one, or check whether its event loop is blocked'),
     ...findings,
   ];
 }

@@ -79,10 +79,12 @@ export function serverFindings(facts: ServerFacts): Finding[] {
     throw error;
   }
   if (info.role === 'replica') {
-    return [loses(`${url} is a read-only replica and takes no ${holds}: connect to the master, or through Sentinel`)];
+    return [
+      loses(`${url} is a read-only replica and cannot store ${holds}: connect to the master, or through Sentinel`),
+    ];
   }
   if (info.version === null) {
-    const text = `${url} does not say whether it may lose ${holds}, since it hides INFO (rename-command) or its user may not ask: allow him +info`;
+    const text = `Cannot check whether ${url} may lose ${holds}, because INFO is disabled (rename-command) or not permitted: grant the user +info`;
     return [surprises(text)];
   }
   const eviction = evictionWarning(info, holds);
@@ -95,7 +97,7 @@ export function serverFindings(facts: ServerFacts): Finding[] {
       ? []
       : [
           delays(
-            `${url} has used ${Math.round(facts.usedMemory * 100)} % of its memory, and takes no new ${holds} when it is full: raise maxmemory, or start more workers`,
+            `${url} has used ${Math.round(facts.usedMemory * 100)} % of its memory, and rejects new ${holds} when it is full: raise maxmemory, or start more workers`,
           ),
         ]),
   ];
@@ -104,7 +106,7 @@ export function serverFindings(facts: ServerFacts): Finding[] {
 function persistenceFindings({ url, holds, persistence, hasFailedToSave }: ServerFacts): Finding[] {
   const cure = 'set appendonly to yes';
   if (hasFailedToSave) {
-    return [delays(`${url} could not write to its disk, and may refuse all ${holds} until it can: make room there`)];
+    return [delays(`${url} could not write to its disk, and may reject all ${holds} until it can: free up disk space`)];
   }
   if (persistence === 'none') {
     const text = `${url} writes nothing to its disk, so a restart loses all ${holds} in it: ${cure}`;
@@ -118,7 +120,7 @@ function replicaFindings({ url, holds, replicas, replicasToWrite }: ServerFacts)
   if (replicas === 0 || replicasToWrite !== 0) return [];
   return [
     surprises(
-      `${url} takes ${holds} also while its replicas are cut off, and a failover loses them: set min-replicas-to-write to 1`,
+      `${url} accepts ${holds} even while its replicas are disconnected, and a failover loses them: set min-replicas-to-write to 1`,
     ),
   ];
 }
@@ -128,7 +130,7 @@ function clockFindings({ url, lead }: ServerFacts): Finding[] {
   const way = lead > 0 ? 'ahead of' : 'behind';
   return [
     surprises(
-      `the clock of this machine is ${Math.round(Math.abs(lead))} s ${way} that of ${url}: tasks with an ETA, a countdown or an expiry start at a wrong time, or are dropped. Let NTP set both`,
+      `the clock of this machine is ${Math.round(Math.abs(lead))} s ${way} that of ${url}: tasks with an ETA, a countdown or an expiry start at a wrong time, or are dropped. Synchronize both clocks with NTP`,
     ),
   ];
 }

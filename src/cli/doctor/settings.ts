@@ -22,7 +22,7 @@ export function settingsFindings({ config, warnings, tasks, visibilityTimeoutSec
     const names = `${early.slice(0, MOST_NAMES).join(', ')}${early.length > MOST_NAMES ? ' ...' : ''}`;
     findings.push(
       surprises(
-        `As in Celery, a task is lost if its worker is killed while it runs, unless it has acksLate: give it to those that may run twice. Without it: ${names} (${early.length} of ${tasks.length})`,
+        `As in Celery, a task is lost if its worker is killed while it runs, unless it has acksLate: enable it for tasks that can safely run twice. Without it: ${names} (${early.length} of ${tasks.length})`,
       ),
     );
   }
@@ -31,7 +31,7 @@ export function settingsFindings({ config, warnings, tasks, visibilityTimeoutSec
   if (prefetch !== 1) {
     findings.push(
       delays(
-        `With late acknowledgement a worker may hold ${prefetch === 0 ? 'any number of tasks' : `${prefetch} tasks for each that runs`}, which wait there if those take long: set worker_prefetch_multiplier to 1`,
+        `With late acknowledgment a worker may hold ${prefetch === 0 ? 'any number of tasks' : `${prefetch} tasks per slot`}, which wait behind long-running tasks: set worker_prefetch_multiplier to 1`,
       ),
     );
   }

@@ -42,14 +42,14 @@ export function unackedFindings({ deadWorkers, heldByDead, overdue }: UnackedFac
   if (heldByDead > 0) {
     return [
       delays(
-        `${heldByDead} tasks are held by dead workers (${deadWorkers}), and no living one puts them back: start a celeriac worker, or run celeriac recover`,
+        `${heldByDead} tasks are held by dead workers (${deadWorkers}), and no running worker is requeuing them: start a celeriac worker, or run celeriac recover`,
       ),
     ];
   }
   if (overdue === 0) return [];
   return [
     delays(
-      `${overdue} tasks were taken longer ago than the visibility timeout, and nobody has put them back: start a worker, which does`,
+      `${overdue} tasks were taken longer ago than the visibility timeout, and have not been requeued: start a worker to requeue them`,
     ),
   ];
 }

@@ -27,7 +27,7 @@ export function visibilityFindings(byNode: ReadonlyMap<string, number>, ownSecon
   });
   return [
     surprises(
-      `Members have different visibility timeouts (${told.join('; ')}), so those with a shorter one run tasks again that others still have: set the same visibility_timeout in broker_transport_options of all`,
+      `Workers have different visibility timeouts (${told.join('; ')}), so workers with a shorter timeout rerun tasks that other workers still hold: set the same visibility_timeout in broker_transport_options everywhere`,
     ),
   ];
 }

@@ -130,7 +130,7 @@ function taskLine(width: number, task: MonitoredTask): string {
 function selectedInfo({ state, selected }: ScreenModel): string {
   if (selected === null) return 'none';
   const task = state.tasks.get(selected);
-  if (task === undefined) return `${selected} is not known any more`;
+  if (task === undefined) return `${selected} is no longer tracked`;
   return task
     .info()
     .filter(([field]) => field !== 'traceback')

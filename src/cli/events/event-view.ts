@@ -141,7 +141,7 @@ export class EventView {
 
   #ask(replies: Promise<NodeReply[]>): void {
     const title = 'Replies of the workers';
-    this.#page = { title, lines: ['Asking ...'] };
+    this.#page = { title, lines: ['Waiting for replies...'] };
     replies.then(
       (all) => {
         const lines = all.flatMap((reply) => Object.entries(reply).map(([node, said]) => `${node}: ${sentence(said)}`));

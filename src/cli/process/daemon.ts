@@ -28,11 +28,11 @@ export interface DaemonFlags {
 /** @param names - a suffix for the help text that lists the node name placeholders allowed in paths, such as `%n`. */
 export function daemonOptions(names = ''): Option[] {
   return [
-    new Option('-f, --logfile <path>', `log to this file instead of the standard error${names}`),
+    new Option('-f, --logfile <path>', `log to this file instead of standard error${names}`),
     new Option('--pidfile <path>', `file for the process id. Does not start while that process runs${names}`),
     new Option('--uid <user>', 'run as this user'),
     new Option('--gid <group>', 'run as this group'),
     new Option('--umask <mask>', 'umask, octal with a leading 0').argParser(umask),
-    new Option('--executable <path>', 'the Node.js for --detach'),
+    new Option('--executable <path>', 'Node.js executable for --detach'),
   ];
 }

@@ -24,7 +24,7 @@ export async function setUpLogging(options: LoggingOptions, create: () => RootLo
   const brought = responses.find(isUsersLogger);
   const logger = brought === undefined ? create() : asRoot(brought);
   if (responses.some((response) => typeof response === 'object' && response !== null && !isUsersLogger(response)))
-    logger.error('A receiver of the signal setupLogging returned an object that is no logger celeriac can use');
+    logger.error('A receiver of the signal setupLogging returned an object that is not a supported logger');
   for (const line of errors) logger.error(...line);
   // As in Celery, `afterSetupLogger` is not sent if the user supplied the logger.
   if (brought === undefined && afterSetupLogger.isListened) await afterSetupLogger.send({ ...payload, logger }, logger);

@@ -18,8 +18,8 @@ export function adviceOnProcessOne(status = readStatus()): string | undefined {
   const hears = ['SigCgt', 'SigBlk'].some((set) => (BigInt(`0x${field(status, set) || '0'}`) & TERM) !== 0n);
   if (!SHELLS.test(name) || hears) return undefined;
   return (
-    `Process 1 of this container is a shell (${name}) that passes no signal on: when the container is stopped, this worker is not ` +
-    'told, and is killed with the tasks that it runs. In the script that starts it write `exec celeriac worker`'
+    `Process 1 of this container is a shell (${name}) that does not forward signals: when the container is stopped, this worker is not ` +
+    'notified, and is killed with its running tasks. In the start script, use `exec celeriac worker`'
   );
 }
 

@@ -126,7 +126,7 @@ function write(path: string, pid: number): void {
 }
 
 function unwritable(path: string, cause: unknown): CommandError {
-  const reason = codeOf(cause) === 'EEXIST' ? 'another process that starts has written it' : (cause as Error).message;
+  const reason = codeOf(cause) === 'EEXIST' ? 'another process created it at the same time' : (cause as Error).message;
   return new CommandError(EX_CANTCREAT, `ERROR: cannot write the pidfile ${path}: ${reason}`, { cause });
 }
 

@@ -42,7 +42,7 @@ export function runReloading({ directories, say }: ReloadOptions): Promise<numbe
         child = undefined;
         if (isEnding) end(code ?? (signal === null ? 0 : EX_FAILURE));
         else if (isRestarting) start();
-        else say(`reload: the worker ended with ${code ?? String(signal)}; it starts again when a file changes`);
+        else say(`reload: the worker exited with ${code ?? String(signal)}; it starts again when a file changes`);
       });
     };
     const restart = (file: string): void => {

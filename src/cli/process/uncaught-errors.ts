@@ -21,7 +21,7 @@ export function guardStrayErrors(
   const report = (what: string, error: unknown): void => {
     const task = findCurrentTask();
     if (task === undefined) {
-      logger.critical(`${what} outside of any task; this process ends`, { error });
+      logger.critical(`${what} outside of any task; this process exits`, { error });
       // Flush the log before exiting, because its last line explains the crash.
       void Promise.all([logger.close(), flushTelemetry()]).finally(() => exit(1));
       return;

@@ -70,7 +70,7 @@ export async function runWorker(extra: readonly string[], _parsed: WorkerFlags, 
   const pidfile = at(config.workerPidfile);
 
   if (flags.detach === true) {
-    if (flags.reload === true) throw new CommandError(EX_USAGE, 'error: --reload and --detach exclude each other');
+    if (flags.reload === true) throw new CommandError(EX_USAGE, 'error: --reload and --detach cannot be used together');
     if (await detach({ logfile, pidfile, executable: config.workerExecutable ?? undefined })) process.exit(EX_OK);
   }
   if (flags.reload === true && startedTo !== 'reload') {

@@ -87,8 +87,8 @@ function readSetting(text: string, namespace: string): [string, unknown] {
   // in the value is accepted and ignored, because the settings table defines the type.
   const key = text.slice(0, at).trim().toLowerCase().replaceAll('.', '_').replace(/^_/u, '');
   if (at < 1) {
-    const advice = /\.[cm]?[jt]s$/iu.test(text) ? `give the module of your app by -A ${text}` : 'write name=value';
-    throw new CommandError(EX_USAGE, `error: "${text}" is no setting; ${advice}`);
+    const advice = /\.[cm]?[jt]s$/iu.test(text) ? `specify the module of your app with -A ${text}` : 'write name=value';
+    throw new CommandError(EX_USAGE, `error: "${text}" is not a setting; ${advice}`);
   }
   const name =
     SETTING_NAMES.find((known) => known === key) ?? SETTING_NAMES.find((known) => known === `${namespace}_${key}`);

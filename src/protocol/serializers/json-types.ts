@@ -37,7 +37,8 @@ export function registerType<Type, Encoded>(
   encode: (value: Type) => Encoded,
   decode: (value: Encoded) => Type,
 ): void {
-  if (BUILT_IN.includes(marker)) throw new ConfigError(`the marker "${marker}" stands for a type of celeriac's own`);
+  if (BUILT_IN.includes(marker))
+    throw new ConfigError(`the marker "${marker}" is reserved for a type built into celeriac`);
   ownTypes.set(marker, { type, encode, decode });
 }
 
@@ -131,6 +132,6 @@ function decodeOwn(marker: string, { decode }: OwnType, value: unknown): unknown
   try {
     return decode(value as never);
   } catch (cause) {
-    throw new DecodeError(`__value__ of type ${marker} was refused: ${String(cause)}`, { cause });
+    throw new DecodeError(`__value__ of type ${marker} was rejected: ${String(cause)}`, { cause });
   }
 }

@@ -115,9 +115,9 @@ function encode(value: unknown, ancestors: object[]): string {
     case 'object':
       return value === null ? 'null' : encodeObject(value, ancestors);
     case 'function':
-      throw new Refusal('a function is no data', value);
+      throw new Refusal('a function is not serializable', value);
     case 'symbol':
-      throw new Refusal('a symbol is no data', value);
+      throw new Refusal('a symbol is not serializable', value);
   }
 }
 

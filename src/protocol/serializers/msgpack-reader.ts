@@ -135,7 +135,7 @@ class MsgpackReader {
       nanoseconds = this.#data.readUInt32BE(start);
       seconds = Number(this.#data.readBigInt64BE(start + 4));
     } else {
-      return this.#fail(`a timestamp has no ${size} bytes`);
+      return this.#fail(`a timestamp cannot have ${size} bytes`);
     }
     const date = new Date(seconds * 1000 + Math.floor(nanoseconds / 1_000_000));
     if (Number.isNaN(date.getTime())) this.#fail('the timestamp is out of range');

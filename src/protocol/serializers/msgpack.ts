@@ -33,7 +33,8 @@ export function packMsgpack(value: unknown): Buffer {
 function toPlain(value: unknown, ancestors: object[]): unknown {
   switch (typeof value) {
     case 'string':
-      if (!value.isWellFormed()) throw new Refusal('a string holds a lone surrogate, which UTF-8 cannot', value);
+      if (!value.isWellFormed())
+        throw new Refusal('a string contains a lone surrogate, which UTF-8 cannot encode', value);
       return value;
     case 'number':
       return Number.isSafeInteger(value) && (value > 0xffff_ffff || value < -0x8000_0000) ? BigInt(value) : value;
@@ -47,7 +48,7 @@ function toPlain(value: unknown, ancestors: object[]): unknown {
     case 'object':
       return value === null || types.isUint8Array(value) ? value : toPlainObject(value, ancestors);
     default:
-      throw new Refusal(`${describe(value)} is no data`, value);
+      throw new Refusal(`${describe(value)} is not serializable`, value);
   }
 }
 

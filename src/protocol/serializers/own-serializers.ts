@@ -51,7 +51,7 @@ export function registerSerializer(name: string, options: SerializerOptions): vo
   if (typeof encode !== 'function' || typeof decode !== 'function')
     throw new ConfigError(`serializer "${name}" needs the functions encode and decode`);
   if (BUILT_IN.test(name) || BUILT_IN_TYPE.test(contentType))
-    throw new ConfigError(`serializer "${name}" (${contentType}) would replace one of celeriac's own`);
+    throw new ConfigError(`serializer "${name}" (${contentType}) would replace a built-in serializer`);
   keepSerializer(name, {
     contentType,
     contentEncoding,
@@ -96,8 +96,8 @@ function guarded(name: string, encode: SerializerOptions['encode'], value: unkno
 function checked(name: string, contentEncoding: string, encoded: unknown): string | Buffer {
   if (typeof encoded === 'string' && contentEncoding === 'utf-8' && encoded.isWellFormed()) return encoded;
   if (types.isUint8Array(encoded)) return toBuffer(encoded);
-  const wanted = contentEncoding === 'utf-8' ? 'text that UTF-8 can hold' : 'bytes';
-  throw new EncodeError(`serializer "${name}" must give ${wanted}, not ${describe(encoded)}`);
+  const wanted = contentEncoding === 'utf-8' ? 'a well-formed string' : 'bytes';
+  throw new EncodeError(`serializer "${name}" must return ${wanted}, not ${describe(encoded)}`);
 }
 
 const asText = (data: string | Buffer): string => (typeof data === 'string' ? data : decodeUtf8(data));

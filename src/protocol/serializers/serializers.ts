@@ -47,7 +47,7 @@ const TRUSTED = new Set([DATA_TYPE, 'application/text']);
 const known = (): string => [...CONTENT_TYPES.keys(), ...ownSerializerNames()].join(', ');
 
 const unknown = (name: string): string =>
-  `unknown serializer "${name}" (known: ${known()}). One of your own needs registerSerializer() in the module of the app`;
+  `unknown serializer "${name}" (known: ${known()}). A custom serializer needs registerSerializer() in the module of the app`;
 
 /** Returns the content type for a serializer name. A MIME type is returned unchanged. */
 export function contentTypeOf(name: string): string | undefined {
@@ -115,7 +115,7 @@ function defaultTypeOf(value: unknown): string {
 
 function asText(value: unknown): string {
   if (typeof value !== 'string') throw new EncodeError(`text takes a string, not ${describe(value)}`);
-  if (!value.isWellFormed()) throw new EncodeError('the text holds a lone surrogate, which UTF-8 cannot');
+  if (!value.isWellFormed()) throw new EncodeError('the string contains a lone surrogate, which UTF-8 cannot encode');
   return value;
 }
 

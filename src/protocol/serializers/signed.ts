@@ -39,7 +39,7 @@ export function signingSerializer({
     if (hasExpired(each)) throw new ConfigError(`the certificate of "${id}" has expired (${each.validTo})`);
     known.set(id, each);
   }
-  if (!certificate.checkPrivateKey(key)) throw new ConfigError('the security key is not that of the certificate');
+  if (!certificate.checkPrivateKey(key)) throw new ConfigError('the security key does not match the certificate');
   const signer = Buffer.from(idOf(certificate)).toString('base64');
   const accept = acceptSet(['json', 'msgpack', 'yaml', 'text', 'raw']);
 
@@ -69,7 +69,7 @@ export function signingSerializer({
         { key: sender.publicKey, ...PADDING },
         decodeBase64(signature.toString()),
       );
-      if (!isGenuine) throw new DecodeError(`the signature is not that of "${id}"`);
+      if (!isGenuine) throw new DecodeError(`the signature does not match the certificate of "${id}"`);
       return decodePayload(body, contentType.toString(), contentEncoding.toString(), accept);
     },
   };

@@ -60,7 +60,7 @@ function write(value: unknown, ancestors: object[]): Written {
       return written;
     }
     default:
-      throw new Refusal(`${describe(value)} is no data`, value);
+      throw new Refusal(`${describe(value)} is not serializable`, value);
   }
 }
 

@@ -45,7 +45,7 @@ export function resolvePlain(text: string): ScalarTag {
 }
 
 function bad(tag: string, text: string): DecodeError {
-  return new DecodeError(`invalid YAML: ${JSON.stringify(text.slice(0, 80))} is no !!${tag}`);
+  return new DecodeError(`invalid YAML: ${JSON.stringify(text.slice(0, 80))} is not a valid !!${tag}`);
 }
 
 function toBool(text: string): boolean {

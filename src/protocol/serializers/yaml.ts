@@ -95,7 +95,7 @@ class YamlConstructor {
     }
     const anchor = 'anchor' in node ? (node.anchor as string | undefined) : undefined;
     if (anchor !== undefined) {
-      if (this.#anchors.has(anchor)) throw new DecodeError(`invalid YAML: &${anchor} is there twice`);
+      if (this.#anchors.has(anchor)) throw new DecodeError(`invalid YAML: &${anchor} is defined twice`);
       this.#anchors.set(anchor, 'open');
     }
     const constructed = this.#constructNode(node);

@@ -58,8 +58,8 @@ export function mapKey(key: unknown): string {
  */
 export function refuseForeign(value: object): void {
   if (Object.getPrototypeOf(value) === Object.prototype) return;
-  if (types.isPromise(value)) throw new Refusal('a Promise is no data (is an await missing?)', value);
-  if (types.isSet(value)) throw new Refusal('a Set is no JSON; make it an array', value);
+  if (types.isPromise(value)) throw new Refusal('a Promise is not serializable (is an await missing?)', value);
+  if (types.isSet(value)) throw new Refusal('a Set is not serializable; convert it to an array', value);
   if (
     types.isNativeError(value) ||
     value instanceof Error ||
@@ -70,7 +70,7 @@ export function refuseForeign(value: object): void {
     types.isWeakSet(value) ||
     types.isGeneratorObject(value)
   ) {
-    throw new Refusal(`${describe(value)} is no data`, value);
+    throw new Refusal(`${describe(value)} is not serializable`, value);
   }
 }
 

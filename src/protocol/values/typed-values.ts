@@ -38,7 +38,7 @@ export class DateTime extends Date {
   /** @throws DecodeError if Python's `datetime.fromisoformat` would reject the string */
   constructor(iso: string) {
     const fields = parseIsoDateTime(iso);
-    if (fields === null) throw new DecodeError(`${shown(iso)} is no ISO 8601 date and time`);
+    if (fields === null) throw new DecodeError(`${shown(iso)} is not an ISO 8601 date and time`);
     const { epochMs, extraMicroseconds } = toInstant(fields);
     super(epochMs);
     this.#epochMs = epochMs;
@@ -101,7 +101,7 @@ export class PlainDate implements IsoDate {
    */
   static from(iso: string): PlainDate {
     const fields = parseIsoDateTime(iso);
-    if (fields === null) throw new DecodeError(`${shown(iso)} is no ISO 8601 date`);
+    if (fields === null) throw new DecodeError(`${shown(iso)} is not an ISO 8601 date`);
     return new PlainDate(fields.year, fields.month, fields.day);
   }
 
@@ -130,7 +130,7 @@ export class PlainTime implements IsoTime {
   /** @throws DecodeError if Python's `time.fromisoformat` would reject the string */
   constructor(iso: string) {
     const fields = parseIsoTime(iso);
-    if (fields === null) throw new DecodeError(`${shown(iso)} is no ISO 8601 time`);
+    if (fields === null) throw new DecodeError(`${shown(iso)} is not an ISO 8601 time`);
     this.hour = fields.hour;
     this.minute = fields.minute;
     this.second = fields.second;
@@ -166,7 +166,7 @@ export class Decimal {
    */
   constructor(value: string | number | bigint) {
     const text = typeof value === 'number' ? decimalOfNumber(value) : normalizeDecimal(String(value));
-    if (text === null) throw new DecodeError(`${shown(String(value))} is no decimal number`);
+    if (text === null) throw new DecodeError(`${shown(String(value))} is not a decimal number`);
     this.#text = text;
   }
 
@@ -194,7 +194,7 @@ export class Decimal {
     if (hint === 'string') return this.#text;
     if (hint === 'number') return Number(this.#text);
     throw new TypeError(
-      `a Decimal does not go with + or ==: calculate with a decimal library, new Big(String(value)), or with Number(value) ` +
+      `a Decimal does not support + or ==: calculate with a decimal library, new Big(String(value)), or with Number(value) ` +
         'where 17 digits are enough; write `${value}` for its text',
     );
   }
@@ -215,7 +215,7 @@ export class Uuid {
       .replace(/urn:|uuid:/g, '')
       .replace(/^[{}]+|[{}]+$|-/g, '')
       .toLowerCase();
-    if (!/^[0-9a-f]{32}$/.test(hex)) throw new DecodeError(`${shown(text)} is no UUID`);
+    if (!/^[0-9a-f]{32}$/.test(hex)) throw new DecodeError(`${shown(text)} is not a UUID`);
     this.hex = hex;
   }
 

@@ -77,7 +77,7 @@ test('a message is listed, shown, put back and discarded, the last only after a 
   expect(shown[1]).toContain("message: b'\\x1b]0;x\\x07'");
   expect([listed.stdout, ...shown].join('')).not.toContain('\u001b');
 
-  expect(await deadLetter(['requeue', pickled])).toMatchObject({ code: 0, stdout: '1 message put back.\n' });
+  expect(await deadLetter(['requeue', pickled])).toMatchObject({ code: 0, stdout: '1 message requeued.\n' });
   expect(await redis.command('LLEN', 'q')).toBe(1);
   expect(await deadLetter(['requeue', pickled])).toMatchObject({ code: 1, stderr: expect.stringContaining(pickled) });
 

@@ -67,8 +67,8 @@ describe('a sound server', () => {
     const before = await list();
     const found = await findings(app);
     expect((await list()).filter((key) => !before.includes(key) && !key.startsWith('_kombu.'))).toEqual([]);
-    expect(found).toMatch(/^delays: No worker answers/mu);
-    expect(found).toMatch(/^delays: 2 tasks wait in queue "mails", which no worker takes from: .*-Q mails$/mu);
+    expect(found).toMatch(/^delays: No worker replies/mu);
+    expect(found).toMatch(/^delays: 2 tasks wait in queue "mails", which no worker consumes: .*-Q mails$/mu);
     expect(found).toMatch(/^delays: 2 tasks are held by dead workers \(1\).*celeriac recover$/mu);
   });
 
@@ -104,7 +104,7 @@ test('a user who may not keep results is told so', async () => {
     ];
     await admin.command('ACL', 'SETUSER', 'worker', 'on', '>secret', ...rules);
     const found = await findings(appOf(server.url.replace('redis://', 'redis://worker:secret@')));
-    expect(found).toMatch(/^loses: .*no result can be kept: .*~celery-task-meta-\* &celery-task-meta-\*$/mu);
+    expect(found).toMatch(/^loses: .*results cannot be stored: .*~celery-task-meta-\* &celery-task-meta-\*$/mu);
   } finally {
     await admin.close();
     await server.stop();

@@ -84,7 +84,7 @@ test('every value arrives, byte for byte, and both may be broken off and repeate
   const whole = readFileSync(file, 'utf8');
   const lines = whole.split('\n');
   writeFileSync(file, `${lines.slice(0, 2).join('\n')}\n${lines[2]?.slice(0, 100)}`);
-  expect(jobs(from, ['export', '-o', file]).stdout).toBe('4 jobs exported, behind those that were there\n');
+  expect(jobs(from, ['export', '-o', file]).stdout).toBe('4 jobs exported, appended to the existing export\n');
   const idsOf = (text: string): unknown[] =>
     text
       .trimEnd()
@@ -94,8 +94,10 @@ test('every value arrives, byte for byte, and both may be broken off and repeate
   expect(idsOf(jobs(from, ['export']).stdout)).toEqual(idsOf(whole));
 
   // With the mark that editors of Windows put first.
-  expect(jobs(to, ['import'], `\uFEFF${lines.slice(0, 3).join('\n')}`).stdout).toBe('3 jobs imported, 0 were there\n');
-  expect(jobs(to, ['import', file])).toEqual({ code: 0, stdout: '3 jobs imported, 3 were there\n', stderr: '' });
+  expect(jobs(to, ['import'], `\uFEFF${lines.slice(0, 3).join('\n')}`).stdout).toBe(
+    '3 jobs imported, 0 already existed\n',
+  );
+  expect(jobs(to, ['import', file])).toEqual({ code: 0, stdout: '3 jobs imported, 3 already existed\n', stderr: '' });
   expect(await stored(target)).toEqual(await stored(source));
   const there = new Celeriac('client', { brokerUrl: to, resultBackend: to });
   const theirs = new JobManager(there);
@@ -127,7 +129,7 @@ test('a line that is none costs that line, and a file that is no export stays as
   });
   const bad = ['{', '[]', good.replace('"string"', '"set"'), good.replace('"meta"', '"other"')];
   const { code, stdout, stderr } = jobs(to, ['import'], [...bad, good].join('\n'));
-  expect([code, stdout]).toEqual([1, '1 job imported, 0 were there\n']);
+  expect([code, stdout]).toEqual([1, '1 job imported, 0 already existed\n']);
   expect(stderr.match(/^line \d: /gmu)).toEqual(['line 1: ', 'line 2: ', 'line 3: ', 'line 4: ']);
   for (const text of ['my notes', 'my notes\n', `${good}\nmy notes`]) {
     writeFileSync(file, text);

@@ -59,7 +59,7 @@ test('what was held, in an inbox, set aside or parked goes back to its queue; of
   await until('run out', async () => (await lease()) <= Math.floor(Date.now() / 1000));
 
   const { code, stdout, stderr } = await recover();
-  expect([code, stdout, stderr]).toEqual([0, '4 messages put back.\n', expect.stringContaining('Recovered')]);
+  expect([code, stdout, stderr]).toEqual([0, '4 messages requeued.\n', expect.stringContaining('Recovered')]);
   const tags = async (queue: string): Promise<string[]> =>
     ((await redis.command('LRANGE', queue, 0, -1)) as string[])
       .map((raw) => (JSON.parse(raw) as { properties: { delivery_tag: string } }).properties.delivery_tag)

@@ -207,7 +207,7 @@ describe('without a manager', () => {
       stdout: expect.stringContaining('2 failed tasks'),
     });
     expect(await celeriac('y\n', 'tasks', 'rerun', '--name', 'charge')).toContain('2 tasks sent again.');
-    expect(await celeriac('', 'dead-letter', 'requeue', letter)).toBe('1 message put back.\n');
+    expect(await celeriac('', 'dead-letter', 'requeue', letter)).toBe('1 message requeued.\n');
     expect([await result(first), await result(second)]).toEqual([1, 2]);
   });
 });

@@ -96,7 +96,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     expect(await failed('fail')).toEqual(['KeyError', ['k', 2], 'proj.errors']);
     expect(await failed('unencodable')).toEqual([
       'EncodeError',
-      [expect.stringContaining('a function is no data')],
+      [expect.stringContaining('a function is not serializable')],
       'kombu.exceptions',
     ]);
     await (await send('unencodable_ignored')).forget();

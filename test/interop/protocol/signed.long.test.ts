@@ -98,7 +98,7 @@ test.each([
   ['accept_content', { accept_content: ['json', 'auth'] }],
   ['security_key,', { security_key: null }],
   ['nobody.key cannot be used', { security_key: join(folder, 'nobody.key') }],
-  ['not that of the certificate', { security_key: join(folder, 'python.key') }],
+  ['does not match the certificate', { security_key: join(folder, 'python.key') }],
   ['has no certificates', { security_cert_store: join(folder, 'nothing') }],
 ])('wrong settings are told: %s', (words, wrong) => {
   const client = new Celeriac('client', { ...settingsOf('node'), ...wrong });

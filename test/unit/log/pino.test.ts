@@ -50,7 +50,7 @@ test('an app takes it', () => {
   expect(lines).toEqual([{ level: 40, msg: 'hello' }]);
 });
 
-test('an object from a receiver of setupLogging that is no logger is named in the log', async () => {
+test('an object from a receiver of setupLogging that is not a supported logger is named in the log', async () => {
   const lines: string[] = [];
   const off = signals.setupLogging.connect(() => ({ info: () => undefined }));
   const options = { loglevel: 'info', logfile: null, format: null, colorize: false };
@@ -60,5 +60,5 @@ test('an object from a receiver of setupLogging that is no logger is named in th
     close: () => Promise.resolve(),
   }));
   off();
-  expect(lines.join()).toContain('setupLogging returned an object that is no logger');
+  expect(lines.join()).toContain('setupLogging returned an object that is not a supported logger');
 });

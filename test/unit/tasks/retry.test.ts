@@ -32,10 +32,10 @@ test('a retry with what YAML alone can hold is one: the sender knows how it is w
 describe('a retry whose arguments no worker could read fails the task', () => {
   const cat = { __type__: 'cat', __value__: 1 };
   test.each<[options: object, args: unknown[], why: string]>([
-    [{ args: [1, () => 1] }, [], 'cannot encode args[1]: a function is no data'],
-    [{ kwargs: { a: { b: Symbol('b') } } }, [], 'cannot encode kwargs.a.b: a symbol is no data'],
+    [{ args: [1, () => 1] }, [], 'cannot encode args[1]: a function is not serializable'],
+    [{ kwargs: { a: { b: Symbol('b') } } }, [], 'cannot encode kwargs.a.b: a symbol is not serializable'],
     [{ args: [cat] }, [], 'unknown __type__ "cat": register it'],
-    [{}, [{ changed: () => 1 }], 'cannot encode args[0].changed: a function is no data'],
+    [{}, [{ changed: () => 1 }], 'cannot encode args[0].changed: a function is not serializable'],
   ])('%j', async (options, args, why) => {
     const retries = (task: TaskContext, _given = null): unknown => task.retry(options);
     const { definition, context } = bench(retries, { bind: true, autoretryFor: [Error] }, { args });

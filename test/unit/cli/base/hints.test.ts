@@ -15,13 +15,13 @@ test.each([
 ])('%s before %s is told to go behind it', (option, command) => {
   const words = ['-A', './tasks.mjs', option, command];
   expect(hintFor(`error: unknown option '${option}'`, program, words)).toBe(
-    `${option} is an option of ${command}: write it behind that, as in celeriac -A <module> ${command} ${option} ...`,
+    `${option} is an option of ${command}: put it after the command, as in celeriac -A <module> ${command} ${option} ...`,
   );
 });
 
 test('an option without its command is told where it belongs', () => {
   expect(hintFor("error: unknown option '--autoscale=3'", program, ['--autoscale=3'])).toBe(
-    '--autoscale=3 is an option of a command: write it behind worker.',
+    '--autoscale=3 is an option of a command: put it after worker.',
   );
   expect(hintFor("error: unknown option '--nonsense'", program, ['--nonsense', 'worker'])).toBeUndefined();
 });

@@ -87,9 +87,9 @@ test('a queue whose name has a separator in it is told, unless there is one', ()
 test('what is no JSON is told what to write', () => {
   expect(jsonList("['a', None]")).toEqual(['a', null]);
   expect(() => jsonList("['a', b]")).toThrow(
-    /^It must be a JSON list, as '\[1, 2\]', and is no JSON: .*; JSON has double quotes\.$/u,
+    /^It must be a JSON list, as '\[1, 2\]', but is not valid JSON: .*; JSON has double quotes\.$/u,
   );
-  expect(() => jsonList('1, 2')).toThrow("It must be a JSON list, as '[1, 2]', and is no JSON");
+  expect(() => jsonList('1, 2')).toThrow("It must be a JSON list, as '[1, 2]', but is not valid JSON");
   expect(() => jsonDict('{"x": None y}')).toThrow('; JSON has true, false and null.');
 });
 

@@ -86,7 +86,7 @@ test('settings: early and late acknowledgement, limits beyond the visibility tim
   ).split('\n');
   expect(found).toEqual([
     expect.stringMatching(/^surprises: .*Without it: early \(1 of 2\)$/u),
-    expect.stringMatching(/^delays: .*4 tasks for each that runs.*worker_prefetch_multiplier to 1$/u),
+    expect.stringMatching(/^delays: .*4 tasks per slot.*worker_prefetch_multiplier to 1$/u),
     expect.stringMatching(/^surprises: task_time_limit \(7200 s\) is longer/u),
   ]);
   expect(texts(settingsFindings({ config: app.config, warnings: [], tasks: [], visibilityTimeoutSeconds: 3600 }))).toBe(

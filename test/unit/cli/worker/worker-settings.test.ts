@@ -36,8 +36,8 @@ describe('the worker’s options as settings', () => {
 
   test.each([
     ['tasks_acks_late=1', 'unknown setting "tasks_acks_late", did you mean "task_acks_late"?'],
-    ['prefork', '"prefork" is no setting; write name=value'],
-    ['./tasks.mjs', '"./tasks.mjs" is no setting; give the module of your app by -A ./tasks.mjs'],
+    ['prefork', '"prefork" is not a setting; write name=value'],
+    ['./tasks.mjs', '"./tasks.mjs" is not a setting; specify the module of your app with -A ./tasks.mjs'],
   ])('%s is a usage error', (text, message) => {
     expect(() => settingsOf({}, [text])).toThrow(message);
     expect(() => settingsOf({}, [text])).toThrow(expect.objectContaining({ exitCode: 2 }));

@@ -68,10 +68,10 @@ describe('dumps', () => {
   });
 
   test.each([
-    ['a function', { a: [1, { cb: () => 1 }] }, 'value.a[1].cb: a function is no data'],
+    ['a function', { a: [1, { cb: () => 1 }] }, 'value.a[1].cb: a function is not serializable'],
     ['a symbol', [Symbol('x')], 'value[0]: a symbol'],
     ['a Set', { tags: new Set(['a']) }, 'value.tags: a Set'],
-    ['a promise', { x: Promise.resolve(1) }, 'value.x: a Promise is no data (is an await missing?)'],
+    ['a promise', { x: Promise.resolve(1) }, 'value.x: a Promise is not serializable (is an await missing?)'],
     ['an error', [new TypeError('x')], 'value[0]: an object of type TypeError'],
     ['a regular expression', { 'a-b': /x/ }, 'value["a-b"]: an object of type RegExp'],
     ['an ArrayBuffer', new ArrayBuffer(2), 'value: an object of type ArrayBuffer'],

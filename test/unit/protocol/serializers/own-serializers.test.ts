@@ -48,15 +48,15 @@ test('what it throws, or gives that is no text, costs one message and names the 
   expect(read).toThrow(DecodeError);
   expect(read).toThrow('"broken" cannot read this: Error: no such field');
   registerSerializer('broken', own({ contentType: 'application/x-broken', encode: () => 5 as never }));
-  expect(() => encodePayload(1, 'broken')).toThrow('must give text that UTF-8 can hold, not');
+  expect(() => encodePayload(1, 'broken')).toThrow('must return a well-formed string, not');
   registerSerializer('broken', own({ contentType: 'application/x-broken', encode: () => '\ud800' }));
   expect(() => encodePayload(1, 'broken')).toThrow(EncodeError);
 });
 
 test.each([
-  ['json', own(), "would replace one of celeriac's own"],
-  ['pickle', own(), "would replace one of celeriac's own"],
-  ['mine', own({ contentType: 'application/x-python-serialize' }), "would replace one of celeriac's own"],
+  ['json', own(), 'would replace a built-in serializer'],
+  ['pickle', own(), 'would replace a built-in serializer'],
+  ['mine', own({ contentType: 'application/x-python-serialize' }), 'would replace a built-in serializer'],
   ['mine', own({ contentType: 'mine' }), 'needs a contentType'],
   ['application/mine', own(), 'has a name such as'],
   ['mine', own({ decode: undefined as never }), 'needs the functions encode and decode'],

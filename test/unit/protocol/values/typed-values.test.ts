@@ -126,7 +126,7 @@ describe('a Decimal in an expression', () => {
     ['a number', (price) => price + 1],
     ['a text', (price) => 'Total: ' + (price as unknown as string)],
   ])('is not joined with %s by +', (_what, add) => {
-    expect(() => add(anything(new Decimal('1.10')))).toThrow(/Decimal does not go with \+/);
+    expect(() => add(anything(new Decimal('1.10')))).toThrow(/Decimal does not support \+/);
   });
 });
 

@@ -21,7 +21,7 @@ test.each([
 test('says what is wrong', () => {
   const why = (value?: unknown): string | undefined =>
     z.object({ value: valueSchemas.decimal }).safeParse({ value }).error?.issues[0]?.message;
-  expect(why('abc')).toBe('"abc" is no decimal number');
+  expect(why('abc')).toBe('"abc" is not a decimal number');
   expect(why(1)).toBe('expected Decimal, or its string form, received number');
   expect(why()).toBe('expected Decimal, or its string form, received undefined');
 });

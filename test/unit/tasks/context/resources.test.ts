@@ -66,7 +66,12 @@ describe('what a run borrows', () => {
         throw new Ignore();
       },
     ],
-    ['a result that is no data', 'failure', 'cannot encode value: a Set is no JSON; make it an array', () => new Set()],
+    [
+      'a result that is no data',
+      'failure',
+      'cannot encode value: a Set is not serializable; convert it to an array',
+      () => new Set(),
+    ],
   ])('is rolled back after %s', async (_what, kind, why, end) => {
     const log: string[] = [];
     const { outcome } = await run(async (task) => {

@@ -22,7 +22,7 @@ test('a task itself is no name', async () => {
 
 test('what cannot be sent is named as the caller knows it', async () => {
   const call = app.sendTask('python.task', { args: [1, { then: [() => 1] }] });
-  await expect(call).rejects.toThrow('cannot encode args[1].then[0]: a function is no data');
+  await expect(call).rejects.toThrow('cannot encode args[1].then[0]: a function is not serializable');
 });
 
 test('arguments by position, as in Python, are refused with the way to write them', async () => {

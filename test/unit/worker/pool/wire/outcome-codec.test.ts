@@ -73,7 +73,7 @@ describe('what is no data', () => {
       exception: { excType: 'EncodeError', excModule: 'kombu.exceptions' },
       runtimeSeconds: 2,
     });
-    expect(error?.message).toContain('value.f: a function is no data');
+    expect(error?.message).toContain('value.f: a function is not serializable');
   });
 
   test('is shown in the log only, where nobody is to get it', () => {
