@@ -1,4 +1,4 @@
-/** The queues that clients and workers of either language have bound, except the queues of remote control and events. */
+/** Lists the queues that Python or celeriac processes have bound, except the queues for remote control and events. */
 import type { RedisPort } from '../../redis/base/port.ts';
 import { globSafe } from '../../util/values/glob.ts';
 import { parseBinding } from '../routing/bindings.ts';
@@ -6,13 +6,16 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { scanKeys } from '../places/scan-keys.ts';
 
 export interface OtherExchanges {
-  /** Setting `control_exchange`. */
+  /** Value of the `control_exchange` setting. */
   readonly controlExchange: string;
-  /** Setting `event_exchange`. */
+  /** Value of the `event_exchange` setting. */
   readonly eventExchange: string;
 }
 
-/** Walks through all keys. A binding outlives the process that made it, so a bound queue may have no consumer. */
+/**
+ * Returns the names of all bound queues, by scanning every key in Redis. A binding outlives the process that created
+ * it, so a bound queue may have no consumer.
+ */
 export async function boundQueues(
   redis: RedisPort,
   keys: BrokerKeys,

@@ -1,6 +1,6 @@
 /**
- * Dead letters: messages that no worker could run (ADR 7), and tasks that failed for good with `task_dead_letter_queue`. An
- * operator can list them, requeue them or discard them. Celery has no counterpart: it drops these messages.
+ * Lists, requeues and discards dead letters. A dead letter is a message that no worker could run (ADR 7), or a task
+ * that failed permanently while `task_dead_letter_queue` was set. Celery has no counterpart: it drops these messages.
  */
 import { randomUUID } from 'node:crypto';
 import { InputError } from '../../errors.ts';
@@ -16,42 +16,42 @@ import { readDeadLetterEntry } from '../places/dead-letter-entry.ts';
 import { readMessage } from '../places/place.ts';
 import { READ_DEAD_LETTERS, RELEASE } from './scripts.ts';
 
-/** A message that was kept because it could not run, or because its task failed for good. */
+/** A message that was stored because it could not run, or because its task failed permanently. */
 export interface DeadLetter {
-  /** The id for `get`, `requeue` and `discard`. */
+  /** The id to pass to `get`, `requeue` and `discard`. */
   readonly id: string;
   /** When the message became a dead letter. */
   readonly time: Date;
   /** The queue that the message came from; empty if that is unknown. */
   readonly queue: string;
-  /** Why the message could not run, or the error of its task. */
+  /** The reason why the message could not run, or the error that its task failed with. */
   readonly reason: string;
-  /** The value of `task_dead_letter_queue`, if the task failed for good. */
+  /** The value of `task_dead_letter_queue` if the task failed permanently, otherwise null. */
   readonly deadLetterQueue: string | null;
-  /** Null if the message cannot be read. */
+  /** The name of the task, or null if the message cannot be decoded. */
   readonly taskName: string | null;
   readonly taskId: string | null;
-  /** The message, byte for byte. For a failed task, its count of retries is reset. */
+  /** The original bytes of the message. For a failed task, the retry count in the message is reset. */
   readonly message: Buffer;
 }
 
 export interface DeadLetterQuery {
-  /** Only dead letters that came from this queue, or have it as their `deadLetterQueue`. */
+  /** Returns only dead letters that came from this queue, or whose `deadLetterQueue` has this name. */
   readonly queue?: string | undefined;
-  /** The most dead letters to return. @defaultValue 100 */
+  /** Maximum number of dead letters to return. @defaultValue 100 */
   readonly limit?: number | undefined;
   /** The `nextCursor` of the previous page. */
   readonly cursor?: string | null | undefined;
 }
 
 export interface DeadLetterPage {
-  /** The latest first. */
+  /** The dead letters on this page, newest first. */
   readonly deadLetters: readonly DeadLetter[];
   /** The cursor of the next page; null on the last page. */
   readonly nextCursor: string | null;
 }
 
-/** Ids of dead letters or of their tasks, all dead letters, or those of one queue. */
+/** Selects dead letters: by a list of dead letter ids or task ids, all of them, or all from one queue. */
 export type DeadLetterChoice = readonly string[] | 'all' | { readonly queue: string };
 
 export interface DeadLettersPort {
@@ -62,7 +62,7 @@ export interface DeadLettersPort {
   readonly logger: Logger;
 }
 
-/** An entry of the stream, with the route for a requeue. */
+/** An entry of the dead letter stream, with the exchange and routing key needed to requeue it. */
 interface Entry extends DeadLetter {
   readonly exchange: string;
   readonly routingKey: string;
@@ -80,14 +80,18 @@ export class DeadLetters {
     this.#port = port;
   }
 
-  /** The latest first. */
+  /** Returns the dead letters that match the query, newest first. */
   async list(query?: DeadLetterQuery): Promise<DeadLetter[]> {
     const found: DeadLetter[] = [];
     for await (const letter of this.each(query)) found.push(letter);
     return found;
   }
 
-  /** As `list`, with the cursor of the next page. @throws InputError for a cursor that no page gave. */
+  /**
+   * Returns the same dead letters as `list`, plus the cursor of the next page.
+   *
+   * @throws InputError if the cursor is invalid.
+   */
   async page({ limit = 100, ...query }: DeadLetterQuery = {}): Promise<DeadLetterPage> {
     const found = await this.list({ ...query, limit: limit + 1 });
     const deadLetters = found.slice(0, limit);
@@ -95,9 +99,9 @@ export class DeadLetters {
   }
 
   /**
-   * As `list`, but a page at a time, since dead letters can be very large.
+   * Iterates over the same dead letters as `list`, but loads them a page at a time, because they can be very large.
    *
-   * @throws InputError for a cursor that no page gave.
+   * @throws InputError if the cursor is invalid.
    */
   async *each({ queue, limit = 100, cursor }: DeadLetterQuery = {}): AsyncGenerator<DeadLetter, void, undefined> {
     let left = limit;
@@ -116,25 +120,28 @@ export class DeadLetters {
     }
   }
 
-  /** The dead letter with this id, or the latest one of the task with this id. Null if there is none. */
+  /**
+   * Returns the dead letter with this id or, given a task id, that task's newest dead letter. Returns null if there is
+   * none.
+   */
   async get(id: string): Promise<DeadLetter | null> {
     const entry = await this.#find(id);
     return entry === null ? null : letterOf(entry);
   }
 
   /**
-   * Sends messages back to the queues they came from. A unique task loses its time of sending, so it counts as a new call.
-   * One script sends the message and deletes the dead letter, so it is never lost or duplicated. A message that still cannot
-   * run becomes a dead letter again.
+   * Sends dead letters back to the queues they came from. Sending the message and deleting the dead letter is atomic,
+   * so a message is never lost or duplicated. A message that still cannot run becomes a dead letter again. The original
+   * send time of a unique task is removed, so it counts as a new call.
    *
-   * @returns the ids of the requeued dead letters. The others were gone, or stay because their queue is unknown, which is
-   * logged.
+   * @returns the ids of the requeued dead letters. The others no longer existed, or were left in place (with a warning
+   * in the log) because their queue is unknown.
    */
   requeue(choice: DeadLetterChoice): Promise<string[]> {
     return this.#release(choice, (entry) => this.#listsOf(entry));
   }
 
-  /** Deletes dead letters for good. @returns the ids of the deleted ones. */
+  /** Deletes dead letters permanently. @returns the ids of the deleted dead letters. */
   discard(choice: DeadLetterChoice): Promise<string[]> {
     return this.#release(choice, () => Promise.resolve([]));
   }
@@ -153,13 +160,16 @@ export class DeadLetters {
         if ((await RELEASE.run(redis, id, keys, letter, lists)).existed) released.push(entry.id);
       }
     } finally {
-      // If Redis is away, the key expires after a day.
+      // A failed DEL is harmless: the key expires after a day.
       if (calls > 0) await redis.command('DEL', answers).catch(() => undefined);
     }
     return released;
   }
 
-  /** The oldest first, so that the messages keep their order in the queue. */
+  /**
+   * Yields the selected dead letters. Unless they are selected by id, the oldest comes first, so that requeued messages
+   * keep their order.
+   */
   async *#choose(choice: DeadLetterChoice): AsyncGenerator<Entry> {
     if (typeof choice === 'object' && !('queue' in choice)) {
       for (const id of choice) {
@@ -170,7 +180,8 @@ export class DeadLetters {
     }
     const { redis, keys } = this.#port();
     const newest = (await redis.command('XREVRANGE', keys.quarantine, '+', '-', 'COUNT', 1)) as [string, unknown][];
-    // Stops at the newest entry of now, since a message that a worker refuses again is appended.
+    // Stop at the entry that is newest now. A requeued message that fails again is appended to the stream, and would be
+    // read again.
     for await (const entry of newest.length === 0 ? [] : this.#read('XRANGE', '-', newest[0]?.[0] as string)) {
       if (choice === 'all' || isOf(choice.queue, entry)) yield entry;
     }
@@ -194,7 +205,7 @@ export class DeadLetters {
     }
   }
 
-  /** The lists that a requeue pushes to. Null if its queue is unknown. */
+  /** Returns the keys of the lists to requeue a dead letter to, or null if its queue is unknown. */
   async #listsOf({ id, exchange, routingKey, envelope }: Entry): Promise<string[] | null> {
     const { keys, bindings, prioritySteps, logger } = this.#port();
     const queues = exchange === '' && routingKey === '' ? [] : await bindings.lookup(exchange, routingKey);
@@ -221,7 +232,7 @@ function letterOf({ exchange: _exchange, routingKey: _key, envelope: _envelope, 
 
 function readEntry(id: string, fields: readonly Buffer[]): Entry {
   const entry = readDeadLetterEntry(fields);
-  // Many messages are dead letters because they cannot be read.
+  // Decoding may fail: many messages are dead letters precisely because they are malformed.
   const { envelope = null, taskName = null, taskId = null } = readMessage(entry.message.toString()) ?? {};
   const { queue, reason, deadLetterQueue, ...route } = entry;
   const time = new Date(Number(id.split('-', 1)[0]));

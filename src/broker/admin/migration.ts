@@ -1,15 +1,16 @@
 /**
  * Moves or copies messages from one broker to another. Counterpart: celery/contrib/migrate.py migrate_tasks, 5.6.3.
  *
- * A moving message is held at the source until the destination has confirmed it. After a crash it is at one of the two
- * brokers, or at worst at both.
+ * A message that is being moved stays in `unacked` at the source until the destination has confirmed it. After a crash
+ * it is on one of the two brokers, or at worst on both.
  *
  * Differs from Celery:
- *   - Only the chosen messages leave their queue. Celery takes all, and puts the others back as redelivered, in another order.
- *   - A message arrives in the queue that it was in. Celery publishes it again, so a message that was in two queues of an
+ *   - Only the selected messages leave their queue. Celery takes all messages, and requeues the unselected ones as
+ *     redelivered and in a different order.
+ *   - A message goes directly to the matching queue. Celery republishes it, so a message that was in two queues of one
  *     exchange arrives twice in each.
- *   - Bodies are passed on unchanged, even if they cannot be decoded here.
- *   - Parked and limited messages are migrated too.
+ *   - Bodies are forwarded unchanged, even if celeriac cannot decode them.
+ *   - Messages that wait for an ETA (parked) or for a limit (limited) are migrated too.
  */
 import { v7 as uuidv7 } from 'uuid';
 import { ConfigError, DecodeError } from '../../errors.ts';
@@ -38,20 +39,22 @@ export interface MigrationOptions {
   readonly destination: BrokerSettings;
   /** The queues to migrate, as they are declared at the source. */
   readonly queues: readonly QueueDeclaration[];
-  /** New names of queues at the destination. Other queues keep their names. */
+  /** Maps source queue names to destination queue names. Queues that are not listed keep their names. */
   readonly renamed: ReadonlyMap<string, string>;
-  /** Whether messages leave the source. */
+  /** True to remove the messages from the source, false to copy them. */
   readonly isMove: boolean;
   readonly isWanted: (envelope: Envelope) => boolean | Promise<boolean>;
-  /** The most messages to migrate. */
+  /** Maximum number of messages to migrate. */
   readonly limit: number;
-  /** The migration ends when no message has come for this long. With Infinity it ends at `signal`. */
+  /**
+   * The migration stops when no message has arrived for this long. With Infinity, it runs until `signal` is aborted.
+   */
   readonly idleSeconds: number;
   readonly signal: AbortSignal;
   readonly logger: Logger;
   readonly nodename: string;
   readonly leaseSeconds: number;
-  /** Called for each message that has arrived; `total` is the number of messages at the start. */
+  /** Called for each message that reaches the destination. `total` is the number of messages at the start. */
   readonly onArrived: (envelope: Envelope, count: number, total: number) => void | Promise<void>;
 }
 
@@ -63,13 +66,15 @@ interface Candidate extends Transfer {
 
 const PAGE = 200;
 const PAGE_BYTES = 4_194_304;
-/** The pause between looks at empty queues. */
+/** Interval for polling the source queues once they are empty. */
 const LOOK_MS = 200;
 
 /**
- * @returns how many messages arrived.
- * @throws ConfigError when a queue would be moved into itself, RedisReplyError when the destination refuses a message. That
- * message and later ones stay at the source.
+ * Runs a migration.
+ *
+ * @returns the number of messages that reached the destination.
+ * @throws ConfigError if a queue would be moved into itself, RedisReplyError if the destination rejects a message. The
+ * rejected message and later ones stay at the source.
  */
 export async function migrate(options: MigrationOptions): Promise<number> {
   const { source, destination } = options;
@@ -86,7 +91,10 @@ export async function migrate(options: MigrationOptions): Promise<number> {
   }
 }
 
-/** Migrating a queue into itself would never end, and a copy would fill Redis. One server may have several addresses. */
+/**
+ * Throws if a queue would be migrated into itself: a move would never finish, and a copy would fill Redis. Run ids are
+ * compared too, because one server can have several addresses.
+ */
 function refuseSameQueue(
   { source, destination, queues, renamed }: MigrationOptions,
   here: ServerInfo,
@@ -107,7 +115,7 @@ class Migration {
   readonly #entries: EntryReader;
   readonly #places: Places;
   readonly #transfers: Transfers | null;
-  /** For each list, the messages that were read and stay: their number, and the last one. */
+  /** Read cursor for each list: how many messages were read but left in the list, and the last of them. */
   readonly #behind = new Map<string, { readonly count: number; readonly last: Buffer }>();
   #count = 0;
   #total = 0;
@@ -147,7 +155,7 @@ class Migration {
     return this.#options.signal.aborted || this.#count >= this.#options.limit;
   }
 
-  /** Binds the queues at the destination, as Celery does, so that senders there reach them. */
+  /** Binds the queues at the destination, as Celery does, so that messages published there are routed to them. */
   async #declare(): Promise<void> {
     const { queues, destination } = this.#options;
     const bindings = new Bindings(this.#destination, destination.keys);
@@ -175,14 +183,15 @@ class Migration {
     }
   }
 
-  /** Returns false at the end of the list. */
+  /** Migrates the next page of a list. Returns false at the end of the list. */
   async #migratePage(queue: string, list: string): Promise<boolean> {
     const known = this.#behind.get(list);
     const { behind, messages } = await READ_ON.run(this.#source, list, known, { count: PAGE, bytes: PAGE_BYTES });
-    // UUIDs of version 7 sort by time, so a worker that restores these messages keeps their order.
+    // Version 7 UUIDs sort by time, so a worker that restores these messages after a crash keeps their order.
     const read = messages.map((message, i) => ({ field: uuidv7(), list, message, position: behind + i + 1 }));
     const wanted = await this.#choose(queue, read);
-    // If workers took some messages meanwhile, the positions have changed, and the page is read again.
+    // If workers took some of the messages first, the positions have changed. Return without advancing, to read the
+    // page again.
     if ((await this.#send(wanted, (transfers) => transfers.take(queue, list, wanted))) < wanted.length) return true;
     const gone = new Set(this.#transfers === null ? [] : wanted.map(({ message }) => message));
     const staying = messages.filter((message) => !gone.has(message));
@@ -191,7 +200,10 @@ class Migration {
     return messages.length > 0;
   }
 
-  /** Messages that workers defer after this call stay. At the destination a message waits again, by the limits there. */
+  /**
+   * Migrates the parked or limited messages of a queue. Messages that workers defer after this call stay at the source.
+   * At the destination, a message waits again according to the limits there.
+   */
   async #migrateDeferred(place: DeferredPlace, queue: string): Promise<void> {
     for await (const fields of this.#places.fieldsInOrder(place, queue)) {
       await this.#migrateFields(place, queue, fields);
@@ -217,7 +229,9 @@ class Migration {
     }
   }
 
-  /** The messages that are wanted and can be restored, up to the limit. */
+  /**
+   * Returns the messages that pass the `isWanted` filter and that kombu could restore, up to the migration's `limit`.
+   */
   async #choose<T extends Omit<Transfer, 'raw'>>(queue: string, messages: readonly T[]): Promise<(T & Candidate)[]> {
     const { isWanted, limit } = this.#options;
     const wanted: (T & Candidate)[] = [];
@@ -243,13 +257,13 @@ class Migration {
     );
   }
 
-  /** @returns how many messages were sent. Workers took the others first. */
+  /** Sends messages to the destination. @returns how many were sent. The rest were consumed by workers first. */
   async #send(wanted: readonly Candidate[], take: (transfers: Transfers) => Promise<Candidate[]>): Promise<number> {
     if (wanted.length === 0) return 0;
     const transfers = this.#transfers;
     const going = transfers === null ? wanted : await take(transfers);
     const outcomes = await this.#publish(going).catch(async (error: unknown) => {
-      // Some messages may have arrived. A duplicate is better than a loss.
+      // Some messages may have reached the destination. Requeue all of them anyway: a duplicate is better than a loss.
       await transfers?.putBack(going);
       throw error;
     });
@@ -265,14 +279,14 @@ class Migration {
     return going.length;
   }
 
-  /** Resolves to the destination's reply for each message. */
+  /** Pushes messages to their lists at the destination. Resolves to the Redis reply for each message. */
   #publish(messages: readonly Candidate[]): Promise<unknown[]> {
     const { destination, renamed } = this.#options;
     const { keys, prioritySteps } = destination;
     return this.#destination.pipeline(
       messages.map(({ queue, raw, envelope }) => {
         const step = priorityStep(envelope.properties['priority'], prioritySteps);
-        // A new tag, since Python workers take copies with one tag for the same message.
+        // Assign a new delivery tag, because Python workers treat copies that share a tag as one message.
         const text = readdress(raw, newDeliveryTag(), renamed);
         return ['LPUSH', keys.list(this.#nameAtDestination(queue), step), Buffer.from(text, 'latin1')];
       }),

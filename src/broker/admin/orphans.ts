@@ -1,6 +1,7 @@
 /**
- * Mailboxes, reply queues and event queues that dead clients and workers left in Redis. kombu removes a binding only when its
- * process stops normally, and does not record which process owns it. So orphans are found by asking and by watching.
+ * Finds mailboxes, reply queues and event queues that dead clients and workers left in Redis. kombu removes a binding
+ * only on a clean shutdown, and does not record which process owns it. Orphans are therefore detected by asking which
+ * workers are alive, and by checking what stays unchanged during a wait.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import { parseBinding } from '../routing/bindings.ts';
@@ -10,9 +11,9 @@ import { globSafe } from '../../util/values/glob.ts';
 
 export interface Orphan {
   readonly kind: 'mailbox' | 'reply-binding' | 'event-queue' | 'reply-list';
-  /** The key of the set of bindings, or of the list of replies. */
+  /** The Redis key of the binding set, or of the reply list. */
   readonly key: string;
-  /** The binding in the set; null for a list. */
+  /** The binding's member in the set, or null if the orphan is a list. */
   readonly member: string | null;
   /** The name that is shown to the operator. */
   readonly owner: string;
@@ -21,17 +22,17 @@ export interface Orphan {
 export interface OrphanOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
-  /** Setting `control_exchange`. */
+  /** Value of the `control_exchange` setting. */
   readonly controlExchange: string;
-  /** Setting `event_exchange`. */
+  /** Value of the `event_exchange` setting. */
   readonly eventExchange: string;
-  /** The node names of the workers that answer. */
+  /** Returns the node names of the workers that respond to remote control. */
   readonly alive: () => Promise<ReadonlySet<string>>;
-  /** Waits until a living client has read its replies. */
+  /** Waits long enough for a live client to read its replies. */
   readonly wait: () => Promise<void>;
 }
 
-/** Leaves out everything that is in use, or may be. */
+/** Returns the orphaned bindings and reply lists. Anything that might still be in use is excluded. */
 export async function findOrphans(options: OrphanOptions): Promise<Orphan[]> {
   const { redis, keys, controlExchange, eventExchange, alive, wait } = options;
   const mailboxes = keys.binding(`${controlExchange}.pidbox`);
@@ -39,7 +40,7 @@ export async function findOrphans(options: OrphanOptions): Promise<Orphan[]> {
   const [boundMailboxes, boundReplies] = [await members(redis, mailboxes), new Set(await members(redis, replies))];
   const lists = await scanLists(redis, `${globSafe(keys.prefix)}*.reply.${globSafe(controlExchange)}.pidbox`);
   const lengths = await lengthsOf(redis, lists);
-  // A living client reads its replies and removes its binding during this wait.
+  // A live client reads its replies and removes its binding during this wait, so it is not mistaken for an orphan.
   await wait();
   const nodes = await alive();
   const stillBound = (await members(redis, replies)).filter((member) => boundReplies.has(member));
@@ -81,7 +82,7 @@ async function members(redis: RedisPort, key: string): Promise<string[]> {
   return (await redis.command('SMEMBERS', key)) as string[];
 }
 
-/** Lists with a time to live are left out, since they expire. */
+/** Returns the lists that match the pattern and have no TTL. Lists with a TTL need no cleanup. */
 async function scanLists(redis: RedisPort, pattern: string): Promise<string[]> {
   const keys = await scanKeys(redis, pattern, 'list');
   const ttls = await redis.pipeline(keys.map((key) => ['TTL', key] as const));
@@ -93,7 +94,10 @@ async function lengthsOf(redis: RedisPort, lists: readonly string[]): Promise<nu
   return lengths.map(Number);
 }
 
-/** The binding of an event queue does not name its receiver. It is surely unused only if Redis has no subscriber at all. */
+/**
+ * Returns true if Redis has any pub/sub subscriber. An event queue's binding does not identify its receiver, so the
+ * queue is known to be unused only if there is no subscriber at all.
+ */
 async function someoneListens(redis: RedisPort): Promise<boolean> {
   const channels = (await redis.command('PUBSUB', 'CHANNELS')) as string[];
   return channels.length > 0 || Number(await redis.command('PUBSUB', 'NUMPAT')) > 0;

@@ -1,4 +1,6 @@
-/** The scripts of `migrate` and of dead letters. Each `.lua` file says what its script does. */
+/**
+ * Typed wrappers for the Lua scripts behind `celeriac migrate` and dead letters. Each `.lua` file documents its script.
+ */
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -10,7 +12,7 @@ interface PageSize {
   readonly bytes: number;
 }
 
-/** `behind` says how many messages the reader has left behind it, and which was the last. */
+/** Reads the next page of a list. `behind` is the cursor: the number of messages already read, and the last of them. */
 export const READ_ON = defineScript({
   file: 'broker/admin/lua/read-list-page.lua',
   call: (list: string, behind: { readonly count: number; readonly last: Buffer } | undefined, page: PageSize) => ({
@@ -22,16 +24,16 @@ export const READ_ON = defineScript({
 });
 
 interface Queued {
-  /** A field that is not in `unacked`. */
+  /** The hash field to store the message under. It must not exist in `unacked` yet. */
   readonly field: string;
   readonly message: Buffer;
-  /** The message as latin1 text that Python can restore. */
+  /** The message as a latin1 string, in a form that a Python worker can restore. */
   readonly raw: string;
-  /** Its position when it was read; 1 is the next to be taken. */
+  /** The message's position in the list when it was read. Position 1 is consumed next. */
   readonly position: number;
 }
 
-/** @returns the indexes of the messages that were still in the list */
+/** Moves messages from a list into `unacked`. @returns the indexes of the messages that were still in the list */
 export const HOLD_QUEUED = defineScript({
   file: 'broker/admin/lua/hold-queued.lua',
   call: (id: CallId, keys: BrokerKeys, instance: string, queue: string, list: string, messages: readonly Queued[]) => {

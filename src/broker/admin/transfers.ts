@@ -1,6 +1,6 @@
 /**
- * Messages on their way to another broker. This process holds them as a worker does (ARCHITECTURE.md, "Leases"), so any
- * celeriac or Python worker puts them back if it dies.
+ * Protects messages while they are moved to another broker. This process keeps them in `unacked` under a lease, like a
+ * worker (ARCHITECTURE.md, "Leases"), so any celeriac or Python worker requeues them if this process dies.
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -19,20 +19,23 @@ export interface TransfersOptions {
   readonly leaseSeconds: number;
 }
 
-/** A message that this process holds, or is about to. */
+/** A message that is being moved to another broker. */
 export interface Transfer {
-  /** Its field in `unacked`. */
+  /** The message's field in the `unacked` hash. */
   readonly field: string;
-  /** Full key of the list it goes back to. */
+  /** Full key of the source list, to which the message is requeued if the transfer fails. */
   readonly list: string;
   readonly message: Buffer;
-  /** The message as latin1 text that Python can restore. It differs from `message` if that has no headers. */
+  /**
+   * The message as a latin1 string that a Python worker can restore. It differs from `message` only if `message` has no
+   * headers.
+   */
   readonly raw: string;
 }
 
-/** A message that is still in its list. */
+/** A message to transfer that is still in its source list. */
 export interface QueuedTransfer extends Transfer {
-  /** Its position when it was read: 1 is the next to be taken. */
+  /** The message's position in the list when it was read. Position 1 is consumed next. */
   readonly position: number;
 }
 
@@ -58,23 +61,27 @@ export class Transfers {
       onRenewal: () => undefined,
       onLost: (fields) => this.#warnLost(fields.length),
     });
-    // Kept after a lost lease: the earlier holds are gone then, and Redis refuses the next call, which ends the migration.
+    // Keep the first instance id even if the lease is lost. Its messages have then been recovered, and Redis rejects
+    // the next call, which aborts the migration.
     this.#instance = this.#membership.instance;
     this.#calls = new AnsweredCalls({ redis, keys, logger, instance: this.#instance, closed: this.#closed.signal });
   }
 
-  /** Joins without a queue, so that other workers do not count this process as a consumer. */
+  /** Registers this process as a member with no queues, so that workers do not count it as a consumer. */
   join(): Promise<void> {
     return this.#membership.join([], []);
   }
 
-  /** Takes messages out of a list, given in the list's order. Returns those that no worker took first. */
+  /**
+   * Moves messages from a list into `unacked`. Pass them in list order. Returns the messages that no worker consumed
+   * first.
+   */
   async take<T extends QueuedTransfer>(queue: string, list: string, messages: readonly T[]): Promise<T[]> {
     const taken = await this.#calls.run(HOLD_QUEUED, this.#instance, queue, list, messages);
     return taken.map((i) => messages[i] as T);
   }
 
-  /** Takes parked or limited messages. Returns those that no worker took first. */
+  /** Takes ownership of parked or limited messages. Returns the messages that no worker consumed first. */
   async takeDeferred<T extends Transfer>(origin: Origin, messages: readonly T[]): Promise<T[]> {
     const fields = messages.map(({ field }) => field);
     const taken = await this.#calls.run(HOLD_DEFERRED, origin, this.#instance, fields);
@@ -89,7 +96,9 @@ export class Transfers {
     if (lost.length > 0) this.#warnLost(lost.length);
   }
 
-  /** Puts messages back at the front of their lists. They are not marked as redelivered, since no worker has seen them. */
+  /**
+   * Requeues messages at the front of their lists. They are not marked as redelivered, because no worker has seen them.
+   */
   async putBack(transfers: readonly Transfer[]): Promise<void> {
     if (transfers.length === 0) return;
     const owner = this.#options.settings.keys.held(this.#instance);

@@ -1,8 +1,8 @@
--- A reader of a list has left `count` messages behind it, and `last` was the last of them. Returns how many are behind it now,
--- since workers take messages from the same end meanwhile.
+-- Recomputes the offset of a client that pages through a list while workers pop from the same end. The client has read
+-- past `count` messages, and `last` was the last of them. Returns how many of those messages are still in the list.
 local function still_behind(list_key, count, last)
   if count == 0 or redis.call('LINDEX', list_key, -count) == last then return count end
-  -- If `last` is gone, so are the older messages.
+  -- Workers pop the oldest message first, so if `last` is gone, all older messages are gone too.
   local at = redis.call('LPOS', list_key, last, 'RANK', -1)
   return at and redis.call('LLEN', list_key) - at or 0
 end

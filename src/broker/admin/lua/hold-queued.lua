@@ -1,13 +1,14 @@
--- Takes chosen messages out of the middle of a list and holds them, in one step.
+-- Atomically moves selected messages from the middle of a list into `unacked`, where the calling instance holds them.
 --
--- Each message is overwritten with a mark, and one LREM removes the marks, since every LREM walks the list up to its match.
--- On Redis 7.0.15 behind 200,000 messages of 500 bytes, an LREM takes 20 to 36 ms and a mark 0.03 ms.
+-- Each message is overwritten with a marker, and a single LREM removes all markers, because every LREM scans the list
+-- up to its match. On Redis 7.0.15, behind 200,000 messages of 500 bytes, an LREM takes 20 to 36 ms and writing a
+-- marker 0.03 ms.
 --
 -- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 member, 6 the list
--- ARGV  1 and 2 for `once`, 3 the queue's name as JSON, 4 position of the last message when it was read (1 is the oldest),
---       5 number of positions from the first message to the last, 6... for each message, oldest first: its field, its text,
---       the text for its entry if that differs, or ''
--- Returns the numbers (from 1) of the messages that were still in the list.
+-- ARGV  1 and 2 for `once`, 3 queue name as JSON, 4 position of the last message when it was read (1 is the oldest),
+--       5 number of positions from the first message to the last, 6... for each message, oldest first: its field in
+--       `unacked`, the message, and the string to store in `unacked` if that differs (otherwise '')
+-- Returns the 1-based indexes of the messages that were still in the list.
 
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/hold.lua"

@@ -1,8 +1,8 @@
--- Reads the next page of dead letters. Each can be as large as a message, so the page is bounded by bytes too.
+-- Reads the next page of dead letters. Entries can be very large, so the page is limited by bytes as well as by count.
 --
--- KEYS  1 the stream of dead letters
--- ARGV  1 'XRANGE' or 'XREVRANGE', 2 and 3 its bounds, 4 most entries, 5 bytes after which no more are read
--- Returns entries as XRANGE does.
+-- KEYS  1 dead letter stream
+-- ARGV  1 'XRANGE' or 'XREVRANGE', 2 and 3 the range, 4 maximum number of entries, 5 byte count at which reading stops
+-- Returns the entries in the format of XRANGE.
 
 local entries, bytes, from = {}, 0, ARGV[2]
 while #entries < tonumber(ARGV[4]) and bytes < tonumber(ARGV[5]) do

@@ -1,8 +1,9 @@
--- Reads the next page of a list, from the oldest message to the newest, and takes nothing.
+-- Reads the next page of a list, oldest message first, without removing anything.
 --
 -- KEYS  1 the list
--- ARGV  1 how many messages the reader left behind, 2 the last of them, 3 most messages, 4 bytes after which no more are read
--- Returns { how many are behind the reader now, { message, ... } }.
+-- ARGV  1 offset (number of messages already read that are still in the list), 2 the last of those messages,
+--       3 maximum number of messages, 4 byte count at which reading stops
+-- Returns { the offset, corrected for messages that workers have popped since, { message, ... } }.
 
 --- @include "broker/admin/lua/count-remaining.lua"
 
