@@ -1,13 +1,16 @@
 /**
- * Celery's messages carry no time of sending. celeriac makes its delivery tags UUIDs of version 7, which begin with the time.
- * To kombu a tag is any unique text.
+ * Celery's messages do not record when they were sent. celeriac therefore uses version 7 UUIDs, which start with a
+ * timestamp, as delivery tags. kombu accepts any unique string as a tag.
  */
 import { randomUUID } from 'node:crypto';
 
 let prefixMs = 0;
 let prefix = '';
 
-/** Node 20 has no UUIDs of version 7. This replaces the first 48 random bits of one of version 4. */
+/**
+ * Returns a version 7 UUID. Node 20 cannot generate one, so this overwrites the first 48 bits of a version 4 UUID with
+ * the time.
+ */
 export function newDeliveryTag(): string {
   const now = Date.now();
   if (now !== prefixMs) {
@@ -18,7 +21,10 @@ export function newDeliveryTag(): string {
   return prefix + randomUUID().slice(prefix.length);
 }
 
-/** Unix milliseconds by the sender's clock; null for a tag without a time, such as Python's. */
+/**
+ * Returns the send time in a delivery tag, in Unix milliseconds by the sender's clock. Returns null if the tag has no
+ * timestamp, as with tags from Python.
+ */
 export function sentAtMs(tag: unknown): number | null {
   const [, high, low] = /^([\da-f]{8})-([\da-f]{4})-7[\da-f]{3}-/u.exec(String(tag)) ?? [];
   return high === undefined || low === undefined ? null : Number.parseInt(high + low, 16);

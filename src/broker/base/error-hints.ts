@@ -1,10 +1,13 @@
-/** Explains Redis' refusals, and says what the operator can do about them. */
+/** Adds advice for the operator to Redis error replies. */
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BackoffPolicy } from '../../util/async/backoff.ts';
 import type { BrokerKeys } from './keys.ts';
 
-/** The rule an ACL user needs besides kombu's own keys. `resetchannels`: Redis 6.2 gives a new user all channels. */
+/**
+ * Returns the Redis ACL rule that a celeriac user needs besides access to kombu's own keys. The rule includes
+ * `resetchannels` because Redis 6.2 grants a new user all channels.
+ */
 export function aclRule(keys: BrokerKeys): string {
   const channels = keys.prefix === '' ? '&*' : `resetchannels &${keys.prefix}*`;
   return `~${keys.prefix}* ${channels} +@all -@dangerous +client|id +client|unblock +info`;
@@ -24,7 +27,10 @@ export function explainRefusal(error: unknown, keys: BrokerKeys): string {
   }
 }
 
-/** As `explainRefusal`, and asks Redis which key has the wrong type if the error does not name it. */
+/**
+ * Returns the error message with advice. For a WRONGTYPE error, which does not name the key, it queries Redis to find
+ * the key that has the wrong type.
+ */
 export async function explainWithKey(error: unknown, keys: BrokerKeys, redis: RedisPort): Promise<string> {
   if (!(error instanceof RedisReplyError) || error.reply !== 'WRONGTYPE') return explainRefusal(error, keys);
   const misused = await misusedKeys(keys, redis).catch(() => []);
@@ -37,7 +43,10 @@ export async function explainWithKey(error: unknown, keys: BrokerKeys, redis: Re
   return `${error.message}. ${names} ${misused.length === 1 ? 'is' : 'are'} used for something else: ${advice}, or choose another database`;
 }
 
-/** The fixed keys that have the wrong type. The code that reads a queue's keys reports those itself. */
+/**
+ * Returns the broker's fixed-name keys that have the wrong Redis type. Per-queue keys are checked by the code that
+ * reads them.
+ */
 async function misusedKeys(keys: BrokerKeys, redis: RedisPort): Promise<string[]> {
   const kinds = new Map([
     [keys.unacked, 'hash'],
@@ -56,10 +65,13 @@ async function misusedKeys(keys: BrokerKeys, redis: RedisPort): Promise<string[]
   return [...kinds].filter(([, kind], i) => found[i] !== 'none' && found[i] !== kind).map(([key]) => key);
 }
 
-/** Equal for refusals with the same cause, whichever command was refused. */
+/**
+ * Returns a string that is the same for all errors with the same cause, whichever command failed. Used to deduplicate
+ * log lines.
+ */
 export function kindOf(error: unknown): string {
   return error instanceof RedisReplyError ? error.reply : String(error);
 }
 
-/** The pauses before a call that Redis refused is tried again. */
+/** Backoff for retrying a call that Redis rejected. */
 export const REFUSAL_BACKOFF: BackoffPolicy = { startMs: 500, stepMs: 2000, maxMs: 30_000, jitter: 0.25 };

@@ -1,9 +1,12 @@
-/** Names of fanout channels. Kombu 5.6, transport/redis.py: fanout_prefix, fanout_patterns, _get_publish_topic. */
+/**
+ * Builds the pub/sub channel names of fanout exchanges. Counterpart: kombu 5.6, transport/redis.py fanout_prefix,
+ * fanout_patterns, _get_publish_topic.
+ */
 
 export interface FanoutOptions {
   readonly database: number;
   readonly globalKeyprefix?: string;
-  /** `true`: `/<db>.`; a text (with `{db}`) instead of it; `false`: none. */
+  /** The channel prefix: `true` for `/<db>.`, `false` for none, or a custom string in which `{db}` is replaced. */
   readonly prefix?: boolean | string;
   /** Whether the routing key is part of the channel. */
   readonly patterns?: boolean;
@@ -19,12 +22,12 @@ export class FanoutChannels {
     this.#patterns = patterns;
   }
 
-  /** The channel of an exchange, and of a routing key where channels carry them. */
+  /** Returns the channel name for an exchange. It includes the routing key if `patterns` is enabled. */
   channel(exchange: string, routingKey = ''): string {
     return this.#prefix + exchange + (this.#patterns && routingKey !== '' ? `/${routingKey}` : '');
   }
 
-  /** What to PSUBSCRIBE for a binding key: its `#` becomes a star. */
+  /** Returns the PSUBSCRIBE pattern for a binding key. The wildcard `#` is translated to `*`. */
   pattern(exchange: string, bindingKey = ''): string {
     return this.channel(exchange, bindingKey.replaceAll('#', '*'));
   }

@@ -1,27 +1,33 @@
-/** The ways in which a hold ends. `Unacked` implements them in Redis; `FanoutConsumer` in memory, for broadcasts. */
+/**
+ * The operations that settle a received message. `Unacked` implements them in Redis, and `FanoutConsumer` implements
+ * them in memory for broadcasts.
+ */
 import type { Crashes } from '../../protocol/crashes.ts';
 
-/** The dead letter of a task that failed for good. */
+/** The dead letter of a task that failed permanently. */
 export interface FailedMessage {
-  /** The envelope, ready to be sent again. */
+  /** The serialized envelope, ready to be requeued. */
   readonly message: string;
-  /** The queue it came from, and goes back to. */
+  /** The queue that the message came from, and to which it can be requeued. */
   readonly queue: string;
   /** The error that the task failed with. */
   readonly reason: string;
-  /** The name under which the dead letter is listed; null for none. */
+  /** The dead letter queue name to list the message under, or null if there is none. */
   readonly deadLetterQueue: string | null;
 }
 
-/** Each method resolves to false if the lease was lost; then it has changed nothing. */
+/**
+ * Settles messages that this process has taken. If the lease on a message was lost, each method changes nothing and
+ * resolves to false.
+ */
 export interface Holder {
-  /** The instance that owns the holds. A process that lost its membership continues as a new instance. */
+  /** The id of the instance that owns the messages. A process that loses its membership rejoins with a new id. */
   readonly instance: string;
   ack(field: string): Promise<boolean>;
-  /** @param crashes - the message's new record of crashes. @defaultValue the record is unchanged */
+  /** Requeues a message. @param crashes - the new crash history to store in the message. @defaultValue unchanged */
   requeue(field: string, crashes?: Crashes): Promise<boolean>;
   park(field: string, queue: string, etaSeconds: number): Promise<boolean>;
   deadLetter(field: string, queue: string, reason: string): Promise<boolean>;
-  /** @param field - null if the message was acknowledged already. */
+  /** Stores the dead letter of a failed task. @param field - null if the message was already acknowledged. */
   keepFailed(field: string | null, failed: FailedMessage): Promise<boolean>;
 }

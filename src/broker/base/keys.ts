@@ -1,10 +1,11 @@
 /**
- * The names of all broker keys, under the transport's `global_keyprefix`: kombu's, which Python members share (kombu 5.7,
- * transport/redis.py), and celeriac's own. docs/reference/redis-keys.md says how long each key lives. The few names that scripts must
- * build themselves are repeated in lua/keys.lua.
+ * Builds the names of all broker keys, prefixed with the transport's `global_keyprefix`. This covers celeriac's own
+ * keys and kombu's keys, which are shared with Python workers (kombu 5.7, transport/redis.py).
+ * docs/reference/redis-keys.md documents the lifetime of each key. The few names that scripts must build themselves are
+ * duplicated in lua/keys.lua.
  */
 
-/** Between a queue's name and its priority step, and between the parts of a binding. */
+/** Separates a queue's name from its priority step, and the parts of a binding from each other. */
 export const SEPARATOR = '\x06\x16';
 
 export interface KeyOptions {
@@ -23,7 +24,7 @@ export class BrokerKeys {
   readonly unackedMutex: string;
   readonly members: string;
   readonly quarantine: string;
-  /** Sorted set: celeriac's keys that have no time to live, by the time at which workers delete them. */
+  /** Sorted set of celeriac keys that have no Redis TTL, scored by the time at which workers should delete them. */
   readonly expiry: string;
 
   constructor(options: KeyOptions = {}) {
@@ -37,7 +38,7 @@ export class BrokerKeys {
     this.expiry = this.#own('expiry');
   }
 
-  /** The list of one priority step of a queue; step 0 has the queue's bare name. */
+  /** List for one priority step of a queue. Step 0 uses the plain queue name. */
   list(queue: string, step: number): string {
     return this.prefix + (step === 0 ? queue : `${queue}${this.separator}${step}`);
   }
@@ -57,12 +58,14 @@ export class BrokerKeys {
     return `${this.prefix}_kombu.binding.${exchange}`;
   }
 
-  /** Set: the bindings of an exchange that no sweep may delete. Kombu 5.7. */
+  /** Set of an exchange's permanent bindings, which kombu 5.7's cleanup of expired bindings must not delete. */
   permanentBinding(exchange: string): string {
     return `${this.prefix}_kombu.binding_permanent.${exchange}`;
   }
 
-  /** Sorted set: exchanges by when their bindings may be deleted, unix milliseconds. Kombu 5.7. */
+  /**
+   * Sorted set of exchanges, scored by the time (Unix milliseconds) after which kombu 5.7 may delete their bindings.
+   */
   get bindingDeadlines(): string {
     return `${this.prefix}_kombu.binding_deadlines`;
   }
@@ -71,62 +74,81 @@ export class BrokerKeys {
     return this.#own(`member:${instance}`);
   }
 
-  /** Hash: the stored answers to an instance's calls, for calls that it resends (lua/once.lua). */
+  /**
+   * Hash that caches the replies to an instance's script calls, so that a resent call does not run twice
+   * (lua/once.lua).
+   */
   answers(instance: string): string {
     return this.#own(`answers:${instance}`);
   }
 
-  /** Sorted set: an instance's holds, by the score it last wrote into `unacked_index`. The fence compares the two. */
+  /**
+   * Sorted set of the `unacked` entries that an instance holds, with the score it last wrote to `unacked_index`. The
+   * instance owns an entry only while the two scores match (lua/fence.lua).
+   */
   held(instance: string): string {
     return this.#own(`held:${instance}`);
   }
 
-  /** List: receives the message of a blocking pop until it is claimed. `list` is a full key. */
+  /**
+   * List into which BLMOVE moves a message from `list` (a full key). The message stays there until the instance claims
+   * it.
+   */
   inbox(instance: string, list: string): string {
     return this.#own(`inbox:${instance}:${list}`);
   }
 
-  /** List: doubtful messages, until the full check a round trip later. */
+  /**
+   * List of messages that failed the quick validation in Lua. They wait there for full validation one round trip later.
+   */
   aside(instance: string): string {
     return this.#own(`aside:${instance}`);
   }
 
-  /** Sorted set: celeriac instances that consume a queue, by the end of their lease. */
+  /** Sorted set of the celeriac instances that consume a queue, scored by lease expiry. */
   consumers(queue: string): string {
     return this.#own(`consumers:${queue}`);
   }
 
-  /** Sorted set: tasks that workers of a queue run, by when they are forgotten. */
+  /** Sorted set of the task names that a queue's workers can run, scored by expiry time. */
   tasks(queue: string): string {
     return this.#own(`tasks:${queue}`);
   }
 
-  /** Sorted set: node names of the workers that consume a queue, of either language, by when they are forgotten. */
+  /** Sorted set of the node names of the Python and celeriac workers that consume a queue, scored by expiry time. */
   workers(queue: string): string {
     return this.#own(`workers:${queue}`);
   }
 
-  /** String: exists while a worker's last question about who runs which tasks is recent. */
+  /**
+   * String that throttles task discovery. It exists for a while after a worker has asked its peers which tasks they
+   * run.
+   */
   tasksAsked(why: 'joined' | 'regular'): string {
     return this.#own(`tasks-asked:${why}`);
   }
 
-  /** Sorted set: ids of revoked tasks, by when they are forgotten. */
+  /** Sorted set of revoked task ids, scored by expiry time. */
   get revoked(): string {
     return this.#own('revoked');
   }
 
-  /** Sorted set: revoked stamps as JSON, `["name", value]`, by when they are forgotten. */
+  /** Sorted set of revoked stamps, each as JSON `["name", value]`, scored by expiry time. */
   get revokedStamps(): string {
     return this.#own('revoked-stamps');
   }
 
-  /** The sets and the lock with which workers of the same queues share a search for revoked messages. */
+  /**
+   * Key of one of the sets, or of the lock, that workers with the same queues use to share a search for revoked
+   * messages.
+   */
   revokeSearch(group: string, part: string): string {
     return this.#own(`revoke-search:${group}:${part}`);
   }
 
-  /** Sorted set: delivery tags parked for a queue, by the ETA that also is their score in `unacked_index`. */
+  /**
+   * Sorted set of the delivery tags of a queue's parked messages, scored by ETA. `unacked_index` has the same scores.
+   */
   parked(queue: string): string {
     return this.#own(`parked:${queue}`);
   }
@@ -136,117 +158,126 @@ export class BrokerKeys {
     return this.#own('');
   }
 
-  /** A queue's name as it appears in the keys of its lines, where a colon is the separator. */
+  /** Escapes a queue name for use in wait list keys, which use the colon as a separator. */
   lineName(queue: string): string {
     return /[%:]/u.test(queue) ? queue.replace(/[%:]/gu, encodeURIComponent) : queue;
   }
 
-  /** Sorted set: delivery tags that wait for a limit or their turn, by their score in `unacked_index`. */
+  /**
+   * Sorted set of the delivery tags that wait for a limit or for fair scheduling, with the same scores as in
+   * `unacked_index`.
+   */
   waiting(queue: string): string {
     return this.#own(`waiting:${this.lineName(queue)}`);
   }
 
-  /** List: as long as `waiting`, for tools that measure a queue with LLEN. */
+  /** List of placeholders, one for each message in `waiting`, for monitoring tools that measure a queue with LLEN. */
   backlog(queue: string): string {
     return this.#own(`backlog:${queue}`);
   }
 
-  /** Sorted set: the lines of a queue, by the time at which the next message of each may start. */
+  /** Sorted set of a queue's wait lists, scored by the time at which the next message in each may start. */
   lines(queue: string): string {
     return this.#own(`lines:${this.lineName(queue)}`);
   }
 
-  /** Hash: the definition of each limit, by name. */
+  /** Hash of limit definitions, by limit name. */
   get limits(): string {
     return this.#own('limits');
   }
 
-  /** Hash: for each running task of an instance, the limit keys that count it. */
+  /** Hash of an instance's permits. It maps each running task to the limit keys that the task counts against. */
   slots(instance: string): string {
     return this.#own(`slots:${instance}`);
   }
 
-  /** String: how many tasks with this limit key are running. */
+  /** String with the number of running tasks for this limit key. */
   running(counted: string): string {
     return this.#own(`running:${counted}`);
   }
 
-  /** String: when the rate of this limit key allows the next start. */
+  /** String with the earliest time at which the rate limit for this limit key allows another task to start. */
   rate(counted: string): string {
     return this.#own(`rate:${counted}`);
   }
 
-  /** List: the messages of a queue that wait for this limit key, in order. */
+  /** Wait list: the messages of a queue that wait for this limit key, in order. */
   line(queue: string, counted: string): string {
     return this.#own(`line:${this.lineName(queue)}:${counted}`);
   }
 
-  /** Set: the queues that have a line for this limit key. */
+  /** Set of the queues that have a wait list for this limit key. */
   queuesOf(counted: string): string {
     return this.#own(`queues:${counted}`);
   }
 
-  /** Hash: places in limits that tasks with `keepOrder` keep while they do not run, by task id. */
+  /** Hash of retained permits, by task id. A task with `keepOrder` retains its permit between attempts. */
   get kept(): string {
     return this.#own('kept');
   }
 
-  /** Sorted set: those task ids, by when their messages are next looked for. */
+  /**
+   * Sorted set of the ids of tasks with a retained permit, scored by when to check next that the task's message still
+   * exists.
+   */
   get keptChecks(): string {
     return this.#own('kept-checks');
   }
 
-  /** Set: instances that may have slots. */
+  /** Set of the instances that may own permits. */
   get slotOwners(): string {
     return this.#own('slot-owners');
   }
 
-  /** Channel: a waiting message may start, and the publishing worker has no free slot for it. */
+  /**
+   * Pub/sub channel on which a worker announces that a waiting message may start, when it has no free slot to run it
+   * itself.
+   */
   get opened(): string {
     return this.#own('opened');
   }
 
-  /** Hash: the task that has each key of the option `unique`. */
+  /** Hash that maps each key of the `unique` option to the task that owns the key. */
   get uniques(): string {
     return this.#own('uniques');
   }
 
-  /** String: the last task that had this unique key. */
+  /** String that records the last task that owned this unique key. */
   unique(k: string): string {
     return this.#own(`unique:${k}`);
   }
 
-  /** Hash: the messages that wait for this unique key. */
+  /** Hash of the messages that wait for this unique key to be released. */
   waitingUnique(k: string): string {
     return this.#own(`waiting-unique:${k}`);
   }
 
-  /** String: the key that a parked message waits for. */
+  /** String with the unique key that a parked message is waiting for. */
   awaitedUnique(field: string): string {
     return this.#own(`awaited-unique:${field}`);
   }
 
-  /** Hash: which parked message is the last call under a name. */
+  /** Hash that identifies the parked message of the latest call with this debounce name. */
   debounce(name: string): string {
     return this.#own(`debounce:${name}`);
   }
 
-  /** Hash: the paused queues (places/paused-queues.ts). */
+  /** Hash of the paused queues (places/paused-queues.ts). */
   get paused(): string {
     return this.#own('paused');
   }
 
-  /** List: the messages of a purged list, while the purge reads them. */
+  /** Temporary list that contains a queue's messages while a purge reads them before deletion. */
   purging(id: string): string {
     return this.#own(`purging:${id}`);
   }
 
-  /** String: when `celeriac queues` first saw this message at the front of its queue. */
+  /** String with the time at which `celeriac queues` first saw this message at the front of its queue. */
   firstSeen(deliveryTag: string): string {
     return this.#own(`first-seen:${deliveryTag}`);
   }
 
-  /** String: exists while a celeriac client waits for replies under this routing key. */
+  /** String that exists while a celeriac client waits for remote-control replies on this routing key. */
   asker(routingKey: string): string {
     return this.#own(`asker:${routingKey}`);
   }
@@ -256,15 +287,23 @@ export class BrokerKeys {
   }
 }
 
-/** Without `global_keyprefix`, which monitoring tools add to a queue's name themselves. */
+/**
+ * Name prefix of backlog lists. It omits `global_keyprefix`, because monitoring tools add that to queue names
+ * themselves.
+ */
 const BACKLOG = new BrokerKeys().backlog('');
 
-/** The name under which workers report a queue's backlog, so that monitoring tools count it as one more queue. */
+/**
+ * Returns the name under which workers report a queue's backlog, so that monitoring tools treat the backlog as an extra
+ * queue.
+ */
 export function backlogName(queue: string): string {
   return BACKLOG + queue;
 }
 
-/** The queue whose backlog is reported under this name; null for the name of an ordinary queue. */
+/**
+ * The inverse of `backlogName`: returns the queue that a backlog name refers to, or null for an ordinary queue name.
+ */
 export function backlogOwner(name: string): string | null {
   return name.startsWith(BACKLOG) ? name.slice(BACKLOG.length) : null;
 }

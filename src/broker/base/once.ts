@@ -1,21 +1,21 @@
-/** The caller's side of lua/once.lua, which makes a script's call take effect once however often it is sent. */
+/** Client side of lua/once.lua, which makes a script call take effect only once, even if it is resent. */
 import type { ScriptCall } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from './keys.ts';
 
-/** Identifies a call, and says where Redis stores its answer. */
+/** Identifies a script call, and the hash field in which Redis caches its reply. */
 export interface CallId {
   readonly answersKey: string;
-  /** The answer's field in that hash; '' to store no answer. */
+  /** The field of the `answersKey` hash in which the reply is cached, or '' to disable caching. */
   readonly field: string;
   readonly number: number;
 }
 
-/** For a caller that can safely repeat its call, so no answer is stored. */
+/** Returns a call id that disables reply caching, for calls that are safe to repeat. */
 export function repeatable(keys: BrokerKeys): CallId {
   return { answersKey: keys.answers(''), field: '', number: 0 };
 }
 
-/** Puts the KEYS and ARGV of `once` before a script's own. */
+/** Prepends the KEYS and ARGV that lua/once.lua needs to the script's own. */
 export function once({ answersKey, field, number }: CallId, { keys, args = [] }: ScriptCall): ScriptCall {
   return { keys: [answersKey, ...keys], args: [field, number, ...args] };
 }

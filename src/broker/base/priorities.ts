@@ -1,10 +1,13 @@
-/** Which list of a queue a priority goes to. Kombu 5.6, transport/redis.py Channel.priority and _get_message_priority. */
+/**
+ * Maps a message priority to one of a queue's lists. Counterpart: kombu 5.6, transport/redis.py Channel.priority and
+ * _get_message_priority.
+ */
 
 export const DEFAULT_PRIORITY_STEPS: readonly number[] = [0, 3, 6, 9];
 
 /**
- * The greatest step at or below `priority`, which is clamped to 0..9; anything that is no number counts as 0.
- * With steps that do not begin at 0, a priority below the first wraps to the last, as Python's lookup does.
+ * Returns the highest step at or below `priority`. The priority is clamped to 0..9, and a non-numeric value counts as
+ * 0. If the steps do not start at 0, a priority below the first step wraps around to the last step, as in kombu.
  */
 export function priorityStep(priority: unknown, steps: readonly number[] = DEFAULT_PRIORITY_STEPS): number {
   const clamped = Math.max(Math.min(toInteger(priority), 9), 0);

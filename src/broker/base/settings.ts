@@ -1,4 +1,6 @@
-/** Turns the settings into the broker's address, keys and transport options. The names are those of kombu 5.6. */
+/**
+ * Derives the broker's address, keys and transport options from the settings. The option names are those of kombu 5.6.
+ */
 import { settingWithOrigin, type Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
 import type { RedisOptions } from '../../redis/base/options.ts';
@@ -19,7 +21,7 @@ export interface BrokerSettings {
   readonly visibilityTimeoutSeconds: number;
   readonly unackedMutexExpireSeconds: number;
   readonly unackedRestoreLimit: number | null;
-  /** Kombu 5.6 sweeps every 10th time its 10 s timer fires. */
+  /** Interval between visibility timeout sweeps. kombu 5.6 sweeps on every 10th tick of a 10 s timer. */
   readonly unackedRestoreIntervalSeconds: number;
 }
 
@@ -62,7 +64,9 @@ export function brokerSettings(config: Config, purpose: 'read' | 'write'): Broke
   };
 }
 
-/** Options in the URL's query take precedence over the transport options. */
+/**
+ * Builds the Redis connection options. Options in the URL's query string take precedence over the transport options.
+ */
 function connectionOptions(
   config: Config,
   purpose: 'read' | 'write',
@@ -76,13 +80,13 @@ function connectionOptions(
   const retryOnConnect = config.brokerConnectionRetryOnStartup ?? config.brokerConnectionRetry;
   return {
     clientName: query.clientName ?? options.text('client_name') ?? null,
-    // 0 leaves no time at all.
+    // A timeout of 0 would fail every connection attempt, so it is ignored.
     ...(connectSeconds === 0 ? {} : { connectTimeoutMs: connectSeconds * 1000 }),
     ...(replySeconds === undefined ? {} : { replyTimeoutMs: replySeconds === 0 ? null : replySeconds * 1000 }),
     ...(healthSeconds === undefined ? {} : { healthCheckMs: healthSeconds === 0 ? null : healthSeconds * 1000 }),
     retryOnConnect,
     retryOnLoss: purpose === 'write' || config.brokerConnectionRetry,
-    // A worker waits until the server is repaired, as Celery's does. A client gets the error at once.
+    // If Redis rejects the connection, a worker keeps retrying, as Celery's does. A client gets the error immediately.
     retryRefusals: purpose === 'read' && retryOnConnect,
     maxRetries: config.brokerConnectionMaxRetries,
     failover: config.brokerFailoverStrategy ?? 'round-robin',
@@ -93,7 +97,7 @@ function given<K extends string, V>(key: K, value: V | undefined): Record<K, V> 
   return value === undefined ? {} : ({ [key]: value } as Record<K, V>);
 }
 
-/** `broker_transport_options` as checked values; undefined where an option is not given. */
+/** Reads and validates `broker_transport_options`. Each method returns undefined if the option is not set. */
 class TransportOptions {
   readonly #options: Readonly<Record<string, unknown>>;
 

@@ -1,12 +1,16 @@
 /**
- * The lists a worker consumes from, in the order they are emptied. Kombu 5.6, transport/redis.py: the outer loop runs over
- * priority steps, the inner one over queues, whose turns follow `queue_order_strategy`.
+ * Tracks the Redis lists that a worker consumes, in the order in which they are drained. As in kombu 5.6
+ * (transport/redis.py), lists are ordered by priority step first, and then by queue according to
+ * `queue_order_strategy`.
  */
 import type { BrokerKeys } from './keys.ts';
 
 export type QueueOrderStrategy = 'round_robin' | 'sorted' | 'priority';
 
-/** Source lists as TAKE wants them: rows of `width`, and for each list its queue. */
+/**
+ * The consumed lists in the format that the TAKE script expects. `keys` is a grid with `width` lists per row: rows are
+ * drained in order, and the lists within a row round-robin. `queues[i]` is the queue of `keys[i]`.
+ */
 export interface SourceLists {
   readonly keys: readonly string[];
   readonly width: number;
@@ -14,9 +18,12 @@ export interface SourceLists {
   readonly queuesJson: readonly string[];
 }
 
-/** Up to this many lists, each gets a blocking pop. With more, only step 0 and the lists that have had a message do. */
+/**
+ * With up to this many lists, each gets a blocking pop. With more, only lists of the first priority step and lists that
+ * have had a message get one.
+ */
 const WATCH_ALL = 8;
-/** The most sockets for blocking pops. fetching/list-poller.ts polls the remaining lists. */
+/** Maximum number of connections for blocking pops. fetching/list-poller.ts polls the remaining lists. */
 const MAX_WATCHED = 32;
 
 export class Sources {
@@ -37,28 +44,31 @@ export class Sources {
     this.set(queues);
   }
 
-  /** All queues, paused ones included. */
+  /** All queues that the worker is configured to consume, including paused ones. */
   get consumed(): readonly string[] {
     return this.#consumed;
   }
 
-  /** The queues that messages are taken from. The members below leave paused queues out, too. */
+  /** The consumed queues that are not paused. */
   get queues(): readonly string[] {
     return this.#queues;
   }
 
-  /** The queues in the order for this turn. With `round_robin`, each turn starts with another queue. */
+  /**
+   * Returns the active queues in the order for the given round. With `round_robin`, each round starts at the next
+   * queue.
+   */
   inTurn(turn: number): readonly string[] {
     const first = this.#strategy === 'round_robin' ? turn % Math.max(1, this.#queues.length) : 0;
     return [...this.#queues.slice(first), ...this.#queues.slice(0, first)];
   }
 
-  /** Full keys of all lists. */
+  /** Full keys of all lists of the queues that are not paused. */
   get lists(): readonly string[] {
     return this.#lists.keys;
   }
 
-  /** Full keys of the lists these queues have. */
+  /** Returns the full keys of the given queues' lists, one per queue and priority step. */
   listsOf(queues: readonly string[]): string[] {
     return this.#steps.flatMap((step) => queues.map((queue) => this.#keys.list(queue, step)));
   }
@@ -73,9 +83,9 @@ export class Sources {
     const ordered = this.#consumed.filter((queue) => !this.#paused.has(queue));
     const pairs = this.#steps.flatMap((step) => ordered.map((queue) => ({ key: this.#keys.list(queue, step), queue })));
     this.#queues = ordered;
-    // Old entries stay, since a message may still come from a list that is no longer consumed.
+    // Old mappings are kept, because a message may still arrive from a list that is no longer consumed.
     for (const { key, queue } of pairs) this.#queueOf.set(key, queue);
-    // Without turns every list is a row of its own: a queue is emptied before the next is looked at.
+    // Without round-robin, each list is its own row, so one list is drained before the next is checked.
     this.#lists = toLists(pairs, this.#strategy === 'round_robin' ? Math.max(1, ordered.length) : 1);
   }
 
@@ -83,12 +93,12 @@ export class Sources {
     return this.#queueOf.get(list) ?? list;
   }
 
-  /** A take found a message in this list, so it is worth a socket from now on. */
+  /** Records that a message was found in this list, which makes the list eligible for a blocking pop. */
   seen(list: string): void {
     if (this.#queueOf.has(list)) this.#seen.add(list);
   }
 
-  /** The lists to block on while idle. */
+  /** Returns the lists that get a blocking pop while the worker is idle. */
   watched(): string[] {
     const { keys } = this.#lists;
     if (keys.length <= WATCH_ALL) return [...keys];
@@ -96,21 +106,24 @@ export class Sources {
     return keys.filter((key) => first.has(key) || this.#seen.has(key)).slice(0, MAX_WATCHED);
   }
 
-  /** The lists to poll because all sockets are in use. While sockets are left, takes cover the unused priorities. */
+  /**
+   * Returns the lists that must be polled because all blocking connections are in use. Below that limit, it returns
+   * none: the periodic TAKE call covers the priority lists that have not had a message yet.
+   */
   beyond(watched: readonly string[]): string[] {
     if (watched.length < MAX_WATCHED) return [];
     const others = new Set(watched);
     return this.#lists.keys.filter((key) => !others.has(key));
   }
 
-  /** The lists of some queues. */
+  /** Returns the lists of the queues that match the predicate. */
   of(isMeant: (queue: string) => boolean): SourceLists {
     const { keys, queues, width } = this.#lists;
     const pairs = keys.map((key, i) => ({ key, queue: queues[i] as string })).filter(({ queue }) => isMeant(queue));
     return toLists(pairs, width === 1 ? 1 : Math.max(1, this.#queues.filter(isMeant).length));
   }
 
-  /** The lists, preceded by the inboxes that may contain a message, which are emptied first. */
+  /** Returns `lists` with the given inboxes prepended, so that TAKE drains the inboxes first. */
   withInboxes(
     filled: readonly (readonly [inbox: string, list: string])[],
     lists: SourceLists = this.#lists,
@@ -118,7 +131,7 @@ export class Sources {
     if (filled.length === 0) return lists;
     const { width } = lists;
     const inboxes = filled.map(([inbox, list]) => ({ key: inbox, queue: this.queueOf(list) }));
-    // A row must be full, so an inbox is repeated. It is empty the second time.
+    // TAKE needs complete rows, so pad the row by repeating an inbox. The duplicate is harmless: it is empty by then.
     while (inboxes.length % width !== 0) inboxes.push(inboxes[0] as { key: string; queue: string });
     const rest = lists.keys.map((key, i) => ({ key, queue: lists.queues[i] as string }));
     return toLists([...inboxes, ...rest], width);

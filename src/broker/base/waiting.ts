@@ -1,31 +1,50 @@
 /**
- * What waits in Redis beside the queues and may start sooner than its score says: messages that stand in line for a limit,
- * or for their turn. The fetcher asks for them when there is room; src/limits answers.
+ * The fetcher's interface to the wait lists, which src/limits implements. Wait lists contain messages that have left
+ * their queue and wait for a limit or for fair scheduling. They may start earlier than their score in `unacked_index`
+ * suggests. The fetcher requests them when the worker has capacity.
  */
 export interface Waiting {
-  /** When something may next start, as Date.now() gives it; Infinity: when somebody says so. */
+  /**
+   * Earliest time at which a waiting message may start, in Unix milliseconds. Infinity means to wait for a
+   * notification.
+   */
   readonly dueAt: number;
-  /** How many could start here at once. */
+  /** Number of waiting messages that this worker could start right now. */
   readonly room: number;
-  /** Queues that are emptied into lines, whether a slot is free or not: else nobody could tell whose turn it is. */
+  /**
+   * Queues that use fair scheduling. They are drained into wait lists even when no slot is free, because the scheduler
+   * must see all messages to choose the next one.
+   */
   readonly sorted: ReadonlySet<string>;
-  /** How many of theirs have been taken, and have no place in a line yet. */
+  /** Number of messages taken from fair-scheduled queues that are not in a wait list yet. */
   readonly sorting: number;
-  /** Tasks that mostly have to wait, and take no slot when they come: JSON, by name; '' where there are none. */
+  /**
+   * JSON object keyed by the names of tasks that usually have to wait, and so need no slot on arrival. '' if there are
+   * none.
+   */
   readonly limited: string;
-  /** Whether a task has a limit or a turn here, so that its messages may have to wait. */
+  /**
+   * Returns true if a limit or fair scheduling applies to the task in this queue, so that its messages may have to
+   * wait.
+   */
   holdsUp(task: string, queue: string): boolean;
-  /** What starts now, of the first of these queues first; held for the instance. */
+  /**
+   * Takes the waiting messages that may start now, and makes `instance` their owner. Earlier entries of `queues` are
+   * served first.
+   */
   take(instance: string, queues: readonly string[], limit: number, maxBytes: number): Promise<readonly StartedEntry[]>;
-  /** Called regularly, once dead workers have been looked for. */
+  /** Performs periodic maintenance of the limits. Called after each check for dead workers. */
   tidy(): Promise<void>;
 }
 
 export interface StartedEntry {
   readonly field: string;
   readonly queue: string;
-  /** As it stands in `unacked`. */
+  /** The raw value of the entry in `unacked`. */
   readonly entry: string;
-  /** As `Delivery.slot`. Null for a message that has expired or whose task nobody runs: it has used no limit. */
+  /**
+   * The permit to release when the task finishes. Null if the message got no permit, because it has expired or no
+   * worker runs its task.
+   */
   readonly slot: string | null;
 }
