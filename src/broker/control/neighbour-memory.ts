@@ -1,12 +1,12 @@
 /**
- * Remembers in Redis which workers consume a queue, and which tasks they run. So a task waits for a worker that is restarting
- * or busy, and one worker's question serves all celeriac workers.
+ * Records in Redis which workers consume each queue and which tasks they run. Tasks can then wait for a worker that is
+ * restarting or busy, and one discovery request serves all celeriac workers.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { ALL_REMEMBERED, REMEMBER, REMEMBERED } from './scripts.ts';
 
-/** Names in one call. */
+/** Maximum number of names per script call. */
 const CHUNK = 1000;
 
 export class NeighbourMemory {
@@ -14,14 +14,14 @@ export class NeighbourMemory {
   readonly #keys: BrokerKeys;
   readonly #seconds: number;
 
-  /** @param seconds - how long it remembers. */
+  /** @param seconds - how long a worker or task name is kept. */
   constructor(redis: RedisPort, keys: BrokerKeys, seconds: number) {
     this.#redis = redis;
     this.#keys = keys;
     this.#seconds = seconds;
   }
 
-  /** These workers consume `queue`, and run these tasks. */
+  /** Records that `workers` consume `queue` and can run `tasks`. */
   async remember(queue: string, workers: readonly string[], tasks: readonly string[] = []): Promise<void> {
     const keys = this.#keys;
     await REMEMBER.run(this.#redis, keys, keys.workers(queue), this.#seconds, workers);
@@ -29,18 +29,18 @@ export class NeighbourMemory {
       await REMEMBER.run(this.#redis, keys, keys.tasks(queue), this.#seconds, tasks.slice(i, i + CHUNK));
   }
 
-  /** The worker no longer consumes these queues. Its tasks stay remembered. */
+  /** Records that a worker no longer consumes these queues. Its task names are kept until they expire. */
   async forget(queues: readonly string[], worker: string): Promise<void> {
     await this.#redis.pipeline(queues.map((queue) => ['ZREM', this.#keys.workers(queue), worker] as const));
   }
 
-  /** The node names of the workers that consume any of these queues. */
+  /** Returns the node names of the workers that consume any of these queues. */
   async workers(queues: readonly string[]): Promise<string[]> {
     const sets = queues.map((queue) => this.#keys.workers(queue));
     return sets.length === 0 ? [] : ALL_REMEMBERED.run(this.#redis, sets);
   }
 
-  /** Those of `tasks` that some worker of `queue` runs, or ran a while ago. */
+  /** Returns the subset of `tasks` that a current or recent worker of `queue` can run. */
   async known(queue: string, tasks: readonly string[]): Promise<string[]> {
     const known: string[] = [];
     for (let i = 0; i < tasks.length; i += CHUNK) {
@@ -49,7 +49,9 @@ export class NeighbourMemory {
     return known;
   }
 
-  /** Whether the caller should ask the other workers now. One worker in the cluster does so each `everySeconds`. */
+  /**
+   * Returns true if the caller should ask its peers for their tasks now. Only one worker gets true per `everySeconds`.
+   */
   async mayAsk(why: 'joined' | 'regular', everySeconds: number): Promise<boolean> {
     const ms = Math.max(1, Math.round(everySeconds * 1000));
     return (await this.#redis.command('SET', this.#keys.tasksAsked(why), '1', 'NX', 'PX', ms)) === 'OK';

@@ -1,8 +1,9 @@
 /**
- * The queue on which an asker waits for the replies to a broadcast. Counterpart: kombu/pidbox.py Mailbox.reply_queue, 5.6.
+ * The queue on which a client receives the replies to a remote-control command. Counterpart: kombu/pidbox.py
+ * Mailbox.reply_queue, 5.6.
  *
- * A kombu asker that dies leaves its binding behind. Ours also keeps a key with a time to live, so any celeriac worker can
- * tell that the asker is dead: see sweepReplyQueues.
+ * A kombu client that dies leaves its binding behind. A celeriac client also maintains a liveness key with a TTL, so
+ * any celeriac worker can detect that it died and clean up (see sweepReplyQueues).
  */
 import { randomUUID } from 'node:crypto';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -10,13 +11,13 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { parseBinding } from '../routing/bindings.ts';
 import { CLOSE_REPLY_QUEUE, OPEN_REPLY_QUEUE, replyListOf, SWEEP_REPLY_QUEUES, type Asker } from './scripts.ts';
 
-/** The prefix of the routing keys of celeriac's askers. Kombu's are plain UUIDs. */
+/** Routing key prefix that identifies celeriac's reply queues. kombu's routing keys are plain UUIDs. */
 const OURS = 'celeriac-';
-/** Renewed while the asker waits. */
+/** TTL of the requester's liveness key, which is renewed while the requester waits for replies. */
 const ASKER_TTL_SECONDS = 30;
 
 export interface ReplyQueueOptions {
-  /** The exchange of replies, `reply.celery.pidbox`. */
+  /** The reply exchange, such as `reply.celery.pidbox`. */
   readonly exchange: string;
   readonly keys: BrokerKeys;
   readonly redis: RedisPort;
@@ -34,12 +35,12 @@ export class ReplyQueue {
     this.#asker = { exchange: options.exchange, routingKey: this.routingKey };
   }
 
-  /** Binds the queue, or extends its life. */
+  /** Binds the queue and sets the liveness key. Call it again to renew the key's TTL. */
   open(): Promise<void> {
     return OPEN_REPLY_QUEUE.run(this.#options.redis, this.#options.keys, this.#asker, ASKER_TTL_SECONDS);
   }
 
-  /** The next reply; null if none came within `seconds`. Rejects when the connection is lost. */
+  /** Returns the next reply, or null if none arrives within `seconds`. Rejects if the connection is lost. */
   async take(seconds: number): Promise<string | null> {
     const { blocking, keys } = this.#options;
     const reply = (await blocking.command('BRPOP', replyListOf(keys, this.#asker), seconds)) as [string, string] | null;
@@ -52,7 +53,10 @@ export class ReplyQueue {
   }
 }
 
-/** Removes the bindings and reply lists of celeriac askers that died while they waited. @returns how many there were */
+/**
+ * Removes the bindings and reply lists of celeriac clients that died while waiting for replies. @returns the number
+ * removed
+ */
 export async function sweepReplyQueues(redis: RedisPort, keys: BrokerKeys, exchange: string): Promise<number> {
   const members = (await redis.command('SMEMBERS', keys.binding(exchange))) as string[];
   const ours = members.flatMap((member) => {

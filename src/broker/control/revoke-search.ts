@@ -1,7 +1,8 @@
 /**
- * Finds revoked messages among the parked and limited ones. No index leads from an id or a stamp to a message, so a search
- * reads all of `unacked`. Every worker hears every revoke, and workers with the same queues therefore share their searches:
- * each adds what it has heard to a set in Redis, and one at a time searches for all of it.
+ * Finds revoked tasks among the messages that wait in Redis for an ETA (parked) or a limit (limited). Messages are not
+ * indexed by task id or stamp, so a search reads all of `unacked`. Every worker receives every revoke, so workers with
+ * the same queues share the work: each adds its search strings to a set in Redis, and one worker at a time searches for
+ * all of them.
  */
 import { createHash } from 'node:crypto';
 import type { Logger } from '../../log.ts';
@@ -17,9 +18,9 @@ export interface RevokeSearchOptions {
   readonly redis: RedisPort;
   readonly settings: PlaceSettings;
   readonly logger: Logger;
-  /** Ends the searches. */
+  /** Stops searching when aborted. */
   readonly signal: AbortSignal;
-  /** The queues that the worker consumes; null while it cannot take messages. */
+  /** Returns the queues that the worker consumes, or null while it cannot take messages. */
   readonly queues: () => readonly string[] | null;
   readonly isRevoked: (message: DeferredMessage) => boolean;
   readonly found: (messages: readonly DeferredMessage[]) => Promise<void>;
@@ -27,13 +28,19 @@ export interface RevokeSearchOptions {
 
 type SearchKeys = readonly [next: string, current: string, lock: string];
 
-/** The searcher renews its lock after each page. */
+/** TTL of the search lock. The searching worker renews it after each page. */
 const LOCK_MS = 10_000;
 const POLL_MS = 100;
 const AFTER_FAILURE_MS = 2000;
-/** After a search its lock stays for this many times its duration, which bounds its share of Redis' time. */
+/**
+ * After a search, the lock is kept for this multiple of the search's duration. This limits the load that searches put
+ * on Redis.
+ */
 const REST = 4;
-/** Beyond this many texts a search looks at every message. The empty text stands for that. */
+/**
+ * With more search strings than this, a search returns every message instead. The empty string, which matches
+ * everything, signals that.
+ */
 const MOST_TEXTS = 16;
 const BATCH = 200;
 
@@ -47,7 +54,7 @@ export class RevokeSearch {
   readonly #options: RevokeSearchOptions;
   readonly #places: Places;
   readonly #trouble: LastingTrouble;
-  /** Texts that Redis has not been given yet. */
+  /** Search strings that have not been sent to Redis yet. */
   #texts = new Set<string>();
   #isRunning = false;
 
@@ -57,7 +64,7 @@ export class RevokeSearch {
     this.#trouble = new LastingTrouble(options.logger);
   }
 
-  /** Searches in the background for messages that contain one of these task ids or names of stamps. */
+  /** Starts a background search for messages that contain any of these task ids or stamp names. */
   lookFor(names: readonly string[]): void {
     for (const name of names) this.#texts.add(this.#texts.size < MOST_TEXTS ? literalPartOf(name) : '');
     if (!this.#isRunning && this.#texts.size > 0) void this.#run();
@@ -82,7 +89,7 @@ export class RevokeSearch {
     this.#isRunning = false;
   }
 
-  /** Returns whether all searches that this worker has asked for are done. */
+  /** Submits search strings, and runs the search if the lock is free. Returns true when no search is pending. */
   async #step(queues: readonly string[], asked: readonly string[]): Promise<boolean> {
     const { redis, settings } = this.#options;
     const counts = await this.#places.count(queues);
@@ -104,7 +111,10 @@ export class RevokeSearch {
     return false;
   }
 
-  /** Returns false if the worker stopped consuming before the end. Another worker then repeats the search. */
+  /**
+   * Runs one search. Returns false if the worker stopped consuming before it finished, in which case another worker
+   * repeats it.
+   */
   async #search(queues: readonly string[], containing: readonly string[], lock: string): Promise<boolean> {
     const { redis, isRevoked, found } = this.#options;
     const onProgress = (): void => void redis.command('PEXPIRE', lock, LOCK_MS).catch(() => undefined);

@@ -1,6 +1,7 @@
 /**
- * Stores revoked ids and stamps in Redis, for workers that start later or were disconnected during the revoke. Celery keeps
- * them only in each worker's memory (celery/worker/state.py, 5.6.3), and forgets them when the last worker stops.
+ * Stores revoked task ids and stamps in Redis, for workers that start later or were disconnected during the revoke.
+ * Celery keeps them only in each worker's memory (celery/worker/state.py, 5.6.3), and loses them when the last worker
+ * stops.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import { jsonText } from '../../util/values/json-text.ts';
@@ -10,7 +11,7 @@ import { KEEP_REVOKED, LOAD_REVOKED } from './scripts.ts';
 export interface RevokedStoreOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
-  /** How long they are kept. */
+  /** How long a revoked id or stamp is stored. */
   readonly expiresSeconds: number;
   readonly maxSize: number;
 }
@@ -21,16 +22,16 @@ export interface RevokedSettings {
   readonly workerRevokeExpires: number;
 }
 
-/** Undefined where the settings want none. */
+/** Creates the store, or returns undefined if `celeriac_revoked_store` is disabled. */
 export function revokedStore(settings: RevokedSettings, redis: RedisPort, keys: BrokerKeys): RevokedStore | undefined {
   const { celeriacRevokedStore, workerRevokesMax: maxSize, workerRevokeExpires: expiresSeconds } = settings;
   return celeriacRevokedStore ? new RevokedStore({ redis, keys, maxSize, expiresSeconds }) : undefined;
 }
 
-/** Ids, or stamps as JSON, with the seconds since each was revoked. */
+/** Task ids or JSON-encoded stamps, each with the seconds since it was revoked. */
 export type Ages = Iterable<readonly [member: string, ageSeconds: number]>;
 
-/** Members in one call, so that it does not block Redis for long. */
+/** Maximum number of set members per script call, so that a call does not block Redis for long. */
 const CHUNK = 1000;
 
 export class RevokedStore {
@@ -60,7 +61,7 @@ export class RevokedStore {
     return ends.some((end) => Number(end) * 1000 > Date.now());
   }
 
-  /** Ids with the seconds since they were revoked, the oldest first. */
+  /** Returns the revoked task ids, oldest first, each with the seconds since it was revoked. */
   async loadIds(): Promise<[id: string, ageSeconds: number][]> {
     return this.#load(this.#options.keys.revoked);
   }
@@ -92,7 +93,7 @@ function parse(member: string): [string, unknown] | null {
     const stamp: unknown = JSON.parse(member);
     return Array.isArray(stamp) && typeof stamp[0] === 'string' ? [stamp[0], stamp[1]] : null;
   } catch {
-    // Another program wrote this member. It revokes nothing.
+    // Ignore a set member that is not JSON. Another program must have written it.
     return null;
   }
 }

@@ -1,16 +1,19 @@
-/** The scripts of remote control, revokes and the memory of neighbours. Each `.lua` file says what its script does. */
+/**
+ * Typed wrappers for the Lua scripts behind remote control, revokes and task discovery. Each `.lua` file documents its
+ * script.
+ */
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { bindingMember } from '../routing/bindings.ts';
 
-/** A process that waits for replies to remote control. */
+/** The reply address of a client that waits for remote-control replies. */
 export interface Asker {
   readonly exchange: string;
   readonly routingKey: string;
 }
 
-/** Kombu names a mailbox's reply queue after its routing key and exchange. */
+/** Returns the name of a reply queue, which kombu builds from the routing key and the exchange. */
 function replyQueueOf({ exchange, routingKey }: Asker): string {
   return `${routingKey}.${exchange}`;
 }
@@ -23,7 +26,7 @@ export function replyBindingOf(keys: BrokerKeys, asker: Asker): string {
   return bindingMember(keys, { routingKey: asker.routingKey, pattern: '', queue: replyQueueOf(asker) });
 }
 
-/** @returns false if the asker is gone */
+/** Sends a remote-control reply. @returns false if the requester is gone */
 export const REPLY = defineScript({
   file: 'broker/control/lua/reply.lua',
   call: (keys: BrokerKeys, asker: Asker, envelope: string, ttlSeconds: number) => ({
@@ -51,7 +54,7 @@ export const CLOSE_REPLY_QUEUE = defineScript({
   reply: reply.ignored,
 });
 
-/** @returns how many of the askers were dead */
+/** Cleans up after dead requesters. @returns the number of bindings removed */
 export const SWEEP_REPLY_QUEUES = defineScript({
   file: 'broker/control/lua/sweep-reply-queues.lua',
   call: (keys: BrokerKeys, exchange: string, bound: readonly { routingKey: string; member: string }[]) => ({
@@ -79,7 +82,7 @@ export const ALL_REMEMBERED = defineScript({
   reply: reply.list(reply.text),
 });
 
-/** @returns those of `names` that the set remembers */
+/** Returns the subset of `names` that are in the set and have not expired. */
 export const REMEMBERED = defineScript({
   file: 'broker/control/lua/filter-remembered.lua',
   call: (set: string, names: readonly string[]) => ({ keys: [set], args: names }),

@@ -1,14 +1,15 @@
--- Adds texts to the next search for revoked messages, and begins that search unless another worker has the lock.
+-- Adds search strings to the next search for revoked messages, and starts that search unless another worker has the
+-- lock.
 --
--- KEYS  1 texts of the next search, 2 texts of the current search, 3 the lock
--- ARGV  1 milliseconds of the lock, 2... texts
--- Returns the texts to search for, none if no search is left to do; or nil if the lock is taken.
+-- KEYS  1 strings of the next search, 2 strings of the current search, 3 the lock
+-- ARGV  1 lock TTL in milliseconds, 2... search strings
+-- Returns the strings to search for (empty if there is nothing to do), or nil if the lock is taken.
 
 --- @include "redis/lua/batches.lua"
 --- @include "redis/lua/full-memory.lua"
 
 local next_key, current_key, lock_key = KEYS[1], KEYS[2], KEYS[3]
--- The sets outlive a searcher that dies, and the wait for its lock.
+-- The sets must outlive the lock of a worker that dies mid-search, so that another worker can repeat the search.
 local keep_seconds = 3600
 
 allow_when_full(next_key)

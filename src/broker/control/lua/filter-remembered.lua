@@ -1,5 +1,6 @@
--- KEYS  1 a set that remember.lua wrote    ARGV  names
--- Returns those of the names that it still remembers.
+-- Returns the given names that are in the set and have not expired.
+--
+-- KEYS  1 a sorted set written by remember.lua    ARGV  names
 
 --- @include "redis/lua/clock.lua"
 

@@ -1,5 +1,6 @@
--- KEYS  sets that remember.lua wrote
--- Returns the names that they still remember.
+-- Returns all unexpired names in the given sets.
+--
+-- KEYS  sorted sets written by remember.lua
 
 --- @include "redis/lua/clock.lua"
 

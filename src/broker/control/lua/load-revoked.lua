@@ -1,5 +1,7 @@
+-- Reads the revoked task ids or stamps that have not expired.
+--
 -- KEYS  1 revoked or revoked-stamps
--- Returns { member, seconds until it is forgotten, ... }.
+-- Returns { member, seconds until it expires, ... }.
 
 --- @include "redis/lua/clock.lua"
 

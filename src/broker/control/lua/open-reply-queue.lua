@@ -1,4 +1,7 @@
--- KEYS  1 the exchange's set of bindings, 2 asker    ARGV  1 the binding, 2 its exchange, 3 key of the deadlines, 4 time to live
+-- Binds a remote-control reply queue, and marks its requester as alive.
+--
+-- KEYS  1 the exchange's binding set, 2 the requester's liveness key
+-- ARGV  1 the binding, 2 its exchange, 3 key of kombu's binding deadlines, 4 TTL of the liveness key in seconds
 
 --- @include "broker/lua/bind-temporary.lua"
 

@@ -1,6 +1,6 @@
--- Remembers names for a while.
+-- Adds names to a sorted set with an expiry time, and removes expired names.
 --
--- KEYS  1 a sorted set of names, by the time they are forgotten, 2 expiry    ARGV  1 seconds, 2... names
+-- KEYS  1 sorted set of names, scored by expiry time, 2 expiry    ARGV  1 seconds to keep the names, 2... names
 
 --- @include "redis/lua/clock.lua"
 --- @include "broker/lua/expire-later.lua"

@@ -1,10 +1,10 @@
--- Pushes a reply to remote control, unless the asker has removed its binding.
+-- Pushes a remote-control reply, unless the requester has removed its binding.
 --
--- KEYS  1 the exchange's set of bindings, 2 the reply list    ARGV  1 the binding, 2 the envelope, 3 time to live
--- Returns whether it was sent.
+-- KEYS  1 the exchange's binding set, 2 the reply list    ARGV  1 the binding, 2 the envelope, 3 TTL in seconds
+-- Returns whether the reply was sent.
 
 if redis.call('SISMEMBER', KEYS[1], ARGV[1]) == 0 then return false end
 redis.call('LPUSH', KEYS[2], ARGV[2])
--- The asker may die before it reads the list.
+-- Expire the list, because the requester may die before reading it.
 redis.call('EXPIRE', KEYS[2], ARGV[3])
 return true

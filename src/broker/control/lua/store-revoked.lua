@@ -1,5 +1,7 @@
+-- Stores revoked task ids or stamps. Removes expired members, and the oldest members if the set is too large.
+--
 -- KEYS  1 revoked or revoked-stamps, 2 expiry
--- ARGV  1 seconds for which a revoke is kept, 2 most members, 3... pairs: member, seconds since it was revoked
+-- ARGV  1 seconds to keep a revoke, 2 maximum set size, 3... pairs: member, seconds since it was revoked
 
 --- @include "redis/lua/clock.lua"
 --- @include "broker/lua/expire-later.lua"

@@ -1,7 +1,7 @@
--- Removes the binding and the reply list of each asker whose key has expired.
+-- Removes the binding and the reply list of each remote-control requester whose liveness key has expired.
 --
--- KEYS  1 the exchange's set of bindings, 2... pairs: asker, its reply list    ARGV  the binding of each asker
--- Returns how many bindings were removed.
+-- KEYS  1 the exchange's binding set, 2... pairs: liveness key, reply list    ARGV  the binding of each requester
+-- Returns the number of bindings removed.
 
 local removed = 0
 for i, binding in ipairs(ARGV) do
