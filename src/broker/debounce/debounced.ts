@@ -1,6 +1,7 @@
 /**
- * The option `debounce` in Redis: a call is parked, and replaces the call that waits under the same name. Workers take it when
- * it is due, like every parked message. The last worker to stop returns it to its list, where it can still be replaced.
+ * Implements the `debounce` option in Redis. Each call is parked like an ETA task, and replaces the pending call with
+ * the same debounce name. A worker takes the message when it is due. If the last worker stops first, it moves the
+ * message to the queue's list, where a later call can still replace it.
  */
 import { encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -10,19 +11,22 @@ import type { BrokerKeys } from '../base/keys.ts';
 import type { PlaceSettings } from '../places/place.ts';
 import { Places } from '../places/places.ts';
 
-/** The call that waits under a name. */
+/** The pending call for a debounce name. */
 export interface WaitingCall {
   readonly id: string;
-  /** Where its message is, if it is not parked. */
+  /**
+   * The list that contains the call's message, and the message itself. Set only if the message is queued instead of
+   * parked.
+   */
   readonly queued?: { readonly list: string; readonly raw: string };
 }
 
-/** Where a call stands among those of its name. */
+/** The debounce parameters of a call, and the pending call that it replaces. */
 export interface DebouncePlace {
   readonly name: string;
-  /** Seconds without another call. */
+  /** Seconds that must pass without another call before the task runs. */
   readonly wait: number;
-  /** Most seconds since the first call. */
+  /** Maximum delay in seconds, measured from the first call. */
   readonly maxWait?: number | undefined;
   /** The call that this one replaces. */
   readonly waiting: WaitingCall | null;
@@ -45,7 +49,7 @@ const DEBOUNCE = defineScript({
     args: [
       String(envelope.headers['id']),
       String(envelope.properties['delivery_tag']),
-      // As kombu writes it: the message, the exchange, the routing key.
+      // kombu's format for an `unacked` entry: [message, exchange, routing key].
       `[${encodeEnvelope(envelope)}, "", ${JSON.stringify(queue)}]`,
       ...[wait, maxWait ?? '', waiting?.id ?? '', waiting?.queued?.raw ?? ''],
     ],
@@ -73,7 +77,10 @@ export class Debounced {
     return message?.place === 'queued' ? { id: last.id, queued: message } : null;
   }
 
-  /** False: the waiting call has changed since `find`, and nothing was sent. */
+  /**
+   * Parks a call in place of the pending one. Returns false, and writes nothing, if the pending call has changed since
+   * `find`.
+   */
   park(envelope: Envelope, queue: string, place: DebouncePlace): Promise<boolean> {
     return DEBOUNCE.run(this.#redis, this.#settings.keys, place, queue, envelope);
   }
