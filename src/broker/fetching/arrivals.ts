@@ -1,4 +1,7 @@
-/** Delivers the messages that blocking pops moved into inboxes, and claims them meanwhile: see holding/claim.ts. */
+/**
+ * Fast path for an idle worker. Delivers the messages that blocking pops moved into inboxes, and concurrently claims
+ * them in Redis (see holding/claim.ts).
+ */
 import type { Envelope } from '../../protocol/envelope.ts';
 import type { Sources } from '../base/sources.ts';
 import { Claim } from '../holding/claim.ts';
@@ -16,9 +19,12 @@ export interface ArrivalsOptions {
   readonly inHand: InHand;
   readonly maxMessageBytes: number;
   readonly deliver: (deliveries: Delivery[]) => void;
-  /** False for a task that may have to wait for a limit, or that is left to other workers. */
+  /** Returns false if the task may have to wait for a limit, or if this worker leaves it to other workers. */
   readonly mayStartAtOnce: (envelope: Envelope, queue: string) => boolean;
-  /** Another member gave these messages back before they were claimed. Tasks that acknowledge late are running already. */
+  /**
+   * Called when another worker requeued messages before this worker could claim them. Tasks with `acks_late` have
+   * already started here.
+   */
   readonly onLost: (fields: readonly string[]) => void;
 }
 
@@ -36,28 +42,31 @@ export class Arrivals {
     this.#options = options;
   }
 
-  /** Resolves when Redis has answered the last claim, to whether more messages wait in the queues. */
+  /** Resolves when Redis has replied to the latest claim. The value is true if the queues contain more messages. */
   get claiming(): Promise<boolean> {
     return this.#claiming;
   }
 
   /**
-   * Delivers every message in the inboxes, or none if slots are missing or one message needs the ordinary take.
+   * Delivers all messages in the inboxes. Delivers none if there are too few free slots, or if any message must go
+   * through the TAKE script instead.
    *
-   * @returns how many were delivered
+   * @returns the number of messages delivered
    */
   receive(unacked: Unacked, free: number): number {
     const { filled, inboxes, sources, inHand, deliver, mayStartAtOnce, maxMessageBytes } = this.#options;
     if (filled.size === 0 || filled.size > free) return 0;
     const arrivals: Arrival[] = [];
     for (const [inbox, { list, message }] of filled) {
-      // The inbox of this process's former instance is given back, not claimed.
+      // Skip the fast path if the message is unknown or too large, or if the inbox belongs to this process's previous
+      // instance id.
       if (message === undefined || inbox !== inboxes.of(list) || Buffer.byteLength(message) > maxMessageBytes) return 0;
       const envelope = readPlain(message);
       const queue = sources.queueOf(list);
       if (envelope === undefined || !mayStartAtOnce(envelope, queue)) return 0;
       const claim = new Claim(unacked, envelope);
-      // The message was restored while its task runs here. That run's acknowledgement could end the new hold.
+      // This message was requeued while its task is still running here. That run's ack could delete the new delivery's
+      // entry.
       if (inHand.has(claim.field)) return 0;
       arrivals.push({ inbox, claim, delivery: new Delivery(claim, claim.field, queue, message) });
     }

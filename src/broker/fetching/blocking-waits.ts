@@ -1,9 +1,11 @@
 /**
- * Waits for messages without risking one: BLMOVE from each watched list into an inbox of this instance, on a socket of its own
- * that is opened when first needed. The fetcher takes the message from the inbox, or gives it back if no slot is free.
+ * Waits for messages without risking their loss. A BLMOVE on each watched list moves the next message into an inbox, a
+ * Redis list owned by this instance. Each list has its own connection, opened on first use. The fetcher then takes the
+ * message from the inbox, or requeues it if no slot is free.
  *
- * Redis serves blocked clients in the order they came, and Python workers repeat their BRPOP every second. So while a list has
- * traffic, our pop is repeated as often, or it would get nearly every message (docs/contributing/adr/0003).
+ * Redis serves blocked clients in arrival order, and Python workers reissue their BRPOP every second. While a list has
+ * traffic, celeriac reissues its pop about as often. Otherwise it would get nearly every message
+ * (docs/contributing/adr/0003).
  */
 import { RedisReplyError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
@@ -14,59 +16,66 @@ import { sleep } from '../../util/async/sleep.ts';
 export interface BlockingWaitsOptions {
   readonly logger: Logger;
   readonly leaseSeconds: number;
-  /** The key of this instance's inbox for a list. */
+  /** Returns the key of this instance's inbox for a list. */
   readonly inboxOf: (list: string) => string;
-  /** Whether a slot is free for the message that a pop would bring. */
+  /** Returns true if the worker has a free slot for another message. */
   readonly mayPop: () => boolean;
   /** Opens a connection that never resends a command. */
   readonly open: () => RedisPort;
-  /** For CLIENT UNBLOCK. */
+  /** A non-blocking connection, used to send CLIENT UNBLOCK. */
   readonly commands: RedisPort;
-  /** Ends a wait. It is given here when a pop brings a message. */
+  /** Signal that interrupts `wait`. This class triggers it when a pop returns a message. */
   readonly nudge: Nudge;
 }
 
 interface Watch {
   readonly list: string;
   readonly port: RedisPort;
-  /** Undefined while the socket is not open; null if the server refuses CLIENT ID. */
+  /** The connection's Redis client id. Undefined while disconnected, and null if the server rejects CLIENT ID. */
   clientId: number | null | undefined;
-  /** The loop of pops on this list; undefined while none runs. */
+  /** The running BLMOVE loop for this list, or undefined if none is running. */
   pending: Promise<void> | undefined;
-  /** The time limit of the pop that Redis has not answered yet; 0 if there is none. */
+  /** Timeout of the BLMOVE that is in flight, or 0 if there is none. */
   blockingMs: number;
-  /** When a pop last brought a message, by `performance.now()`. */
+  /** When a pop last returned a message, as a `performance.now()` value. */
   usedAt: number;
-  /** The list is no longer consumed. */
+  /** True once the list is no longer consumed. */
   isDropped: boolean;
 }
 
-/** A shorter wait returns at once. */
+/** `wait` returns immediately if its timeout is shorter than this. */
 export const SHORTEST_WAIT_MS = 5;
-/** The range of a pop's time limit on a list with traffic. */
+/** Minimum and maximum BLMOVE timeout on a list that has traffic. */
 const [SHORTEST_POP_MS, FAIR_POP_MS] = [500, 1500];
-/** A list without a message for this long is quiet. Its pops last longer, since some hosts bill each command. */
+/**
+ * A list counts as quiet after this long without a message. Quiet lists use longer timeouts, because some Redis
+ * providers bill per command.
+ */
 const QUIET_AFTER_MS = 30_000;
 
 /**
- * The longest pop on a quiet list. A pop outlives a process that is stopped or cut off, and it must end before other members
- * recover that process, or nobody would look into its inbox again.
+ * Returns the maximum BLMOVE timeout for a quiet list. A BLMOVE keeps running in Redis when its process is suspended or
+ * cut off. It must time out before other workers recover that process, or it could move a message into an inbox that is
+ * never read again.
  */
 export function longestPopMs(leaseSeconds: number): number {
   return Math.max(FAIR_POP_MS, Math.min(5500, (leaseSeconds * 1000) / 3));
 }
 
-/** The inboxes that may contain a message, each with its list. `message` is set if it is known to be the only one there. */
+/**
+ * Maps each inbox that may contain a message to its source list. `message` is set if it is known to be the inbox's only
+ * message.
+ */
 export type FilledInboxes = Map<string, { readonly list: string; readonly message?: string | undefined }>;
 
 export class BlockingWaits {
-  /** The fetcher removes the inboxes that it empties. */
+  /** Inboxes that may contain a message. The fetcher deletes an entry when it empties the inbox. */
   readonly filled: FilledInboxes = new Map();
   readonly #options: BlockingWaitsOptions;
   readonly #watches = new Map<string, Watch>();
-  /** The watches of the current wait. When a pop on one of these times out, the next begins. */
+  /** The watches that the current `wait` call needs. Their pops are reissued when they time out. */
   #wanted: readonly Watch[] = [];
-  /** How often inboxes were given back. */
+  /** Incremented whenever inboxes are requeued, so that a pop can detect that its reply may be stale. */
   #givenBack = 0;
 
   constructor(options: BlockingWaitsOptions) {
@@ -74,11 +83,12 @@ export class BlockingWaits {
   }
 
   /**
-   * Waits for a message, a nudge, or `maxMs`; at most a second while a list's socket is not open.
+   * Waits until a message arrives, the wait is interrupted, or `maxMs` passes. Waits at most one second if a list's
+   * connection is not open yet.
    *
-   * @param free - free slots. If there is one for every list, the other pops go on afterwards: ending and restarting them
-   *   would cost more than the rest of a task's way.
-   * @returns true if the time ran out with a pop on each list, so the lists are empty
+   * @param free - number of free slots. If there are more free slots than watched lists, the other pops keep running
+   * after a message arrives, because canceling and reissuing them would cost more than all other per-task overhead.
+   * @returns true if the wait timed out with a pop blocking on every list, which means that the lists are empty
    */
   async wait(lists: readonly string[], maxMs: number, free: number): Promise<boolean> {
     const watches = lists.map((list) => this.#watch(list));
@@ -89,29 +99,33 @@ export class BlockingWaits {
     for (const watch of watches) watch.pending ??= this.#pop(watch);
     const wasWoken = this.filled.size > 0 || (await this.#options.nudge.wait(ms));
     this.#wanted = [];
-    // Deferred until the message is delivered. A pop that the unblock misses brings its message later, to be given back.
+    // Cancel the other pops only after the message is delivered. If one returns a message before it is canceled, that
+    // message is requeued.
     if (wasWoken && free <= this.#watches.size) setImmediate(() => void this.#unblock(this.#unwanted()));
     return !wasWoken && areOpen() && watches.every((watch) => watch.blockingMs > 0);
   }
 
-  /** Inboxes were given back. A pop's reply may be older than that, so its message must be looked for and not be trusted. */
+  /**
+   * Discards the cached inbox messages after inboxes were requeued. A BLMOVE reply may predate the requeue, so the
+   * message must be read from Redis again.
+   */
   doubt(): void {
     for (const [inbox, { list }] of this.filled) this.filled.set(inbox, { list });
     this.#givenBack += 1;
   }
 
-  /** Restarts the pops of the current wait that ended because no slot was free. */
+  /** Restarts the pops of the current wait that stopped because no slot was free. */
   resume(): void {
     if (this.#wanted.length === 0 || !this.#options.mayPop()) return;
     for (const watch of this.#wanted) watch.pending ??= this.#pop(watch);
   }
 
-  /** Ends every blocking pop. Resolves when each has been answered. */
+  /** Cancels all blocking pops. Resolves when Redis has replied to each of them. */
   unblock(): Promise<void> {
     return this.#unblock(this.#watches.values());
   }
 
-  /** Resolves when no message can come from these lists any more. */
+  /** Stops watching these lists. Resolves when no more messages can arrive from them. */
   async drop(lists: readonly string[]): Promise<void> {
     const dropped = lists.flatMap((list) => this.#watches.get(list) ?? []);
     for (const watch of dropped) watch.isDropped = true;
@@ -122,13 +136,13 @@ export class BlockingWaits {
     }
   }
 
-  /** Drops the connections. */
+  /** Closes all connections immediately. */
   destroy(): void {
     for (const watch of this.#watches.values()) watch.port.destroy();
     this.#watches.clear();
   }
 
-  /** Resolves when no message can come any more. */
+  /** Cancels all pops and closes the connections. Resolves when no more messages can arrive. */
   async close(): Promise<void> {
     const ended = this.unblock();
     for (const watch of this.#watches.values()) if (watch.blockingMs === 0) watch.port.destroy();
@@ -146,7 +160,7 @@ export class BlockingWaits {
       if (watch.pending === undefined) continue;
       pending.push(watch.pending);
       if (watch.blockingMs === 0 || typeof watch.clientId !== 'number') continue;
-      // If this is not allowed, or there is no client id, the pop ends by its time limit.
+      // If CLIENT UNBLOCK is not permitted, or the client id is unknown, the pop simply runs until its timeout.
       this.#options.commands.command('CLIENT', 'UNBLOCK', watch.clientId).catch(() => undefined);
     }
     await Promise.all(pending);
@@ -172,11 +186,13 @@ export class BlockingWaits {
 
   async #pop(watch: Watch): Promise<void> {
     const { list, port } = watch;
-    // Kept from the start of each pop: the process may join anew, with other inboxes, while it blocks.
+    // Capture the inbox at the start of each pop, because the process may rejoin with new inbox keys while the pop
+    // blocks.
     let inbox = this.#options.inboxOf(list);
     try {
       await port.connect();
-      // The task of the previous message may have ended already. Its result is written first.
+      // Yield first, so that the previous task's result is written before the next pop if that task has already
+      // finished.
       await new Promise((resolve) => setImmediate(resolve));
       if (watch.clientId === undefined) watch.clientId = await clientIdOf(port);
       while (this.#wanted.includes(watch) && !watch.isDropped && this.#options.mayPop()) {
@@ -191,7 +207,8 @@ export class BlockingWaits {
         return;
       }
     } catch (error) {
-      // The connection broke, the user may not run BLMOVE, or the key is no list, which the next take reports.
+      // Possible causes: the connection broke, the Redis user may not run BLMOVE, or the key is not a list (the next
+      // TAKE logs that).
       this.#options.logger.debug(`Waiting on ${JSON.stringify(list)} was cut short`, { error });
       await this.#lookUntilEnded(inbox, watch, error instanceof RedisReplyError ? 0 : watch.blockingMs);
     } finally {
@@ -200,7 +217,10 @@ export class BlockingWaits {
     }
   }
 
-  /** At random, so that workers do not keep their order among Redis' blocked clients. */
+  /**
+   * Returns the timeout for the next pop. It is randomized so that workers do not keep a fixed order among Redis'
+   * blocked clients.
+   */
   #popMs({ usedAt }: Watch): number {
     const isQuiet = performance.now() - usedAt > QUIET_AFTER_MS;
     const longest = isQuiet ? longestPopMs(this.#options.leaseSeconds) : FAIR_POP_MS;
@@ -208,8 +228,8 @@ export class BlockingWaits {
   }
 
   /**
-   * The reply of a pop may have been lost. And until Redis notices that the connection is gone, the pop goes on there and can
-   * still move a message. So the inbox is checked until the pop's time limit must have passed.
+   * Keeps checking the inbox after a failed pop, until the pop's timeout must have passed. The pop's reply may have
+   * been lost. Also, the pop can still move a message until Redis notices that the connection is gone.
    */
   async #lookUntilEnded(inbox: string, watch: Watch, popMs: number): Promise<void> {
     watch.blockingMs = 0;
@@ -226,7 +246,7 @@ export class BlockingWaits {
   }
 }
 
-/** Null if the server or a proxy refuses the command. */
+/** Returns the connection's client id, or null if the server or a proxy rejects CLIENT ID. */
 async function clientIdOf(port: RedisPort): Promise<number | null> {
   try {
     return Number(await port.command('CLIENT', 'ID'));

@@ -1,18 +1,18 @@
-/** How much the worker can take, and the bounds of one call that takes messages. */
+/** Describes how many messages the worker can accept, and the size limits of one fetch. */
 
 export interface Demand {
-  /** Free slots. */
+  /** Number of free slots, that is, tasks that could start immediately. */
   readonly free: number;
   /** How many more messages may be prefetched. */
   readonly room: number;
-  /** How many are prefetched now. */
+  /** Number of messages that are currently prefetched. */
   readonly ahead: number;
 }
 
 export const NO_DEMAND: Demand = { free: 0, room: 0, ahead: 0 };
 
-/** Messages in one call, whatever the prefetch. */
+/** Maximum number of messages per fetch, regardless of the prefetch setting. */
 export const MAX_BATCH = 1000;
 
-/** Bytes after which a call takes no more messages. */
+/** A fetch stops taking messages once it has reached this many bytes. */
 export const MAX_BATCH_BYTES = 2_097_152;

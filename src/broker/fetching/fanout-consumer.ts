@@ -1,15 +1,17 @@
 /**
- * Broadcasts: messages of the fanout queues a worker consumes. They come over pub/sub, each listener has a copy of its own,
- * and nobody stores them, so all that is held is held in memory here. Counterpart: kombu 5.6, transport/redis.py _subscribe
- * and _receive.
+ * Consumes broadcasts, the messages of fanout queues. They arrive over pub/sub and each subscriber gets its own copy.
+ * Redis does not store them, so unacknowledged copies are kept in memory. Counterpart: kombu 5.6, transport/redis.py
+ * _subscribe and _receive.
  *
- * What a Delivery's verbs mean for such a copy: ack forgets it; requeue delivers it here once more; park keeps it until it
- * is due; deadLetter keeps its bytes, as of any message Celery would drop. What is left when the worker stops is dropped.
+ * For a broadcast, `ack` discards the copy, `requeue` redelivers it to this worker, `park` keeps it in memory until it
+ * is due, and `deadLetter` stores it in Redis like any other dead letter. Copies that remain when the worker stops are
+ * dropped.
  *
  * Differs from Celery:
- *   - Its workers write broadcasts into `unacked`, where the copies of all workers share one field.
- *   - A copy that lies in a list is run too (`adopt`). That is where Celery's own clients put messages for a Broadcast:
- *     they do not declare its exchange, take it for a direct one, and no Python worker ever looks there.
+ *   - Celery workers write broadcasts into `unacked`, where the copies of all workers share one field.
+ *   - A broadcast that was pushed to the queue's list is run too (`adopt`). Celery's own clients put messages for a
+ *     Broadcast there, because they do not declare its exchange and treat it as direct. Python workers never read that
+ *     list.
  */
 import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
@@ -32,11 +34,11 @@ export interface FanoutConsumerOptions {
   readonly logger: Logger;
   readonly maxMessageBytes: number;
   readonly quarantineMaxLength: number;
-  /** Must not throw. */
+  /** Passes received broadcasts to the worker. Must not throw. */
   readonly deliver: (deliveries: Delivery[]) => void;
 }
 
-/** The most copies kept in memory. Publishers do not wait for a worker, so further copies are dropped. */
+/** Maximum number of broadcasts kept in memory. Pub/sub has no backpressure, so further broadcasts are dropped. */
 const MAX_KEPT = 10_000;
 
 interface Copy {
@@ -46,7 +48,7 @@ interface Copy {
 }
 
 export class FanoutConsumer implements Holder {
-  /** No instance of the cluster holds a broadcast. */
+  /** A placeholder id, because broadcasts are not owned by any instance in Redis. */
   readonly instance = 'fanout';
   readonly #options: FanoutConsumerOptions;
   readonly #names: ReadonlySet<string>;
@@ -70,7 +72,7 @@ export class FanoutConsumer implements Holder {
     }
   }
 
-  /** Settles when nothing that is published from now on is missed. */
+  /** Subscribes to the channels. Once the promise resolves, every newly published broadcast is received. */
   async start(): Promise<void> {
     const { subscriber } = this.#options;
     subscriber.onMessage((channel, payload, pattern) => {
@@ -79,12 +81,13 @@ export class FanoutConsumer implements Holder {
     });
     await subscriber.connect();
     const patterns = [...this.#subscriptions.keys()];
-    // A plain name is subscribed as such: PSUBSCRIBE is allowed only where the ACL names the very same pattern.
+    // Use SUBSCRIBE for names without wildcards, because Redis ACLs allow PSUBSCRIBE only for an exactly matching
+    // pattern.
     await subscriber.subscribe(...patterns.filter((pattern) => !isGlob(pattern)));
     await subscriber.psubscribe(...patterns.filter((pattern) => isGlob(pattern)));
   }
 
-  /** Stops listening, and drops the copies that wait for their ETA. */
+  /** Unsubscribes, and drops the broadcasts that are waiting for their ETA. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     const parked = [...this.#kept.entries()].filter(([, copy]) => copy.timer !== undefined);
@@ -96,14 +99,14 @@ export class FanoutConsumer implements Holder {
     await this.#options.subscriber.close();
   }
 
-  /** Ends listening at once. */
+  /** Closes the subscriber connection immediately. */
   destroy(): void {
     this.#isStopped = true;
     for (const copy of this.#kept.values()) clearTimeout(copy.timer);
     this.#options.subscriber.destroy();
   }
 
-  /** Drops copies whose tasks will not run. */
+  /** Discards broadcasts whose tasks will not run, and logs a warning. */
   drop(deliveries: readonly Delivery[]): void {
     for (const delivery of deliveries) this.#kept.delete(delivery.release());
     this.#warnOfDropped(deliveries.length);
@@ -113,14 +116,17 @@ export class FanoutConsumer implements Holder {
     return delivery.instance === this.instance;
   }
 
-  /** Whether `queue` is consumed here and has only fanout bindings, so that its list contains only copies for this worker. */
+  /**
+   * Returns true if this worker consumes `queue` and the queue has only fanout bindings. Every message in its list is
+   * then a broadcast.
+   */
   has(queue: string): boolean {
     return this.#names.has(queue);
   }
 
   /**
-   * Delivers a copy that was in its queue's list. A redelivered one is skipped: a Python worker restored its own copy, and
-   * this worker has had one already.
+   * Delivers a broadcast that was found in its queue's list. Redelivered messages are skipped: they are copies that a
+   * Python worker restored, and this worker has already received its own copy.
    */
   adopt(queue: string, raw: string): void {
     if (isRedelivered(raw)) {
@@ -137,7 +143,7 @@ export class FanoutConsumer implements Holder {
   requeue(field: string, crashes?: Crashes): Promise<boolean> {
     const copy = this.#forget(field);
     if (copy === undefined) return Promise.resolve(false);
-    // Not within the caller's turn: a task that always requeues must let others run.
+    // Redeliver in a later event loop iteration, so that a task that always requeues cannot starve other work.
     const again = markReturned(copy.raw, crashes);
     setImmediate(() => this.#keep(copy.queue, again));
     return Promise.resolve(true);
@@ -197,7 +203,7 @@ export class FanoutConsumer implements Holder {
 
   #refuse(queue: string): void {
     this.#dropped += 1;
-    // One line for the first, then for each thousand: they come in floods.
+    // Drops come in floods, so log only the first and then every thousandth.
     if (this.#dropped % 1000 !== 1) return;
     this.#options.logger.error(
       `${MAX_KEPT} broadcasts wait for a slot: those of queue "${queue}" that come now are dropped (${this.#dropped} so far). ` +
@@ -227,7 +233,7 @@ export class FanoutConsumer implements Holder {
   }
 }
 
-/** Whether any of a queue's bindings is a fanout's. */
+/** Returns true if the queue is bound to at least one fanout exchange. */
 export function isBroadcastQueue(queue: QueueDeclaration): boolean {
   return queueBindings(queue).some(isFanout);
 }
@@ -245,7 +251,7 @@ function isRedelivered(raw: string): boolean {
     const info = decodeEnvelope(raw).properties['delivery_info'];
     return typeof info === 'object' && info !== null && (info as Record<string, unknown>)['redelivered'] === true;
   } catch {
-    // The receiver reports what is wrong with the message.
+    // Let a malformed message through. The worker reports the error when it decodes the message.
     return false;
   }
 }

@@ -1,7 +1,7 @@
 /**
- * The loop that takes messages while the worker has demand. Its sources take turns, so that none starves another: lines
- * (from-wait-lists.ts), inboxes (arrivals.ts), parked messages (from-parked.ts) and the queues' lists (from-lists.ts). When all are
- * empty it blocks (blocking-waits.ts). Only one turn runs at a time.
+ * The loop that fetches messages while the worker has capacity. It alternates between its sources, so that none starves
+ * another: wait lists (from-wait-lists.ts), inboxes (arrivals.ts), parked messages (from-parked.ts) and the queues'
+ * lists (from-lists.ts). When all are empty, it blocks (blocking-waits.ts). Iterations never overlap.
  */
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -27,7 +27,9 @@ export interface FetcherOptions extends IntakeOptions, FromListsOptions {
   readonly openBlocking: () => RedisPort;
   readonly leaseSeconds: number;
   readonly demand: () => Demand;
-  /** Redis no longer knows this instance. The process must join anew before it can take anything. */
+  /**
+   * Called when Redis no longer has this instance's membership. The process must rejoin before it can take messages.
+   */
   readonly onBuried: (instance: string) => void;
 }
 
@@ -45,7 +47,10 @@ export class Fetcher {
   readonly #lines: FromLines;
   #isTurnOfParked = true;
   #isTurnOfRefill = true;
-  /** The last turn ended with a blocking pop on every list, and none brought a message. */
+  /**
+   * True if the last iteration's wait timed out with a blocking pop on every list, so the next TAKE call can be
+   * skipped.
+   */
   #areListsEmpty = false;
   #mustReconcile = true;
   #isWaitingForDemand = false;
@@ -91,54 +96,65 @@ export class Fetcher {
     this.#done ??= this.#loop();
   }
 
-  /** Demand may have changed. A blocking wait goes on, since it ends by itself when a message comes. */
+  /**
+   * Called when the worker's capacity may have changed. Does not interrupt a blocking wait for messages unless a wait
+   * list is due.
+   */
   changed(): void {
     if (this.#isWaitingForDemand ? this.#hasDemand() : this.#lines.dueInMs <= 0) this.#nudge.give();
     else if (!this.#isWaitingForDemand) this.#waits.resume();
   }
 
-  /** The queues may contain a message that no blocking pop sees. */
+  /** Wakes the loop, because the queues may contain a message that no blocking pop would return. */
   look(): void {
     this.#nudge.give();
   }
 
-  /** The connection or the lease was interrupted, so Redis and this process may disagree about what is held. */
+  /**
+   * Schedules a comparison of this process's deliveries with its holds in Redis. They may differ after a lost
+   * connection or lease.
+   */
   recheck(): void {
     this.#mustReconcile = true;
     this.#nudge.give();
   }
 
-  /** The process joined anew: what it takes from now on is held under another instance. */
+  /**
+   * Switches to the new instance id after the process has rejoined. Messages taken from now on belong to that instance.
+   */
   rejoined(unacked: Unacked): void {
     this.#intake.unacked = unacked;
-    // Blocking pops still aim at the old instance's inboxes, which no other member would recover.
+    // Cancel running pops. They still target the old instance's inboxes, which no other worker would recover.
     void this.#waits.unblock();
     this.recheck();
   }
 
-  /** Stops consuming these lists. Resolves when no message can come from them any more, and their inboxes are given back. */
+  /**
+   * Stops consuming these lists. Resolves when no more messages can arrive from them and their inboxes have been
+   * requeued.
+   */
   async drop(lists: readonly string[]): Promise<void> {
     await this.#waits.drop(lists);
     await this.#arrivals.claiming.catch(() => undefined);
     await this.#inboxes.giveBack(this.#inboxes.from(lists));
   }
 
-  /** This worker parked a message, so the loop must be awake at its ETA. */
+  /** Ensures that the loop wakes up at the ETA of a message that this worker has just parked. */
   noteParked(etaSeconds: number): void {
     if (this.#parked.lookBy(etaSeconds * 1000)) this.#nudge.give();
   }
 
-  /** Delivers messages that have become holds of this instance in another way. */
+  /** Delivers messages that this instance took ownership of outside the fetch loop. */
   adopt(unacked: Unacked, messages: readonly { field: string; queue: string; raw: string }[]): void {
     this.#intake.deliver(messages.map(({ field, queue, raw }) => new Delivery(unacked, field, queue, raw)));
   }
 
-  /** Redis has answered the call that ended a hold of `instance`. */
+  /** Stops tracking a delivery, after Redis has confirmed that `instance` no longer holds the message. */
   forget(field: string, instance: string): void {
     this.#intake.inHand.forget(field, instance);
   }
 
-  /** Ends the loop and gives the inboxes back. Resolves when nothing more can be delivered. */
+  /** Stops the loop and requeues the messages in the inboxes. Resolves when nothing more can be delivered. */
   async stop(): Promise<void> {
     this.#stop.abort();
     this.#nudge.give();
@@ -147,7 +163,7 @@ export class Fetcher {
     await this.#inboxes.giveBack(this.#inboxes.all());
   }
 
-  /** Ends at once. Other members recover whatever was being taken. */
+  /** Stops immediately. Other workers recover any messages that were being fetched. */
   destroy(): void {
     this.#stop.abort();
     this.#nudge.give();
@@ -175,7 +191,7 @@ export class Fetcher {
         const reason = await explainWithKey(error, keys, redis);
         trouble.met(kindOf(error), `Cannot take messages: ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`);
         this.#mustReconcile = true;
-        // A reconnect or a rejoin ends the pause early.
+        // A reconnect or a rejoin cuts this backoff short.
         await this.#nudge.wait(pauseMs);
       }
     }
@@ -214,24 +230,25 @@ export class Fetcher {
       const hasSorted = waiting !== undefined && waiting.sorted.size > 0;
       if (!areListsEmpty)
         taken = await this.#lists.take(demand, hasSorted ? (queue) => !waiting.sorted.has(queue) : undefined);
-      // Without a free slot, due messages are prefetched only while the queues are long. Else a neighbour has a slot for them.
+      // With no free slot, prefetch due parked messages only while the queues are long. Otherwise a peer has a free
+      // slot for them.
       this.#isTurnOfParked = demand.free > 0 || taken > 0;
       if (sorted > 0) return;
     }
-    // Fewer messages than free slots: the queues are empty.
+    // Getting fewer messages than there are free slots means that the queues are empty.
     if (taken < demand.free) await this.#waitForMessages(demand.free - taken);
-    // There is only room to prefetch, and the queues are too short for that.
+    // No slot is free and the queues are too short to prefetch from, so wait for a slot.
     else if (taken === 0) await this.#waitForDemand(demand);
   }
 
-  /** Empties the queues whose tasks take turns, whether or not a slot is free. Their messages go into lines. */
+  /** Drains the queues that use fair scheduling, even if no slot is free, so that their messages enter wait lists. */
   async #sortIntoLines({ sorted, sorting }: Waiting): Promise<number> {
     if (sorted.size === 0 || sorting >= MAX_BATCH) return 0;
     return this.#lists.take({ free: MAX_BATCH / 2, room: 0, ahead: 0 }, (queue) => sorted.has(queue));
   }
 
   async #waitForMessages(free: number): Promise<void> {
-    // The messages that were just delivered may have used up the demand.
+    // The messages that were just delivered may have filled all slots.
     if (this.#options.demand().free <= 0) return;
     const { blocked, polled, takeInMs } = this.#lists.idlePlan();
     const wait = this.#waits.wait(blocked, Math.min(this.#parked.dueInMs, this.#lines.dueInMs, takeInMs), free);
@@ -239,7 +256,12 @@ export class Fetcher {
     this.#areListsEmpty = wasQuiet && takeInMs === Infinity;
   }
 
-  /** @param before - the demand when the turn began. If it has grown since, `changed` has come and gone. */
+  /**
+   * Waits until the worker has more capacity.
+   *
+   * @param before - the capacity at the start of this iteration. If it has grown since, the `changed` notification was
+   * missed, so this returns immediately.
+   */
   async #waitForDemand(before: Demand): Promise<void> {
     const { free, room } = this.#options.demand();
     if (free > before.free || room > before.room) return;
@@ -248,14 +270,20 @@ export class Fetcher {
     this.#isWaitingForDemand = false;
   }
 
-  /** Whether a turn could take anything. This check is cheaper than a turn for each change of demand. */
+  /**
+   * Returns true if the worker could accept a message. This check is cheaper than running the loop on every capacity
+   * change.
+   */
   #hasDemand(): boolean {
     if (this.#options.waiting() !== undefined) return true;
     const { free, room } = this.#options.demand();
     return free > 0 || room > 0;
   }
 
-  /** False if the task is passed by or has a limit, or if there are such tasks and the message does not name its own. */
+  /**
+   * Returns false if this worker skips the task or the task has a limit. If any skipped task or limit exists, it also
+   * returns false for a message without a task name.
+   */
   #mayStartAtOnce(task: unknown, queue: string): boolean {
     const { passedBy, waiting } = this.#options;
     const limits = waiting();

@@ -1,4 +1,7 @@
-/** Takes batches of messages from the queues' lists, and from inboxes whose message could not be delivered at once. */
+/**
+ * Takes batches of messages from the queues' lists, and from inboxes whose message could not use the fast path
+ * (arrivals.ts).
+ */
 import type { SourceLists, Sources } from '../base/sources.ts';
 import type { Waiting } from '../base/waiting.ts';
 import { Delivery } from '../holding/delivery.ts';
@@ -11,16 +14,19 @@ import { TAKE } from './scripts.ts';
 import { CommonShape } from './shape.ts';
 import type { Refill, ThrottledTasks } from './throttled-tasks.ts';
 
-/** The pause after a take whose look at passed-by messages was cut short. It leaves Redis time for other clients. */
+/**
+ * Delay before the next TAKE call if the last one hit its limit for scanning past skipped messages. It leaves Redis
+ * time for other clients.
+ */
 const REST_MS = 20;
-/** How often a list with passed-by messages is looked through. */
+/** Polling interval for lists that contain messages that this worker skips. */
 const CROWDED_MS = 250;
-/** How often lists without a blocking pop are looked at. */
+/** Polling interval for lists that have no blocking pop. */
 const UNWATCHED_MS = 1000;
 
 export interface FromListsOptions extends AsideCheckOptions {
   readonly sources: Sources;
-  /** Tasks whose messages stay in their lists. */
+  /** Tasks that this worker skips. Their messages stay in the lists. */
   readonly passedBy: PassedBy;
   readonly throttled: ThrottledTasks;
   readonly waiting: () => Waiting | undefined;
@@ -30,9 +36,9 @@ export interface FromListsOptions extends AsideCheckOptions {
 export interface IdlePlan {
   /** Lists that get a blocking pop. */
   readonly blocked: readonly string[];
-  /** Lists that are polled, for want of sockets. */
+  /** Lists that are polled with EXISTS, because the limit on blocking connections is reached. */
   readonly polled: readonly string[];
-  /** Milliseconds until a take must look at the remaining lists. */
+  /** Milliseconds until TAKE must be called to check the lists that are neither blocked on nor polled. */
   readonly takeInMs: number;
 }
 
@@ -43,7 +49,10 @@ export class FromLists {
   readonly #aside: AsideCheck;
   readonly #shape = new CommonShape();
   #wrongType = new Set<string>();
-  /** Lists in which the last take passed messages by. A blocking pop would bring one of those. */
+  /**
+   * Lists in which the last TAKE call skipped messages. They get no blocking pop, because it would return a skipped
+   * message.
+   */
   #crowded = new Set<string>();
   #isCutShort = false;
   #served = 1;
@@ -55,7 +64,7 @@ export class FromLists {
     this.#aside = new AsideCheck(options);
   }
 
-  /** @param isWanted - chooses among the queues. @returns how many messages were delivered */
+  /** Takes and delivers a batch. @param isWanted - filters the queues. @returns the number of messages delivered */
   async take(demand: Demand, isWanted?: (queue: string) => boolean): Promise<number> {
     const { sources } = this.#options;
     const filled = await this.#inboxes.own();
@@ -64,7 +73,7 @@ export class FromLists {
     return this.#take(demand, inboxes, sources.withInboxes(inboxes, sources.of(isWanted)));
   }
 
-  /** Takes messages of one throttled task, past all others. */
+  /** Takes messages of one rate-limited task only, and skips all other messages. */
   async refill(refill: Refill, { free, room }: Demand): Promise<void> {
     const { sources, throttled } = this.#options;
     const wanted = Math.min(refill.wanted(), free + room);
@@ -107,12 +116,12 @@ export class FromLists {
       }),
     );
     const isInboxCrowded = this.#noteCrowded(reply.crowded, lists, new Map(inboxes), refill);
-    // An inbox keeps its message if no slot was free for it, or if it was passed by.
+    // Requeue messages that are left in an inbox, either because no slot was free or because their task is skipped.
     if (inboxes.length > demand.free || isInboxCrowded) await this.#inboxes.giveBack(inboxes);
     return count + (reply.setAside > 0 ? await this.takeAside() : 0);
   }
 
-  /** Checks the doubtful messages in full, and delivers those that pass. @returns how many were delivered */
+  /** Fully validates the messages that TAKE set aside, and delivers the valid ones. @returns the number delivered */
   async takeAside(): Promise<number> {
     const { unacked } = this.#intake;
     const admitted = await this.#aside.run(unacked.instance, (list) => this.#options.sources.queueOf(list));
@@ -133,7 +142,12 @@ export class FromLists {
     return coveredLists === this.#options.sources.lists.length ? Infinity : UNWATCHED_MS;
   }
 
-  /** @param listOfInbox - the inboxes among `lists`. @returns whether a message in an inbox was passed by */
+  /**
+   * Records the lists in which TAKE skipped messages, and how far it scanned each.
+   *
+   * @param listOfInbox - maps each inbox in `lists` to its source list
+   * @returns true if a message in an inbox was skipped
+   */
   #noteCrowded(
     crowded: readonly { list: number; mark: string }[],
     lists: SourceLists,

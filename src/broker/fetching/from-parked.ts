@@ -1,4 +1,4 @@
-/** Takes parked messages when they are due. */
+/** Takes parked messages, which wait in Redis for their ETA, when they are due. */
 import { envelopeIn } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -8,9 +8,11 @@ import { MAX_BATCH, MAX_BATCH_BYTES } from './demand.ts';
 import type { Intake } from './intake.ts';
 import { DUE } from './scripts.ts';
 
-/** How often to look for messages that other members have parked. */
+/** Polling interval for messages that other processes have parked. */
 const POLL_MS = 1000;
-/** The same after a time in which nothing was parked. Some hosts bill each command. */
+/**
+ * Longer polling interval for when nothing has been parked for a while, because some Redis providers bill per command.
+ */
 const QUIET_POLL_MS = 2000;
 const QUIET_AFTER_MS = 30_000;
 
@@ -24,7 +26,7 @@ export class FromParked {
   readonly #options: FromParkedOptions;
   readonly #intake: Intake;
   #lookAt = 0;
-  /** When a look last found a parked message, due or not, by `performance.now()`. */
+  /** When a poll last found any parked message, due or not, as a `performance.now()` value. */
   #usedAt = -Infinity;
   #turn = 0;
 
@@ -38,19 +40,22 @@ export class FromParked {
     return this.#lookAt - Date.now();
   }
 
-  /** Asks for a look no later than this Unix time in milliseconds. @returns whether that is sooner than planned */
+  /**
+   * Schedules the next poll no later than `timeMs` (Unix milliseconds). @returns true if that moved the poll earlier
+   */
   lookBy(timeMs: number): boolean {
     const isSooner = timeMs < this.#lookAt;
     if (isSooner) this.#lookAt = timeMs;
     return isSooner;
   }
 
-  /** @returns how many were delivered */
+  /** Takes and delivers up to `limit` due messages. @returns the number delivered */
   async take(limit: number): Promise<number> {
     const { redis, keys, sources } = this.#options;
     const { unacked } = this.#intake;
     const queues = sources.inTurn((this.#turn += 1));
-    // The reply may miss a message that is parked during the call; `lookBy` records that one.
+    // Reset the poll time before the call, not after. A message parked during the call may be missing from the reply,
+    // and its ETA must not be overwritten.
     this.#lookAt = Infinity;
     const { taken, secondsToNext } = await DUE.run(
       redis,

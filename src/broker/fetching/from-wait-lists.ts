@@ -1,4 +1,4 @@
-/** Takes messages that waited in line for a limit, when the limit lets them start. */
+/** Takes messages from the wait lists of concurrency and rate limits, once their limit allows them to start. */
 import { envelopeIn } from '../../protocol/redelivery.ts';
 import type { Sources } from '../base/sources.ts';
 import type { Waiting } from '../base/waiting.ts';
@@ -9,14 +9,17 @@ import type { Intake } from './intake.ts';
 
 export interface FromLinesOptions {
   readonly sources: Sources;
-  /** Undefined while this worker knows of no limit. */
+  /** Returns the wait lists, or undefined while this worker has not encountered any limit. */
   readonly waiting: () => Waiting | undefined;
 }
 
 export class FromLines {
   readonly #options: FromLinesOptions;
   readonly #intake: Intake;
-  /** While a slot is free, lines get every second turn, so that they cannot starve the queues. */
+  /**
+   * Alternates on each call. While a slot is free, wait lists are served only every second call, so that they cannot
+   * starve the queues.
+   */
   #hasTurn = false;
   #turn = 0;
 
@@ -33,7 +36,7 @@ export class FromLines {
     return ms <= 0 ? 0 : Math.max(SHORTEST_WAIT_MS, ms);
   }
 
-  /** @returns how many were delivered */
+  /** Takes and delivers the waiting messages that may start now. @returns the number delivered */
   async take(waiting: Waiting, demand: Demand): Promise<number> {
     this.#hasTurn = !this.#hasTurn || demand.free <= 0;
     const { room, dueAt } = waiting;

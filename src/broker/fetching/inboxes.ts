@@ -1,4 +1,7 @@
-/** The inboxes of this process, one for each watched list. A message in one is taken, or given back unmarked. */
+/**
+ * Manages this process's inboxes: the Redis lists that BLMOVE moves messages into, one per watched list. A message in
+ * an inbox is either taken, or requeued without the redelivered flag.
+ */
 import type { FilledInboxes } from './blocking-waits.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -11,7 +14,7 @@ export interface InboxesOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
   readonly sources: Sources;
-  /** The current instance of this process. */
+  /** Returns this process's current instance id. */
   readonly instance: () => string;
   /** Inboxes that may contain a message. */
   readonly filled: FilledInboxes;
@@ -29,12 +32,15 @@ export class Inboxes {
     return this.#options.keys.inbox(this.#options.instance(), list);
   }
 
-  /** Inboxes that may contain a message. */
+  /** Returns the inboxes that may contain a message. */
   filled(): Inbox[] {
     return [...this.#options.filled].map(([inbox, { list }]): Inbox => [inbox, list]);
   }
 
-  /** The inboxes to take from. Those of a former instance are given back first. */
+  /**
+   * Returns the current instance's inboxes that may contain a message. First requeues the inboxes of any previous
+   * instance id.
+   */
   async own(): Promise<Inbox[]> {
     const own: Inbox[] = [];
     const others: Inbox[] = [];
@@ -43,13 +49,16 @@ export class Inboxes {
     return own;
   }
 
-  /** Every inbox that could contain a message, including those of a former instance. */
+  /**
+   * Returns the inbox of every consumed list, plus any other inbox that may contain a message, such as one of a
+   * previous instance id.
+   */
   all(): Inbox[] {
     const own = this.#options.sources.lists.map((list): Inbox => [this.of(list), list]);
     return [...new Map([...own, ...this.filled()])];
   }
 
-  /** The inboxes of these lists that may contain a message. */
+  /** Returns the inboxes of the given lists that may contain a message. */
   from(lists: readonly string[]): Inbox[] {
     return this.filled().filter(([, list]) => lists.includes(list));
   }
@@ -60,7 +69,10 @@ export class Inboxes {
     this.#options.onGivenBack();
   }
 
-  /** Marks the inboxes as empty before `work` runs, so a message that arrives meanwhile is noticed. Undone if `work` fails. */
+  /**
+   * Runs `work`, which empties the inboxes in Redis. They are marked as empty beforehand, so that a message that
+   * arrives during `work` is not missed. They are marked as filled again if `work` fails.
+   */
   async emptying<T>(inboxes: readonly Inbox[], work: () => Promise<T>): Promise<T> {
     const { filled } = this.#options;
     for (const [inbox] of inboxes) filled.delete(inbox);

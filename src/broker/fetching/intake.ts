@@ -1,4 +1,6 @@
-/** Turns the entries that scripts have held into deliveries, and keeps this process's view of its holds in step with Redis. */
+/**
+ * Passes fetched messages to the worker, and keeps this process's list of unacknowledged deliveries in sync with Redis.
+ */
 import type { Logger } from '../../log.ts';
 import { parseEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -13,13 +15,16 @@ export interface IntakeOptions {
   readonly logger: Logger;
   /** Receives every batch; must not throw. */
   readonly deliver: (deliveries: Delivery[]) => void;
-  /** Other members put these messages back while the lease had run out. */
+  /** Called with the messages that other workers requeued while this worker's lease was expired. */
   readonly onLost: (fields: readonly string[]) => void;
 }
 
 export class Intake {
   readonly inHand = new InHand();
-  /** Replaced when the process joins anew. Read it before a call to Redis, and make the deliveries with that value. */
+  /**
+   * The current instance's holds. Replaced when the process rejoins, so read it before a Redis call and create the
+   * resulting deliveries with that same value.
+   */
   unacked: Unacked;
   readonly #options: IntakeOptions;
 
@@ -28,7 +33,7 @@ export class Intake {
     this.unacked = unacked;
   }
 
-  /** Hands deliveries to the worker. @returns how many there were */
+  /** Tracks the deliveries and passes them to the worker. @returns their number */
   deliver(deliveries: Delivery[]): number {
     for (const delivery of deliveries) this.inHand.keep(delivery);
     if (deliveries.length > 0) this.#options.deliver(deliveries);
@@ -36,8 +41,9 @@ export class Intake {
   }
 
   /**
-   * Reports the holds that Redis no longer has, and delivers those that this process does not know. The reply of a take may
-   * have been lost with the connection, and its messages would otherwise stay held for as long as the process lives.
+   * Compares this process's deliveries with its holds in Redis. Reports deliveries that Redis no longer lists as lost,
+   * and delivers held messages that this process never received. The latter happens when a TAKE reply is lost with the
+   * connection. Those messages would otherwise stay in `unacked` until the process exits.
    */
   async reconcile(): Promise<void> {
     const { redis, keys, logger, onLost } = this.#options;

@@ -1,6 +1,6 @@
 /**
- * Polls the lists that have no blocking pop because there are too many for a socket each. One EXISTS for all of them, a few
- * times a second, costs Redis less than takes from empty lists would.
+ * Polls the lists that have no blocking pop, because there are too many to give each a connection. One EXISTS for all
+ * of them, a few times per second, is cheaper for Redis than running the TAKE script on empty lists.
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -11,7 +11,7 @@ const LOOK_MS = 150;
 export interface SideLookOptions {
   readonly redis: RedisPort;
   readonly logger: Logger;
-  /** One of the lists contains a message. */
+  /** Called when one of the polled lists contains a message. */
   readonly found: () => void;
 }
 
@@ -36,7 +36,7 @@ export class SideLook {
     try {
       if (Number(await redis.command('EXISTS', ...lists)) > 0) found();
     } catch (error) {
-      // The next take gets the same error, and logs it.
+      // Debug level is enough, because the next TAKE call gets the same error and logs it.
       logger.debug('Looking at further queues failed', { error });
     } finally {
       this.#isAsking = false;

@@ -1,4 +1,4 @@
-/** The scripts that take messages. Each `.lua` file says what its script does. */
+/** Typed wrappers for the Lua scripts that fetch messages. Each `.lua` file documents its script. */
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -6,26 +6,26 @@ import type { SourceLists } from '../base/sources.ts';
 import { holdKeys } from '../holding/scripts.ts';
 import type { Shape } from './shape.ts';
 
-/** The error word of lua/membership.lua, with which a script refuses an instance that is no member. */
+/** The error code that scripts return if the calling instance is no longer a member (lua/membership.lua). */
 export const NO_MEMBER = 'NOMEMBER';
 
 export interface TakeRequest {
-  /** Free slots. */
+  /** Number of free slots, that is, tasks that could start immediately. */
   readonly free: number;
   /** How many more messages may be prefetched. */
   readonly room: number;
-  /** How many are prefetched now. */
+  /** Number of messages that are currently prefetched. */
   readonly ahead: number;
-  /** Bytes after which no more messages are popped. */
+  /** The script stops popping once it has reached this many bytes. */
   readonly maxBytes: number;
-  /** A larger message is set aside, and becomes a dead letter. */
+  /** Maximum size of one message. A larger message becomes a dead letter. */
   readonly maxMessageBytes: number;
-  /** The column of the lists (from 1) that the previous call served last. */
+  /** Round-robin position: the 1-based column in the grid of lists that the previous call served last. */
   readonly served: number;
   readonly shape: Shape | undefined;
 }
 
-/** Each is JSON, or '' for none. */
+/** Task filters and scan positions for the TAKE script. Each value is JSON, or '' if unused. */
 export interface TakeFilters {
   readonly passedBy: string;
   readonly marks: string;
@@ -42,7 +42,7 @@ export const TAKE = defineScript({
     args: [
       JSON.stringify({
         ...request,
-        // JSON has no infinity.
+        // JSON cannot represent Infinity.
         maxMessageBytes: Math.min(request.maxMessageBytes, Number.MAX_SAFE_INTEGER),
         width: lists.width,
         inboxPrefix: keys.inbox(instance, ''),

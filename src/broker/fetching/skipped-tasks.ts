@@ -1,18 +1,27 @@
 /**
- * Tasks whose messages TAKE leaves in their lists: those that only other workers run, by queue, and those that are throttled
- * (throttled-tasks.ts). A task is listed only after one of its messages has arrived, so most workers filter nothing.
+ * Tracks the tasks whose messages the TAKE script leaves in their lists: tasks that only other workers run (per queue),
+ * and tasks that are throttled (throttled-tasks.ts). A task is added only after one of its messages has arrived, so
+ * most workers filter nothing.
  */
 import { asciiString } from '../../protocol/redelivery.ts';
 import type { Delivery } from '../holding/delivery.ts';
 
-/** The most task names kept for a queue. A dropped name costs one round trip when its task comes again. */
+/**
+ * Maximum number of task names kept per queue. An evicted name costs one extra round trip when that task arrives again.
+ */
 const MOST_NAMES = 5000;
-/** The most delivery tags kept, for messages whose task the script cannot see. */
+/** Maximum number of delivery tags kept. Tags identify messages in which the TAKE script cannot find a task name. */
 const MOST_TAGS = 100;
-/** Marks are dropped after this time. Other members may have put back more messages than a take always looks at. */
+/**
+ * Saved scan positions expire after this time, because other workers may have requeued more messages than TAKE rechecks
+ * at the front of a list.
+ */
 const MARKS_MS = 30_000;
 
-/** Keys in a filter that no queue or task can have: a queue's key has quotes around it, and a task's has none. */
+/**
+ * Special keys in the TAKE filter. They cannot collide with real names, because queue keys are quoted and task keys are
+ * not.
+ */
 const OTHER_QUEUES = '*';
 const INVERTED = '"inverted"';
 
@@ -23,18 +32,21 @@ interface Names {
   readonly tags: Set<string>;
 }
 
-/** Bookmarks by list: how far TAKE has looked through it. */
+/** Remembers, for each list, the last message that the TAKE script skipped, so that the next scan can resume there. */
 export class Marks {
   readonly #marks = new Map<string, string>();
   #since = 0;
 
-  /** For TAKE. */
+  /** The marks as a JSON argument for the TAKE script, or '' if there are none. */
   get text(): string {
     if (Date.now() - this.#since > MARKS_MS) this.clear();
     return this.#marks.size === 0 ? '' : JSON.stringify(Object.fromEntries(this.#marks));
   }
 
-  /** @param mark - '' if the look ended near the front. */
+  /**
+   * Saves the scan position for a list. @param mark - the last skipped message, or '' if the scan stopped near the
+   * front.
+   */
   set(list: string, mark: string): void {
     if (mark === '') return;
     if (this.#marks.size === 0) this.#since = Date.now();
@@ -64,7 +76,7 @@ export class PassedBy {
     return this.#throttled.has(task) || this.#queues.get(queue)?.tasks.has(task) === true;
   }
 
-  /** For TAKE; '' where nothing is passed by. */
+  /** The filter as a JSON argument for the TAKE script, or '' if no task is skipped. */
   get text(): string {
     if (this.#queues.size === 0 && this.#throttled.size === 0) return '';
     const throttled = [...this.#throttled];
@@ -91,7 +103,10 @@ export class PassedBy {
     this.marks.clear();
   }
 
-  /** Passes by the messages of a task. If one comes all the same, it does not show its task and is listed by its tag. */
+  /**
+   * Starts skipping a task in a queue. If the task is already listed, TAKE could not find the task name in this
+   * message, so the message is listed by its delivery tag instead.
+   */
   add({ queue, field }: Pick<Delivery, 'queue' | 'field'>, task: string): void {
     const names = this.#queues.get(queue) ?? { seenAt: 0, tasks: new Set<string>(), tags: new Set<string>() };
     this.#queues.set(queue, names);
@@ -101,7 +116,7 @@ export class PassedBy {
     this.#text = undefined;
   }
 
-  /** Stops passing these tasks by. */
+  /** Stops skipping these tasks in the queue. */
   remove(queue: string, tasks: readonly string[]): void {
     const names = this.#queues.get(queue);
     if (names === undefined || tasks.length === 0) return;
@@ -112,14 +127,14 @@ export class PassedBy {
     this.marks.clear();
   }
 
-  /** A take passed messages by in a list of this queue, up to `mark`. */
+  /** Records that TAKE skipped messages in one of the queue's lists, up to the message `mark`. */
   seen(queue: string, list: string, mark: string): void {
     const names = this.#queues.get(queue);
     if (names !== undefined) names.seenAt = Date.now();
     this.marks.set(list, mark);
   }
 
-  /** Forgets the queues in which no message was passed by for `afterMs`. */
+  /** Clears the filter of each queue in which no message has been skipped for `afterMs`. */
   forget(afterMs: number): void {
     for (const [queue, { seenAt }] of this.#queues) {
       if (Date.now() - seenAt >= afterMs) this.remove(queue, this.tasksOf(queue));
@@ -132,12 +147,12 @@ function put(names: Set<string>, name: string, most: number): void {
   names.add(name);
 }
 
-/** A filter for TAKE that passes by everything but one task. */
+/** Returns a filter for the TAKE script that skips every task except this one. */
 export function onlyTask(task: string): string {
   return JSON.stringify({ [OTHER_QUEUES]: { ...tableOf([task]), [INVERTED]: true } });
 }
 
-/** Whether TAKE finds this task's name in the text of a message. */
+/** Returns true if the TAKE script's string search would find this task name in the raw message. */
 export function showsTask(raw: string, task: string): boolean {
   const shown = /"task":\s*"([^"]*)"/u.exec(raw);
   return shown?.index === raw.indexOf('"task":') && spellings(task).includes(shown[1] as string);
@@ -148,7 +163,7 @@ function tableOf(tasks: readonly string[], tags: readonly string[] = []): Record
   return Object.fromEntries(names.map((name) => [name, true]));
 }
 
-/** The spellings of a name in JSON: Python escapes characters beyond ASCII, and other writers do not. */
+/** Returns the possible JSON spellings of a name. Python escapes non-ASCII characters, and other encoders do not. */
 function spellings(name: string): string[] {
   return [...new Set([JSON.stringify(name), asciiString(name)])].map((text) => text.slice(1, -1));
 }

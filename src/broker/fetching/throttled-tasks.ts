@@ -1,10 +1,11 @@
 /**
- * Tasks of which this worker has as many messages as its `rate_limit` lets it start soon. Further messages stay in their lists,
- * where purges, priorities, autoscalers and other workers find them.
+ * Limits prefetching for tasks with a `rate_limit`. A task is throttled once the worker has as many of its messages as
+ * it can start soon. Further messages stay in Redis, where purges, priorities, autoscalers and other workers still see
+ * them.
  *
- *   a message too many -> back to its list; ordinary takes pass the task by
- *   the worker has room -> a refill takes only this task's messages, and passes all others by
- *   a refill finds too few -> ordinary takes bring the task again
+ *   1. One message too many arrives. It is requeued, and normal fetches start skipping the task.
+ *   2. The worker can accept more. A "refill" fetch takes only this task's messages and skips all others.
+ *   3. A refill finds too few messages. Normal fetches include the task again.
  */
 import { Batcher } from '../../util/async/batcher.ts';
 import type { Delivery } from '../holding/delivery.ts';
@@ -13,7 +14,7 @@ import { Marks, onlyTask, showsTask, type PassedBy } from './skipped-tasks.ts';
 export interface ThrottledTasksOptions {
   readonly passedBy: PassedBy;
   readonly isBroadcast: (delivery: Delivery) => boolean;
-  /** Returns messages to their lists, unmarked and in the given order. */
+  /** Requeues messages in the given order, without marking them as redelivered. */
   readonly giveBack: (deliveries: readonly Delivery[], end: 'front' | 'back') => Promise<void>;
   /** Wakes the fetcher. */
   readonly look: () => void;
@@ -21,14 +22,14 @@ export interface ThrottledTasksOptions {
 
 export interface Refill {
   readonly task: string;
-  /** The filter for TAKE. */
+  /** The JSON filter that makes the TAKE script fetch only this task. */
   readonly text: string;
   readonly marks: Marks;
-  /** How many messages the worker wants now; Infinity if the task has no rate limit any more. */
+  /** Returns how many messages of the task the worker can accept now, or Infinity if the rate limit was removed. */
   readonly wanted: () => number;
-  /** Messages on their way back. A refill before they arrive would overtake them. */
+  /** Number of this task's messages that are being requeued. Refills wait for them, to keep the messages in order. */
   returning: number;
-  /** Unix milliseconds. A long search pauses between its steps. */
+  /** No refill runs before this time (Unix milliseconds). This spaces out the steps of a long scan. */
   restsUntil: number;
 }
 
@@ -42,7 +43,7 @@ export class ThrottledTasks {
     this.#returns = new Batcher({ maxItems: 10_000, maxInFlight: 1, run: (batch) => this.#giveBackAll(batch) });
   }
 
-  /** Whether a refill is outstanding. */
+  /** True if the worker can accept more messages of any throttled task. */
   get isWanting(): boolean {
     for (const { returning, wanted } of this.#refills.values()) if (returning === 0 && wanted() > 0) return true;
     return false;
@@ -53,8 +54,9 @@ export class ThrottledTasks {
   }
 
   /**
-   * Returns a message to its list, and passes its task by until the lists have no more of it. Undefined if the message must
-   * stay here: it is a broadcast, or TAKE cannot see its task (protocol 1) and would bring it again at once.
+   * Requeues a message, and skips its task in normal fetches until the lists contain no more of its messages. Returns
+   * undefined if the message must stay in the worker: either it is a broadcast, or TAKE cannot find its task name
+   * (protocol 1) and would fetch it again immediately.
    */
   throttle(delivery: Delivery, task: string, wanted: () => number): Promise<void> | undefined {
     const { passedBy, isBroadcast, look } = this.#options;
@@ -73,7 +75,7 @@ export class ThrottledTasks {
     });
   }
 
-  /** The next task to refill, if any. The tasks take turns. */
+  /** Returns the next throttled task that needs more messages, in round-robin order, or undefined if there is none. */
   next(): Refill | undefined {
     for (const refill of this.#refills.values()) {
       if (refill.returning > 0 || refill.restsUntil > Date.now()) continue;
@@ -88,7 +90,7 @@ export class ThrottledTasks {
     return undefined;
   }
 
-  /** The lists have no more of the task. */
+  /** Stops throttling a task, unless some of its messages are still being requeued. */
   end({ task, returning }: Refill): void {
     if (returning > 0) return;
     this.#refills.delete(task);
@@ -96,7 +98,8 @@ export class ThrottledTasks {
   }
 
   async #giveBackAll(deliveries: readonly Delivery[]): Promise<undefined[]> {
-    // A parked message that has become due was not ahead of those in the list.
+    // Messages that came from the list go to the front. Parked messages that became due were never ahead of the others,
+    // so they go to the back.
     const [taken, due] = [deliveries.filter(({ isDue }) => !isDue), deliveries.filter(({ isDue }) => isDue)];
     await Promise.all([this.#options.giveBack(taken, 'front'), this.#options.giveBack(due, 'back')]);
     return deliveries.map(() => undefined);

@@ -1,12 +1,13 @@
 --- @include "redis/lua/clock.lua"
 
--- Whether an `eta` header names a future time. The answer only sizes a batch; JavaScript decides what is parked. So it is
--- enough to read ISO 8601 as Python writes it, and to compare with Redis' clock.
+-- Returns true if an `eta` header is in the future. The result only affects the batch size, and the worker decides
+-- later what to park. It is therefore enough to parse the ISO 8601 format that Python writes, and to compare with the
+-- Redis clock.
 local function is_later(eta)
   if type(eta) ~= 'string' then return false end
   local year, month, day, hour, minute, second, zone = string.match(eta, '^(%d%d%d%d)-(%d%d)-(%d%d)T(%d%d):(%d%d):(%d%d)(.*)$')
   if not year then return false end
-  -- Days since 1970, counted in years that begin in March, so that a leap day comes last.
+  -- Compute the days since 1970. Years are treated as starting in March, so that the leap day comes last.
   month = (month + 9) % 12
   year = month > 9 and year - 1 or year + 0
   local days = 365 * year + math.floor(year / 4) - math.floor(year / 100) + math.floor(year / 400)

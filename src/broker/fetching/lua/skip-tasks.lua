@@ -1,10 +1,11 @@
--- Pops messages from a list while those of other workers' tasks stay in their places (skipped-tasks.ts).
+-- Pops messages from a list, but leaves the messages of skipped tasks where they are (see skipped-tasks.ts).
 
--- One call looks at this many messages, which takes Redis half a millisecond.
+-- Maximum number of messages inspected per call. This takes Redis about half a millisecond.
 local MOST_LOOKED = 200
--- The first messages of a list are always looked at, since that is where messages are put back.
+-- This many messages at the front of a list are always inspected, because requeued messages are pushed there.
 local FRONT = 20
--- How deep in a list a mark is searched, and how long a mark may be.
+-- Limits for a mark, the message at which a scan resumes: how deep in the list to search for it, and its maximum size
+-- in bytes.
 local DEEPEST_MARK, LONGEST_MARK = 100000, 65536
 
 local function string_after(message, key)
@@ -12,9 +13,10 @@ local function string_after(message, key)
   if at then return string.match(message, '^%s*"([^"]*)"', at + 1), at end
 end
 
--- Whether the message's task is in `names`. Searching the text costs a tenth of parsing it, so the JSON reader decides only if
--- a second key is called "task". Names are compared as written, so `names` has every spelling. A message that shows no task
--- (protocol 1) is in `names` by its delivery tag, and `names['']` says that there are such tags.
+-- Returns true if the message's task is in `names`. A string search costs a tenth of JSON parsing, so the message is
+-- parsed only if it has a second key named "task". Names are compared without unescaping, so `names` contains every
+-- JSON spelling. A message with no task header (protocol 1) is listed by its delivery tag, and `names['']` is set if
+-- `names` contains any tags.
 local function is_listed(message, names)
   local name, at = string_after(message, '"task":')
   if name and names[name] then
@@ -26,15 +28,16 @@ local function is_listed(message, names)
   return names[''] and names[string_after(message, '"delivery_tag":') or '-']
 end
 
--- With the key `"inverted"`, which no task's name can be, `names` has the only tasks that are taken.
+-- Returns true if the message must be skipped. `names` is a deny list, unless it has the key `"inverted"` (with the
+-- quotes, so it cannot be a task name), which makes it an allow list.
 local function is_passed(message, names)
   if names['"inverted"'] then return not is_listed(message, names) end
   return is_listed(message, names)
 end
 
--- The state of one call's look. `marks[key]` is the last message that an earlier call passed in that list: the look continues
--- behind it, so a deep queue is not read again and again. If the mark is gone, so are the messages before it.
--- `depths[key]` is how many messages this call has passed.
+-- Creates the scan state for one script call. `marks[key]` is the last message that an earlier call skipped in that
+-- list. The scan resumes after it, so that a long queue is not reread each time. If that message is gone, so are all
+-- messages before it. `depths[key]` is the number of messages that this call has skipped.
 local function new_look(marks, max_bytes)
   return { marks = marks, depths = {}, count = 0, bytes_left = max_bytes }
 end
@@ -43,7 +46,7 @@ local function is_cut_short(look)
   return look.count >= MOST_LOOKED
 end
 
--- Removes and returns up to `count` messages that are not passed by.
+-- Removes and returns up to `count` messages whose tasks are not skipped.
 local function pop_passing(look, key, count, names)
   local found, depth, mark = {}, look.depths[key] or 0, look.marks[key]
   while #found < count and not is_cut_short(look) and look.bytes_left > 0 do

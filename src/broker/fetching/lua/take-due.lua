@@ -1,9 +1,9 @@
--- Turns parked entries that are due by Redis' clock into holds. An entry that a Python member has restored meanwhile is only
--- dropped from its parked set.
+-- Takes the parked messages that are due by the Redis clock, and makes the calling instance their owner. If a Python
+-- worker has already restored a message, it is only removed from the parked set.
 --
 -- KEYS  1 unacked, 2 unacked_index, 3 held, 4 member, 5... parked sets
--- ARGV  1 most messages, 2 bytes after which no more are taken
--- Returns { { position of the parked set, field, entry, ... }, seconds until the next one is due, or nil }.
+-- ARGV  1 maximum number of messages, 2 byte count at which taking stops
+-- Returns { { position of the parked set, field, entry, ... }, seconds until the next message is due, or nil }.
 
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/fence.lua"

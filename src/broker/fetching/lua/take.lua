@@ -1,12 +1,15 @@
--- Pops a batch and holds it in one step, so a message is always in its list, in `unacked` or, if doubtful, in the aside list.
+-- Atomically pops a batch of messages and stores them in `unacked`, so that a crash cannot lose any. A message that
+-- needs full validation goes to the aside list instead.
 --
--- KEYS  1 unacked, 2 unacked_index, 3 held, 4 aside, 5 member, 6... the lists, in rows of `width`. A row is emptied before
---       the next, and the lists of a row take turns.
--- ARGV  1 the request as JSON (TakeRequest in fetching/scripts.ts), 2 tasks to pass by, 3 marks of earlier looks, 4 tasks that
---       usually wait for a limit (each JSON or ''), 5... for each list its queue's name as JSON
--- Returns { how many were set aside, the column served last, { position of a list of the wrong type, ... },
--- { position of the list, field, message, ... }, { position of a list with messages that were passed by, its mark, ... },
--- whether the look at such messages was cut short, how many messages had the shape }.
+-- KEYS  1 unacked, 2 unacked_index, 3 held, 4 aside, 5 member, 6... the lists, in rows of `width`. Rows are drained in
+-- order,
+--       and the lists within a row round-robin.
+-- ARGV  1 the request as JSON (TakeRequest in fetching/scripts.ts), 2 tasks to skip, 3 marks where earlier scans
+-- stopped,
+--       4 tasks that usually wait for a limit (2 to 4 are JSON or ''), 5... the queue name of each list, as JSON
+-- Returns { number set aside, the column served last, { position of a key that is not a list, ... },
+-- { position of the list, field, message, ... }, { position of a list with skipped messages, its mark, ... },
+-- whether the scan past skipped messages hit its limit, number of messages that matched the shape }.
 
 --- @include "broker/lua/hold.lua"
 --- @include "broker/lua/membership.lua"
@@ -14,8 +17,9 @@
 --- @include "broker/fetching/lua/judge.lua"
 --- @include "broker/fetching/lua/skip-tasks.lua"
 
--- A message that will be parked, or will wait for a limit, needs no slot. Up to this many are taken beyond the demand. Else a
--- worker with one slot would park one message a call, and a task behind a million of them would wait for hours.
+-- Messages that will be parked or will wait for a limit need no slot, so up to this many extra ones are taken per call.
+-- Otherwise a worker with one slot would park one message per call, and a task behind a million ETA messages would wait
+-- for hours.
 local MOST_PARKED, MOST_LIMITED = 100, 400
 
 local function decode_or_empty(json)
@@ -30,7 +34,7 @@ local list_count, width, served = #KEYS - 5, request.width, request.served
 local refusal = refuse_non_member(member_key)
 if refusal then return refusal end
 local hold, write_scores = begin_holds(unacked_key, index_key, held_key)
--- Raises on a wrong type before anything is popped.
+-- LLEN raises an error if the key is not a list, so the script fails before it pops anything.
 redis.call('LLEN', aside_key)
 
 local taken, wrong_type, set_aside, bytes, with_slot, without_slot = {}, {}, 0, 0, 0, 0
@@ -48,7 +52,7 @@ local function judge_next(message)
 end
 
 local function put_aside(key, message)
-  -- An inbox is named after its list, to which the message would go back.
+  -- If `key` is an inbox, strip the prefix to get the source list, which is where recovery would requeue the message.
   local prefix = request.inboxPrefix
   if string.sub(key, 1, #prefix) == prefix then key = string.sub(key, #prefix + 1) end
   redis.call('LPUSH', aside_key, #key .. ':' .. key .. message)
@@ -78,7 +82,7 @@ local function take_from(list, count)
   return #messages
 end
 
--- Returns the length of each list in the row after position `offset`, and their sum.
+-- Returns the lengths of the `width` lists that follow position `offset`, and their sum.
 local function measure_row(offset)
   local lengths, queued = {}, 0
   for column = 1, width do
@@ -92,8 +96,8 @@ local function measure_row(offset)
   return lengths, queued
 end
 
--- Free slots are always filled. The prefetch beyond them is at most a quarter of what is still queued, so that idle
--- neighbours find work.
+-- Returns how many messages to pop. Free slots are always filled. Prefetching beyond that is capped at a quarter of the
+-- remaining messages, so that idle peers still find work.
 local function wanted_of(queued)
   local prefetched = math.max(with_slot - request.free, 0)
   local for_slots = math.min(math.max(request.free - with_slot, 0), queued)
@@ -101,7 +105,7 @@ local function wanted_of(queued)
   return for_slots + math.max(math.min(request.room, quarter - request.ahead) - prefetched, 0)
 end
 
--- Deals `count` pops to the lists of a row in turn. Returns the number for each column.
+-- Distributes `count` pops round-robin over the lists of a row. Returns the number of pops for each column.
 local function deal(count, lengths)
   local quotas = {}
   while count > 0 do
@@ -115,7 +119,7 @@ end
 
 for offset = 0, list_count - width, width do
   local lengths, queued = measure_row(offset)
-  -- Pops double from one message on, so that a run of huge messages ends the call early.
+  -- The pop size starts at one and doubles, so that a run of huge messages hits the byte limit early.
   local wanted, step = wanted_of(queued), 1
   while wanted > 0 and bytes < request.maxBytes do
     local count, without_slot_before = math.min(wanted, step), without_slot
@@ -124,7 +128,8 @@ for offset = 0, list_count - width, width do
     for column = 1, width do
       local missing = quotas[column] and quotas[column] - take_from(offset + column, quotas[column]) or 0
       if missing > 0 then
-        -- The rest of this list is passed by.
+        -- The remaining messages in this list are skipped, so treat it as empty and take the shortfall from the other
+        -- lists.
         wanted, queued, lengths[column] = wanted + missing, queued - lengths[column], 0
       end
     end
