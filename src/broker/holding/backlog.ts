@@ -1,9 +1,15 @@
-/** The list `backlog:<queue>`, whose length tells outside tools how many messages wait for a limit: see lua/backlog.lua. */
+/**
+ * Maintains the list `backlog:<queue>`, whose length shows monitoring tools how many messages wait for a limit (see
+ * lua/backlog.lua).
+ */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { CORRECT_BACKLOG } from './scripts.ts';
 
-/** For a caller that removed waiting messages with scripts that do not update the backlog. */
+/**
+ * Resizes the backlog list to match the waiting set. Call it after removing waiting messages with scripts that do not
+ * update the backlog.
+ */
 export async function correctBacklog(redis: RedisPort, keys: BrokerKeys, queue: string): Promise<void> {
   while (await CORRECT_BACKLOG.run(redis, keys, queue));
 }

@@ -1,10 +1,10 @@
 /**
- * The claim of a message that a blocking pop moved into an inbox. To save a round trip, the message is delivered first and
- * claimed at the end of the same turn of the event loop. Until then any celeriac worker finds it in the inbox if this process
- * dies.
+ * Tracks the claim of a message, the step that removes it from the inbox where BLMOVE put it. To save a round trip, the
+ * message is delivered first and claimed later in the same event loop iteration. If this process dies in between, any
+ * celeriac worker recovers the message from the inbox.
  *
- *   delivered -acknowledged in that turn-> the claim deletes it from the inbox, and it is never held
- *             -otherwise-----------------> the claim makes it a hold; whatever ends the hold waits for that
+ *   - If the message is acknowledged before the claim is sent, the claim deletes it and it never enters `unacked`.
+ *   - Otherwise the claim moves it into `unacked`. An ack, requeue or park waits for the claim's reply.
  */
 import type { Crashes } from '../../protocol/crashes.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
@@ -14,9 +14,11 @@ import type { Unacked } from './unacked.ts';
 
 export class Claim implements Holder {
   readonly envelope: Envelope;
-  /** The delivery tag, until Redis answers that the message is held under another field. */
+  /**
+   * The message's field in `unacked`. This is the delivery tag, unless Redis replies that it had to use another field.
+   */
   field: string;
-  /** The message was acknowledged before the claim was sent. */
+  /** True if the message was acknowledged before the claim was sent. */
   isAcknowledged = false;
   isAnswered = false;
   readonly #unacked: Unacked;
@@ -38,7 +40,9 @@ export class Claim implements Holder {
     return this.#sent.promise;
   }
 
-  /** Resolves to false if another member had given the message back to its queue. */
+  /**
+   * Resolves when Redis replies to the claim. The value is false if another worker had already requeued the message.
+   */
   get whenAnswered(): Promise<boolean> {
     return this.#answer.promise;
   }
@@ -48,7 +52,7 @@ export class Claim implements Holder {
     this.#sent.resolve(true);
   }
 
-  /** @param field - under which the message is ours; null if it is lost */
+  /** Records Redis' reply to the claim. @param field - the message's field in `unacked`, or null if the claim failed */
   markAnswered(field: string | null): void {
     this.isAnswered = true;
     this.field = field ?? this.field;

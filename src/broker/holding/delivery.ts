@@ -8,7 +8,7 @@ import type { Unacked } from './unacked.ts';
 
 const notOurs = (): Promise<boolean> => Promise.resolve(false);
 
-/** The holder of a delivery that a newer one has superseded. */
+/** A no-op holder for a delivery that was superseded by a newer delivery of the same message. */
 const SUPERSEDED: Holder = {
   instance: '',
   ack: notOurs,
@@ -21,20 +21,28 @@ const SUPERSEDED: Holder = {
 type Settlement = 'acknowledged' | 'requeued' | 'parked' | 'quarantined' | 'kept as failed' | 'put back';
 
 /**
- * Exactly one of ack, requeue, park, deadLetter, keepFailed and release ends the hold, exactly once. A result of false means
- * that the lease was lost and nothing was changed.
+ * A received message. Settle it exactly once, with ack, requeue, park, deadLetter, keepFailed or release. If one of
+ * these resolves to false, the lease was lost and nothing was changed.
  */
 export class Delivery {
   readonly queue: string;
-  /** The envelope as it came, undecoded. */
+  /** The envelope as received, not decoded. */
   readonly raw: string;
-  /** The message was parked, and is due by Redis' clock, whatever this machine's clock says. */
+  /** True if the message waited in Redis and is now due by the Redis clock, regardless of the local clock. */
   readonly isDue: boolean;
-  /** The slot to give back to limits when the task ends; '' if there is none, null if no limit has admitted it. */
+  /**
+   * The permit to release when the task finishes. '' if there is nothing to release, and null if no limit has admitted
+   * the task.
+   */
   slot: string | null = null;
-  /** Redis is being asked whether the message must wait, and may have put it in a line already. */
+  /**
+   * True while a limit check for this message is in flight. Redis may already have moved the message to a wait list.
+   */
   isAsking = false;
-  /** `Unacked` for a message from a queue. A claim passes each call on to it. */
+  /**
+   * The object that settles this delivery. For a queue message it is `Unacked`, or a `Claim` that forwards to
+   * `Unacked`.
+   */
   #holder: Unacked | Holder;
   readonly #claim: Claim | undefined;
   readonly #field: string;
@@ -49,7 +57,10 @@ export class Delivery {
     this.isDue = isDue;
   }
 
-  /** The field in `unacked`: the delivery tag, or a fresh name if that was in use. Final once `whenHeld` has resolved. */
+  /**
+   * The message's field in `unacked`: the delivery tag, or a generated name if the tag was in use. Final once
+   * `whenHeld` resolves.
+   */
   get field(): string {
     return this.#claim?.field ?? this.#field;
   }
@@ -58,12 +69,15 @@ export class Delivery {
     return this.#holder.instance;
   }
 
-  /** The message came to a worker that was waiting for one, so it spent no time in its queue. */
+  /** True if the message arrived through a blocking pop, which means that it spent no time in its queue. */
   get cameAtOnce(): boolean {
     return this.#claim !== undefined;
   }
 
-  /** Redis has not confirmed the hold yet. The methods here wait for that; other scripts must wait for `whenHeld`. */
+  /**
+   * True until Redis confirms that the message is in `unacked`. The methods of this class wait for that automatically.
+   * Other code that runs scripts on the entry must await `whenHeld`.
+   */
   get isArriving(): boolean {
     return this.#claim?.isAnswered === false;
   }
@@ -72,22 +86,28 @@ export class Delivery {
     return this.#settled !== undefined;
   }
 
-  /** The message will not be delivered again, unlike one that was put back or parked. */
+  /**
+   * True if the message will not be delivered again, that is, it was acknowledged or dead-lettered rather than requeued
+   * or parked.
+   */
   get isGone(): boolean {
     return this.#settled === 'acknowledged' || this.#settled === 'quarantined' || this.#settled === 'kept as failed';
   }
 
-  /** @throws DecodeError */
+  /** Returns the decoded envelope. @throws DecodeError if the message is malformed */
   decode(): Envelope {
     return this.#claim?.envelope ?? decodeEnvelope(this.raw);
   }
 
-  /** Resolves when the message is in `unacked`; to false if another member gave it back to its queue first. */
+  /** Resolves to true once the message is in `unacked`, or to false if another worker requeued it first. */
   whenHeld(): Promise<boolean> {
     return this.#claim?.whenAnswered ?? Promise.resolve(true);
   }
 
-  /** A task that acknowledges late may start after this. It might block the event loop, so the claim must have left first. */
+  /**
+   * Resolves once the claim has been sent to Redis. A task with `acks_late` must not start earlier, because it could
+   * block the event loop and delay the claim.
+   */
   whenClaimSent(): true | Promise<true> {
     return this.#claim?.whenSent ?? true;
   }
@@ -97,7 +117,7 @@ export class Delivery {
     return this.#holder.ack(this.field);
   }
 
-  /** @param crashes - the message's new record of crashes. @defaultValue the record is unchanged */
+  /** Requeues the message. @param crashes - the new crash history to store in the message. @defaultValue unchanged */
   requeue(crashes?: Crashes): Promise<boolean> {
     this.#settle('requeued');
     return this.#holder.requeue(this.field, crashes);
@@ -108,31 +128,39 @@ export class Delivery {
     return this.#holder.park(this.field, this.queue, etaSeconds);
   }
 
-  /** Makes the message a dead letter, with its bytes unchanged. */
+  /** Moves the message, unchanged, to the dead letter stream. */
   deadLetter(reason: string): Promise<boolean> {
     this.#settle('quarantined');
     return this.#holder.deadLetter(this.field, this.queue, reason);
   }
 
-  /** Stores the dead letter of a task that failed for good, even if its message was acknowledged early. */
+  /** Stores the dead letter of a task that failed permanently, even if its message was acknowledged early. */
   keepFailed(failed: FailedMessage): Promise<boolean> {
     if (this.#settled === 'acknowledged') return this.#holder.keepFailed(null, failed);
     this.#settle('kept as failed');
     return this.#holder.keepFailed(this.field, failed);
   }
 
-  /** Marks the delivery as settled for a caller that ends the hold itself, such as `Unacked.putBack`. */
+  /**
+   * Marks the delivery as settled without calling Redis, for callers that move the message themselves, as in a batch
+   * requeue. Returns its field.
+   */
   release(): string {
     this.#settle('put back');
     return this.field;
   }
 
-  /** The message was acknowledged for a task that does not start after all: see Channel.takeBack. */
+  /**
+   * Marks an acknowledged delivery as requeued. Used when a task was acknowledged early but will not start after all.
+   */
   undoAck(): void {
     if (this.#settled === 'acknowledged') this.#settled = 'put back';
   }
 
-  /** Another member restored the message and this process took it again. Only the newer delivery may end that hold. */
+  /**
+   * Turns the settling methods into no-ops. Used when another worker requeued the message and this process fetched it
+   * again, because only the newer delivery may settle it.
+   */
   supersede(): void {
     this.#holder = SUPERSEDED;
   }

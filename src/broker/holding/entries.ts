@@ -1,6 +1,7 @@
 /**
- * Reads entries of `unacked` in order to restore them: the lists each message returns to, and its text, usually marked as
- * redelivered. It works on bytes (as latin1 text), so that nothing a Python member wrote is changed.
+ * Reads entries of `unacked` and prepares them for requeuing: it finds each message's destination lists and, by
+ * default, marks the message as redelivered. Messages are handled as latin1 strings, so that the bytes a Python worker
+ * wrote are preserved.
  */
 import { BrokerConnectionError, DecodeError, RedisReplyError } from '../../errors.ts';
 import { decodeEnvelope } from '../../protocol/envelope.ts';
@@ -13,31 +14,37 @@ import { READ_ENTRIES, type PutBack } from './scripts.ts';
 
 export interface RestorableEntry {
   readonly field: string;
-  /** Full keys of the lists it returns to. Empty for a broadcast, whose restored copy no worker would consume. */
+  /**
+   * Full keys of the lists to requeue the message to. Empty for a broadcast, because no worker would consume the
+   * requeued copy.
+   */
   readonly lists: readonly string[];
   readonly message: Buffer;
 }
 
-/** Leaves the message as it is, without the mark `redelivered`. */
+/** A rewrite that leaves the message unchanged, without setting the `redelivered` flag. */
 export const unmarked: Rewrite = (raw) => raw;
 
-/** Bytes of entries read in one call. Thousands may be parked or held, and each can be as large as a message. */
+/** Maximum bytes of entries read per call. There may be thousands of entries, and each can be very large. */
 const MAX_BYTES = 8_388_608;
 
-/** Changes the text (latin1) of a message that is being restored. `field` is its field in `unacked`. */
+/** Transforms a message (a latin1 string) before it is requeued. `field` is the message's field in `unacked`. */
 export type Rewrite = (raw: string, field: string) => string;
 
 export interface EntryReport {
   readonly restorable: RestorableEntry[];
-  /** Fields whose entry is gone meanwhile. */
+  /** Fields that no longer exist in `unacked`. */
   readonly vanished: string[];
-  /** Entries that cannot be restored: they would kill the Python member that tries, or have no queue to go to. */
+  /** Entries that cannot be requeued, because they would crash a Python worker or have no destination queue. */
   readonly poisonous: { readonly field: string; readonly entry: Buffer; readonly reason: string }[];
-  /** Fields that were not read because the others reached MAX_BYTES. */
+  /** Fields that were not read because the MAX_BYTES limit was reached. */
   readonly rest: readonly string[];
 }
 
-/** For PUT_BACK. An entry that celeriac wrote has one list; a broadcast, which has none, is left out. */
+/**
+ * Converts entries to the input of the requeue script, using each entry's first list. Entries that celeriac wrote have
+ * exactly one list. Broadcasts have none and are omitted.
+ */
 export function toFirstList(entries: readonly RestorableEntry[]): PutBack['messages'] {
   return entries.flatMap(({ field, lists: [list], message }) => (list === undefined ? [] : [{ field, list, message }]));
 }
@@ -83,7 +90,7 @@ export class EntryReader {
         await this.#requireLists(lists, sound);
         report.restorable.push({ field, lists, message: Buffer.from(rewrite(raw, field), 'latin1') });
       } catch (error) {
-        // The lookup failed, which is not the message's fault.
+        // A Redis failure is not the message's fault, so do not report the entry as invalid.
         if (error instanceof RedisReplyError || error instanceof BrokerConnectionError) throw error;
         report.poisonous.push({ field, entry, reason: error instanceof Error ? error.message : String(error) });
       }
@@ -91,7 +98,10 @@ export class EntryReader {
     return report;
   }
 
-  /** Throws if a queue's key has the wrong type, so that its messages cannot block the restore of other queues. */
+  /**
+   * Throws DecodeError if a destination key is not a list. The entry is then reported as invalid, and cannot block the
+   * requeuing of other queues' messages.
+   */
   async #requireLists(lists: readonly string[], sound: Set<string>): Promise<void> {
     for (const list of lists) {
       if (sound.has(list)) continue;
@@ -105,7 +115,10 @@ export class EntryReader {
     }
   }
 
-  /** Kombu drops a message that no binding matches. Here it goes to `deadletter_queue`, or is reported as poisonous. */
+  /**
+   * Returns the queues for a route. If no binding matches, kombu drops the message. celeriac uses `deadletter_queue` if
+   * it is set, and otherwise throws DecodeError.
+   */
   async #queuesFor(exchange: string, routingKey: string): Promise<string[]> {
     if (this.#bindings.typeOf(exchange) === 'fanout') return [];
     const queues = await this.#bindings.lookup(exchange, routingKey);

@@ -1,6 +1,7 @@
 /**
- * Runs the scripts that end holds. A call is repeated until Redis has answered it: an abandoned call could leave a message held
- * for as long as this process lives, or acknowledged and never run. However often it is sent, it takes effect once (lua/once.lua).
+ * Runs the scripts that settle messages, and retries each call until Redis replies. Giving up could leave a message in
+ * `unacked` until this process exits, or acknowledged but never run. A call takes effect only once, however often it is
+ * sent (lua/once.lua).
  */
 import { BrokerConnectionError, RedisReplyError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
@@ -19,7 +20,7 @@ export interface AnsweredCallsOptions {
   readonly keys: BrokerKeys;
   readonly logger: Logger;
   readonly instance: string;
-  /** The connection is about to be closed: nothing is tried again. */
+  /** Aborted when the connection is about to close. Calls are then no longer retried. */
   readonly closed: AbortSignal;
 }
 
@@ -27,7 +28,7 @@ export class AnsweredCalls {
   readonly #options: AnsweredCallsOptions;
   readonly #answersKey: string;
   readonly #trouble: LastingTrouble;
-  /** Fields of `answers:<instance>` whose answer has been received. */
+  /** Fields of the reply cache `answers:<instance>` that can be reused, because their call has completed. */
   readonly #freeFields: string[] = [];
   #fields = 0;
   #calls = 0;
@@ -52,7 +53,7 @@ export class AnsweredCalls {
     }
   }
 
-  /** Repeats `call` until Redis answers. Rejects on an error that waiting cannot cure, or once `closed` has fired. */
+  /** Retries `call` with backoff until it succeeds. Rejects on a non-retryable error, or once `closed` is aborted. */
   async persist<T>(what: string, call: () => Promise<T>): Promise<T> {
     const { keys, redis, closed } = this.#options;
     for (let attempt = 1; ; attempt += 1) {
@@ -74,7 +75,10 @@ export class AnsweredCalls {
   }
 }
 
-/** Redis is unreachable, cannot write for now, or is configured to refuse the call. An operator can mend each of these. */
+/**
+ * Returns true for errors that are worth retrying, because an operator can fix them: Redis is unreachable, temporarily
+ * cannot write, or is configured to reject the call.
+ */
 function isOfServer(error: unknown): boolean {
   if (error instanceof BrokerConnectionError) return true;
   return error instanceof RedisReplyError && (mayBeMended(error.reply) || error.reply === 'WRONGTYPE');

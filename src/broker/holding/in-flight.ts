@@ -1,4 +1,4 @@
-/** This process's deliveries whose hold Redis has not confirmed as ended, by their field in `unacked`. */
+/** Tracks this process's deliveries, keyed by their field in `unacked`, until Redis confirms that they are settled. */
 import type { Delivery } from './delivery.ts';
 
 export class InHand {
@@ -14,17 +14,18 @@ export class InHand {
     this.#deliveries.set(delivery.field, delivery);
   }
 
-  /** Redis has answered the call that ended a hold of `instance`. */
+  /** Stops tracking a delivery, after Redis has confirmed that `instance` no longer holds the message. */
   forget(field: string, instance: string): void {
     const delivery = this.#deliveries.get(field);
-    // An unsettled delivery is a newer one with the same field.
+    // If the tracked delivery is not settled, it is a newer delivery with the same field and must stay.
     if (delivery?.instance === instance && delivery.isSettled) this.#deliveries.delete(field);
   }
 
   /**
-   * Compares with the fields that Redis lists as held by `instance`.
+   * Compares the tracked deliveries with the fields that Redis lists as held by `instance`.
    *
-   * @returns `lost`: holds that other members have restored; `unknown`: holds from a take whose reply was lost
+   * @returns `lost`: tracked messages that other workers have requeued. `unknown`: messages held in Redis but not
+   * tracked here, because the reply to a fetch was lost.
    */
   compare(instance: string, fields: readonly string[]): { lost: string[]; unknown: string[] } {
     const held = new Set(fields);

@@ -1,6 +1,6 @@
 /**
- * Reads parked messages for `inspect scheduled`. They belong to no worker, so the living workers share them out: the same
- * worker reports a message each time, until a worker joins or leaves.
+ * Reads parked (ETA) messages for `inspect scheduled`. No worker owns them, so the live workers partition them by hash.
+ * Each message is always reported by the same worker, until a worker joins or leaves.
  */
 import { envelopeIn } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -8,13 +8,13 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { LOOK_AT_PARKED, READ_SMALL_ENTRIES } from './scripts.ts';
 
 export interface ScheduledMessages {
-  /** This worker's share: envelopes with their queues, soonest first within each queue. */
+  /** The parked messages that this worker reports, in ETA order within each queue. */
   readonly messages: readonly { readonly queue: string; readonly raw: string }[];
-  /** How many messages are parked for each queue, over all shares. */
+  /** Total number of parked messages per queue, including those that other workers report. */
   readonly counts: Readonly<Record<string, number>>;
 }
 
-/** The most fields read for one queue. */
+/** Maximum number of parked messages considered per queue. */
 const MOST_FIELDS = 50_000;
 const MOST_BYTES = 1_048_576;
 const CHUNK = 100;
@@ -39,7 +39,10 @@ export async function lookAtScheduled(
   return { messages, counts };
 }
 
-/** The instance that reports a message, by rendezvous hashing: when an instance joins or leaves, only its share moves. */
+/**
+ * Returns the instance that reports a message. Rendezvous hashing ensures that an instance joining or leaving affects
+ * only its own share.
+ */
 export function tellerOf(field: string, living: readonly string[]): string | undefined {
   let best: string | undefined;
   let most = -1;
@@ -52,7 +55,7 @@ export function tellerOf(field: string, living: readonly string[]): string | und
   return best;
 }
 
-/** FNV-1a, 32 bits. */
+/** Computes the 32-bit FNV-1a hash of a string. */
 function hash(text: string): number {
   let value = 0x811c9dc5;
   for (let i = 0; i < text.length; i += 1) value = Math.imul(value ^ text.charCodeAt(i), 0x01000193);

@@ -1,21 +1,24 @@
-/** The scripts that read entries of `unacked`, and that begin or end a hold. Each `.lua` file says what its script does. */
+/**
+ * Typed wrappers for the Lua scripts that read, claim and settle entries of `unacked`. Each `.lua` file documents its
+ * script.
+ */
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { FailedMessage } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { once, type CallId } from '../base/once.ts';
 
-/** The three keys in which an instance's holds are kept. */
+/** Returns the three keys that record the messages held by an instance. */
 export function holdKeys(keys: BrokerKeys, instance: string): string[] {
   return [keys.unacked, keys.unackedIndex, keys.held(instance)];
 }
 
-/** Reads a list of positions from 1 as indexes from 0. */
+/** Parses a list of 1-based Lua positions into 0-based indexes. */
 export const indexes = reply.list((position) => reply.integer(position) - 1);
 
 const wasOurs = reply.record({ wasOurs: reply.flag });
 
-/** @returns the indexes of the fields whose lease was lost */
+/** Acknowledges messages. @returns the indexes of the fields that the instance no longer owns */
 export const ACK = defineScript({
   file: 'broker/holding/lua/ack.lua',
   call: (id: CallId, keys: BrokerKeys, instance: string, fields: readonly string[]) =>
@@ -29,7 +32,7 @@ export interface Parking {
   readonly etaSeconds: number;
 }
 
-/** @returns the indexes of the messages whose lease was lost */
+/** Parks messages until their ETA. @returns the indexes of the messages that the instance no longer owns */
 export const PARK = defineScript({
   file: 'broker/holding/lua/park.lua',
   call: (id: CallId, keys: BrokerKeys, instance: string, parkings: readonly Parking[]) => {
@@ -47,12 +50,12 @@ export const PARK = defineScript({
 });
 
 export interface PutBack {
-  /** The held, parked or waiting set that owns the entries. */
+  /** Key of the sorted set that owns the entries: `held:<instance>`, `parked:<queue>` or `waiting:<queue>`. */
   readonly owner: string;
   readonly to: 'front' | 'back';
-  /** Nothing is put back if this instance is alive. */
+  /** Set during crash recovery. Nothing is requeued if this instance turns out to be alive. */
   readonly deadInstance?: string;
-  /** Pushed one after the other. `list` is a full key. */
+  /** The messages, in the order in which they are pushed. `list` is a full key. */
   readonly messages: readonly { readonly field: string; readonly list: string; readonly message: Buffer }[];
 }
 
@@ -79,7 +82,7 @@ export const TAKE_BACK = defineScript({
 
 interface Refusal {
   readonly field: string;
-  /** Null if unknown; the dead letter then has the whole entry. */
+  /** The message's queue, or null if it is unknown. With null, the dead letter stores the whole `unacked` entry. */
   readonly queue: string | null;
   readonly reason: string;
 }
@@ -101,7 +104,7 @@ export const DEAD_LETTER = defineScript({
   reply: wasOurs,
 });
 
-/** The fields and values of a failed task's entry in the stream of dead letters. */
+/** Returns the fields and values of a failed task's entry in the dead letter stream. */
 export function failedEntry({ queue, reason, message, deadLetterQueue }: FailedMessage): string[] {
   const name = deadLetterQueue === null ? [] : ['dead_letter_queue', deadLetterQueue];
   return ['queue', queue, 'reason', reason, 'message', message, ...name];
@@ -134,7 +137,10 @@ export interface InboxMessage {
 
 const CLAIM_OUTCOMES = ['gone', 'ours', 'spare'] as const;
 
-/** `spare` is the field to use if the tag is in use. `lists` are the full keys of the consumed lists. */
+/**
+ * Moves messages out of their inboxes. `spare` is the fallback field in `unacked` if the delivery tag is already in
+ * use. `lists` are the full keys of the consumed lists.
+ */
 export const CLAIM = defineScript({
   file: 'broker/holding/lua/claim.lua',
   call: (
@@ -161,14 +167,14 @@ export const CLAIM = defineScript({
   },
 });
 
-/** @returns how many messages went back */
+/** Requeues the messages in the given inboxes. @returns the number requeued */
 export const GIVE_BACK = defineScript({
   file: 'broker/holding/lua/requeue-inboxes.lua',
   call: (inboxes: readonly (readonly [inbox: string, list: string])[]) => ({ keys: inboxes.flat() }),
   reply: reply.integer,
 });
 
-/** @returns how many messages went back */
+/** Requeues the messages that an instance had set aside for validation. @returns the number requeued */
 export const GIVE_BACK_ASIDE = defineScript({
   file: 'broker/holding/lua/give-back-aside.lua',
   call: (keys: BrokerKeys, instance: string) => ({ keys: [keys.aside(instance)] }),
@@ -218,7 +224,7 @@ export const OTHER_CONSUMERS = defineScript({
   reply: reply.integer,
 });
 
-/** @returns whether the backlog is still too short */
+/** Resizes a queue's backlog list. @returns true if the list is still too short, so that another call is needed */
 export const CORRECT_BACKLOG = defineScript({
   file: 'broker/holding/lua/correct-backlog.lua',
   call: (keys: BrokerKeys, queue: string) => ({ keys: [keys.backlog(queue), keys.waiting(queue)] }),

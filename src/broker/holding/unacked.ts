@@ -1,6 +1,7 @@
 /**
- * The holds of one instance in kombu's `unacked`, and the ways to end them. Each passes the fence (lua/fence.lua) and resolves
- * to false if the lease was lost. Acknowledgements made in one turn of the event loop share a round trip, and so do parkings.
+ * Settles the messages that one instance holds in kombu's `unacked` hash. Each operation checks ownership first
+ * (lua/fence.lua), and resolves to false if the lease was lost. Acks made in the same event loop iteration are batched
+ * into one round trip, as are parks.
  */
 import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
@@ -29,17 +30,20 @@ export interface UnackedOptions {
   readonly entries: EntryReader;
   readonly logger: Logger;
   readonly instance: string;
-  /** Stops the retries of unanswered calls; recovery by another member takes over. */
+  /** Stops retrying failed calls when aborted. Another worker then recovers the messages. */
   readonly closed: AbortSignal;
-  /** Approximate length of the stream of dead letters. */
+  /** Approximate maximum length of the dead letter stream. */
   readonly quarantineMaxLength: number;
-  /** Redis has answered the call that ended a hold; `wasOurs` is false if the lease had been lost. */
+  /** Called when Redis has replied to a call that settles a message. `wasOurs` is false if the lease had been lost. */
   readonly onEnded: (field: string, wasOurs: boolean) => void;
-  /** `parking` has gone down. */
+  /** Called whenever a park call completes, which lowers `Unacked.parking`. */
   readonly onParked: () => void;
 }
 
-/** Fields in one call. More would block Redis for too long, and approach the number of values that Lua can unpack. */
+/**
+ * Maximum number of fields per script call. More would block Redis for too long, and approach the limit of Lua's
+ * `unpack`.
+ */
 const MAX_BATCH = 500;
 
 export class Unacked implements Holder {
@@ -57,12 +61,12 @@ export class Unacked implements Holder {
     this.#calls = new AnsweredCalls(options);
   }
 
-  /** How many messages are being parked. */
+  /** Number of messages whose park call has not completed yet. */
   get parking(): number {
     return this.#parking;
   }
 
-  /** Ends the hold and deletes the message. */
+  /** Acknowledges a message by deleting it from `unacked`. */
   ack(field: string): Promise<boolean> {
     return this.#acks.add(field);
   }
@@ -87,7 +91,7 @@ export class Unacked implements Holder {
     return this.#ended(fields, await this.#calls.run(PARK, this.instance, parkings));
   }
 
-  /** Makes the message a dead letter, with its bytes unchanged. */
+  /** Moves the message, unchanged, to the dead letter stream. */
   async deadLetter(field: string, queue: string, reason: string): Promise<boolean> {
     const { quarantineMaxLength, onEnded } = this.#options;
     const { wasOurs } = await this.#calls.run(DEAD_LETTER, this.instance, quarantineMaxLength, {
@@ -99,7 +103,7 @@ export class Unacked implements Holder {
     return wasOurs;
   }
 
-  /** Stores the dead letter of a failed task. @param field - null if its message was acknowledged already */
+  /** Stores the dead letter of a failed task. @param field - null if the message was already acknowledged */
   async keepFailed(field: string | null, failed: FailedMessage): Promise<boolean> {
     const { quarantineMaxLength, onEnded } = this.#options;
     const { wasOurs } = await this.#calls.run(KEEP_FAILED, this.instance, quarantineMaxLength, field, failed);
@@ -107,7 +111,7 @@ export class Unacked implements Holder {
     return wasOurs;
   }
 
-  /** Puts one message at the back of its queue, marked as redelivered. */
+  /** Requeues one message at the back of its queue, marked as redelivered. */
   async requeue(field: string, crashes?: Crashes): Promise<boolean> {
     const wasOurs = (await this.#return([field], 'back', (raw) => markReturned(raw, crashes))) === 1;
     this.#options.onEnded(field, wasOurs);
@@ -115,10 +119,10 @@ export class Unacked implements Holder {
   }
 
   /**
-   * Puts messages back at the front of their queues, so that the first of `fields` is consumed first.
+   * Requeues messages at the front of their queues, so that the first of `fields` is consumed first.
    *
-   * @param redelivered - whether to mark them as such
-   * @returns how many were still ours
+   * @param redelivered - whether to mark the messages as redelivered
+   * @returns the number requeued, which excludes messages that this instance no longer owned
    */
   async putBack(fields: readonly string[], redelivered = true): Promise<number> {
     let count = 0;
@@ -129,23 +133,24 @@ export class Unacked implements Holder {
     return count;
   }
 
-  /** Puts messages at the back of their queues, in this order and not marked as redelivered. */
+  /** Requeues messages at the back of their queues, in order, without marking them as redelivered. */
   async putLast(fields: readonly string[]): Promise<void> {
     for (let start = 0; start < fields.length; start += MAX_BATCH)
       await this.#return(fields.slice(start, start + MAX_BATCH), 'back', unmarked);
   }
 
-  /** Puts an acknowledged message back at the front of a list. */
+  /** Requeues an already acknowledged message at the front of a list. */
   takeBack(list: string, raw: string): Promise<void> {
     return this.#calls.run(TAKE_BACK, this.instance, list, markRedelivered(raw));
   }
 
   /**
-   * Takes messages out of their inboxes: deletes those that are acknowledged already, and holds the others.
+   * Removes messages from their inboxes. Messages that are already acknowledged are deleted, and the others move into
+   * `unacked`.
    *
-   * @param lists - full keys of the lists that are consumed
-   * @returns the field of each message, or null if it was gone; and whether messages wait in `lists`
-   * @throws RedisReplyError if other members have recovered this instance; then nothing was taken.
+   * @param lists - full keys of the consumed lists
+   * @returns each message's field (null if it was no longer in the inbox), and whether `lists` contain more messages
+   * @throws RedisReplyError if other workers have recovered this instance. Nothing is claimed in that case.
    */
   async claim(
     messages: readonly InboxMessage[],
@@ -164,7 +169,7 @@ export class Unacked implements Holder {
     return { fields, isMore: queued > 0 };
   }
 
-  /** Resolves when Redis has answered every acknowledgement and parking so far. */
+  /** Resolves when Redis has replied to all pending ack and park calls. */
   async idle(): Promise<void> {
     await this.#acks.idle();
     await this.#parkings.idle();
@@ -183,7 +188,10 @@ export class Unacked implements Holder {
     return count;
   }
 
-  /** @param lost - indexes into `fields`. @returns for each field whether it was ours */
+  /**
+   * Calls `onEnded` for each field, and returns whether this instance still owned each. @param lost - indexes into
+   * `fields`
+   */
   #ended(fields: readonly string[], lost: readonly number[]): boolean[] {
     return fields.map((field, i) => {
       const wasOurs = !lost.includes(i);

@@ -1,6 +1,6 @@
 /**
- * Reads the messages that wait for a limit, in the order of their lines, so that a caller can keep that order. The scores in
- * `waiting:<queue>` have no order; they only keep sweeps away.
+ * Reads the messages that wait for a limit in wait list order, so that callers can preserve that order. The scores in
+ * `waiting:<queue>` cannot be used for ordering. They only stop visibility timeout sweeps from restoring the messages.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -10,9 +10,9 @@ const LINES = 100;
 const PLACES = 100;
 
 /**
- * Yields pages of fields in `unacked`.
+ * Yields the `unacked` fields of a queue's waiting messages, a page at a time.
  *
- * @param from - `last` reads each line backwards
+ * @param from - `first` reads each wait list from the front, and `last` reads it backward
  */
 export async function* linedUp(
   redis: RedisPort,

@@ -1,7 +1,7 @@
--- Acknowledges a batch.
+-- Acknowledges a batch of messages by deleting them from `unacked`.
 --
 -- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held    ARGV  1 and 2 for `once`, 3... fields
--- Returns the positions (from 1) of the fields whose lease was lost. Their entries are unchanged.
+-- Returns the 1-based positions of the fields that the caller no longer owns. Their entries are left unchanged.
 
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/once.lua"

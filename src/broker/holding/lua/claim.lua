@@ -1,11 +1,12 @@
--- Takes messages out of an instance's inboxes after the worker has read them (holding/claim.ts). An acknowledged message is
--- deleted, any other becomes a hold.
+-- Removes messages from an instance's inboxes after the worker has received them (holding/claim.ts). A message that is
+-- already acknowledged is deleted. Any other message moves into `unacked`.
 --
 -- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 member, then each message's inbox, then the consumed lists
--- ARGV  1 and 2 for `once`, 3 number of messages, 4... for each: text, its queue's name as JSON, its field or '' if it is
---       acknowledged, a spare field in case the first is in use
--- Returns { how many messages wait in the lists, then for each message: 0 if another member gave it back, 1 if it is ours,
--- 2 if it is held under the spare field }.
+-- ARGV  1 and 2 for `once`, 3 number of messages, 4... for each: the message, its queue name as JSON, its field ('' if
+-- it is
+--       acknowledged), and a spare field in case the first is in use
+-- Returns { number of messages left in the lists, then for each message: 0 if another worker requeued it, 1 if it was
+-- claimed, 2 if it was claimed under the spare field }.
 
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/hold.lua"

@@ -1,7 +1,7 @@
--- Makes an existing backlog list as long as its waiting set.
+-- Resizes an existing backlog list to the size of its waiting set (see broker/lua/backlog.lua).
 --
 -- KEYS  1 backlog, 2 waiting
--- Returns whether the list is still too short.
+-- Returns true if the list is still too short, so that another call is needed.
 
 --- @include "broker/lua/backlog.lua"
 

@@ -1,5 +1,6 @@
--- KEYS  1 consumers    ARGV  1 the caller's instance, or ''
--- Returns how many other living celeriac instances consume the queue.
+-- Returns the number of live celeriac instances, other than the caller, that consume a queue.
+--
+-- KEYS  1 consumers    ARGV  1 the caller's instance id, or ''
 
 --- @include "redis/lua/clock.lua"
 --- @include "broker/lua/membership.lua"

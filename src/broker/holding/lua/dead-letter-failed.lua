@@ -1,7 +1,7 @@
--- Stores the dead letter of a task that failed for good, and ends the hold of its message.
+-- Stores the dead letter of a task that failed permanently, and deletes its message from `unacked`.
 --
--- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 the stream of dead letters
--- ARGV  1 and 2 for `once`, 3 field, or '' if the message was acknowledged early, 4 length of the stream,
+-- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 dead letter stream
+-- ARGV  1 and 2 for `once`, 3 field, or '' if the message was acknowledged early, 4 maximum stream length,
 --       5... fields and values of the dead letter
 -- Returns { 0 if the lease was lost, else 1 }.
 

@@ -1,7 +1,8 @@
--- Moves the messages of an aside list back to the front of their lists. An entry is `<length of key>:<key of list><message>`.
+-- Requeues the messages in an aside list, where they waited for validation, at the front of their source lists. Each
+-- item has the format `<length of key>:<key of list><message>`.
 --
 -- KEYS  1 aside
--- Returns how many messages were moved.
+-- Returns the number of messages moved.
 
 --- @include "redis/lua/full-memory.lua"
 

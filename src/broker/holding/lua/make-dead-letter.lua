@@ -1,8 +1,9 @@
--- Makes a held message a dead letter, with the bytes that it has in `unacked`.
+-- Moves a held message, byte for byte, from `unacked` to the dead letter stream.
 --
--- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 the stream of dead letters
--- ARGV  1 and 2 for `once`, 3 length of the stream, 4 instance, 5 field, 6 queue, 7 what follows the message in an entry that
---       celeriac wrote (', "", "<queue>"]'), 8 reason
+-- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 dead letter stream
+-- ARGV  1 and 2 for `once`, 3 maximum stream length, 4 instance, 5 field, 6 queue, 7 the suffix that follows the
+-- message in an
+--       entry written by celeriac (', "", "<queue>"]'), 8 reason
 -- Returns { 0 if the lease was lost, else 1 }.
 
 --- @include "redis/lua/full-memory.lua"
@@ -20,7 +21,7 @@ return once(function()
     redis.call('ZREM', held_key, field)
     return { 0 }
   end
-  -- An entry of another form is kept whole.
+  -- Extract the message from the entry. If the entry lacks the expected suffix, store the whole entry.
   local message = string.sub(entry, -#tail) == tail and string.sub(entry, 2, -#tail - 1) or entry
   add_dead_letter(stream_key, max_length, 'queue', queue, 'reason', reason, 'message', message, 'instance', instance)
   delete_entries(unacked_key, index_key, held_key, field)

@@ -1,9 +1,9 @@
--- Parks a batch. The entries stay in `unacked`, scored with their ETA, so no sweep restores them before the ETA plus the
--- sweeper's visibility timeout.
+-- Parks a batch of messages until their ETA. The entries stay in `unacked` with the ETA as their score, so a visibility
+-- timeout sweep restores them no earlier than the ETA plus that timeout.
 --
 -- KEYS  1 answers, 2 unacked_index, 3 held, 4... parked sets
--- ARGV  1 and 2 for `once`, 3... for each message: field, ETA in seconds, position of its parked set (from 1)
--- Returns the positions of the messages whose lease was lost.
+-- ARGV  1 and 2 for `once`, 3... for each message: field, ETA in Unix seconds, 1-based position of its parked set
+-- Returns the 1-based positions of the messages that the caller no longer owns.
 
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/fence.lua"

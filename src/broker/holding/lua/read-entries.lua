@@ -1,7 +1,7 @@
--- Reads entries of `unacked` up to a number of bytes, but at least one.
+-- Reads entries of `unacked` until a byte limit is reached. Always reads at least one entry.
 --
--- KEYS  1 unacked    ARGV  1 bytes, 2... fields
--- Returns the entries; nil for one that is gone.
+-- KEYS  1 unacked    ARGV  1 byte limit, 2... fields
+-- Returns the entries, with nil for each field that does not exist.
 
 local entries, bytes = {}, 0
 for i = 2, #ARGV do

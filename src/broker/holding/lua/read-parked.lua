@@ -1,5 +1,7 @@
--- KEYS  1 parked, 2 consumers    ARGV  1 most fields
--- Returns { the living instances that consume the queue, how many messages are parked, their fields, soonest first }.
+-- Lists the parked messages and the live consumers of a queue.
+--
+-- KEYS  1 parked, 2 consumers    ARGV  1 maximum number of fields
+-- Returns { live instances that consume the queue, number of parked messages, their fields in ETA order }.
 
 --- @include "redis/lua/clock.lua"
 

@@ -1,6 +1,6 @@
--- Reads entries of `unacked`, and skips those that are gone or too large.
+-- Reads entries of `unacked`, and skips those that are missing or too large.
 --
--- KEYS  1 unacked    ARGV  1 most bytes of an entry, 2... fields
+-- KEYS  1 unacked    ARGV  1 maximum entry size in bytes, 2... fields
 -- Returns the entries.
 
 local entries = {}

@@ -1,7 +1,7 @@
--- Reads the same range of several lines, without the messages that other members have taken.
+-- Reads the same index range from several wait lists. Omits messages that are no longer in the `waiting` set.
 --
--- KEYS  1 waiting, 2... lines    ARGV  1 first index, 2 last index
--- Returns { whether a line filled the range, { field, ... } }.
+-- KEYS  1 waiting, 2... wait lists    ARGV  1 first index, 2 last index
+-- Returns { whether any wait list may have more items, { field, ... } }.
 
 local first, last = tonumber(ARGV[1]), tonumber(ARGV[2])
 local fields, has_more = {}, false

@@ -1,8 +1,8 @@
--- Moves the messages of inboxes back to the front of their lists, in their order. They are not marked as redelivered, since no
--- task has seen them.
+-- Moves messages from inboxes back to the front of their source lists, in order. They are not marked as redelivered,
+-- because no task has seen them.
 --
 -- KEYS  pairs: inbox, list
--- Returns how many messages were moved.
+-- Returns the number of messages moved.
 
 --- @include "redis/lua/full-memory.lua"
 

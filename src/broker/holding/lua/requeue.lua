@@ -1,10 +1,12 @@
--- Puts entries of `unacked` back into lists: for a requeue, a warm shutdown, the recovery of a dead member, or to hand parked
--- messages back. The caller supplies the text, marked as redelivered; Lua's JSON encoder would lose data.
+-- Moves entries of `unacked` back into their lists. Used for requeues, warm shutdown, crash recovery and returning
+-- parked messages to a queue. The caller supplies each message already marked as redelivered, because re-encoding JSON
+-- in Lua would lose data.
 --
--- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 the owner (held, parked or waiting), 5 members
+-- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 the owner set (held, parked or waiting), 5 members
 -- ARGV  1 and 2 for `once`, 3 'LPUSH' (back of the queue) or 'RPUSH' (front), 4 an instance that must be dead, or '',
---       5... for each message: field, full key of its list, text
--- Returns { how many were put back, 1 if that instance is alive }. A field that the owner has lost is only dropped from it.
+--       5... for each message: field, full key of its list, the message
+-- Returns { number requeued, 1 if the instance in ARGV[4] is alive }. A field that the owner has lost is only removed
+-- from the owner set.
 
 --- @include "redis/lua/clock.lua"
 --- @include "redis/lua/full-memory.lua"

@@ -1,5 +1,5 @@
--- Puts an acknowledged message back at the front of its list, because its task does not start after all. No other member can
--- have the message, so there is no fence.
+-- Requeues an already acknowledged message at the front of its list, because its task will not start after all. No
+-- other worker can have the message, so no ownership check is needed.
 --
 -- KEYS  1 answers, 2 the list, 3 held    ARGV  1 and 2 for `once`, 3 the message
 
