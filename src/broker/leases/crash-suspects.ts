@@ -1,38 +1,46 @@
 /**
- * Decides from a dead worker's record which of its messages are suspected of killing it. A task that was on trial alone
- * (worker/gates/crash-isolation.ts) is the killer. Otherwise every task that may have been running is a suspect.
+ * Uses a dead worker's member record to decide which of its messages may have crashed it. A task that was running alone
+ * in an isolation run (worker/gates/crash-isolation.ts) is the cause. Otherwise every task that may have been running
+ * is a suspect.
  *
- * No message is suspected if the worker had been told to stop, or keeps no such notes (0.1.0, `celeriac migrate`).
+ * No message is a suspect if the worker was shutting down, or if it does not record its state (celeriac 0.1.0,
+ * `celeriac migrate`).
  */
 import { diedWith, type ChangeCrashes } from '../../protocol/crashes.ts';
 
-/** The run of a suspected task, during which no other task starts. */
+/** An isolation run: a task that is suspected of crashing workers runs while no other task may start. */
 export interface Trial {
-  /** The fields of all running tasks, the suspect's first. */
+  /** The `unacked` fields of all running tasks. The suspect's field comes first. */
   readonly running: readonly string[];
-  /** No other task runs, not even one that was acknowledged early. */
+  /** True if no other task is running, including tasks that were acknowledged early. */
   readonly isAlone: boolean;
 }
 
 /** The fields of a member's record that `blame` reads. */
 export interface LifeNotes {
   readonly state: 'runs' | 'stops';
-  /** JSON of a Trial, or empty. */
+  /** The current isolation run as JSON, or '' if there is none. */
   readonly trial: string;
 }
 
 export interface Blame {
-  /** The field of the message that was on trial. */
+  /** The `unacked` field of the message that was in an isolation run, if any. */
   readonly tried: string | undefined;
-  /** How to update the record of crashes in a held message. */
+  /** Returns the function that updates the crash history of the message with this field. */
   readonly changeOf: (field: string) => ChangeCrashes;
 }
 
-/** @param held - how many messages the worker held. @returns null if no task can have caused the death */
+/**
+ * Determines which messages are suspected of crashing a worker.
+ *
+ * @param held - the number of messages that the worker held
+ * @returns null if no task can have caused the crash
+ */
 export function blame({ state, trial: json }: Partial<LifeNotes>, instance: string, held: number): Blame | null {
   if (state !== 'runs') return null;
   const trial = readTrial(json);
-  // At least two: tasks that were acknowledged early may have run beside a single held one.
+  // Unless the task ran alone, count at least two suspects. Tasks that were acknowledged early may have been running
+  // too, and are not in `held`.
   const suspects = trial?.isAlone === true ? 1 : Math.max(2, trial?.running.length ?? held);
   return {
     tried: trial?.running[0],
@@ -46,7 +54,7 @@ function readTrial(json = ''): Trial | null {
     const trial = JSON.parse(json) as Trial | null;
     return Array.isArray(trial?.running) ? trial : null;
   } catch {
-    // The field is empty or damaged. Neither may stop the recovery.
+    // The field is empty or corrupt. Recovery must continue in both cases.
     return null;
   }
 }

@@ -1,9 +1,9 @@
-/** Counts the holds that this worker lost to other members, and logs each once. */
+/** Counts the messages that other workers requeued while this worker still held them, and logs each loss once. */
 import type { Logger } from '../../log.ts';
 
 export class LeaseLosses {
   readonly #logger: Logger;
-  /** Holds that are known to be lost, while their tasks still run here. */
+  /** Fields of messages that are already counted as lost, but whose tasks are still running here. */
   readonly #fields = new Set<string>();
   #count = 0;
 
@@ -15,7 +15,7 @@ export class LeaseLosses {
     return this.#count;
   }
 
-  /** Redis no longer lists these holds as ours. */
+  /** Records that Redis no longer lists these messages as held by this worker. */
   found(fields: ReadonlySet<string>): void {
     this.#logger.warn(
       `Lease lost: ${fields.size} message(s) held here were restored by somebody else, or Redis lost them`,
@@ -24,7 +24,10 @@ export class LeaseLosses {
     for (const field of fields) this.#fields.add(field);
   }
 
-  /** Redis has answered the call that ended a hold. */
+  /**
+   * Called when Redis has replied to a call that settles a message. Counts a loss if `ours` is false and the loss is
+   * not counted yet.
+   */
   ended(field: string, ours: boolean): void {
     if (this.#fields.delete(field) || ours) return;
     this.#count += 1;

@@ -1,9 +1,11 @@
 /**
- * Keeps the lease of this process. Until the first message a timer renews it, since a blocked event loop has nothing to lose.
- * Then a thread takes over. This class starts the thread, sends it a beat from the event loop and passes on its reports. If
- * the thread is late, because it failed or Redis refuses its connection, the timer renews over the main thread's connection.
+ * Keeps this process's lease alive. Until the first message arrives, a timer on the main thread renews it, because no
+ * message is at risk yet. After that, a worker thread takes over, so that renewal continues while a task blocks the
+ * event loop.
  *
- * The thread renews while the event loop is blocked. If the beat stops for longer than the limit, it ends the process.
+ * This class starts the thread, sends it a heartbeat from the event loop and forwards its reports. If the thread is
+ * late, because it failed or cannot connect, the timer renews over the main connection. If the heartbeat stops for
+ * longer than the configured limit, the thread kills the process.
  */
 import { Worker } from 'node:worker_threads';
 import type { Logger } from '../../log.ts';
@@ -19,17 +21,20 @@ export interface LeaseConnection {
   readonly options: RedisOptions;
 }
 
-/** A thread that stands in for a worker whose event loop is blocked: its module's URL, and structured-clone data for it. */
+/**
+ * Describes the thread that responds to remote control while the event loop is blocked: its module URL, and its
+ * `workerData` (which must be structured-cloneable).
+ */
 export interface LeaseDeputy {
   readonly module: string;
   readonly data: unknown;
 }
 
-/** What the thread is started with; structured-clone data. */
+/** The lease thread's `workerData`. It must be structured-cloneable. */
 export interface LeaseThreadData extends LeaseTerms {
   readonly connection: LeaseConnection;
   readonly intervalSeconds: number;
-  /** [0]: a counter that the event loop raises. */
+  /** Shared heartbeat counter at index 0, which the main event loop increments. */
   readonly beat: Int32Array;
   readonly blockLimitSeconds: number;
   readonly deputy: LeaseDeputy | undefined;
@@ -38,31 +43,37 @@ export interface LeaseThreadData extends LeaseTerms {
 export type LeaseOrder = { readonly kind: 'update'; readonly lease: LeaseKeys } | { readonly kind: 'stop' };
 
 export interface LeaseKeeperOptions {
-  /** For renewals without the thread. */
+  /** The main thread's connection, used for renewals when the lease thread is not renewing. */
   readonly redis: RedisPort;
-  /** How the thread reaches Redis. */
+  /** Settings for the lease thread's own Redis connection. */
   readonly connection: LeaseConnection;
   readonly logger: Logger;
   readonly keys: LeaseTerms['keys'];
   readonly leaseSeconds: number;
   readonly intervalSeconds: number;
   readonly loopBlockLimitSeconds: number;
-  /** Started by the thread when the loop is blocked, and ended when it is not. */
+  /** The fallback responder for remote control. The lease thread runs it only while the event loop is blocked. */
   readonly deputy?: LeaseDeputy | undefined;
   readonly onLost: (fields: readonly string[]) => void;
   readonly onMembershipLost: (instance: string) => void;
-  /** The lease had run out by this machine's clock, and is renewed. */
+  /** Called when the lease is renewed after it had already expired by the local clock. */
   readonly onRenewedLate: () => void;
-  /** Renewals begin to fail, or work again. */
+  /** Called when renewals start failing, and when they succeed again. */
   readonly onRenewal: (isFailing: boolean) => void;
 }
 
 const BEAT_MS = 500;
-/** A thread that ran for this long had started successfully. */
+/** A lease thread that ran for this long counts as having started successfully, so its next failure is logged again. */
 const STARTED_MS = 60_000;
-/** The thread's young generation. It allocates only a few objects every few seconds. */
+/**
+ * Young generation heap size of the lease thread. It can be small, because the thread allocates only a few objects per
+ * renewal.
+ */
 const YOUNG_MEBIBYTES = 1;
-/** The thread is late after this many intervals. Three intervals fit into a lease. */
+/**
+ * The main thread renews the lease if the lease thread has not done so for this many intervals. A lease lasts at least
+ * three intervals.
+ */
 const LATE_AFTER = 1.5;
 
 export class LeaseKeeper {
@@ -70,35 +81,45 @@ export class LeaseKeeper {
   readonly #beat = new Int32Array(new SharedArrayBuffer(4));
   readonly #confirmed = new BigInt64Array(new SharedArrayBuffer(8));
   #sureUntilMs = 0;
-  /** Renews from the main thread. */
+  /** Renews the lease from the main thread. */
   #renewal: LeaseRenewal | undefined;
   #renewalTimer: NodeJS.Timeout | undefined;
   #thread: Worker | undefined;
-  /** The last failure that was logged. A system that refuses one thread refuses the next ones too. */
+  /**
+   * The last thread failure that was logged. Used to suppress repeats, because a system that cannot start one thread
+   * usually cannot start the next.
+   */
   #told: string | undefined;
   #timer: NodeJS.Timeout | undefined;
   #lease: LeaseKeys | undefined;
   #stopping = false;
   #isFailing = false;
-  /** Why the thread has no connection; null: no try has failed since it had one. */
+  /** The lease thread's latest connection error, or null if no attempt has failed since it last connected. */
   #connectionFailure: string | null = null;
-  /** The log was told that the timer renews for a thread without a connection. */
+  /** True after logging that the main thread renews the lease because the lease thread cannot connect. */
   #isStandingIn = false;
 
   constructor(options: LeaseKeeperOptions) {
     this.#options = options;
   }
 
-  /** Whether the lease still runs by this machine's clock. If not, other members may be recovering this one. */
+  /**
+   * True if the lease has not expired by the local clock. Otherwise other workers may already be recovering this
+   * worker's messages.
+   */
   get isLeaseSure(): boolean {
     const now = Date.now();
-    // This is called several times for each message, so the shared memory is read only when the cached time is over.
+    // This getter runs several times per message, so read the shared memory only after the cached expiry time has
+    // passed.
     if (now >= this.#sureUntilMs)
       this.#sureUntilMs = Number(Atomics.load(this.#confirmed, 0)) + this.#options.leaseSeconds * 1000;
     return now < this.#sureUntilMs;
   }
 
-  /** Redis has confirmed a lease that was requested at this time (Unix milliseconds); 0 for no lease. */
+  /**
+   * Records that Redis confirmed a lease requested at the given time (Unix milliseconds). Pass 0 to mark the lease as
+   * lost.
+   */
   confirm(askedAtMs: number): void {
     Atomics.store(this.#confirmed, 0, BigInt(askedAtMs));
     this.#sureUntilMs = 0;
@@ -129,14 +150,15 @@ export class LeaseKeeper {
 
   async #renewUnlessThreadDoes(renewal: LeaseRenewal): Promise<void> {
     const intervalMs = this.#options.intervalSeconds * 1000;
-    // Negative if the clock was set back.
+    // The difference is negative if the system clock was set back, hence the absolute value.
     const ageMs = Math.abs(Date.now() - Number(Atomics.load(this.#confirmed, 0)));
     const untilLateMs = LATE_AFTER * intervalMs - ageMs;
     if (this.#thread !== undefined && this.#connectionFailure === null && untilLateMs > 0) {
       this.#renewLater(renewal, untilLateMs);
       return;
     }
-    // In an outage both connections are down, and the main thread's connection logs that.
+    // Warn only if the main connection works. During an outage both are down, and the main connection already logs
+    // that.
     if (this.#connectionFailure !== null && this.#options.redis.isReady)
       this.#tellOfStandingIn(this.#connectionFailure);
     await renewal.renew();
@@ -196,7 +218,7 @@ export class LeaseKeeper {
         resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MEBIBYTES },
       });
     } catch (error) {
-      // Node's permission model, or a limit of the system.
+      // Node's permission model or a system limit can prevent the thread from starting.
       this.#goOnWithoutThread(error);
       return;
     }
@@ -212,7 +234,10 @@ export class LeaseKeeper {
     });
   }
 
-  /** The timer renews meanwhile, or other members would recover the holds. The thread is started again after a pause. */
+  /**
+   * Handles a failed lease thread. Renews from the main thread, so that other workers do not recover this worker's
+   * messages, and restarts the thread after a delay.
+   */
   #goOnWithoutThread(error: unknown): void {
     const { logger, leaseSeconds, intervalSeconds } = this.#options;
     if (this.#told !== String(error)) {
@@ -228,7 +253,7 @@ export class LeaseKeeper {
   }
 
   #onReport(report: LeaseReport): void {
-    // A report about a former instance of this process is outdated.
+    // Ignore stale reports about a previous instance id of this process.
     if ('instance' in report && report.instance !== this.#lease?.instance) return;
     switch (report.kind) {
       case 'lost':

@@ -1,15 +1,20 @@
-/** Renews one lease, gives its holds new scores, and reports the outcome. Runs in the lease thread or in the main thread. */
+/**
+ * Renews an instance's lease, refreshes the timestamps of its messages in `unacked_index`, and reports the outcome.
+ * Runs in the lease thread or in the main thread.
+ */
 import type { RedisPort } from '../../redis/base/port.ts';
 import { RENEW, type LeaseKeys } from './scripts.ts';
 
 export type { LeaseKeys };
 
-/** What a renewal needs to know. */
+/** The keys and settings needed to renew a lease. */
 export interface LeaseTerms {
   readonly keys: { readonly unackedIndex: string; readonly members: string; readonly expiry: string };
   readonly lease: LeaseKeys;
   readonly leaseSeconds: number;
-  /** [0]: when the last lease that Redis confirmed was requested, in Unix milliseconds. */
+  /**
+   * Shared between threads. Index 0 is the time (Unix milliseconds) at which the last successful renewal was requested.
+   */
   readonly confirmed: BigInt64Array;
 }
 
@@ -19,7 +24,7 @@ export type LeaseReport =
   | { readonly kind: 'renewed-late'; readonly instance: string }
   | { readonly kind: 'trouble'; readonly message: string }
   | { readonly kind: 'renewing' }
-  /** Why the thread's connection cannot be made; null: it is made. */
+  /** The lease thread's connection state. `failure` is the connection error, or null once it is connected. */
   | { readonly kind: 'connection'; readonly failure: string | null };
 
 export class LeaseRenewal {
@@ -35,7 +40,7 @@ export class LeaseRenewal {
     this.lease = terms.lease;
   }
 
-  /** Never rejects. */
+  /** Renews the lease once. Never rejects: errors go to the `report` callback. */
   async renew(): Promise<void> {
     const { keys, leaseSeconds, confirmed } = this.#terms;
     const { instance } = this.lease;
@@ -48,10 +53,11 @@ export class LeaseRenewal {
         return;
       }
       if (lost.length > 0) this.#report({ kind: 'lost', instance, fields: lost });
-      // The process has joined anew meanwhile, and the join confirms that lease.
+      // The process rejoined during the call, so this reply says nothing about the new instance's lease.
       if (instance !== this.lease.instance) return;
       const before = Number(Atomics.load(confirmed, 0));
-      // The other thread may have renewed while this call waited for its connection.
+      // Keep a newer time that the other thread stored during this call, unless it is in the future because the clock
+      // was set back.
       if (before < askedAtMs || before > Date.now()) Atomics.store(confirmed, 0, BigInt(askedAtMs));
       if (Date.now() >= before + leaseSeconds * 1000) this.#report({ kind: 'renewed-late', instance });
     } catch (error) {

@@ -1,7 +1,7 @@
 /**
- * Entry of the lease thread. Every few seconds it renews the lease and the scores of the holds, on its own connection,
- * whatever the main thread is doing. It ends the process if the main event loop is blocked beyond its limit, since a lease
- * renewed for a dead loop would keep its messages for ever.
+ * Entry point of the lease thread. Every few seconds it renews the lease and the timestamps of the held messages. It
+ * has its own connection, so it does not depend on the main thread. It kills the process if the main event loop is
+ * blocked beyond the limit, because otherwise a hung worker would keep its messages forever.
  */
 import { writeSync } from 'node:fs';
 import { parentPort, Worker, workerData } from 'node:worker_threads';
@@ -14,11 +14,12 @@ import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
 const data = workerData as LeaseThreadData;
 const { leaseSeconds, intervalSeconds, beat, blockLimitSeconds: limit } = data;
-// Never gives up, and retries often: after an outage every lease is expired until it is renewed.
+// Reconnect forever, with short delays. After an outage the lease is expired and must be renewed before peers recover
+// this worker.
 const redis = openRedis(data.connection.target, {
   ...untiring(data.connection.options),
   backoff: { startMs: 0, stepMs: 500, maxMs: 2000, jitter: 0.25 },
-  // A connection that the network dropped silently must be replaced before the lease runs out.
+  // Probe early, so that a silently dropped connection is replaced before the lease expires.
   probeAfterMs: Math.min(5000, (leaseSeconds * 1000) / 6),
 });
 const report = (what: LeaseReport): void => parentPort?.postMessage(what);
@@ -33,13 +34,14 @@ let lastBeatAt = Date.now();
 let watchedAt = Date.now();
 let timer: NodeJS.Timeout | undefined;
 let deputy: Worker | undefined;
-/** Two beats, which are 500 ms apart. */
+/** The fallback responder for remote control starts after two missed heartbeats, which are 500 ms apart. */
 const DEPUTY_AFTER_MS = 1000;
 
 function watchLoop(): void {
   const now = Date.now();
   const current = Atomics.load(beat, 0);
-  // This thread stalled too, so the whole process was stopped (SIGSTOP, a suspended machine) and its loop is not to blame.
+  // If this thread stalled too, the whole process was suspended (SIGSTOP, machine sleep), and the event loop is not at
+  // fault.
   const wholeProcessStopped = now - watchedAt > 5000;
   watchedAt = now;
   if (current !== lastBeat || wholeProcessStopped) {
@@ -52,7 +54,7 @@ function watchLoop(): void {
   if (now - lastBeatAt >= DEPUTY_AFTER_MS) startDeputy();
   const blocked = (now - lastBeatAt) / 1000;
   if (blocked <= limit) return;
-  // Written synchronously to the descriptor, since the main thread's streams and logger may be what is stuck.
+  // Write directly to stderr's file descriptor, because the main thread's streams and logger may be blocked.
   try {
     writeSync(
       2,
@@ -61,19 +63,20 @@ function watchLoop(): void {
         `CPU-bound tasks belong into --pool prefork or threads (setting celeriac_loop_block_limit).\n`,
     );
   } catch {
-    // The pipe is closed, or the disk is full.
+    // Ignore a closed pipe or a full disk. The process must still be killed.
   }
   endProcess();
-  // The process survived. Stop renewing, so that other members recover its holds.
+  // If the process survived the kill, stop renewing, so that other workers recover its messages.
   void stop();
 }
 
-/** Starts the thread that answers remote control while the event loop is blocked. */
+/** Starts the thread that responds to remote control while the event loop is blocked. */
 function startDeputy(): void {
   if (deputy !== undefined || data.deputy === undefined || isStopped) return;
   const started = new Worker(new URL(data.deputy.module), { workerData: data.deputy.data, name: 'celeriac-deputy' });
   deputy = started;
-  // A failed deputy only misses some answers. The next check starts another.
+  // If the responder thread fails, only some remote-control replies are missed. The next event loop check starts a new
+  // one.
   started.on('error', () => undefined);
   started.on('exit', () => {
     if (deputy === started) deputy = undefined;
@@ -87,7 +90,7 @@ async function tick(): Promise<void> {
   if (!isStopped) timer = setTimeout(() => void tick(), intervalSeconds * 1000);
 }
 
-/** A function, because the compiler would assume that `isStopped` cannot change during an await. */
+/** Wraps `isStopped` in a function, because TypeScript would otherwise assume that it cannot change across an await. */
 function hasStopped(): boolean {
   return isStopped;
 }
@@ -105,12 +108,12 @@ parentPort?.on('message', (order: LeaseOrder) => {
   else void stop();
 });
 
-// A beat that stalls between renewals is seen within a second, not within a whole interval.
+// Check the heartbeat every second, so that a blocked event loop is detected without waiting for the next renewal.
 setInterval(watchLoop, 1000).unref();
 try {
   await redis.connect();
   await tick();
 } catch (error) {
-  // A worker that is stopped as soon as it has started closes the connection that is being made.
+  // Stopping the worker right after startup closes the connection while it is being opened. That error is expected.
   if (!hasStopped()) throw error;
 }

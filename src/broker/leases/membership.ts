@@ -1,10 +1,10 @@
 /**
- * One process as a member of the cluster: an instance id, a lease, and the record from which other members recover its holds
- * when it dies.
+ * Registers this process on the broker. A membership consists of an instance id, a lease, and a record that lets other
+ * workers recover the process's messages if it dies.
  *
- * States: `new` -join-> `member` -leave-> `left`. If other members have recovered it although it lives (the process was
- * stopped, or Redis was wiped), the next renewal finds that out. The process then joins anew as another instance, and the
- * fence stops it from changing the old instance's holds.
+ * States: `new` -join-> `member` -leave-> `left`. A live process can lose its membership, for example if it was
+ * suspended or Redis was flushed. The next renewal detects this, and the process rejoins with a new instance id. The
+ * ownership check (lua/fence.lua) then stops it from changing the old instance's messages.
  */
 import { v7 as uuidv7 } from 'uuid';
 import type { Logger } from '../../log.ts';
@@ -20,33 +20,45 @@ export interface MembershipOptions {
   readonly keys: BrokerKeys;
   readonly logger: Logger;
   readonly nodename: string;
-  /** Bindings that end with this member. Recovery removes them if it dies. */
+  /** Bindings that exist only as long as this process does. Crash recovery removes them if it dies. */
   readonly bindings?: readonly MemberBinding[];
   readonly leaseSeconds: number;
   readonly visibilityTimeoutSeconds: number;
-  /** The process is ended if its event loop is blocked for longer. */
+  /** The process is killed if its event loop is blocked for longer than this. */
   readonly loopBlockLimitSeconds: number;
   readonly deputy?: LeaseDeputy | undefined;
-  /** How the lease thread reaches Redis. Plain data, since it is sent to the thread. */
+  /** Connection settings for the lease thread. They must be plain data, because they are sent to the thread. */
   readonly connection: LeaseConnection;
-  /** The member runs tasks, so its record has the notes for crash-suspects.ts. @defaultValue false */
+  /**
+   * True if the process runs tasks. Its record then includes the state that crash-suspects.ts reads. @defaultValue
+   * false
+   */
   readonly runsTasks?: boolean;
-  /** Called after the process joined anew under another instance. */
+  /** Called after the process has rejoined with a new instance id. */
   readonly onRejoined: (instance: string) => void;
-  /** The lease had run out by this machine's clock, and is renewed. */
+  /** Called when the lease is renewed after it had already expired by the local clock. */
   readonly onSure: () => void;
-  /** Renewals begin to fail, or work again. */
+  /** Called when renewals start failing, and when they succeed again. */
   readonly onRenewal: (isFailing: boolean) => void;
-  /** Holds that other members have restored although this one lives. */
+  /** Called with the fields of messages that other workers requeued although this process is alive. */
   readonly onLost: (fields: readonly string[]) => void;
 }
 
-/** A field in `answers:<instance>`, which outlasts the membership: the instance was taken for dead, but its process lives. */
+/**
+ * Flag that marks an instance that was declared dead although its process was alive. It is stored in
+ * `answers:<instance>`, because that hash outlives the membership.
+ */
 const OUTLIVED = 'outlived';
-/** A full Redis may evict a member as soon as it has joined. */
+/**
+ * Minimum time between rejoins. A Redis at maxmemory may evict the member record right after each join, which would
+ * cause a busy loop.
+ */
 const LEAST_BETWEEN_JOINS_MS = 2_000;
 
-/** Three renewals fit into a lease, and a hold gets a new score before any sweep could list it. The floor protects Redis. */
+/**
+ * Returns the renewal interval. It allows three renewals per lease, and refreshes message timestamps well within the
+ * visibility timeout. The lower bound protects Redis from overload.
+ */
 export function renewalSeconds(leaseSeconds: number, visibilityTimeoutSeconds: number): number {
   return Math.max(0.05, Math.min(10, visibilityTimeoutSeconds / 4, leaseSeconds / 3));
 }
@@ -59,9 +71,9 @@ export class Membership {
   #lists: readonly string[] = [];
   #state: 'new' | 'member' | 'left' = 'new';
   #isStopping = false;
-  /** JSON of the ids of confirmed pauses. */
+  /** JSON array of the ids of the queue pauses that this worker has confirmed. */
   #pauses = '[]';
-  /** When the process last joined anew. */
+  /** When the process last rejoined, as a `performance.now()` value. */
   #rejoinedAt = -Infinity;
 
   constructor(options: MembershipOptions) {
@@ -102,14 +114,18 @@ export class Membership {
   }
 
   /**
-   * Whether the lease still runs by this machine's clock. Nothing may be taken while it does not (the process was stopped, or
-   * Redis is away): once a member has been recovered, no recovery would find its new holds.
+   * True if this process is a member and its lease has not expired by the local clock. No messages may be fetched while
+   * this is false (after a suspension or during a Redis outage). Peers may have recovered this instance, and would
+   * never recover messages that it takes afterward.
    */
   get isSure(): boolean {
     return this.#state === 'member' && this.#keeper.isLeaseSure;
   }
 
-  /** Joins and starts to renew. `lists` are the full keys that blocking pops may use, by priority step and queue. */
+  /**
+   * Registers this process and starts renewing its lease. `lists` are the full keys of all lists that it may run
+   * blocking pops on.
+   */
   async join(queues: readonly string[], lists: readonly string[]): Promise<void> {
     this.#queues = queues;
     this.#lists = lists;
@@ -120,12 +136,15 @@ export class Membership {
     this.#keeper.start(this.#leaseKeys());
   }
 
-  /** Call it when a message is taken: from then on the lease must outlast a blocked event loop. */
+  /** Moves lease renewal to a thread. Call it when a message is taken, because a task may then block the event loop. */
   renewInThread(): void {
     this.#keeper.renewInThread();
   }
 
-  /** Rewrites the record for other queues. Call it before anything is popped from a new queue. */
+  /**
+   * Updates the queues in the member record. Call it before popping from a new queue, so that crash recovery knows
+   * about that queue.
+   */
   async setQueues(queues: readonly string[], lists: readonly string[]): Promise<void> {
     const abandoned = this.#queues.filter((queue) => !queues.includes(queue));
     this.#queues = queues;
@@ -136,48 +155,51 @@ export class Membership {
       await this.#options.redis.command('ZREM', this.#options.keys.consumers(queue), this.#instance);
   }
 
-  /** Writes this member's bindings, whether or not they exist. They last for an hour. */
+  /** Writes or refreshes this process's temporary bindings. They are valid for an hour. */
   async bind(): Promise<void> {
     const { redis, keys, bindings = [] } = this.#options;
     if (bindings.length > 0) await BIND_MEMBER.run(redis, keys, bindings);
   }
 
-  /** The worker was told to stop, so no task is to blame if it dies now. */
+  /** Records that the worker is shutting down, so that no task is blamed if the process dies from now on. */
   async noteStop(): Promise<void> {
     this.#isStopping = true;
     await this.#note('state', 'stops');
   }
 
-  /** Records that a trial begins, or with null that it has ended. */
+  /** Records the start of an isolation run (see crash-suspects.ts), or its end if passed null. */
   async noteTrial(trial: Trial | null): Promise<void> {
     await this.#note('trial', trial === null ? '' : JSON.stringify(trial));
   }
 
-  /** Confirms pauses of queues by their ids. */
+  /** Records the ids of the queue pauses that this worker has applied, which confirms them to the pause command. */
   async notePauses(ids: readonly string[]): Promise<void> {
     this.#pauses = JSON.stringify(ids);
     await this.#note('pauses', this.#pauses);
   }
 
-  /** Those of the instances that were taken for dead while their process lived. */
+  /** Returns the subset of `instances` that were declared dead although their process was still alive. */
   async outlived(instances: readonly string[]): Promise<string[]> {
     const { redis, keys } = this.#options;
     const notes = await Promise.all(instances.map((each) => redis.command('HEXISTS', keys.answers(each), OUTLIVED)));
     return instances.filter((_, i) => notes[i] === 1);
   }
 
-  /** Other members have recovered `instance`. A late report about a former instance is ignored. */
+  /**
+   * Rejoins after other workers have declared `instance` dead. Does nothing if `instance` is not the current instance
+   * id.
+   */
   buried(instance: string): void {
     if (this.#state === 'member' && instance === this.#instance) void this.#rejoin();
   }
 
-  /** Stops renewing. Other members recover the holds when the lease has run out. */
+  /** Stops renewing without deregistering. Other workers recover the messages when the lease expires. */
   abandon(): void {
     this.#state = 'left';
     void this.#keeper.stop();
   }
 
-  /** Ends the membership. False if a message is still held; recovery will return it. */
+  /** Deregisters this process. Returns false if it still holds messages, which other workers will recover later. */
   async leave(): Promise<boolean> {
     if (this.#state !== 'member') return true;
     this.#state = 'left';
@@ -197,7 +219,7 @@ export class Membership {
       lists: JSON.stringify(this.#lists),
       bindings: JSON.stringify(bindings),
     });
-    // A recovery of this process has removed its bindings.
+    // Write the bindings on every join, because peers remove them when they declare this process dead.
     await this.bind();
     this.#keeper.confirm(askedAtMs);
   }
@@ -217,7 +239,7 @@ export class Membership {
       await this.#join();
       await NOTE.run(redis, keys, answers, OUTLIVED, 1);
     } catch (error) {
-      // The keeper reports the missing membership again at its next renewal.
+      // No retry is needed here. The next renewal detects the missing membership and triggers another rejoin.
       logger.error('Could not join anew', { error });
     }
     this.#keeper.update(this.#leaseKeys());

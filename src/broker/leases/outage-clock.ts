@@ -1,17 +1,23 @@
 /**
- * Measures the time since Redis was last unreachable. After an outage the leases of all members have run out, so an expired
- * lease means a death only once the living members have had time to renew theirs.
+ * Measures the time since the last Redis outage. After an outage, every worker's lease may have expired. An expired
+ * lease therefore indicates a dead worker only once the live workers have had time to renew.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 
 export class OutageClock {
   readonly #leaseMs: number;
-  /** By the monotonic clock. -Infinity: there was no outage; Infinity: it goes on. */
+  /**
+   * When the last outage ended, as a `performance.now()` value. -Infinity if there was none, and Infinity during an
+   * outage.
+   */
   #endedAt = -Infinity;
-  /** Redis refuses this worker's renewals, and so probably those of the others. */
+  /** True while Redis rejects this worker's lease renewals, and so probably those of its peers too. */
   #isRenewalFailing = false;
 
-  /** Create it before the first connection: a worker that starts during an outage reconnects together with the others. */
+  /**
+   * Create the clock before the first connection attempt, so that it also detects an outage that is in progress at
+   * startup.
+   */
   constructor(redis: Pick<RedisPort, 'on'>, leaseSeconds: number) {
     this.#leaseMs = leaseSeconds * 1000;
     redis.on('retrying', () => (this.#endedAt = Infinity));
@@ -20,13 +26,13 @@ export class OutageClock {
     });
   }
 
-  /** Renewals begin to fail, or work again. */
+  /** Called when lease renewals start failing, and when they succeed again. */
   renewed(isFailing: boolean): void {
     this.#isRenewalFailing = isFailing;
     if (!isFailing) this.#endedAt = performance.now();
   }
 
-  /** Whether the time of this many leases has passed since the last outage. */
+  /** Returns true if at least `leases` lease durations have passed since the last outage. */
   hasPassed(leases: number): boolean {
     return !this.#isRenewalFailing && performance.now() - this.#endedAt >= leases * this.#leaseMs;
   }

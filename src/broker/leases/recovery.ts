@@ -1,9 +1,10 @@
 /**
- * Returns the messages of dead celeriac members: their holds, their inboxes and their aside lists. Any living member does it
- * as soon as a lease has run out. It does not use kombu's mutex, which a killed holder keeps for 300 s.
+ * Requeues the messages of dead celeriac workers from `unacked`, their inboxes and their aside lists. Any live worker
+ * does this as soon as a lease has expired. It does not use kombu's mutex, which stays locked for 300 s if its owner is
+ * killed.
  *
- * Every step is fenced and repeatable, so two members may recover the same one at once, and either may die meanwhile. The dead
- * member stays listed until nothing of it is left.
+ * Every step checks ownership and is idempotent, so two workers can recover the same dead worker concurrently, and
+ * either may die halfway. The dead worker stays registered until all its messages are requeued.
  */
 import type { Logger } from '../../log.ts';
 import { changeCrashes } from '../../protocol/crashes.ts';
@@ -23,23 +24,26 @@ export interface RecoveryOptions {
   readonly logger: Logger;
   readonly instance: string;
   readonly quarantineMaxLength: number;
-  /** Record the death in each returned message, for `celeriac_max_crashes`. @defaultValue false */
+  /** If true, records the crash in each requeued message, for `celeriac_max_crashes`. @defaultValue false */
   readonly tellsCrashes?: boolean;
-  /** Whether an expired lease means that its worker is dead (outage-clock.ts). @defaultValue always */
+  /**
+   * Returns true if an expired lease can be trusted to mean a dead worker (see outage-clock.ts). @defaultValue always
+   * true
+   */
   readonly isSureOfOthers?: () => boolean;
-  /** Puts the parked messages of a queue back into it, unless a living celeriac worker consumes it. */
+  /** Requeues the parked messages of a queue, unless a live celeriac worker consumes that queue. */
   readonly handBackParked: (queue: string) => Promise<number>;
 }
 
-/** What JOIN writes about a member, as text. */
+/** The fields of the `member:<instance>` hash, as the JOIN script writes them. All values are strings. */
 export interface MemberRecord extends LifeNotes {
   readonly node: string;
   readonly pid: string;
-  /** JSON array of the full keys of the lists it waits on: each may have an inbox. */
+  /** JSON array of the full keys of the lists that the worker consumes. The worker may have an inbox for each. */
   readonly lists: string;
-  /** JSON array of the queues it consumes. */
+  /** JSON array of the queues that the worker consumes. */
   readonly queues: string;
-  /** JSON array of the bindings that went with it, each a set's full key and a member. */
+  /** JSON array of the worker's temporary bindings, each as [full key of the binding set, set member]. */
   readonly bindings: string;
 }
 
@@ -53,22 +57,27 @@ export class Recovery {
   }
 
   /**
-   * Recovers every dead member. Returns how many messages went back to their queues.
+   * Recovers all dead workers. Returns the number of messages requeued.
    *
-   * @param isCauseKnown - false after an outage, during which a stopping worker could not record that it was stopping
+   * @param isCauseKnown - pass false after an outage, so that no task is blamed for a crash. A worker that shut down
+   * during the outage could not record that.
    */
   async run(isCauseKnown = true): Promise<number> {
     const { redis, keys, instance, isSureOfOthers = () => true } = this.#options;
     const dead = await DEAD_MEMBERS.run(redis, keys);
-    // The reply may have come only after an outage.
+    // Check after the call, because an outage may have delayed the reply.
     if (!isSureOfOthers()) return 0;
     let messages = 0;
-    // A member that finds itself here was stopped for too long. Its next renewal deals with that.
+    // Skip this process's own instance. It is listed if the process was suspended for too long, and its next renewal
+    // handles that.
     for (const member of dead) if (member !== instance) messages += await this.recover(member, { isCauseKnown });
     return messages;
   }
 
-  /** Recovers one member, unless it lives. `lists` are further lists for which it may have inboxes. */
+  /**
+   * Recovers one instance, unless it is alive. `lists` adds source lists whose inboxes are not in the instance's
+   * record.
+   */
   async recover(
     member: string,
     { lists = [], isCauseKnown = true }: { readonly lists?: readonly string[]; readonly isCauseKnown?: boolean } = {},
@@ -83,9 +92,10 @@ export class Recovery {
     if (inboxes.length > 0) returned += await GIVE_BACK.run(redis, inboxes);
     returned += await GIVE_BACK_ASIDE.run(redis, keys, member);
     const queues = parseList(record.queues);
-    // It may have been the queue's last celeriac worker, and Python members take only from the queue itself.
+    // The dead worker may have been the queue's last celeriac worker, and Python workers do not read parked messages.
     for (const queue of queues) returned += await this.#options.handBackParked(queue);
-    // The membership ends last. If this process dies before, the next one still finds the dead member listed.
+    // Deregister the dead worker last. If this process dies earlier, another worker still finds it and finishes the
+    // recovery.
     const dead = { bindings: parsePairs(record.bindings) };
     if (await LEAVE.run(redis, keys, { instance: member, queues, lists: allLists, dead })) {
       logger.warn(
@@ -104,8 +114,8 @@ export class Recovery {
     };
     let returned = 0;
     for (;;) {
-      // Newest first, each pushed to the front, so the oldest is consumed next. The message that was on trial is pushed last:
-      // a restarted worker then takes it first, and runs it alone.
+      // Push to the front, newest first, so that the oldest message is consumed next. A message that was in an
+      // isolation run is pushed last, so that a restarted worker takes it first and runs it alone.
       const latest = (await redis.command('ZREVRANGE', heldKey, 0, CHUNK)) as string[];
       const isTried = (field: string): number => Number(field === blamed?.tried);
       const fields = latest.toSorted((a, b) => isTried(a) - isTried(b)).slice(0, CHUNK);
@@ -153,7 +163,8 @@ function parseArray(json: string | undefined): unknown[] {
     const list: unknown = JSON.parse(json ?? '[]');
     return Array.isArray(list) ? list : [];
   } catch {
-    // A damaged record costs its inboxes a look-up by places/abandoned.ts, never the recovery of what was held.
+    // A corrupt record must not stop the recovery of held messages. `celeriac recover` can still find the inboxes
+    // (places/abandoned.ts).
     return [];
   }
 }

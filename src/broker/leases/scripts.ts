@@ -1,10 +1,16 @@
-/** The scripts of memberships, leases and recovery. Each `.lua` file says what its script does. */
+/**
+ * Typed wrappers for the Lua scripts behind membership, leases and crash recovery. Each `.lua` file documents its
+ * script.
+ */
 import type { RedisArgument } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 
-/** A binding that ends with a member: the full key of the exchange's set, and the member of that set. */
+/**
+ * A binding that exists only as long as its process: the full key of the exchange's binding set, and the member of that
+ * set.
+ */
 export type MemberBinding = readonly [key: string, member: string];
 
 export interface Member {
@@ -41,7 +47,7 @@ export interface LeaseKeys {
   readonly consumers: readonly string[];
 }
 
-/** @returns the fields that the instance has lost; null if its membership is gone */
+/** Renews a lease. @returns the fields that the instance no longer owns, or null if it is no longer a member */
 export const RENEW = defineScript({
   file: 'broker/leases/lua/renew.lua',
   call: (keys: Pick<BrokerKeys, 'members' | 'expiry' | 'unackedIndex'>, lease: LeaseKeys, leaseSeconds: number) => ({
@@ -51,7 +57,7 @@ export const RENEW = defineScript({
   reply: reply.optional(reply.list(reply.text)),
 });
 
-/** `hash` is the key of a member's record or of its answers. */
+/** Sets a field in an existing hash. `hash` is the key `member:<instance>` or `answers:<instance>`. */
 export const NOTE = defineScript({
   file: 'broker/leases/lua/set-member-field.lua',
   call: (keys: BrokerKeys, hash: string, field: string, value: RedisArgument) => ({
@@ -62,13 +68,13 @@ export const NOTE = defineScript({
 });
 
 export interface Leaving extends Member {
-  /** Full keys of the lists for which it may have inboxes. */
+  /** Full keys of the lists for which the instance may have inboxes. */
   readonly lists: readonly string[];
-  /** Given for another member, which must be dead. */
+  /** Set when deregistering another worker. The script then verifies that it is dead, and removes these bindings. */
   readonly dead?: { readonly bindings: readonly MemberBinding[] };
 }
 
-/** @returns false if the member is alive or still holds a message */
+/** Deregisters an instance. @returns false if it still has messages, or if it should be dead but is alive */
 export const LEAVE = defineScript({
   file: 'broker/leases/lua/leave.lua',
   call: (keys: BrokerKeys, { instance, queues, lists, dead }: Leaving) => {
@@ -116,20 +122,26 @@ export const BIND_MEMBER = defineScript({
   reply: reply.ignored,
 });
 
-/** `instance` must not be a member yet. */
+/**
+ * Verifies the Redis user's permissions. `instance` must not be a member yet, because its record key is used as scratch
+ * space.
+ */
 export const REHEARSE = defineScript({
   file: 'broker/leases/lua/check-permissions.lua',
   call: (keys: BrokerKeys, instance: string) => ({ keys: [keys.member(instance)] }),
   reply: reply.ignored,
 });
 
-/** An entry of `unacked`, with the score that the sweep saw. */
+/** A field of `unacked`, with the score that the visibility timeout sweep read for it. */
 interface Listed {
   readonly field: string;
   readonly score: string;
 }
 
-/** @returns how many entries were removed. An entry without lists is removed without being restored. */
+/**
+ * Requeues timed-out entries. An entry with no lists is only deleted. @returns the number of entries removed from
+ * `unacked`
+ */
 export const RESTORE_LISTED = defineScript({
   file: 'broker/leases/lua/restore-listed.lua',
   call: (keys: BrokerKeys, entries: readonly (Listed & { message: Buffer | ''; lists: readonly string[] })[]) => ({
@@ -152,7 +164,7 @@ export const DEAD_LETTER_LISTED = defineScript({
   reply: reply.flag,
 });
 
-/** @returns whether more may be due */
+/** Deletes a batch of expired keys. @returns true if more keys may be due */
 export const EXPIRE = defineScript({
   file: 'broker/leases/lua/expire.lua',
   call: (keys: BrokerKeys) => ({ keys: [keys.expiry] }),

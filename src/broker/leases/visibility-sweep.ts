@@ -1,9 +1,9 @@
 /**
- * Restores the messages of dead Python members after the visibility timeout. Counterpart: kombu 5.6, transport/redis.py
- * QoS.restore_visible, whose mutex it shares, and its order: the oldest is consumed first.
+ * Restores the messages of dead Python workers after the visibility timeout. Counterpart: kombu 5.6, transport/redis.py
+ * QoS.restore_visible. It uses the same mutex and the same order: the oldest message is consumed first.
  *
- * Differs from kombu: an entry that cannot be restored becomes a dead letter instead of stopping the sweep, and with a limit
- * the oldest are taken, not the newest.
+ * Differs from kombu: an entry that cannot be restored becomes a dead letter instead of aborting the sweep. With a
+ * restore limit, the oldest entries are restored, not the newest.
  */
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../log.ts';
@@ -20,10 +20,10 @@ export interface VisibilitySweepOptions {
   readonly logger: Logger;
   readonly visibilityTimeoutSeconds: number;
   readonly mutexExpireSeconds: number;
-  /** `unacked_restore_limit`: how many entries one sweep restores at most; null: all. */
+  /** Maximum number of entries restored per sweep (`unacked_restore_limit`), or null for no limit. */
   readonly limit: number | null;
   readonly quarantineMaxLength: number;
-  /** Whether the living members have had time to renew their holds since the last outage. */
+  /** Returns true if live workers have had time to refresh their messages' timestamps since the last Redis outage. */
   readonly isSureOfOthers: () => boolean;
 }
 
@@ -36,7 +36,7 @@ export class VisibilitySweep {
     this.#options = options;
   }
 
-  /** Sweeps once, unless another member has the mutex. Returns how many entries were restored. */
+  /** Runs one sweep, unless another worker has the mutex. Returns the number of entries restored. */
   async run(): Promise<number> {
     const { redis, keys, mutexExpireSeconds } = this.#options;
     const token = randomUUID();
@@ -58,7 +58,7 @@ export class VisibilitySweep {
 
   async #sweep(): Promise<number> {
     const { redis, keys, visibilityTimeoutSeconds, limit, isSureOfOthers } = this.#options;
-    // Kombu's scores are the clocks of the workers; like kombu we compare with our own.
+    // kombu writes scores using each worker's local clock, so compare with the local clock, as kombu does.
     const ceiling = Date.now() / 1000 - visibilityTimeoutSeconds;
     const range = limit === null ? [] : ['LIMIT', 0, limit];
     const listed = (await redis.command(
@@ -69,7 +69,7 @@ export class VisibilitySweep {
       'WITHSCORES',
       ...range,
     )) as string[];
-    // Checked after the call, since the reply may have come only after an outage.
+    // Check after the call, because an outage may have delayed the reply.
     if (!isSureOfOthers()) return 0;
     const scores = new Map<string, string>();
     for (let i = 0; i + 1 < listed.length; i += 2) scores.set(listed[i] as string, listed[i + 1] as string);
@@ -97,7 +97,8 @@ export class VisibilitySweep {
     }
     const listed = [
       ...restorable.map((entry) => ({ ...entry, score: scoreOf(entry.field) })),
-      // A score without an entry is only removed. That needs the fence too: a worker may have just taken the message.
+      // Remove index entries whose message is gone. The score check still applies, because a worker may have just taken
+      // the message again.
       ...vanished.map((field) => ({ field, score: scoreOf(field), message: '' as const, lists: [] })),
     ];
     return listed.length === 0 ? 0 : RESTORE_LISTED.run(redis, keys, listed);

@@ -1,6 +1,7 @@
--- Writes the bindings that end with a worker: those of its mailbox.
+-- Writes a worker's temporary bindings, which belong to its remote-control mailbox.
 --
--- KEYS  the set of bindings of each exchange    ARGV  1 key of the deadlines, 2... for each key: the binding, its exchange
+-- KEYS  the binding set of each exchange    ARGV  1 key of kombu's binding deadlines, 2... for each key: binding,
+-- exchange
 
 --- @include "broker/lua/bind-temporary.lua"
 

@@ -1,7 +1,8 @@
--- Tells a worker in one call whether its regular upkeep has anything to do. Some hosts bill each command of an idle worker.
+-- Checks in a single call whether a worker's periodic maintenance has any work to do, because some Redis providers bill
+-- per command.
 --
 -- KEYS  1 members, 2 paused, 3... the waiting set and the backlog list of each consumed queue
--- Returns { whether a lease has run out, whether a queue is paused, whether messages wait for a limit }.
+-- Returns { whether any lease has expired, whether any queue is paused, whether messages wait for a limit }.
 
 --- @include "redis/lua/clock.lua"
 

@@ -1,5 +1,6 @@
--- Runs each command that other scripts need while a message is between two places. Redis checks a user's rights for every
--- command of a script and undoes nothing, so a user who may pop but not hold would lose messages. This script fails first.
+-- Verifies at startup that the Redis user may run every command that other scripts use to move messages. Redis checks
+-- ACL permissions per command and does not roll back a failed script. A user who may pop a message but not write it to
+-- `unacked` would therefore lose messages.
 --
 -- KEYS  1 a key that does not exist and that no other process uses
 

@@ -1,8 +1,9 @@
--- Makes a dead letter of an entry that cannot be restored, if its score is still the one that the sweep listed.
+-- Moves an `unacked` entry that cannot be restored to the dead letter stream, unless its score has changed since the
+-- visibility timeout sweep read it.
 --
--- KEYS  1 unacked, 2 unacked_index, 3 the stream of dead letters
--- ARGV  1 length of the stream, 2 field, 3 listed score, 4 reason, 5 the entry
--- Returns whether it was moved.
+-- KEYS  1 unacked, 2 unacked_index, 3 dead letter stream
+-- ARGV  1 maximum stream length, 2 field, 3 the score that the sweep read, 4 reason, 5 the entry
+-- Returns whether the entry was moved.
 
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/dead-letter.lua"

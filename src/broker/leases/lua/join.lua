@@ -1,4 +1,4 @@
--- Makes an instance a member, or rewrites its record.
+-- Registers an instance as a member by writing its lease and its record. Also used to update the record.
 --
 -- KEYS  1 members, 2 member, 3 answers, 4 expiry, 5... consumers sets
 -- ARGV  1 instance, 2 lease in seconds, 3... fields and values of its record

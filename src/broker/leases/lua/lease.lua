@@ -4,11 +4,11 @@
 
 -- Writes an instance's lease into `members` and into the consumers set of each of its queues.
 --
--- KEYS  1 members, 2 member, 3 answers, 4 expiry, and from `first_consumers` on the consumers sets
+-- KEYS  1 members, 2 member, 3 answers, 4 expiry, and from index `first_consumers` on the consumers sets
 -- ARGV  1 instance, 2 lease in seconds
 --
--- None of these keys has a time to live: a full Redis would evict them, and no worker could find what a dead member held.
--- Workers of 0.1.0 set one with each renewal, which PERSIST removes.
+-- These keys must not have a TTL. Redis could evict them at maxmemory, and a dead worker's messages could then not be
+-- recovered. celeriac 0.1.0 workers set a TTL on each renewal, which PERSIST removes.
 local function write_lease(first_consumers)
   local members_key, member_key, answers_key, expiry_key = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
   local instance, end_seconds = ARGV[1], now_seconds + tonumber(ARGV[2])
@@ -16,7 +16,8 @@ local function write_lease(first_consumers)
   allow_when_full(members_key)
   redis.call('ZADD', members_key, lease_end, instance)
   redis.call('PERSIST', member_key)
-  -- A member that was cut off still needs its answers after others have recovered it (lua/once.lua).
+  -- Keep the cached replies for a day past the lease. A disconnected worker may resend calls after it has been
+  -- recovered (lua/once.lua).
   expire_later(expiry_key, answers_key, end_seconds + 86400)
   for i = first_consumers, #KEYS do
     redis.call('ZADD', KEYS[i], lease_end, instance)

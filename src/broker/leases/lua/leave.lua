@@ -1,10 +1,11 @@
--- Ends a membership that holds nothing any more: the caller's own, or a dead member's. A dead member's bindings are removed in
--- the same step, since only its record names them; unless a living worker has the same node name, and so the same bindings.
+-- Deregisters an instance that has no messages left: either the caller itself or a dead worker. A dead worker's
+-- bindings are removed in the same step, because only its record lists them. They are kept if a live worker has the
+-- same node name, and therefore the same bindings.
 --
--- KEYS  1 members, 2 member, 3 answers, 4 expiry, 5 held, 6 aside, then inboxes, then consumers sets, then sets of bindings
+-- KEYS  1 members, 2 member, 3 answers, 4 expiry, 5 held, 6 aside, then inboxes, then consumers sets, then binding sets
 -- ARGV  1 instance, 2 '1' if it must be dead, 3 number of consumers sets, 4 prefix of celeriac's keys,
 --       5... the binding to remove from each set
--- Returns whether the membership has ended.
+-- Returns whether the instance was deregistered.
 
 --- @include "redis/lua/clock.lua"
 --- @include "broker/lua/keys.lua"
@@ -15,8 +16,8 @@ local instance, must_be_dead, own = ARGV[1], ARGV[2] == '1', ARGV[4]
 local last_consumers = #KEYS - (#ARGV - 4)
 local last_inbox = last_consumers - tonumber(ARGV[3])
 
--- No worker is left to delete the keys listed in `expiry`, so they get a real time to live. Any beyond the first 5,000 stay
--- listed for the next worker.
+-- Gives the keys listed in `expiry` a real TTL. Called when the last worker leaves, because no worker remains to delete
+-- them. Only the first 5,000 keys are handled, and the rest stay listed for the next worker.
 local function leave_expiry_to_redis()
   local most = 5000
   local listed = redis.call('ZRANGE', expiry_key, 0, most - 1, 'WITHSCORES')
@@ -44,7 +45,8 @@ end
 local node = redis.call('HGET', member_key, 'node')
 redis.call('ZREM', members_key, instance)
 redis.call('DEL', member_key)
--- A member that seems dead may only be cut off, and asks for its answers when it is back.
+-- Delete the cached replies only on a clean exit. A worker that seems dead may just be disconnected, and may resend
+-- calls later.
 if not must_be_dead then
   redis.call('DEL', answers_key)
   redis.call('ZREM', expiry_key, answers_key)

@@ -1,5 +1,6 @@
+-- Returns the instances whose lease has expired.
+--
 -- KEYS  1 members
--- Returns the instances whose lease has run out.
 
 --- @include "redis/lua/clock.lua"
 

@@ -1,9 +1,10 @@
--- Renews a lease, and gives the instance's holds new scores in their old order. No sweep must ever list them: kombu restores a
--- listed entry even if its score changes meanwhile.
+-- Renews a lease, and refreshes the scores of the instance's messages in `unacked_index`, preserving their order. The
+-- scores must never get older than the visibility timeout, because kombu restores an entry that its sweep has read even
+-- if the score changes afterward.
 --
 -- KEYS  1 members, 2 member, 3 answers, 4 expiry, 5 unacked_index, 6 held, 7... consumers sets
 -- ARGV  1 instance, 2 lease in seconds
--- Returns the fields that the instance has lost; nil if its membership is gone.
+-- Returns the fields that the instance no longer owns, or nil if it is no longer a member.
 
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/scores.lua"

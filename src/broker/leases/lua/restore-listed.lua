@@ -1,9 +1,9 @@
--- Restores entries that outlived the visibility timeout, whichever member held them, if their score is still the one that the
--- sweep listed. Kombu 5.6: transport/redis.py QoS.restore_visible.
+-- Requeues `unacked` entries that exceeded the visibility timeout, regardless of their owner. Skips an entry if its
+-- score has changed since the sweep read it. Counterpart: kombu 5.6, transport/redis.py QoS.restore_visible.
 --
 -- KEYS  1 unacked, 2 unacked_index
--- ARGV  for each entry: field, listed score, text of the message, number of lists, full key of each list
--- Returns how many entries were removed from `unacked`.
+-- ARGV  for each entry: field, the score that the sweep read, the message, number of lists, full key of each list
+-- Returns the number of entries removed from `unacked`.
 
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/fence.lua"

@@ -1,4 +1,5 @@
--- Sets a field in a member's record, or in its answers, if that hash still exists. No worker would delete a new one.
+-- Sets a field in a member's record or in its `answers` hash, but only if the hash still exists. A recreated hash would
+-- never be deleted.
 --
 -- KEYS  1 the hash, 2 members    ARGV  1 field, 2 value
 
