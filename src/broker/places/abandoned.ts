@@ -1,7 +1,7 @@
 /**
- * Gives back the messages of every place that no living celeriac worker looks after: `celeriac recover`. It walks through all
- * of celeriac's keys, so it also finds an inbox that no member record lists. A blocking pop can fill one after its instance
- * was recovered.
+ * Implements `celeriac recover`, which requeues all messages that no live celeriac worker is responsible for. It scans
+ * all of celeriac's keys, so it also finds inboxes that no member record lists. A blocking pop can fill such an inbox
+ * after its instance was recovered.
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -23,7 +23,7 @@ export interface AbandonedOptions {
   readonly quarantineMaxLength: number;
 }
 
-/** @returns how many messages went back to their queues. */
+/** Requeues the abandoned messages. @returns the number requeued */
 export async function giveBackAbandoned({ redis, settings, ...options }: AbandonedOptions): Promise<number> {
   const { keys, prioritySteps, deadletterQueue } = settings;
   const entries = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps, deadletterQueue);
@@ -43,7 +43,9 @@ export async function giveBackAbandoned({ redis, settings, ...options }: Abandon
   return messages;
 }
 
-/** The instances that have holds, an aside list or inboxes, each with the lists that its inboxes belong to. */
+/**
+ * Returns the instances that have a held set, an aside list or inboxes. Each maps to the source lists of its inboxes.
+ */
 function ownersIn(ownKeys: readonly string[], keys: BrokerKeys): Map<string, string[]> {
   const owners = new Map<string, string[]>();
   for (const prefix of [keys.held(''), keys.aside('')])

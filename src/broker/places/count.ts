@@ -1,10 +1,13 @@
-/** Counts the messages in the places. All numbers of one call are from one moment, so no message is missed between two places. */
+/**
+ * Counts messages by place (see place.ts). Each call reads all counts atomically, so a message that is moving is not
+ * missed.
+ */
 import type { RedisPort } from '../../redis/base/port.ts';
 import { readMembers } from './members.ts';
 import type { Place, PlaceSettings } from './place.ts';
 import { SIZES, type Size } from './scripts.ts';
 
-/** The places that each queue has for itself. */
+/** Message counts for the places that are stored per queue. */
 export type QueueCounts = Readonly<Record<'queued' | 'parked' | 'limited', number>>;
 
 type Sizes<P extends string> = Readonly<Record<P, readonly Size[]>>;
@@ -25,7 +28,10 @@ export async function countQueues(
   return new Map(queues.map((queue, i) => [queue, counts[i] as QueueCounts]));
 }
 
-/** The places of these queues together with the places that all queues share. */
+/**
+ * Returns the message count of every place. Per-queue places are summed over `queues`, and shared places include all
+ * queues.
+ */
 export async function countAll(
   redis: RedisPort,
   settings: PlaceSettings,
@@ -44,7 +50,7 @@ export async function countAll(
     'dead-letter': [['XLEN', keys.quarantine]],
   };
   const [counts] = (await sum(redis, [wanted])) as [Record<Place, number>];
-  // Parked and limited messages are in `unacked` too.
+  // Parked and limited messages are stored in `unacked` too, so subtract them from its size.
   return { ...counts, held: Math.max(counts.held - counts.parked - counts.limited, 0) };
 }
 
@@ -56,7 +62,7 @@ function sizesOf({ keys, prioritySteps }: PlaceSettings, queues: readonly string
   };
 }
 
-/** Replaces each list of keys by the sum of their sizes. */
+/** Reads the sizes of all keys in one call, and returns each row with the total size for each place. */
 async function sum<P extends string>(redis: RedisPort, rows: readonly Sizes<P>[]): Promise<Record<P, number>[]> {
   const all = await sizes(
     redis,

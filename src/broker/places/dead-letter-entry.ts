@@ -1,26 +1,27 @@
-/** Reads an entry of the stream of dead letters. */
+/** Parses entries of the dead letter stream. */
 import { parseEntry } from '../../protocol/redelivery.ts';
 
 export interface DeadLetterEntry {
-  /** The queue that it came from; empty if that is unknown. */
+  /** The queue that the message came from, or '' if it is unknown. */
   readonly queue: string;
   readonly reason: string;
   readonly deadLetterQueue: string | null;
   readonly message: Buffer;
-  /** With `routingKey`: the route by which it can be sent again. */
+  /** The exchange to use, together with `routingKey`, when the message is requeued. */
   readonly exchange: string;
   readonly routingKey: string;
 }
 
 type Route = Pick<DeadLetterEntry, 'message' | 'exchange' | 'routingKey'>;
 
-/** @param fields - names and values in turn */
+/** Parses a stream entry. @param fields - alternating field names and values, as XRANGE returns them */
 export function readDeadLetterEntry(fields: readonly Buffer[]): DeadLetterEntry {
   const values = new Map<string, Buffer>();
   for (let i = 0; i + 1 < fields.length; i += 2) values.set(String(fields[i]), fields[i + 1] as Buffer);
   const queue = values.get('queue')?.toString() ?? '';
   const stored = values.get('message') ?? values.get('entry') ?? Buffer.alloc(0);
-  // Without a queue, the value is a whole entry that somebody else had put into `unacked`.
+  // If no queue was recorded, the stored value is a whole `unacked` entry from another process, which includes the
+  // route.
   const route = queue === '' ? readUnacked(stored) : { message: stored, exchange: '', routingKey: queue };
   return {
     queue: route.exchange === '' ? route.routingKey : '',
@@ -35,7 +36,7 @@ function readUnacked(entry: Buffer): Route {
     const { raw, exchange, routingKey } = parseEntry(entry.toString('latin1'), true);
     return { message: Buffer.from(raw, 'latin1'), exchange, routingKey };
   } catch {
-    // A value that is no entry at all is shown as it is.
+    // The value is not a valid `unacked` entry, so return it unchanged as the message.
     return { message: entry, exchange: '', routingKey: '' };
   }
 }

@@ -1,17 +1,20 @@
-/** The celeriac instances that may own messages, as their records in Redis describe them. */
+/** Reads the member records of the celeriac instances that may own messages. */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 
 export interface Member {
   readonly instance: string;
-  /** Its node name. */
+  /** The worker's node name. */
   readonly node: string;
-  /** False: its lease has run out, and nobody has recovered its messages yet. */
+  /** False if the lease has expired but the instance's messages have not been recovered yet. */
   readonly isAlive: boolean;
   readonly queues: readonly string[];
-  /** Full keys of the lists for which it may have an inbox. */
+  /** Full keys of the lists for which the instance may have an inbox. */
   readonly lists: readonly string[];
-  /** The ids of the pauses of queues that it has confirmed. Null: it runs no tasks, or its release knows no pauses. */
+  /**
+   * Ids of the queue pauses that the instance has confirmed. Null if it runs no tasks, or if its celeriac version does
+   * not support pauses.
+   */
   readonly pauses: readonly string[] | null;
 }
 
@@ -32,7 +35,7 @@ export async function readMembers(redis: RedisPort, keys: BrokerKeys): Promise<M
   });
 }
 
-/** Reads a JSON list of names. A damaged record has none. */
+/** Parses a JSON array of names. Returns an empty array if the JSON is invalid. */
 function namesIn(json: string | null | undefined): string[] {
   try {
     const names: unknown = JSON.parse(json ?? '[]');

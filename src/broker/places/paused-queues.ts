@@ -1,4 +1,6 @@
-/** Which queues are paused, in the hash `paused`. A pause lasts until it is resumed, whatever workers come and go. */
+/**
+ * Stores the paused queues in the `paused` hash. A queue stays paused until it is resumed, even across worker restarts.
+ */
 import type { RedisPort } from '../../redis/base/port.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -6,9 +8,11 @@ import type { BrokerKeys } from '../base/keys.ts';
 export interface QueuePause {
   /** Workers confirm a pause by this id, so that a confirmation of an earlier pause does not count. */
   readonly id: string;
-  /** Unix seconds. */
+  /** When the queue was paused, in Unix seconds. */
   readonly since: number;
-  /** The workers that were told `cancel_consumer`, each with the arguments of the `add_consumer` that undoes it. */
+  /**
+   * The workers that were sent `cancel_consumer` for this pause, each with the `add_consumer` arguments that resume it.
+   */
   readonly cancelled: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
 }
 
@@ -31,7 +35,7 @@ export class PausedQueues {
     return text === null ? null : readPause(text);
   }
 
-  /** Stores the pause unless the queue is paused already. Returns the pause that counts. */
+  /** Stores the pause unless the queue is already paused. Returns the pause that is in effect. */
   async add(queue: string, pause: QueuePause): Promise<QueuePause> {
     const [, text] = await this.#redis.transaction([
       ['HSETNX', this.#key, queue, JSON.stringify(pause)],
@@ -49,7 +53,7 @@ export class PausedQueues {
   }
 }
 
-/** A damaged value still pauses its queue. */
+/** Parses a stored pause. A corrupt value gets default fields, so the queue stays paused. */
 function readPause(text: string): QueuePause {
   let value: unknown;
   try {

@@ -1,30 +1,32 @@
-/** The places where a message can be in Redis, and what is known about a message that was found in one. */
+/** Defines the places where a message can be in Redis, and the details that a search returns for each place. */
 import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { idText } from '../../protocol/typed-ids.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 
 /**
- * | place       | keys                                     | owner                                         |
- * | ----------- | ---------------------------------------- | --------------------------------------------- |
- * | queued      | the queue's lists, one for each priority | nobody                                        |
- * | arriving    | an inbox or aside list                   | an instance, for one round trip               |
- * | held        | `unacked` and `held:<instance>`          | an instance; without `held`, a Python worker  |
- * | parked      | `unacked` and `parked:<queue>`           | nobody, until it is due                       |
- * | limited     | `unacked`, `waiting:<queue>` and a line  | nobody, until its limit or its turn allows it |
- * | dead-letter | the stream of dead letters               | nobody, until an operator requeues it         |
+ * All places where a message can be in Redis.
+ *
+ * | place       | keys                                         | owner                                           |
+ * | ----------- | -------------------------------------------- | ----------------------------------------------- |
+ * | queued      | the queue's lists, one for each priority     | none                                            |
+ * | arriving    | an inbox or aside list                       | an instance, for one round trip                 |
+ * | held        | `unacked` and `held:<instance>`              | an instance, or a Python worker (no `held` key) |
+ * | parked      | `unacked` and `parked:<queue>`               | none; waits for its ETA                         |
+ * | limited     | `unacked`, `waiting:<queue>` and a wait list | none; waits for a limit or for fair scheduling  |
+ * | dead-letter | the dead letter stream                       | none; waits for an operator to requeue it       |
  */
 export const PLACES = ['queued', 'arriving', 'held', 'parked', 'limited', 'dead-letter'] as const;
 export type Place = (typeof PLACES)[number];
 
-/** The broker settings that say where the places are. */
+/** The broker settings needed to build the Redis keys that contain messages. */
 export interface PlaceSettings {
   readonly keys: BrokerKeys;
   readonly prioritySteps: readonly number[];
 }
 
 export interface Message {
-  /** The text of the envelope. */
+  /** The envelope as a JSON string. */
   readonly raw: string;
   readonly envelope: Envelope;
   readonly taskId: string | null;
@@ -33,14 +35,14 @@ export interface Message {
 
 interface MessageAt<P extends Place> extends Message {
   readonly place: P;
-  /** Empty for a dead letter of unknown origin. */
+  /** The message's queue, or '' for a dead letter whose queue is unknown. */
   readonly queue: string;
 }
 
 export interface QueuedMessage extends MessageAt<'queued'> {
-  /** The full key of its list. */
+  /** The full key of the list that contains the message. */
   readonly list: string;
-  /** How many messages of its queue are taken before it, those of higher priorities included. */
+  /** Number of messages ahead of this one in its queue, including those with a higher priority. */
   readonly ahead: number;
 }
 
@@ -49,17 +51,17 @@ export interface ArrivingMessage extends MessageAt<'arriving'> {
 }
 
 export interface HeldMessage extends MessageAt<'held'> {
-  /** Its field in `unacked`. */
+  /** The message's field in the `unacked` hash. */
   readonly field: string;
-  /** Null: a Python worker has it. */
+  /** The celeriac instance that holds the message, or null if a Python worker has it. */
   readonly instance: string | null;
-  /** When it was taken or its hold was last renewed, in Unix seconds. */
+  /** When the message was taken or its lease was last renewed, in Unix seconds. */
   readonly since: number;
 }
 
 export interface ParkedMessage extends MessageAt<'parked'> {
   readonly field: string;
-  /** Unix seconds. */
+  /** When the message is due, in Unix seconds. */
   readonly dueAt: number;
 }
 
@@ -72,7 +74,7 @@ export interface DeadMessage extends MessageAt<'dead-letter'> {
   readonly reason: string;
 }
 
-/** A message that has left its list and waits in `unacked` without an owner. */
+/** A message that waits in `unacked` for its ETA or for a limit. No worker owns it. */
 export type DeferredMessage = ParkedMessage | LimitedMessage;
 export type DeferredPlace = DeferredMessage['place'];
 export type Found = QueuedMessage | ArrivingMessage | HeldMessage | DeferredMessage | DeadMessage;
@@ -81,12 +83,15 @@ export function isDeferred(place: Place): place is DeferredPlace {
   return place === 'parked' || place === 'limited';
 }
 
-/** The sorted set that lists the messages of a queue in this place. Its scores are the fence against `unacked_index`. */
+/**
+ * Returns the key of the sorted set that lists a queue's parked or limited messages. The set owns an entry while its
+ * score matches the one in `unacked_index`.
+ */
 export function deferredKey(keys: BrokerKeys, place: DeferredPlace, queue: string): string {
   return place === 'parked' ? keys.parked(queue) : keys.waiting(queue);
 }
 
-/** Null if the text is no envelope. */
+/** Decodes a message and extracts its task id and name. Returns null if the string is not a valid envelope. */
 export function readMessage(raw: string): Message | null {
   let envelope: Envelope;
   try {
@@ -95,7 +100,7 @@ export function readMessage(raw: string): Message | null {
     return null;
   }
   const { headers, properties } = envelope;
-  // Protocol 1 has no headers, but the id is its correlation id.
+  // Protocol 1 has no `id` header, so fall back to the correlation id, which is the task id.
   const taskId = textOrNull(idText(headers['id'])) ?? textOrNull(idText(properties['correlation_id']));
   return { raw, envelope, taskId, taskName: textOrNull(headers['task']) };
 }

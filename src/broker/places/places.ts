@@ -1,8 +1,9 @@
 /**
- * Counts, finds, gives back and removes messages in every place (place.ts). Code that asks where messages are asks here.
+ * Counts, finds, requeues and deletes messages wherever they are in Redis (see place.ts). All code that locates
+ * messages uses this class.
  *
- * A held or arriving message belongs to its instance and can only be counted and found. Recovery gives it back when the
- * instance is dead (leases/recovery.ts, abandoned.ts).
+ * A held or arriving message belongs to its instance, so it can only be counted and found. Recovery requeues it if that
+ * instance dies (leases/recovery.ts, abandoned.ts).
  */
 import { randomUUID } from 'node:crypto';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -34,16 +35,16 @@ import { Search, type SearchOptions, type SearchProgress } from './search.ts';
 
 export interface Findings {
   readonly found: readonly Found[];
-  /** Where the search stopped before the end. More messages may be there. */
+  /** The places where the search stopped at its scan limit. They may contain more matches. */
   readonly gaveUp: readonly SearchProgress[];
 }
 
-/** Deferred messages of one place and one queue, few enough for one script. */
+/** A batch of parked or limited messages from one queue, small enough for one script call. */
 interface Batch<T> extends Origin {
   readonly messages: T[];
 }
 
-/** `onPurged` is called for each deleted message that contains one of the texts. */
+/** Observes a purge. `onPurged` is called for each deleted message that contains one of the strings in `containing`. */
 export interface PurgeWatch {
   readonly containing: readonly string[];
   readonly onPurged: (message: Message) => Promise<void>;
@@ -61,17 +62,23 @@ export class Places {
     this.#settings = settings;
   }
 
-  /** How many messages each queue has in its own places. */
+  /** Returns the number of queued, parked and limited messages for each queue. */
   count(queues: readonly string[]): Promise<Map<string, QueueCounts>> {
     return countQueues(this.#redis, this.#settings, queues);
   }
 
-  /** Sums over these queues. `arriving`, `held` and `dead-letter` include the messages of other queues. */
+  /**
+   * Returns the message count of each place, summed over `queues`. `arriving`, `held` and `dead-letter` also include
+   * other queues.
+   */
   countAll(queues: readonly string[]): Promise<Record<Place, number>> {
     return countAll(this.#redis, this.#settings, queues);
   }
 
-  /** How many arriving and held messages each queue has. This reads the messages. A queue without any is left out. */
+  /**
+   * Returns the number of arriving and held messages per queue, omitting queues with none. This has to read the
+   * messages.
+   */
   async countTaken(queues: readonly string[]): Promise<Map<string, number>> {
     const counts = new Map<string, number>();
     for await (const { queue } of this.scan({ queues, places: ['arriving', 'held'] }))
@@ -79,7 +86,7 @@ export class Places {
     return counts;
   }
 
-  /** How many dead letters came from each queue. This walks through all of them. */
+  /** Returns the number of dead letters per source queue. This scans the whole stream. */
   async countDeadLetters(): Promise<Map<string, number>> {
     const counts = new Map<string, number>();
     let cursor = '';
@@ -91,41 +98,50 @@ export class Places {
     return counts;
   }
 
-  /** The instances that may own messages, dead ones included until they are recovered. */
+  /** Returns the instances that may own messages, including dead ones that have not been recovered yet. */
   members(): Promise<Member[]> {
     return readMembers(this.#redis, this.#settings.keys);
   }
 
-  /** The messages in some places, for `for await`. A text that is no envelope is left out. */
+  /** Returns an async iterable of the messages that match `options`. Messages that cannot be decoded are omitted. */
   scan(options: SearchOptions): Search {
     return new Search(this.#redis, this.#settings, options);
   }
 
-  /** All messages of these tasks. A task can have several: a retry, a second call with its id, a dead letter. */
+  /**
+   * Finds all messages with these task ids. One id can have several messages, such as a retry, a second call or a dead
+   * letter.
+   */
   async find(taskIds: Iterable<string>, options: Omit<SearchOptions, 'containing'>): Promise<Findings> {
     const wanted = new Set(taskIds);
-    // With many ids it is quicker to decode every message.
+    // With many ids, decoding every message is faster than a substring search for each id.
     const search = this.scan(wanted.size > 100 ? options : { ...options, containing: [...wanted].map(literalPartOf) });
     const found: Found[] = [];
     for await (const message of search) if (message.taskId !== null && wanted.has(message.taskId)) found.push(message);
     return { found, gaveUp: search.gaveUp };
   }
 
-  /** The fields of a queue's deferred messages, a page at a time: by their ETA, or each line in its order. */
+  /**
+   * Yields the `unacked` fields of a queue's parked messages in ETA order, or of its limited messages in wait list
+   * order, in pages.
+   */
   async *fieldsInOrder(place: DeferredPlace, queue: string): AsyncGenerator<readonly string[]> {
     const { keys } = this.#settings;
     if (place === 'limited') yield* linedUp(this.#redis, keys, queue, 'first');
     else yield (await this.#redis.command('ZRANGE', keys.parked(queue), 0, -1)) as string[];
   }
 
-  /** The next message of each list of a queue that has one. */
+  /** Returns the next message of each non-empty priority list of a queue, without removing it. */
   async heads(queue: string): Promise<{ readonly list: string; readonly raw: string }[]> {
     const lists = this.#listsOf(queue);
     const heads = await this.#redis.pipeline(lists.map((list) => ['LINDEX', list, -1] as const));
     return lists.flatMap((list, i) => (typeof heads[i] === 'string' ? [{ list, raw: heads[i] }] : []));
   }
 
-  /** The limited message of a queue with the lowest score. Until scores are renewed, it has waited longest. */
+  /**
+   * Returns the queue's limited message with the lowest score, or null. This is the longest-waiting message, unless the
+   * scores have been refreshed.
+   */
   async firstLimited(queue: string): Promise<string | null> {
     const { keys } = this.#settings;
     const [field] = (await this.#redis.command('ZRANGE', keys.waiting(queue), 0, 0)) as string[];
@@ -133,7 +149,10 @@ export class Places {
     return typeof entry === 'string' ? envelopeIn(entry, queue) : null;
   }
 
-  /** Turns deferred messages into holds of an instance, due or not. Returns those that nobody else has taken. */
+  /**
+   * Transfers parked or limited messages to an instance, even if they are not due. Returns the messages that no other
+   * worker took first.
+   */
   hold<T extends DeferredMessage>(instance: string, messages: readonly T[]): Promise<T[]> {
     const { keys } = this.#settings;
     return moveAll(messages, (batch) =>
@@ -142,8 +161,8 @@ export class Places {
   }
 
   /**
-   * Puts all messages of a queue in this place at the front of its lists, unless a living celeriac worker other than `instance`
-   * consumes the queue. Returns how many went back.
+   * Requeues all parked or limited messages of a queue at the front of its lists. Does nothing if a live celeriac
+   * worker other than `instance` consumes the queue. Returns the number requeued.
    */
   async giveBack(place: DeferredPlace, queue: string, instance = ''): Promise<number> {
     if ((await OTHER_CONSUMERS.run(this.#redis, this.#settings.keys, queue, instance)) > 0) return 0;
@@ -151,14 +170,14 @@ export class Places {
   }
 
   /**
-   * Deletes the queued and limited messages of these queues, and returns how many there were. Held and parked messages stay,
-   * as they do with a Python worker. Counterpart: _purge of kombu/transport/redis.py, 5.6.
+   * Deletes the queued and limited messages of these queues, and returns their number. Held and parked messages are
+   * kept, as in Celery. Counterpart: kombu/transport/redis.py _purge, 5.6.
    */
   async purge(queues: Iterable<string>, watch: PurgeWatch = NO_WATCH): Promise<number> {
     let purged = 0;
     for (const queue of queues) {
       const { keys } = this.#settings;
-      // All lists are detached first, so that no worker takes from one while another is read.
+      // Rename all lists first, so that workers cannot consume from one list while another is being read.
       const lists = this.#listsOf(queue).map((list) => ({ list, detached: keys.purging(randomUUID()) }));
       const lengths = await Promise.all(
         lists.map(({ list, detached }) => DETACH_LIST.run(this.#redis, list, detached)),
@@ -192,7 +211,7 @@ export class Places {
       for (const message of page.hits.flatMap(({ raw }) => readMessage(raw) ?? [])) await onPurged(message);
       cursor = page.cursor;
     }
-    // DEL would block Redis for 60 ms a million messages.
+    // Use UNLINK, because DEL would block Redis for 60 ms per million messages.
     await this.#redis.command('UNLINK', list);
   }
 
@@ -202,7 +221,7 @@ export class Places {
   }
 }
 
-/** Runs a script for each batch. Returns the messages at the positions that the script answers. */
+/** Splits messages into batches and calls `move` for each. Returns the messages at the indexes that `move` returned. */
 async function moveAll<T extends DeferredMessage>(
   messages: readonly T[],
   move: (batch: Batch<T>) => Promise<number[]>,
@@ -216,7 +235,7 @@ function fieldsOf({ messages }: Batch<DeferredMessage>): string[] {
   return messages.map(({ field }) => field);
 }
 
-/** Keeps the order of the messages within each place and queue. */
+/** Groups messages into batches by place and queue, preserving their order within each group. */
 function inBatches<T extends DeferredMessage>(messages: readonly T[]): Batch<T>[] {
   const batches: Batch<T>[] = [];
   for (const message of messages) {
@@ -229,8 +248,8 @@ function inBatches<T extends DeferredMessage>(messages: readonly T[]): Batch<T>[
 }
 
 /**
- * A part of a task's id that every JSON encoder writes as it is. Python escapes characters beyond ASCII, and writes a UUID
- * object without its dashes.
+ * Returns a substring of a task id that appears verbatim in the message, whichever JSON encoder wrote it. The full id
+ * may not appear, because Python escapes non-ASCII characters and writes UUID objects without dashes.
  */
 export function literalPartOf(id: string): string {
   const lastGroup = /^[\da-f]{8}(?:-[\da-f]{4}){3}-([\da-f]{12})$/u.exec(id)?.[1];

@@ -1,6 +1,6 @@
 /**
- * Returns the parked or limited messages of a queue to its lists. Only celeriac workers take them from where they wait, so
- * this is for a queue that has none left: Python workers can then run them.
+ * Moves the parked or limited messages of a queue back to its lists. Only celeriac workers fetch such messages, so this
+ * lets Python workers run them when the queue has no celeriac worker left.
  */
 import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -14,7 +14,10 @@ import type { Origin } from './scripts.ts';
 
 const CHUNK = 500;
 
-/** Parked messages keep the order of their ETAs, and each line keeps its order. @returns how many went back */
+/**
+ * Requeues the messages. Parked messages keep their ETA order, and each wait list keeps its order. @returns the number
+ * requeued
+ */
 export async function giveBackDeferred(
   redis: RedisPort,
   { keys, prioritySteps }: PlaceSettings,
@@ -35,13 +38,14 @@ export async function giveBackDeferred(
         message,
       }));
       returned += (await PUT_BACK.run(redis, repeatable(keys), keys, { owner, to: 'front', messages })).count;
-      // Only these are removed. A worker that just started may have taken a returned message and parked it again.
+      // Remove only the fields that could not be requeued. A new worker may already have taken a requeued message and
+      // parked it again.
       const leftover = [...vanished, ...poisonous.map(({ field }) => field)];
       if (leftover.length > 0) await redis.command('ZREM', owner, ...leftover);
     }
   };
 
-  // The last message first, each pushed to the front.
+  // Messages are pushed to the front of the queue, so iterate backward to preserve their order.
   if (place === 'limited') for await (const fields of linedUp(redis, keys, queue, 'last')) await putBack(fields);
   for (;;) {
     const fields = (await redis.command('ZREVRANGE', owner, 0, CHUNK - 1)) as string[];

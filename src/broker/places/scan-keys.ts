@@ -1,9 +1,9 @@
-/** Walks through the keys of a database with SCAN. */
+/** Iterates over the keys of a Redis database with SCAN. */
 import type { RedisPort } from '../../redis/base/port.ts';
 
 const SCAN_COUNT = 1000;
 
-/** Every key that matches the pattern, once. */
+/** Returns all keys that match the pattern, without duplicates. */
 export async function scanKeys(redis: RedisPort, pattern: string, type?: 'list' | 'set'): Promise<string[]> {
   const options = ['MATCH', pattern, 'COUNT', SCAN_COUNT, ...(type === undefined ? [] : ['TYPE', type])];
   const found = new Set<string>();

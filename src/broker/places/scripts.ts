@@ -1,4 +1,4 @@
-/** The scripts that count, search and empty places. Each `.lua` file says what its script does. */
+/** Typed wrappers for the Lua scripts that count, search and remove messages. Each `.lua` file documents its script. */
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript, type ScriptCall, type TypedScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -6,7 +6,7 @@ import { once, type CallId } from '../base/once.ts';
 import { indexes } from '../holding/scripts.ts';
 import { deferredKey, type DeferredPlace } from './place.ts';
 
-/** The command that tells the size of a key, and the key. */
+/** A key, with the Redis command that returns its size. */
 export type Size = readonly [command: 'LLEN' | 'ZCARD' | 'HLEN' | 'XLEN', key: string];
 
 export const SIZES = defineScript({
@@ -17,14 +17,14 @@ export const SIZES = defineScript({
 
 interface PageRequest {
   readonly keys: readonly string[];
-  /** Empty for the first page. */
+  /** The cursor returned with the previous page, or '' for the first page. */
   readonly cursor: string;
   readonly most: number;
   readonly texts: readonly string[];
 }
 
 interface Page<Hit> {
-  /** Empty after the last page. */
+  /** The cursor of the next page, or '' after the last page. */
   readonly cursor: string;
   readonly looked: number;
   readonly hits: readonly Hit[];
@@ -71,7 +71,7 @@ export const QUEUES_OF_DEAD_LETTERS = defineScript({
   reply: reply.record({ cursor: reply.text, queues: reply.list(reply.text) }),
 });
 
-/** @returns the length of the list */
+/** Renames a list so that it can be purged. @returns the length of the list */
 export const DETACH_LIST = defineScript({
   file: 'broker/places/lua/detach-list.lua',
   call: (list: string, newName: string) => ({ keys: [list, newName] }),
@@ -93,7 +93,7 @@ export const LOCATE = defineScript({
   ),
 });
 
-/** Where some deferred messages are. */
+/** Identifies the parked or the limited messages of one queue. */
 export interface Origin {
   readonly place: DeferredPlace;
   readonly queue: string;
@@ -103,7 +103,10 @@ function originKeys(keys: BrokerKeys, { place, queue }: Origin): string[] {
   return [keys.unackedIndex, deferredKey(keys, place, queue), keys.waiting(queue), keys.backlog(queue)];
 }
 
-/** @returns the indexes of the fields that were still in their place; so does HOLD_DEFERRED */
+/**
+ * Deletes parked or limited messages. @returns the indexes of the fields that were still parked or limited, as
+ * HOLD_DEFERRED does
+ */
 export const REMOVE_DEFERRED = defineScript({
   file: 'broker/places/lua/remove-deferred.lua',
   call: (keys: BrokerKeys, origin: Origin, fields: readonly string[]) => ({

@@ -1,9 +1,9 @@
 /**
- * One search through the places. There is no index from a task's id to its message, and Python senders would write none. So
- * Redis reads the messages page by page and returns those that contain a text.
+ * Searches Redis for messages. There is no index from task id to message, because Python senders would not maintain
+ * one. Instead, Lua scripts scan the messages page by page and return those that contain a search string.
  *
- * The places are searched in the order in which a message passes them, so a message that moves on meanwhile is found later.
- * A message that goes back to its list meanwhile can be missed.
+ * Places are searched in the order in which a message moves through them (see place.ts), so a message that advances
+ * during the search is still found. A message that is requeued during the search can be missed.
  */
 import { parseEntry, type UnackedEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -23,41 +23,43 @@ import {
 
 export interface SearchOptions {
   readonly queues: readonly string[];
-  /** Also return messages of other queues, from all places but `queued`. @defaultValue false */
+  /** If true, also returns messages of other queues, except those still in their queue's list. @defaultValue false */
   readonly otherQueues?: boolean;
-  /** @defaultValue all */
+  /** The places to search. @defaultValue all */
   readonly places?: readonly Place[];
-  /** Return only messages whose text contains one of these. @defaultValue all messages */
+  /** Returns only messages that contain one of these strings. @defaultValue all messages */
   readonly containing?: readonly string[];
-  /** The most messages to look at in each list, in `unacked` and among the dead letters. @defaultValue no limit */
+  /**
+   * Maximum number of messages to scan in each list, in `unacked` and in the dead letter stream. @defaultValue no limit
+   */
   readonly most?: number | undefined;
   /** Called after each page. */
   readonly onProgress?: ((progress: SearchProgress) => void) | undefined;
 }
 
 export interface SearchProgress {
-  /** `held` stands for all of `unacked`, parked and limited messages included. */
+  /** The place being searched. `held` means all of `unacked`, including parked and limited messages. */
   readonly place: Place;
-  /** Null for places that all queues share. */
+  /** The queue being searched, or null for places that all queues share. */
   readonly queue: string | null;
-  /** How many messages were looked at there. */
+  /** Number of messages scanned in this place so far. */
   readonly looked: number;
 }
 
 type Source = Omit<SearchProgress, 'looked'>;
 
 const PAGE = 1000;
-/** With more texts than this, Redis would spend longer on comparing than on returning every message. */
+/** With more search strings than this, matching them in Redis is slower than returning every message. */
 const MOST_TEXTS = 16;
 
 export class Search {
-  /** Where the search stopped because of `most`. */
+  /** The places where the search stopped early because it reached the scan limit. */
   readonly gaveUp: SearchProgress[] = [];
   readonly #redis: RedisPort;
   readonly #settings: PlaceSettings;
   readonly #options: SearchOptions;
   readonly #places: readonly Place[];
-  /** Queues by exchange and routing key. */
+  /** Cache of queue names, keyed by exchange and routing key. */
   readonly #routes = new Map<string, string>();
 
   constructor(redis: RedisPort, settings: PlaceSettings, options: SearchOptions) {
@@ -106,7 +108,10 @@ export class Search {
     }
   }
 
-  /** Inboxes and aside lists keep a few messages for one round trip, so they are read whole. */
+  /**
+   * Yields the messages in inboxes and aside lists. These contain only a few messages, briefly, so they are read
+   * without paging.
+   */
   async *#inInboxes(): AsyncGenerator<Found> {
     const { keys, prioritySteps } = this.#settings;
     for (const { instance, queues, lists } of await readMembers(this.#redis, keys)) {
@@ -123,7 +128,10 @@ export class Search {
     }
   }
 
-  /** A search for deferred messages need not walk through `unacked` if the queues have none. */
+  /**
+   * Returns true if `unacked` must be scanned. A search for parked or limited messages can skip it if the queues have
+   * none.
+   */
   async #needsUnacked(): Promise<boolean> {
     const { queues, otherQueues = false } = this.#options;
     if (this.#places.includes('held')) return true;
@@ -160,7 +168,10 @@ export class Search {
     }
   }
 
-  /** celeriac's entries name their queue. Those of Python workers name the route by which the message was sent. */
+  /**
+   * Returns the queue of an `unacked` entry. celeriac stores the queue name in the entry. Python workers store the
+   * exchange and routing key, which are resolved through the bindings.
+   */
   async #queueOf({ exchange, routingKey }: UnackedEntry): Promise<string> {
     if (exchange === '') return routingKey;
     const { keys } = this.#settings;
@@ -187,7 +198,7 @@ export class Search {
     }
   }
 
-  /** The hits of a search script, a page at a time. */
+  /** Runs a search script repeatedly, and yields the hits of each page. */
   async *#pages<Hit>(
     script: SearchScript<Hit>,
     keys: readonly string[],
@@ -210,7 +221,7 @@ export class Search {
   }
 }
 
-/** An entry of an aside list is `<bytes of the list's key>:<list's key><message>`. */
+/** Parses an item of an aside list, which has the format `<byte length of the list key>:<list key><message>`. */
 function splitAsideEntry(entry: string): { list: string; raw: string } {
   const colon = entry.indexOf(':');
   const [size, rest] = [Number(entry.slice(0, colon)), Buffer.from(entry.slice(colon + 1))];

@@ -1,8 +1,8 @@
--- Takes a list away from its queue in one step, so that a purge can read it before deleting it. The list expires by itself if
--- the purging process dies. A resent call finds the detached list, and leaves newer messages alone.
+-- Atomically renames a queue's list, so that a purge can read the messages before deleting them. The renamed list has a
+-- TTL in case the purging process dies. A resent call finds the renamed list and leaves newer messages alone.
 --
 -- KEYS  1 the list, 2 its new name
--- Returns the length of the detached list.
+-- Returns the length of the renamed list.
 
 --- @include "redis/lua/full-memory.lua"
 

@@ -2,8 +2,8 @@
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/backlog.lua"
 
--- Takes parked or limited messages out of their place. Calls `move(field)` for each field that the place still owns, and returns
--- the numbers (from 1) of these messages.
+-- Removes messages from a parked or waiting set. Calls `move(field)` for each field that the set still owns, and
+-- returns the 1-based positions of those fields.
 --
 -- KEYS  from `first_key` on: unacked_index, parked:<queue> or waiting:<queue>, waiting:<queue>, backlog:<queue>
 -- ARGV  from `first_field` on: the fields

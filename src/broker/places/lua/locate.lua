@@ -1,8 +1,9 @@
--- Tells in which place entries of `unacked` are, by the set that owns each (lua/fence.lua).
+-- Determines whether entries of `unacked` are parked, limited or held, by finding the set that owns each
+-- (lua/fence.lua).
 --
 -- KEYS  1 unacked_index, 2 members, 3... for each entry parked:<queue> and waiting:<queue>
--- ARGV  1 what the keys held:<instance> begin with, 2... fields
--- Returns for each entry { place, score, instance or nil }, or nil if the entry is gone.
+-- ARGV  1 prefix of the held:<instance> keys, 2... fields
+-- Returns for each entry { place, score, instance or nil }, or nil if the entry no longer exists.
 
 local index_key, held_prefix = KEYS[1], ARGV[1]
 local members = redis.call('ZRANGE', KEYS[2], 0, -1)

@@ -1,7 +1,7 @@
--- Names the queue of each dead letter of a page, from the oldest on. The messages stay in Redis.
+-- Returns the queue names of one page of dead letters, oldest first, without sending the messages to the client.
 --
--- KEYS  1 stream of dead letters    ARGV  1 id of the last entry of the page before, or ''
--- Returns { id of the last entry or '' at the end, { queue, ... } }.
+-- KEYS  1 dead letter stream    ARGV  1 id of the previous page's last entry, or '' for the first page
+-- Returns { id of the last entry, or '' at the end of the stream, { queue, ... } }.
 
 local entries = redis.call('XRANGE', KEYS[1], ARGV[1] == '' and '-' or '(' .. ARGV[1], '+', 'COUNT', 100)
 local queues = {}

@@ -1,7 +1,7 @@
 -- Deletes parked or limited messages.
 --
 -- KEYS  1 to 4 as in each-deferred.lua, 5 unacked    ARGV  fields
--- Returns the numbers of the deleted messages.
+-- Returns the 1-based positions of the deleted messages.
 
 --- @include "broker/places/lua/each-deferred.lua"
 

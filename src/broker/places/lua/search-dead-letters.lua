@@ -1,6 +1,6 @@
--- Searches the dead letters from the latest on.
+-- Searches the dead letters, newest first.
 --
--- KEYS  1 stream of dead letters    ARGV and reply as in search-page.lua
+-- KEYS  1 dead letter stream    ARGV and reply as in search-page.lua
 -- A hit is { id, { field, value, ... } }.
 
 --- @include "broker/places/lua/search-page.lua"

@@ -1,8 +1,9 @@
--- Searches a list from its newest message on. Senders push at that end and workers pop at the other, so neither moves an
--- unread message behind the cursor. Reads double in size, so a run of large messages ends the page early.
+-- Searches a list, newest message first. Senders push at that end and workers pop at the other, so concurrent changes
+-- never make the cursor skip an unread message. Reads start small and double, so that a run of large messages hits the
+-- page's byte limit early.
 --
 -- KEYS  1 list    ARGV and reply as in search-page.lua
--- A hit is { how many messages of the list are ahead of it, message }.
+-- A hit is { number of messages ahead of it in the list, message }.
 
 --- @include "broker/places/lua/search-page.lua"
 

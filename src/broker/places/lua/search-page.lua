@@ -1,7 +1,8 @@
--- One page of a search for messages that contain a text.
+-- Shared paging code for the scripts that search for messages containing any of the given strings.
 --
--- ARGV  1 cursor, or '' for the first page, 2 the most messages to look at, 3... texts; without any, every message is a hit
--- A search returns { cursor of the next page or '', how many messages it looked at, its hits }.
+-- ARGV  1 cursor, or '' for the first page, 2 maximum number of messages to scan, 3... search strings (if none, all
+-- match)
+-- Each search script returns { cursor of the next page or '', number of messages scanned, hits }.
 
 local page = { cursor = ARGV[1], most = tonumber(ARGV[2]), looked = 0, bytes = 0 }
 

@@ -1,5 +1,5 @@
--- Searches the entries of `unacked` whose score is not in the future: all holds, but only those deferred messages that are
--- overdue. A minute of slack covers the clocks of Python workers.
+-- Searches the entries of `unacked` whose score is not in the future. This covers all held messages, but parked and
+-- limited messages only if they are overdue. One minute of slack allows for clock skew on Python workers.
 --
 -- KEYS  1 unacked, 2 unacked_index    ARGV and reply as in search-page.lua
 -- A hit is { field, entry }.

@@ -1,6 +1,6 @@
--- The sizes of keys at one moment. A key of another type counts as empty.
+-- Reads the sizes of several keys atomically. A key of the wrong type counts as empty.
 --
--- KEYS  the keys    ARGV  for each key, the command that tells its size
+-- KEYS  the keys    ARGV  for each key, the command that returns its size, such as LLEN
 -- Returns the sizes.
 
 local sizes = {}
