@@ -1,9 +1,10 @@
 /**
- * Exchanges, bindings and where a message goes. Redis keeps only the bindings, one set per exchange; the type of an
- * exchange is what each process believes it to be. Kombu 5.7: transport/redis.py (_queue_bind, get_table, _lookup) and
- * transport/virtual/exchange.py.
+ * Manages bindings and routes messages to queues. Redis stores only the bindings, in one set per exchange. Exchange
+ * types are not stored, so each process uses its own declaration. Counterpart: kombu 5.7, transport/redis.py
+ * (_queue_bind, get_table, _lookup) and transport/virtual/exchange.py.
  *
- * Differs from Celery: a binding that is gone from Redis is written anew by whoever sends through it or consumes its queue.
+ * Differs from Celery: a binding that is missing from Redis is recreated by any process that publishes through it or
+ * consumes its queue.
  */
 import type { ExchangeType } from '../../config/entries.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -13,12 +14,12 @@ import { BIND, UNBIND } from './scripts.ts';
 
 export interface Binding {
   readonly routingKey: string;
-  /** For topic exchanges the regular expression kombu made of the key, else ''. */
+  /** For a topic exchange, the regular expression that kombu derives from the routing key. Otherwise ''. */
   readonly pattern: string;
   readonly queue: string;
 }
 
-/** `^...$`, words joined by dots; `*` and `#` as kombu translates them. */
+/** Converts a topic binding key to an anchored regular expression, translating `*` and `#` as kombu does. */
 export function topicPattern(key: string): string {
   const words = key.split('.').map((word) => {
     if (word === '*') return '[^\\.]+';
@@ -28,7 +29,7 @@ export function topicPattern(key: string): string {
   return `^${words.join('\\.')}$`;
 }
 
-// Kombu 5.6, utils/text.py escape_regex: all but letters, digits and `.#*` get a backslash.
+// Escapes every character except letters, digits and `.#*`. Counterpart: kombu 5.6, utils/text.py escape_regex.
 function escapeWord(word: string): string {
   return word.replace(/[^\p{L}\p{N}.#*]/gu, (c) => (c === '\0' ? '\\000' : `\\${c}`));
 }
@@ -43,10 +44,10 @@ export function parseBinding(keys: BrokerKeys, member: string): Binding | undefi
   return { routingKey, pattern, queue };
 }
 
-/** A binding as Redis keeps it. */
+/** A binding, with its location in Redis. */
 export interface StoredBinding extends Binding {
   readonly exchange: string;
-  /** The key of the exchange's set, and the binding's member in it. */
+  /** The key of the exchange's binding set. `member` is the binding's value in that set. */
   readonly key: string;
   readonly member: string;
 }
@@ -60,8 +61,8 @@ export function bindingsOf(keys: BrokerKeys, queue: QueueDeclaration): StoredBin
 }
 
 /**
- * The queues that a message with `routingKey` reaches through an exchange of `type`. If the type is unknown here, a binding
- * with a pattern counts as a topic binding. Kombu treats all such bindings as direct.
+ * Returns the queues that a message with `routingKey` is routed to by an exchange of `type`. If the type is unknown, a
+ * binding that has a pattern is treated as a topic binding. kombu treats all such bindings as direct.
  */
 export function matchBindings(
   bindings: readonly Binding[],
@@ -77,7 +78,7 @@ export function matchBindings(
   return [...new Set(queues.map((binding) => binding.queue))];
 }
 
-/** A cache of compiled patterns; null for an invalid one. */
+/** Cache of compiled topic patterns. The value is null if the pattern is invalid. */
 const compiled = new Map<string, RegExp | null>();
 const MAX_COMPILED = 1000;
 
@@ -95,7 +96,7 @@ function compile(pattern: string): RegExp | null {
   try {
     return new RegExp(pattern);
   } catch {
-    // Another client's pattern that is no valid regular expression in JavaScript matches nothing.
+    // Another client may have stored a pattern that is not a valid JavaScript regular expression. It matches nothing.
     return null;
   }
 }
@@ -105,12 +106,15 @@ export class Bindings {
   readonly #keys: BrokerKeys;
   readonly #exchangeTypes: Map<string, ExchangeType>;
   readonly #queues: () => Iterable<QueueDeclaration>;
-  /** Written on this connection, by set and member. */
+  /** Bindings that were written since the last connect, keyed by set key and member. */
   readonly #declared = new Map<string, StoredBinding>();
-  /** Queues whose bindings are all written. The producer checks this for each message. */
+  /** Queues whose bindings have all been written. The producer checks this for each message. */
   #declaredQueues = new WeakSet<QueueDeclaration>();
 
-  /** @param queues - the known queues, whose bindings are rewritten if a message needs them and they are missing */
+  /**
+   * @param queues - returns the known queues. Their bindings are recreated if a message needs them and they are
+   * missing.
+   */
   constructor(
     redis: RedisPort,
     keys: BrokerKeys,
@@ -121,14 +125,14 @@ export class Bindings {
     this.#keys = keys;
     this.#exchangeTypes = new Map(exchangeTypes);
     this.#queues = queues;
-    // A server that restarted empty has lost the bindings.
+    // Declare the bindings again after a disconnect, because Redis may have restarted without its data.
     redis.on('lost', () => {
       this.#declared.clear();
       this.#declaredQueues = new WeakSet();
     });
   }
 
-  /** Undefined if this process has not declared the exchange. */
+  /** Returns the type of an exchange, or undefined if this process has not declared it. */
   typeOf(exchange: string): ExchangeType | undefined {
     return this.#exchangeTypes.get(exchange);
   }
@@ -145,7 +149,10 @@ export class Bindings {
     this.#declaredQueues.add(queue);
   }
 
-  /** Writes the bindings of these queues whether or not they are there. Returns how many were not. */
+  /**
+   * Writes the bindings of these queues, even if they were declared before. Returns the number that were missing from
+   * Redis.
+   */
   async refresh(queues: readonly QueueDeclaration[]): Promise<number> {
     return this.#write(queues.flatMap((queue) => bindingsOf(this.#keys, queue)));
   }
@@ -159,7 +166,10 @@ export class Bindings {
     }
   }
 
-  /** Where a message goes; the anonymous exchange needs no look-up. Empty: it is dropped, as kombu does. */
+  /**
+   * Returns the queues that a message is routed to. The default exchange ('') needs no Redis lookup. An empty result
+   * means that the message is dropped, as in kombu.
+   */
   async lookup(exchange: string, routingKey: string): Promise<string[]> {
     if (exchange === '') return [routingKey];
     const members = (await this.#redis.command('SMEMBERS', this.#keys.binding(exchange))) as string[];
@@ -174,7 +184,10 @@ export class Bindings {
     return [...new Set([...queues, ...lost.map(({ queue }) => queue)])];
   }
 
-  /** The missing bindings of an exchange: of those written here, and if no binding matched, of all known queues. */
+  /**
+   * Returns the exchange's bindings that are missing from Redis. It checks the bindings that this process wrote and, if
+   * no binding matched the message, those of all known queues.
+   */
   #lost(exchange: string, members: ReadonlySet<string>, isMatched: boolean): StoredBinding[] {
     const known = isMatched
       ? []

@@ -1,9 +1,10 @@
 /**
- * Publishes envelopes: to the queues an exchange leads to, or as a fanout. Counterpart: kombu 5.6, transport/redis.py
- * Channel._put and _put_fanout. What is published in one turn of the event loop shares one write.
+ * Publishes envelopes to the queues bound to an exchange, or over pub/sub for a fanout exchange. Messages published in
+ * the same event loop iteration are sent in one write. Counterpart: kombu 5.6, transport/redis.py Channel._put and
+ * _put_fanout.
  *
- * A connection that is lost between sending and the answer makes the command be sent again: like kombu's publisher with
- * task_publish_retry, a message may then arrive twice, never not at all.
+ * If the connection is lost before the reply arrives, the command is resent. As with kombu and `task_publish_retry`, a
+ * message may then be duplicated, but it is not lost.
  */
 import { encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
@@ -23,7 +24,10 @@ export interface ProducerOptions {
   readonly deadletterQueue?: string | undefined;
 }
 
-/** Pushes a message into the lists of its queues in place of the producer. Returns false to leave that to the producer. */
+/**
+ * A hook that pushes a message to its queues' lists instead of the producer. It returns false to let the producer push
+ * as usual.
+ */
 export type Push = (
   envelope: Envelope,
   places: readonly { readonly queue: string; readonly list: string }[],
@@ -44,7 +48,10 @@ export class Producer {
     });
   }
 
-  /** Settles when the message is in Redis. False: no queue is bound for it, it was dropped. */
+  /**
+   * Publishes a message, and resolves when it is in Redis. Resolves to false if no binding matched and the message was
+   * dropped.
+   */
   async publish(envelope: Envelope, exchange: string, routingKey: string, push?: Push): Promise<boolean> {
     const { keys, bindings, fanout, prioritySteps, deadletterQueue } = this.#options;
     if (exchange !== '' && bindings.typeOf(exchange) === 'fanout') {
@@ -52,7 +59,7 @@ export class Producer {
       return true;
     }
     const queues = exchange === '' ? [routingKey] : await bindings.lookup(exchange, routingKey);
-    // Differs from Celery: kombu leaves what a topic exchange can't deliver out of the dead letters.
+    // Differs from Celery: kombu does not use `deadletter_queue` for unroutable messages of a topic exchange.
     if (queues.length === 0 && deadletterQueue !== undefined) queues.push(deadletterQueue);
     const step = priorityStep(envelope.properties['priority'], prioritySteps);
     if (push !== undefined) {
@@ -69,7 +76,7 @@ export class Producer {
     await this.#pushes.add(['PUBLISH', channel, encodeEnvelope(envelope)]);
   }
 
-  /** Settles when everything published so far is in Redis. */
+  /** Resolves when all messages published so far have been sent to Redis. */
   idle(): Promise<void> {
     return this.#pushes.idle();
   }

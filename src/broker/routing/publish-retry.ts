@@ -1,19 +1,23 @@
 /**
- * How long a client tries to publish while the broker is away: `task_publish_retry` and its policy. Counterpart:
- * Connection.ensure of kombu/connection.py, 5.6.2, whose own defaults hold for what a policy leaves out.
+ * Converts `task_publish_retry` and its policy into connection options, which control how long a client retries
+ * publishing while the broker is unreachable. Counterpart: kombu/connection.py Connection.ensure, 5.6.2, whose defaults
+ * apply to fields that the policy omits.
  *
- * When the tries are used up the caller is told, and the message is not sent later; the next one begins anew.
+ * When the retries are exhausted, the caller gets an error and the message is not sent later. The next message starts a
+ * new series of attempts.
  */
 import type { Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
 import type { RedisOptions } from '../../redis/base/options.ts';
 
-/** A client waits as long for a busy server as for one that does not answer. */
+/** How long a client waits for a busy Redis server. This equals the wait for a server that does not respond. */
 const BUSY_LIMIT_MS = 60_000;
 
 const ENSURE = { max_retries: Infinity, interval_start: 1, interval_step: 1, interval_max: 1 } as const;
 
-/** @throws ConfigError for a policy with a value that is no number from 0. */
+/**
+ * Returns the connection options for publishing. @throws ConfigError if a policy value is not a non-negative number.
+ */
 export function publishRetry({ taskPublishRetry, taskPublishRetryPolicy: policy }: Config): RedisOptions {
   const read = (name: keyof typeof ENSURE): number => {
     const value = policy[name] ?? ENSURE[name];

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import type { ExchangeOptions, ExchangeType, QueueOptions } from '../../config/entries.ts';
 
-/** One way from an exchange into a queue. */
+/** Binds a queue to an exchange with a routing key. */
 export interface QueueBinding {
   readonly exchange: string;
   readonly exchangeType: ExchangeType;
@@ -14,26 +14,33 @@ export interface QueueBinding {
 
 export interface QueueDeclaration extends QueueBinding {
   readonly name: string;
-  /** A second name for choosing the queue. A broadcast uses it, since each process gives its queue a name of its own. */
+  /**
+   * An alternative name for selecting the queue. Broadcast queues use it, because their real name differs in each
+   * process.
+   */
   readonly alias?: string;
-  /** Further bindings. If there are any, the exchange and routing key above are used only for sending. */
+  /** Explicit bindings of the queue. If set, the queue's own `exchange` and `routingKey` are used only for sending. */
   readonly bindings?: readonly QueueBinding[];
-  /** The delivery_mode of messages sent to it. @defaultValue `task_default_delivery_mode` */
+  /** The `delivery_mode` of messages sent to this queue. @defaultValue `task_default_delivery_mode` */
   readonly deliveryMode?: number;
-  /** A fanout queue that goes with its worker: its binding is taken away when the worker stops. */
+  /** If true, this fanout queue and its binding are deleted when the worker stops. */
   readonly isAutoDelete?: boolean;
-  /** Made by Broadcast. Each consuming process has a queue of its own, and a process that only sends declares none. */
+  /**
+   * True for a queue created with `Broadcast`. Each consuming process has its own queue, and a process that only sends
+   * declares none.
+   */
   readonly isBroadcast?: boolean;
 }
 
-/** The bindings of a queue. As in kombu, a queue with `bindings` is not bound to its own exchange as well. */
+/** Returns the bindings of a queue. As in kombu, a queue with `bindings` is not also bound to its own exchange. */
 export function queueBindings(queue: QueueDeclaration): readonly QueueBinding[] {
   return queue.bindings ?? [queue];
 }
 
 /**
- * A queue of whose messages every worker gets a copy: `task_queues: [new Broadcast('news')]`, then send to `queue: 'news'`.
- * Nothing is stored, so a worker that is not listening at that moment misses the message.
+ * A queue that delivers a copy of each message to every worker. Declare it with `task_queues: [new Broadcast('news')]`,
+ * then send tasks with `queue: 'news'`. Messages are not stored, so a worker that is not connected at that moment
+ * misses them.
  */
 export class Broadcast implements QueueOptions {
   readonly name: string;
@@ -44,8 +51,9 @@ export class Broadcast implements QueueOptions {
   readonly broadcast = true;
 
   /**
-   * @param name - the exchange, and the name it is sent to by.
-   * @param options - `queue`: a name for this process' queue instead of a fresh one; `unique`: that name plus something fresh.
+   * @param name - the name of the fanout exchange, which is also the queue name to send tasks to.
+   * @param options - `queue` sets a fixed name for this process's queue instead of a generated one. `unique` appends a
+   * random suffix to that name.
    */
   constructor(
     name: string,
@@ -65,7 +73,10 @@ export class Broadcast implements QueueOptions {
   }
 }
 
-/** Celery's worker_direct: the queue by which one worker alone is reached. Celery: utils/nodenames.py worker_direct. */
+/**
+ * Returns the `worker_direct` queue, which routes tasks to one specific worker. Counterpart: celery/utils/nodenames.py
+ * worker_direct.
+ */
 export function workerDirectQueue(nodename: string): QueueDeclaration {
   return { name: `${nodename}.dq2`, exchange: 'C.dq2', exchangeType: 'direct', routingKey: nodename };
 }

@@ -1,8 +1,9 @@
 /**
- * The queues that an app knows: those of `task_queues`, or else its default queue; and others by name as they are used, if
- * `task_create_missing_queues` allows it. Counterpart: celery/app/amqp.py Queues and AMQP.Queues, 5.6.3.
+ * The registry of an app's queues. It starts with `task_queues`, or with the default queue if that is not set. Other
+ * queues are added on first use if `task_create_missing_queues` allows it. Counterpart: celery/app/amqp.py Queues and
+ * AMQP.Queues, 5.6.3.
  *
- * Differs from Celery: a queue that was created by sending to it is known from then on, but is not consumed for that reason.
+ * Differs from Celery: sending to a new queue registers the queue, but does not make a worker consume it.
  */
 import type { ExchangeType } from '../../config/entries.ts';
 import type { Config } from '../../config/config.ts';
@@ -13,11 +14,11 @@ import { queueBindings, workerDirectQueue, type QueueDeclaration } from './queue
 import { readExchangeType, readQueue, type QueueDefaults } from './read-queue.ts';
 import { brokerSettings } from '../base/settings.ts';
 
-/** What a worker is told to consume. */
+/** The options that select which queues a worker consumes. */
 export interface QueueSelection {
-  /** -Q: these only. */
+  /** Consume only these queues (`-Q`). */
   readonly include?: readonly string[] | undefined;
-  /** -X: all but these. */
+  /** Consume all queues except these (`-X`). */
   readonly exclude?: readonly string[] | undefined;
   readonly nodename: string;
 }
@@ -30,7 +31,7 @@ export class Queues {
   readonly #byName = new Map<string, QueueDeclaration>();
   readonly #exchangeTypes = new Map<string, ExchangeType>();
 
-  /** @throws ConfigError when a setting about queues is unsound, or two of them contradict each other. */
+  /** @throws ConfigError if a queue setting is invalid, or if two settings contradict each other. */
   constructor(config: Config) {
     this.#config = config;
     this.#keys = brokerSettings(config, 'write').keys;
@@ -48,22 +49,26 @@ export class Queues {
     }
   }
 
-  /** The queues of the settings, and those created since. */
+  /** All configured queues, plus the queues created at runtime. */
   get all(): Iterable<QueueDeclaration> {
     return this.#byName.values();
   }
 
-  /** The type of each exchange of a known queue. */
+  /** Maps each exchange that a known queue is bound to, to its type. */
   get exchangeTypes(): ReadonlyMap<string, ExchangeType> {
     return this.#exchangeTypes;
   }
 
-  /** The queue of tasks that name none. */
+  /** The name of the queue for tasks that do not specify one. */
   get defaultName(): string {
     return this.#config.taskDefaultQueue;
   }
 
-  /** The queue with this name or alias, created if it is missing. @throws ConfigError if it must not be created. */
+  /**
+   * Returns the queue with this name or alias, creating it if needed.
+   *
+   * @throws ConfigError if the queue is unknown and `task_create_missing_queues` is disabled.
+   */
   get(name: string): QueueDeclaration {
     const queue = this.find(name);
     if (queue !== undefined) return queue;
@@ -75,7 +80,7 @@ export class Queues {
     );
   }
 
-  /** As `get`, but undefined for a missing queue that must not be created. */
+  /** Like `get`, but returns undefined instead of throwing if the queue is unknown and may not be created. */
   find(name: string): QueueDeclaration | undefined {
     const known = this.#known(name);
     if (known !== undefined || !this.#config.taskCreateMissingQueues) return known;
@@ -84,12 +89,14 @@ export class Queues {
     return made;
   }
 
-  /** Whether `name` is a queue of the settings, or one that was made. */
+  /** Returns true if a queue with this name or alias is configured or was created at runtime. */
   has(name: string): boolean {
     return this.#known(name) !== undefined;
   }
 
-  /** The queues a worker consumes. @throws ConfigError for names that are unknown, or when none is left. */
+  /**
+   * Returns the queues that a worker should consume. @throws ConfigError if a name is unknown, or if no queue is left.
+   */
   select({ include = [], exclude = [], nodename }: QueueSelection): QueueDeclaration[] {
     const wanted = include.length > 0 ? include.map((name) => this.get(name)) : this.#configured;
     const selected = new Set(
@@ -106,7 +113,7 @@ export class Queues {
     );
   }
 
-  /** Makes a queue known. @throws ConfigError if a known queue declares the same exchange with another type. */
+  /** Registers a queue. @throws ConfigError if a known queue declares the same exchange with a different type. */
   declare(queue: QueueDeclaration): void {
     this.#add(queue);
   }
@@ -115,7 +122,7 @@ export class Queues {
     return this.#byName.get(name) ?? this.#configured.find((queue) => queue.alias === name);
   }
 
-  /** Celery: Queues.new_missing. */
+  /** Builds the declaration of a queue that is not in `task_queues`. Counterpart: Celery's Queues.new_missing. */
   #missing(name: string): QueueDeclaration {
     const type = this.#config.taskCreateMissingQueueExchangeType || 'direct';
     const exchangeType = readExchangeType(type, 'task_create_missing_queue_exchange_type');
@@ -128,7 +135,7 @@ export class Queues {
     }
     for (const { exchange, exchangeType } of queueBindings(queue)) {
       const known = this.#exchangeTypes.get(exchange);
-      // Kombu: virtual/base.py exchange_declare, NotEquivalentError.
+      // kombu raises NotEquivalentError for the same conflict (virtual/base.py exchange_declare).
       if (known !== undefined && known !== exchangeType) {
         throw new ConfigError(
           `queue "${queue.name}": its exchange "${exchange}" is ${exchangeType} here, and ${known} for another queue`,
@@ -140,7 +147,10 @@ export class Queues {
   }
 }
 
-/** `task_queues` is a dict by name, or a list of queues and names. A name stands for the queue that would be created for it. */
+/**
+ * Parses `task_queues`, which is either an object keyed by queue name or a list of queues and names. A plain name gets
+ * the same declaration as an automatically created queue.
+ */
 function readTaskQueues(
   setting: unknown,
   defaults: QueueDefaults,

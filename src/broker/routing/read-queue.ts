@@ -1,9 +1,9 @@
 /**
- * Reads a queue of the setting `task_queues`, under Celery's names or camelCase. Counterparts: celery/app/amqp.py Queues.add
- * and add_compat, 5.6.3; kombu/entity.py Queue and Queue.from_dict, 5.6.
+ * Parses the entries of the `task_queues` setting. Fields may use Celery's names or camelCase. Counterparts:
+ * celery/app/amqp.py Queues.add and add_compat, 5.6.3; kombu/entity.py Queue and Queue.from_dict, 5.6.
  *
- * Kombu's other fields (durable, exclusive, x-arguments ...) are for AMQP. They are accepted, so that settings can be shared,
- * and have no effect on Redis.
+ * kombu's other fields (durable, exclusive, x-arguments and so on) are for AMQP. They are accepted so that settings can
+ * be shared, but have no effect on Redis.
  */
 import { EXCHANGE_TYPES, type ExchangeType } from '../../config/entries.ts';
 import { camelCase } from '../../config/table.ts';
@@ -12,7 +12,7 @@ import { isTypoOf, nearestName } from '../../util/values/nearest.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { type QueueBinding, type QueueDeclaration } from './queue.ts';
 
-/** The values from the app's settings for fields that a queue leaves out. */
+/** Defaults from the app's settings, for fields that a queue declaration omits. */
 export interface QueueDefaults {
   readonly exchange: string;
   readonly exchangeType: ExchangeType;
@@ -34,7 +34,7 @@ const QUEUE_FIELDS = [
     'autoDelete',
   ],
   'broadcast',
-  // Only for AMQP.
+  // The remaining fields are for AMQP. They are accepted so that settings can be shared with Python.
   ...['durable', 'queueDurable', 'queueAutoDelete', 'exchangeDurable', 'exchangeAutoDelete', 'exclusive', 'noAck'],
   ...['queueArguments', 'bindingArguments', 'consumerArguments', 'exchangeArguments', 'noDeclare'],
   ...['expires', 'messageTtl', 'maxLength', 'maxLengthBytes', 'maxPriority'],
@@ -43,10 +43,10 @@ const QUEUE_FIELDS = [
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * Reads one entry of `task_queues`. `name` is its key where the setting is a dict, which gives it another default: a queue
- * in a dict is bound by its own name, one in a list by `task_default_routing_key`, as in Celery.
+ * Parses one entry of `task_queues`. `name` is the entry's key if the setting is a dict. As in Celery, the default
+ * routing key is the queue's name for a dict entry, and `task_default_routing_key` for a list entry.
  *
- * @throws ConfigError that names the queue and the field.
+ * @throws ConfigError that names the queue and the invalid field.
  */
 export function readQueue(entry: unknown, name: string | undefined, defaults: QueueDefaults): QueueDeclaration {
   const where = name === undefined ? 'task_queues' : `task_queues: queue ${JSON.stringify(name)}`;
@@ -54,7 +54,8 @@ export function readQueue(entry: unknown, name: string | undefined, defaults: Qu
   const own = text(given, 'name', where) ?? name;
   if (own === undefined || own === '') throw new ConfigError(`${where}: a queue in a list needs a name`);
   const place = `task_queues: queue ${JSON.stringify(own)}`;
-  // A Broadcast in a dict is a queue by itself, as a kombu Queue is.
+  // A dict entry with its own `name`, such as a Broadcast, is a complete queue like a kombu Queue, so the dict defaults
+  // do not apply.
   const isKeyed = name !== undefined && given['name'] === undefined;
   const exchange = readExchange(given['exchange'], given['exchangeType'], place);
   const routingKey = isKeyed
@@ -71,7 +72,7 @@ export function readQueue(entry: unknown, name: string | undefined, defaults: Qu
     ...(alias === undefined ? {} : { alias }),
     ...(bindings.length === 0 ? {} : { bindings }),
     ...(deliveryMode === undefined ? {} : { deliveryMode }),
-    // An exclusive queue is deleted with its consumer. Kombu: Queue.__init__.
+    // An exclusive queue is also auto-delete, as in kombu's Queue.__init__.
     ...((given['queueAutoDelete'] ?? given['autoDelete']) === true || given['exclusive'] === true
       ? { isAutoDelete: true }
       : {}),
@@ -79,7 +80,7 @@ export function readQueue(entry: unknown, name: string | undefined, defaults: Qu
   };
 }
 
-/** @throws ConfigError when kombu's Redis transport has no such exchange. */
+/** Validates an exchange type. @throws ConfigError if kombu's Redis transport does not support the type. */
 export function readExchangeType(value: unknown, where: string): ExchangeType {
   const type = EXCHANGE_TYPES.find((candidate) => candidate === value);
   if (type !== undefined) return type;
@@ -99,9 +100,9 @@ function readExchange(exchange: unknown, typeBeside: unknown, where: string): Re
   const name = given === null ? exchange : given['name'];
   const type = given?.['type'] ?? typeBeside ?? undefined;
   if (name === undefined || name === null || name === '') {
-    // kombu writes a queue without an exchange with one that has no name.
+    // kombu represents "no exchange" as a direct exchange with an empty name.
     if (type === undefined || (given !== null && type === 'direct')) return undefined;
-    // Celery would ignore the type and take the default exchange.
+    // Differs from Celery, which would silently ignore the type and use the default exchange.
     throw new ConfigError(`${where}: exchange_type ${JSON.stringify(type)} needs an exchange: name it too`);
   }
   if (typeof name !== 'string')
@@ -125,7 +126,7 @@ function readBindings(value: unknown, where: string): QueueBinding[] {
   });
 }
 
-/** Kombu: entity.py maybe_delivery_mode. */
+/** Parses an optional `delivery_mode`. Counterpart: kombu/entity.py maybe_delivery_mode. */
 function readDeliveryMode(value: unknown, where: string): number | undefined {
   if (value === undefined || value === null) return undefined;
   const mode = deliveryModeOf(value);
@@ -135,14 +136,17 @@ function readDeliveryMode(value: unknown, where: string): number | undefined {
   );
 }
 
-/** The number of a delivery mode; undefined where it is none. */
+/** Converts a delivery mode to its number. Returns undefined if the value is not a valid delivery mode. */
 export function deliveryModeOf(value: unknown): number | undefined {
   if (value === 1 || value === 'transient') return 1;
   if (value === 2 || value === 'persistent') return 2;
   return undefined;
 }
 
-/** An object's fields under their camelCase names; a mistyped one is refused, and other unknown ones are ignored, as in kombu. */
+/**
+ * Returns an object's known fields under their camelCase names. Throws for a likely typo of a known field. Other
+ * unknown fields are ignored, as in kombu.
+ */
 function readFields(entry: unknown, known: readonly string[], where: string): Fields {
   if (typeof entry !== 'object' || entry === null || Array.isArray(entry)) {
     throw new ConfigError(`${where}: must be an object of ${known.slice(0, 5).join(', ')} ..., not ${shown(entry)}`);
@@ -161,7 +165,7 @@ function readFields(entry: unknown, known: readonly string[], where: string): Fi
   return fields;
 }
 
-/** The names of the fields in `task_queues` that `readQueue` ignores. */
+/** Returns the names of the unknown fields in `task_queues`, which `readQueue` ignores. */
 export function ignoredQueueFields(setting: unknown): string[] {
   const unknownIn = (entry: unknown, known: readonly string[]): string[] =>
     isObjectNotArray(entry) ? Object.keys(entry).filter((key) => !isTypoOf(camelCase(key), known)) : [];
@@ -184,7 +188,7 @@ function text(fields: Fields, name: string, where: string): string | undefined {
 }
 
 function shown(value: unknown): string {
-  // Functions and symbols have no JSON.
+  // JSON.stringify returns undefined for functions and symbols.
   const json = JSON.stringify(value) as string | undefined;
   return json === undefined ? `a ${typeof value}` : json.slice(0, 80);
 }

@@ -1,4 +1,4 @@
-/** The scripts of bindings. Each `.lua` file says what its script does. */
+/** Typed wrappers for the Lua scripts that write and remove bindings. Each `.lua` file documents its script. */
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -15,7 +15,7 @@ function bindingsCall(keys: BrokerKeys, bindings: readonly BindingMember[]): { k
   };
 }
 
-/** @returns how many bindings were missing */
+/** Writes permanent bindings. @returns the number that were missing from Redis */
 export const BIND = defineScript({ file: 'broker/routing/lua/bind.lua', call: bindingsCall, reply: reply.integer });
 
 export const UNBIND = defineScript({

@@ -1,9 +1,9 @@
--- Writes permanent bindings. Kombu 5.7 deletes the bindings of an exchange whose deadline has passed, unless the exchange's
--- set of permanent bindings has a member. That set is not in KEYS and is written by pcall: a Redis user with rights from
--- before kombu 5.7 may not touch it, and must still be able to bind.
+-- Writes permanent bindings. kombu 5.7 deletes the bindings of an exchange whose deadline has passed, unless the
+-- exchange's set of permanent bindings is non-empty. That set is not in KEYS and is written with pcall, because an ACL
+-- written before kombu 5.7 may deny access to it, and binding must still work.
 --
--- KEYS  the set of bindings of each exchange    ARGV  for each key: the binding, the key of the permanent set
--- Returns how many bindings were missing.
+-- KEYS  the binding set of each exchange    ARGV  for each key: the binding, the key of the permanent set
+-- Returns the number of bindings that were missing.
 
 --- @include "redis/lua/full-memory.lua"
 
