@@ -1,4 +1,6 @@
-/** Runs a channel's background work. A failure is logged once, with advice, and the work is tried again. */
+/**
+ * Runs a channel's background tasks, such as crash recovery. Logs each failure once, with advice, and retries the task.
+ */
 import { RedisReplyError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import type { RedisPort } from '../redis/base/port.ts';
@@ -15,11 +17,11 @@ export interface ChoresOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
   readonly logger: Logger;
-  /** Stops all chores. */
+  /** Stops all background tasks when aborted. */
   readonly signal: AbortSignal;
 }
 
-/** The shortest interval, whatever the settings say. 0 would keep Redis busy. */
+/** Lower bound for the interval of a periodic task. A configured interval of 0 would keep Redis busy. */
 const LEAST_SECONDS = 0.1;
 
 export class Chores {
@@ -29,7 +31,7 @@ export class Chores {
     this.#options = options;
   }
 
-  /** Runs once, and only logs a failure. */
+  /** Runs a task once. A failure is logged, not thrown. */
   async once(what: string, run: () => Promise<unknown>): Promise<void> {
     const { logger, keys, redis } = this.#options;
     try {
@@ -39,7 +41,7 @@ export class Chores {
     }
   }
 
-  /** Runs at once and then at an interval, until the signal fires. Never rejects. */
+  /** Runs a task immediately and then every `seconds`, until the signal is aborted. Never rejects. */
   async regularly(what: string, seconds: number, run: () => Promise<unknown>): Promise<void> {
     const { logger, keys, redis, signal } = this.#options;
     const trouble = new LastingTrouble(logger);
@@ -55,7 +57,10 @@ export class Chores {
     await periodic(Math.max(seconds, LEAST_SECONDS), signal, attempt, (error) => void report(error));
   }
 
-  /** Repeats while Redis cannot write. A refusal that will not heal is thrown, with its explanation. */
+  /**
+   * Runs a task, and retries with backoff while Redis temporarily rejects it. A permanent error is thrown with an
+   * explanation.
+   */
   async patiently(what: string, run: () => Promise<unknown>): Promise<void> {
     const { logger, keys, redis, signal } = this.#options;
     const trouble = new LastingTrouble(logger);

@@ -1,4 +1,4 @@
-/** The settings of a channel, and how it calls the worker. */
+/** A channel's settings, and its callbacks into the worker. */
 import type { ExchangeType } from '../config/entries.ts';
 import type { Logger } from '../log.ts';
 import type { RedisOptions } from '../redis/base/options.ts';
@@ -18,11 +18,14 @@ export interface ChannelOptions {
   readonly keys: BrokerKeys;
   readonly logger: Logger;
   readonly nodename: string;
-  /** Bindings that end with this process, besides those of its queues. */
+  /**
+   * Bindings to remove when this process exits or dies, such as its remote-control mailbox. Queue bindings are not
+   * listed here.
+   */
   readonly bindings?: readonly MemberBinding[];
   /** The queues to consume. */
   readonly queues: readonly QueueDeclaration[];
-  /** Types of further exchanges, needed to restore messages that were sent through them. */
+  /** Types of other known exchanges, needed to restore messages that were published through them. */
   readonly exchangeTypes?: ReadonlyMap<string, ExchangeType>;
   readonly fanout: FanoutChannels;
   readonly deadletterQueue?: string | undefined;
@@ -35,24 +38,30 @@ export interface ChannelOptions {
   readonly unackedRestoreLimit: number | null;
   readonly unackedRestoreIntervalSeconds: number;
   readonly loopBlockLimitSeconds: number;
-  /** The thread that answers remote control while the event loop is blocked. */
+  /** The thread that responds to remote control while the event loop is blocked. */
   readonly deputy?: LeaseDeputy | undefined;
   readonly maxMessageBytes: number;
   readonly quarantineMaxLength: number;
-  /** Recovery records a worker's death in the messages that it held. @defaultValue false */
+  /** If true, recovering a dead worker's messages records the crash in each of them. @defaultValue false */
   readonly tellsCrashes?: boolean;
   /** Called when Redis is connected, before the first message is taken. */
   readonly prepare?: () => Promise<void>;
   readonly demand: () => Demand;
   readonly deliver: (deliveries: Delivery[]) => void;
-  /** Other members have restored, and will run, the deliveries for which `isLost` is true. */
+  /**
+   * Called when other workers have requeued messages that this worker had taken. `isLost` identifies those deliveries,
+   * which will run elsewhere.
+   */
   readonly onTakenOver?: (isLost: (delivery: Delivery) => boolean) => void;
-  /** Messages of a consumed queue wait for a limit, and `Channel.waiting` is not set yet. */
+  /** Called when messages of a consumed queue are waiting for a limit, but `Channel.waiting` is not set yet. */
   readonly onWaiting?: () => Promise<void>;
-  /** Called at each recovery interval while some queue is paused. */
+  /** Reloads the paused queues. Called at each recovery interval while any queue is paused. */
   readonly readPauses?: () => Promise<void>;
-  /** This worker has joined anew, as another instance. */
+  /** Called after this worker has lost its membership and rejoined with a new instance id. */
   readonly onRejoined?: () => void;
-  /** The connection is lost and the settings allow no further attempt. Nothing more is delivered. */
+  /**
+   * Called when the connection is lost and the settings allow no more reconnect attempts. No more messages are
+   * delivered.
+   */
   readonly onGaveUp?: (error: Error) => void;
 }

@@ -1,6 +1,6 @@
 /**
- * A worker's side of the broker: its connection, membership, fetcher and upkeep, started and stopped as one. Counterpart:
- * kombu's Channel with its QoS (transport/redis.py, 5.6).
+ * A worker's interface to the broker. It starts and stops the connection, the membership, the fetcher and the
+ * background maintenance together. Counterpart: kombu's Channel with its QoS (transport/redis.py, 5.6).
  *
  *   new -start()-> consuming -stopTaking()-> drained -leave()-> left
  */
@@ -33,7 +33,10 @@ import { Bindings } from './routing/bindings.ts';
 import type { QueueDeclaration } from './routing/queue.ts';
 import { Upkeep } from './maintenance.ts';
 
-/** A message with an ETA uses no slot, so this bounds them instead: nothing is taken while this many are being parked. */
+/**
+ * Fetching pauses while this many ETA messages are being parked in Redis. They use no slot, so concurrency does not
+ * limit them.
+ */
 const MAX_PARKING = 1000;
 
 export class Channel {
@@ -46,7 +49,7 @@ export class Channel {
     giveBack: (deliveries, end) => this.leaveToOthers(deliveries, end),
     look: () => this.look(),
   });
-  /** The lines of limits. The worker sets it when it first needs them. */
+  /** Access to the messages that wait for a limit. The worker sets this when it first needs limits. */
   waiting: Waiting | undefined;
   readonly #options: ChannelOptions;
   readonly #ending = new AbortController();
@@ -100,12 +103,15 @@ export class Channel {
     return this.redis.isReady && this.#membership.isSure && !this.#ending.signal.aborted;
   }
 
-  /** Whether an expired lease means that its worker is dead. After an outage every lease is expired until it is renewed. */
+  /**
+   * True if an expired lease can be trusted to mean that its worker is dead. False shortly after a Redis outage, when
+   * even live workers have not renewed their leases yet.
+   */
   get isSureOfOthers(): boolean {
     return this.#outage.hasPassed(1);
   }
 
-  /** Set after the start if the server's eviction policy can lose messages. */
+  /** A warning, set by `start`, if the Redis eviction policy can lose messages. */
   get warning(): string | undefined {
     return this.#warning;
   }
@@ -114,12 +120,12 @@ export class Channel {
     return this.#reconnects;
   }
 
-  /** How many holds this worker has lost to other members. */
+  /** Number of messages that other workers requeued while this worker still held them. */
   get leaseLosses(): number {
     return this.#holds.losses.count;
   }
 
-  /** The id of this worker's membership. It changes when the worker has to join anew. */
+  /** The id of this worker's membership. It changes when the worker rejoins after losing its lease. */
   get instance(): string {
     return this.#membership.instance;
   }
@@ -148,7 +154,10 @@ export class Channel {
     return this.#membership.notePauses(ids);
   }
 
-  /** Connects, joins and begins to deliver. Rejects when the server is unfit or can't be reached as configured. */
+  /**
+   * Connects, registers the worker and starts delivering messages. Rejects if the Redis server is unsupported or
+   * unreachable.
+   */
   async start(): Promise<void> {
     const { queues, leaseSeconds, logger, prepare, onGaveUp } = this.#options;
     const { sources } = this.#queues;
@@ -167,17 +176,17 @@ export class Channel {
     this.#upkeepDone = this.#upkeep.run();
   }
 
-  /** Repeats a step of the start until Redis can write. @throws RedisReplyError if Redis refuses it for good */
+  /** Runs a startup step, and retries until Redis accepts writes. @throws RedisReplyError if the error is permanent */
   patiently(what: string, run: () => Promise<unknown>): Promise<void> {
     return this.#chores.patiently(what, run);
   }
 
-  /** Demand may have changed. */
+  /** Notifies the fetcher that the number of messages the worker can accept may have changed. */
   changed(): void {
     this.#fetcher?.changed();
   }
 
-  /** The queues may contain a message that no blocking pop sees. */
+  /** Wakes the fetcher, because the queues may contain a message that no blocking pop would return. */
   look(): void {
     this.#fetcher?.look();
   }
@@ -203,43 +212,54 @@ export class Channel {
     return this.#fanout?.isOwn(delivery) === true;
   }
 
-  /** Puts deliveries back at the front of their queues, in their order; broadcasts are dropped. Returns how many went back. */
+  /**
+   * Requeues deliveries at the front of their queues, in order. Broadcasts are dropped. Returns the number requeued.
+   */
   async putBack(deliveries: readonly Delivery[]): Promise<number> {
     this.#fanout?.drop(deliveries.filter((delivery) => this.isBroadcast(delivery)));
     return this.#holds.giveBack(deliveries, (unacked, fields) => unacked.putBack(fields));
   }
 
-  /** Puts back messages that are being acknowledged for tasks that do not start after all. Returns how many went back. */
+  /**
+   * Requeues messages that were acknowledged early but whose tasks will not start after all. Returns the number
+   * requeued.
+   */
   takeBack(acknowledging: readonly Acknowledging[]): Promise<number> {
     return this.#holds.takeBack(acknowledging.filter(({ delivery }) => !this.isBroadcast(delivery)));
   }
 
-  /** Puts deliveries back, in their order, without marking them as redelivered. */
+  /** Requeues deliveries in order, without marking them as redelivered. */
   async leaveToOthers(deliveries: readonly Delivery[], end: 'front' | 'back' = 'front'): Promise<void> {
     await this.#holds.giveBack<unknown>(deliveries, (unacked, fields) =>
       end === 'front' ? unacked.putBack(fields, false) : unacked.putLast(fields),
     );
   }
 
-  /** Forgets a delivery whose hold another script has ended, or that was lost. */
+  /**
+   * Stops tracking a delivery that this worker no longer owns, because another script moved the message or the lease
+   * was lost.
+   */
   passedOn(delivery: Delivery): void {
     const field = delivery.release();
     this.#fetcher?.forget(field, delivery.instance);
   }
 
-  /** Delivers parked or limited messages now, whether a slot is free or not. Skips those that others have taken. */
+  /**
+   * Delivers parked or limited messages immediately, even if no slot is free. Skips messages that other workers have
+   * taken.
+   */
   deliverNow(messages: readonly DeferredMessage[]): Promise<void> {
     return this.#holds.deliverNow(messages);
   }
 
-  /** Whether messages of a consumed queue wait for a limit, or its backlog list says so. */
+  /** Returns true if a consumed queue has messages that wait for a limit, or has a non-empty backlog list. */
   async hasWaiting(): Promise<boolean> {
     const { keys } = this.#options;
     const waiting = this.queues.flatMap((queue) => [keys.waiting(queue), keys.backlog(queue)]);
     return waiting.length > 0 && Number(await this.redis.command('EXISTS', ...waiting)) > 0;
   }
 
-  /** Nothing is delivered any more once this resolves. */
+  /** Stops fetching. No more messages are delivered once the promise resolves. */
   async stopTaking(): Promise<void> {
     this.#ending.abort();
     await this.#fanout?.stop();
@@ -247,7 +267,7 @@ export class Channel {
     await this.#upkeepDone;
   }
 
-  /** Waits for outstanding acknowledgements, ends the membership and disconnects. */
+  /** Waits for pending acknowledgments, deregisters the worker and disconnects. */
   async leave(): Promise<void> {
     const { instance, isMember } = this.#membership;
     if (!isMember) {
@@ -264,7 +284,7 @@ export class Channel {
     await this.redis.close();
   }
 
-  /** Ends at once. Other members recover the holds. */
+  /** Disconnects immediately. Other workers recover the unacknowledged messages. */
   destroy(): void {
     this.#ending.abort();
     this.#fetcher?.destroy();
@@ -274,7 +294,10 @@ export class Channel {
     this.redis.destroy();
   }
 
-  /** Celery's clients also leave copies of broadcasts in the lists. Such a copy is acknowledged and delivered as a broadcast. */
+  /**
+   * Delivers messages taken from the queues' lists. Celery clients also push broadcasts to those lists. Such a message
+   * is acknowledged first and then delivered as a broadcast.
+   */
   #deliverFromLists(deliveries: Delivery[]): void {
     const fanout = this.#fanout;
     const stored = fanout === undefined ? deliveries : deliveries.filter(({ queue }) => !fanout.has(queue));
@@ -288,7 +311,7 @@ export class Channel {
   }
 
   #deliver(deliveries: Delivery[]): void {
-    // From here on a task may block the event loop.
+    // From now on a task may block the event loop, so lease renewal moves to its own thread.
     this.#membership.renewInThread();
     this.#options.deliver(deliveries);
   }
@@ -309,7 +332,7 @@ export class Channel {
     this.#holds.rejoined(instance);
     this.#options.onTakenOver?.((delivery) => delivery.instance !== instance && !this.isBroadcast(delivery));
     this.#options.onRejoined?.();
-    // If Redis lost its data, the definitions of limits are gone too.
+    // If Redis lost its data, the limit definitions are gone too and must be rewritten.
     void this.#chores.once('Restoring limits', async () => this.waiting?.tidy());
   }
 
@@ -321,7 +344,7 @@ export class Channel {
       runsTasks: true,
       connection: { target, options: connection },
       onRejoined: () => this.#rejoined(),
-      // Blocking pops ended while the lease was in doubt, and an idle fetcher would not start them again by itself.
+      // Blocking pops stop while the lease appears expired, and an idle fetcher would not restart them by itself.
       onSure: () => this.#fetcher?.recheck(),
       onRenewal: (isFailing) => this.#outage.renewed(isFailing),
       onLost: (fields) => this.#holds.lost(fields),

@@ -1,13 +1,16 @@
 /**
- * Logs the state of a worker's broker connection in Celery's sentences: one line when it is lost, one for each new reason why
- * reconnecting fails, and one when it is stable again. Counterpart: celery/worker/consumer/consumer.py, 5.6.3, which logs
- * every attempt; here the repetitions are debug lines.
+ * Logs the state of a worker's broker connection with Celery's wording: one line when the connection is lost, one for
+ * each new reconnect error, and one when it is stable again. Counterpart: celery/worker/consumer/consumer.py, 5.6.3.
+ * Celery logs every attempt, whereas celeriac logs repeated errors at debug level.
  */
 import { sentences, type Logger } from '../log.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { setTimeout } from '../util/async/timers.ts';
 
-/** A connection counts as stable after this time. A read-only replica accepts one and refuses it at once, repeatedly. */
+/**
+ * A connection counts as stable after this time. Without the delay, a read-only replica would flood the log, because
+ * each connection to it succeeds and then fails immediately.
+ */
 const HOLDS_AFTER_MS = 2500;
 
 export function logConnection(
@@ -16,11 +19,11 @@ export function logConnection(
   maxRetries: number | null,
 ): void {
   const { displayUrl } = redis;
-  /** The reason of the current outage; null if there is none. */
+  /** The error message of the current outage, or null if there is no outage. */
   let reason: string | null = null;
   let since = 0;
   let wasConnected = false;
-  /** The first attempt follows the loss at once, so its failure is not logged again. */
+  /** True right after a disconnect. The first reconnect attempt is immediate, so it is not logged separately. */
   let isJustLost = false;
   let holds: NodeJS.Timeout | undefined;
 

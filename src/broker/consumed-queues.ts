@@ -1,4 +1,4 @@
-/** The queues that a channel consumes, and the steps of adding or cancelling one while it runs. */
+/** Tracks the queues that a channel consumes, and adds, cancels or pauses them at runtime. */
 import { ConfigError } from '../errors.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { Sources } from './base/sources.ts';
@@ -24,7 +24,7 @@ export class ConsumedQueues {
   readonly #options: ChannelOptions;
   readonly #parts: ConsumedQueuesParts;
   #declarations: readonly QueueDeclaration[];
-  /** Changes run one after the other. */
+  /** Promise chain that serializes changes to the set of queues. */
   #changing: Promise<unknown> = Promise.resolve();
 
   constructor(options: ChannelOptions, parts: ConsumedQueuesParts) {
@@ -36,12 +36,12 @@ export class ConsumedQueues {
     this.#declarations = queues;
   }
 
-  /** In the order they were declared. */
+  /** The consumed queues, in the order in which they were declared. */
   get declarations(): readonly QueueDeclaration[] {
     return this.#declarations;
   }
 
-  /** Resolves when the queue is consumed. @throws ConfigError for a broadcast queue */
+  /** Starts consuming a queue. @throws ConfigError for a broadcast queue */
   add(queue: QueueDeclaration): Promise<void> {
     if (isBroadcastQueue(queue)) {
       throw new ConfigError(`queue "${queue.name}" is a broadcast's: a worker consumes those it was started with`);
@@ -51,7 +51,8 @@ export class ConsumedQueues {
       if (this.#find(queue.name) !== undefined) return;
       await bindings.declare(queue);
       const names = [...this.sources.consumed, queue.name];
-      // The member's record comes first: recovery finds the new inboxes only through it.
+      // Update the member record before consuming, because crash recovery uses that record to find the new queue's
+      // inboxes.
       await membership.setQueues(names, this.sources.listsOf(names));
       this.#declarations = [...this.#declarations, queue];
       this.sources.set(names);
@@ -59,7 +60,9 @@ export class ConsumedQueues {
     });
   }
 
-  /** Messages of the queue that are delivered already still run. @throws ConfigError for a broadcast queue */
+  /**
+   * Stops consuming a queue. Messages that were already delivered still run. @throws ConfigError for a broadcast queue
+   */
   cancel(name: string): Promise<void> {
     const queue = this.#find(name);
     if (queue !== undefined && isBroadcastQueue(queue))
@@ -77,7 +80,10 @@ export class ConsumedQueues {
     });
   }
 
-  /** Takes nothing from these queues, and takes from all others again. Resolves when the inboxes of the former are given back. */
+  /**
+   * Pauses the given queues and resumes all others. Resolves when messages in the paused queues' inboxes have been
+   * requeued.
+   */
   setPaused(queues: ReadonlySet<string>): Promise<void> {
     const { fetcher } = this.#parts;
     return this.#change(async () => {
@@ -89,7 +95,10 @@ export class ConsumedQueues {
     });
   }
 
-  /** After the worker has left: hands parked messages back if no other worker would take them, and removes its own queues. */
+  /**
+   * Cleans up after the worker has deregistered. Requeues the parked messages of queues that no other celeriac worker
+   * consumes, and deletes this worker's own broadcast queues.
+   */
   async close(instance: string): Promise<void> {
     const { queues, keys, prioritySteps, logger } = this.#options;
     const { redis, bindings, places } = this.#parts;
@@ -98,7 +107,7 @@ export class ConsumedQueues {
       if (count > 0)
         logger.info(`Handed ${count} parked message(s) back to queue "${queue}": no other celeriac worker consumes it`);
     }
-    // As kombu does when it closes a channel.
+    // Delete auto-delete broadcast queues, as kombu does when it closes a channel.
     for (const queue of queues) {
       if (!isBroadcastQueue(queue) || queue.isAutoDelete !== true) continue;
       await bindings.remove(queue);

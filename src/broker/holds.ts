@@ -1,4 +1,7 @@
-/** A channel's holds as a whole: under which instance they are, how they return without a run, and which of them were lost. */
+/**
+ * Manages all unacknowledged messages of a channel. It tracks the instance that owns them, requeues messages whose
+ * tasks will not run here, and counts messages lost to other workers.
+ */
 import type { RedisPort } from '../redis/base/port.ts';
 import { priorityStep } from './base/priorities.ts';
 import type { ChannelOptions } from './channel-options.ts';
@@ -14,16 +17,16 @@ export interface HoldsParts {
   readonly redis: RedisPort;
   readonly entries: EntryReader;
   readonly places: Places;
-  /** The connection is about to be closed. */
+  /** Aborted when the connection is about to close. */
   readonly closed: AbortSignal;
   /** Undefined until the channel has started. */
   readonly fetcher: () => Fetcher | undefined;
 }
 
-/** A message whose task waits for its early acknowledgement. */
+/** A message whose early ack is in flight, and whose task has not started yet. */
 export interface Acknowledging {
   readonly delivery: Delivery;
-  /** From its envelope. */
+  /** The `priority` property of the message's envelope. */
   readonly priority: unknown;
   /** The result of `delivery.ack()`. */
   readonly answer: Promise<boolean>;
@@ -42,32 +45,35 @@ export class Holds {
     this.#unacked = this.#createUnacked(instance);
   }
 
-  /** The holds of the current instance. */
+  /** Settles the messages that the current instance holds. */
   get unacked(): Unacked {
     return this.#unacked;
   }
 
-  /** The old instance's holds are fenced or gone. Its Unacked still gets the answers to its calls. */
+  /**
+   * Switches to a new instance id. The old instance has lost its messages, but its `Unacked` still receives the replies
+   * to pending calls.
+   */
   rejoined(instance: string): void {
     this.#unacked = this.#createUnacked(instance);
     this.#parts.fetcher()?.rejoined(this.#unacked);
   }
 
-  /** Other members have restored these holds. */
+  /** Reports that other workers have requeued these messages, so this worker no longer owns them. */
   lost(fields: readonly string[]): void {
     const lost = new Set(fields);
     this.losses.found(lost);
     this.#options.onTakenOver?.((delivery) => lost.has(delivery.field));
   }
 
-  /** Ends the holds of those deliveries that the current instance has, by a call that puts their messages into lists. */
+  /** Requeues deliveries by calling `put` with their fields. Deliveries of a previous instance id are ignored. */
   async giveBack<T>(
     deliveries: readonly Delivery[],
     put: (unacked: Unacked, fields: readonly string[]) => Promise<T>,
   ): Promise<T> {
     const unacked = this.#unacked;
     const own = deliveries.filter(({ instance }) => instance === unacked.instance);
-    // All at once, so that nothing else ends their holds while a claim is awaited.
+    // Mark all deliveries as settled before the first await, so that no other code settles one in the meantime.
     for (const delivery of own) delivery.release();
     for (const delivery of own) if (delivery.isArriving) await delivery.whenHeld();
     const fields = own.map(({ field }) => field);
@@ -76,12 +82,13 @@ export class Holds {
     return result;
   }
 
-  /** Undoes early acknowledgements: the messages go to the front of their lists. @returns how many went back */
+  /** Undoes early acks by requeuing the messages at the front of their lists. @returns the number requeued */
   async takeBack(acknowledging: readonly Acknowledging[]): Promise<number> {
     const { keys, prioritySteps } = this.#options;
     const unacked = this.#unacked;
     for (const { delivery } of acknowledging) delivery.undoAck();
-    // Without an answer the message may still be in `unacked`, and pushing it would make it run twice.
+    // If an ack failed, the message may still be in `unacked`. Skip it, because pushing a copy would run the task
+    // twice.
     const wereOurs = await Promise.all(acknowledging.map(({ answer }) => answer.catch(() => false)));
     const ours = acknowledging.filter((_, i) => wereOurs[i]);
     await Promise.all(

@@ -1,4 +1,7 @@
-/** What every worker does regularly for the whole cluster: recover dead members, sweep, refresh bindings, delete old keys. */
+/**
+ * Periodic maintenance that every worker runs for the whole broker: recovering dead workers, the visibility timeout
+ * sweep, refreshing bindings and deleting expired keys.
+ */
 import type { RedisPort } from '../redis/base/port.ts';
 import type { ChannelOptions } from './channel-options.ts';
 import type { Chores } from './background-runner.ts';
@@ -12,7 +15,10 @@ import { EXPIRE, SURVEY } from './leases/scripts.ts';
 import { VisibilitySweep } from './leases/visibility-sweep.ts';
 import type { Bindings } from './routing/bindings.ts';
 
-/** A Python sender does not rewrite a binding that is gone, so its messages are dropped for up to this long. */
+/**
+ * Interval for rewriting queue bindings. Python senders do not recreate a missing binding, so their messages are
+ * dropped for up to this long.
+ */
 const REFRESH_BINDINGS_SECONDS = 10;
 const EXPIRE_SECONDS = 60;
 
@@ -25,16 +31,19 @@ export interface UpkeepParts {
   readonly outage: OutageClock;
   readonly queues: ConsumedQueues;
   readonly places: Places;
-  /** Messages have gone back into queues. */
+  /** Called after recovery or a sweep has requeued messages. */
   readonly onRestored: () => void;
-  /** Called after each look for dead members. `hasWaiting`: messages of a consumed queue wait for a limit. */
+  /**
+   * Called after each check for dead workers. `hasWaiting` is true if messages of a consumed queue are waiting for a
+   * limit.
+   */
   readonly afterRecovery: (hasWaiting: boolean) => Promise<void>;
 }
 
 export class Upkeep {
   readonly #options: ChannelOptions;
   readonly #parts: UpkeepParts;
-  /** By the last survey, some queue is paused. */
+  /** True if any queue was paused at the last maintenance check. */
   #hasPaused = false;
 
   constructor(options: ChannelOptions, parts: UpkeepParts) {
@@ -42,7 +51,7 @@ export class Upkeep {
     this.#parts = parts;
   }
 
-  /** Resolves when the chores' signal has fired and each has ended. Never rejects. */
+  /** Runs all periodic tasks. Resolves when they have stopped after the channel's abort signal. Never rejects. */
   async run(): Promise<void> {
     const { recoveryIntervalSeconds, unackedRestoreIntervalSeconds } = this.#options;
     const { chores } = this.#parts;

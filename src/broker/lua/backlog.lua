@@ -1,9 +1,9 @@
--- A message that waits for a limit has left its queue's list, where Flower, exporters and autoscalers measure the queue with
--- LLEN. For them `backlog:<queue>` is a list of empty strings, as long as `waiting:<queue>`. Every script that changes
--- `waiting` calls this function, so a crash cannot come between the two.
+-- Resizes `backlog:<queue>`, a list of empty strings, to the size of `waiting:<queue>`. Flower, exporters and
+-- autoscalers measure queues with LLEN, so they would otherwise miss messages that have left the queue to wait for a
+-- limit. Every script that changes `waiting` calls this function, so a crash cannot leave the two out of sync.
 --
--- Creates the list only if `may_create`. Never raises for the list, which is only a gauge. Returns whether the list is still
--- too short, since one call adds at most 5,000 items.
+-- Creates the list only if `may_create` is true. Errors on the list are ignored, because it is only a gauge. One call
+-- adds at most 5,000 items. Returns true if the list is still too short.
 local function show_backlog(backlog_key, waiting_key, may_create)
   local most = 5000
   local shown = redis.pcall('LLEN', backlog_key)

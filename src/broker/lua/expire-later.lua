@@ -1,9 +1,10 @@
 --- @include "redis/lua/full-memory.lua"
 
--- Deletes `key` at the Unix time `at`, or at a later time that was asked for before.
+-- Schedules `key` for deletion at the Unix time `at`. An existing later deletion time is kept.
 --
--- A full Redis evicts keys with a time to live first. So a key that must not vanish early gets none: it is listed in `expiry`,
--- and workers delete it (leases/lua/expire.lua). The last worker to leave gives the listed keys a real time to live.
+-- At maxmemory, Redis evicts keys with a TTL first. A key that must not disappear early therefore gets no TTL. It is
+-- listed in `expiry` instead, and workers delete it (leases/lua/expire.lua). The last worker to leave gives the listed
+-- keys a real TTL.
 local function expire_later(expiry_key, key, at)
   allow_when_full(expiry_key)
   redis.call('PERSIST', key)

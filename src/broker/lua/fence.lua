@@ -1,11 +1,13 @@
--- The fence: who may act on an entry of `unacked`.
+-- The fence: an ownership check that decides which process may change an entry of `unacked`.
 --
--- A delivery tag survives redelivery, so knowing a tag proves nothing. Each entry has an owner, a sorted set such as
--- `held:<instance>`, `parked:<queue>` or `waiting:<queue>`, which remembers the score that was last written into
--- `unacked_index`. The owner owns the entry while the two scores are equal. A Python member that restores or takes the
--- message writes another score, and a celeriac member that recovers it removes the score: either way the old owner loses it.
+-- A delivery tag survives redelivery, so knowing the tag does not prove ownership. Instead, each entry has an owner
+-- set, such as `held:<instance>`, `parked:<queue>` or `waiting:<queue>`, which stores the score last written to
+-- `unacked_index`. The set owns the entry while the two scores are equal. A Python worker that restores or takes the
+-- message writes a different score, and a celeriac worker that recovers it removes the score. Either way, the old owner
+-- loses the entry.
 
--- `score` is the field's score in the owner's set, as Redis returned it; false if the field is not in that set.
+-- Returns true if `score` equals the field's score in `unacked_index`. `score` is the score from the owner set as Redis
+-- returned it, or false if the field is not in that set.
 local function is_current(index_key, field, score)
   return score and redis.call('ZSCORE', index_key, field) == score
 end
@@ -14,7 +16,7 @@ local function owns(index_key, owner_key, field)
   return is_current(index_key, field, redis.call('ZSCORE', owner_key, field))
 end
 
--- `owns` for 1 to 7,000 fields in two commands. Returns a boolean for each field.
+-- Batch version of `owns` for 1 to 7,000 fields, using only two commands. Returns a boolean for each field.
 local function owns_each(index_key, owner_key, fields)
   local owned = redis.call('ZMSCORE', owner_key, unpack(fields))
   local indexed = redis.call('ZMSCORE', index_key, unpack(fields))
@@ -22,13 +24,14 @@ local function owns_each(index_key, owner_key, fields)
   return owned
 end
 
--- Makes `owner_key` the owner of an entry, or gives the entry a new score. The caller removes it from a former owner.
+-- Makes `owner_key` the owner of an entry, or updates the entry's score. The caller must remove the field from the
+-- previous owner set.
 local function set_owner(index_key, owner_key, field, score)
   redis.call('ZADD', owner_key, score, field)
   redis.call('ZADD', index_key, score, field)
 end
 
--- Deletes entries that `owner_key` owns. The caller has checked that it does.
+-- Deletes entries from `unacked`, its index and the owner set. The caller must have checked that `owner_key` owns them.
 local function delete_entries(unacked_key, index_key, owner_key, ...)
   redis.call('HDEL', unacked_key, ...)
   redis.call('ZREM', index_key, ...)

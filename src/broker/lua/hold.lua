@@ -1,12 +1,13 @@
 --- @include "redis/lua/batches.lua"
 --- @include "broker/lua/scores.lua"
 
--- Returns two functions that put messages into kombu's `unacked` as holds of one instance:
+-- Returns two functions that store messages in kombu's `unacked` hash, owned by one instance:
 --
 --   hold(message, tag, queue_json)  writes the entry and returns its field, which is never ''
 --   write_scores()                  writes the scores of all entries; the script must call it before it returns
 --
--- Raises if a key has the wrong type. Redis undoes nothing, so call this before any message leaves its place.
+-- Raises an error if a key has the wrong type. Redis does not roll back scripts, so call this before popping any
+-- message.
 local function begin_holds(unacked_key, index_key, held_key)
   redis.call('HLEN', unacked_key)
   redis.call('ZCARD', index_key)
@@ -16,7 +17,8 @@ local function begin_holds(unacked_key, index_key, held_key)
   local function hold(message, tag, queue_json)
     local entry = '[' .. message .. ', "", ' .. queue_json .. ']'
     local field, tries = tag ~= '' and tag or ':' .. now, 0
-    -- Copies of one publish share their tag. Any other field will do, since kombu's restore reads only the value.
+    -- Copies of one published message share a delivery tag. On a collision any unused field works, because kombu's
+    -- restore reads only the value.
     while redis.call('HSETNX', unacked_key, field, entry) == 0 do
       tries = tries + 1
       field = tag .. ':' .. now .. ':' .. tries
@@ -27,8 +29,9 @@ local function begin_holds(unacked_key, index_key, held_key)
   end
 
   local function write_scores()
-    -- Redis stores a sorted set of up to 128 short members as a flat list, and parses every score for each write or lookup.
-    -- One long member converts it to a skip list, which it stays. For a batch of 100 that saves a third of take and ack.
+    -- Redis stores a sorted set of up to 128 short members as a flat list, and parses every score on each write or
+    -- lookup. Briefly adding one long member converts the set to a skip list permanently. For a batch of 100, this
+    -- makes take and ack a third cheaper.
     local long = #scored > 60 and string.rep('-', 100)
     for _, key in ipairs({ index_key, held_key }) do
       if long then redis.call('ZADD', key, now, long) end

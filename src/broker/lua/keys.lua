@@ -1,14 +1,14 @@
--- Names of keys that a script finds only while it runs. Every other key is passed in KEYS.
+-- Builds the names of keys that a script only discovers at runtime. All other keys are passed in KEYS.
 --
--- `own` is BrokerKeys.own, the prefix of celeriac's keys. Each function matches the member of BrokerKeys (base/keys.ts) with
--- the same name, which says what the key contains; test/integration/broker/lua-keys.test.ts compares the two.
+-- `own` is the prefix of celeriac's keys (BrokerKeys.own). Each function mirrors a member of BrokerKeys (base/keys.ts),
+-- which documents the key. test/integration/broker/lua-keys.test.ts checks that they match.
 
 local function key_member(own, instance) return own .. 'member:' .. instance end
 local function key_consumers(own, queue) return own .. 'consumers:' .. queue end
 local function key_parked(own, queue) return own .. 'parked:' .. queue end
 local function key_revoked(own) return own .. 'revoked' end
 
--- Limits. `line_name` is a queue's name as BrokerKeys.lineName escapes it.
+-- Keys for concurrency and rate limits. `line_name` is a queue name with `%` and `:` percent-encoded.
 local function key_limits(own) return own .. 'limits' end
 local function key_running(own, counted) return own .. 'running:' .. counted end
 local function key_rate(own, counted) return own .. 'rate:' .. counted end
@@ -19,7 +19,7 @@ local function key_kept(own) return own .. 'kept' end
 local function key_kept_checks(own) return own .. 'kept-checks' end
 local function key_waiting(own, line_name) return own .. 'waiting:' .. line_name end
 
--- The option `unique`.
+-- Keys for the `unique` task option.
 local function key_uniques(own) return own .. 'uniques' end
 local function key_unique(own, name) return own .. 'unique:' .. name end
 local function key_awaited_unique(own, field) return own .. 'awaited-unique:' .. field end

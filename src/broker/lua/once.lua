@@ -1,12 +1,14 @@
--- Makes a call take effect once, even if the client resends it because the connection broke before the reply came. A resent
--- ack would find nothing to acknowledge and report a lost lease, or would end a newer hold of the same tag.
+-- Makes a script call idempotent, for when the client resends it because the connection broke before the reply arrived.
+-- Without this, a resent ack would find no entry and report a lost lease, or would acknowledge a newer delivery with
+-- the same tag.
 --
--- Each call has a number, and its answer is stored in a field of `answers:<instance>`. A resent call gets the stored answer.
--- The client reuses a field once it has received the answer (holding/idempotent-calls.ts).
+-- Each call has a number, and its reply is cached in a field of `answers:<instance>`. A resent call gets the cached
+-- reply. The client reuses a field once it has received the reply (holding/idempotent-calls.ts).
 --
--- KEYS  1 answers:<instance>    ARGV  1 that field, or '' to store no answer, 2 number of the call
+-- KEYS  1 answers:<instance>    ARGV  1 the cache field, or '' to disable caching, 2 the call number
 
--- Returns the reply of `perform`, a list of integers from 0 up; or its error reply, which is not stored.
+-- Runs `perform` at most once and returns its reply, which must be a list of non-negative integers. Error replies are
+-- not cached.
 local function once(perform)
   local answers_key, answer_field, number = KEYS[1], ARGV[1], ARGV[2]
   if answer_field == '' then return perform() end
@@ -20,9 +22,10 @@ local function once(perform)
 
   local reply = perform()
   if reply.err then return reply end
-  -- Stored last: by now the script has written, so a full Redis allows it.
+  -- Cache the reply last. Once a script has written, Redis allows further writes even at maxmemory.
   local is_new = redis.call('HSET', answers_key, answer_field, number .. ':' .. table.concat(reply, ',')) == 1
-  -- join.lua creates the hash of a member. A caller that creates it here is no member, so no worker would delete it.
+  -- join.lua creates this hash for members. If it was created just now, the caller is not a member and no worker would
+  -- delete it, so set a TTL.
   if is_new and redis.call('HLEN', answers_key) == 1 then redis.call('EXPIRE', answers_key, 86400) end
   return reply
 end

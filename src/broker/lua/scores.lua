@@ -2,7 +2,8 @@
 
 local score_seconds, score_micros = now_seconds, now_micros
 
--- Scores from `now` on, one microsecond apart, so that messages held in one call are restored in their order.
+-- Returns increasing scores, starting at `now` and one microsecond apart, so that messages taken in one call are
+-- restored in order.
 local function next_score()
   local score = string.format('%d.%06d', score_seconds, score_micros)
   score_micros = score_micros + 1

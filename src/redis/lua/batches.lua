@@ -1,4 +1,5 @@
--- Calls `command key item...` for any number of items; Lua can unpack about 8,000. Pairs of items stay together.
+-- Runs `command key item...` in batches, because Lua's `unpack` is limited to about 8,000 values. The batch size is
+-- even, so pairs such as score and member are never split.
 local function call_in_batches(command, key, items)
   for first = 1, #items, 2000 do
     redis.call(command, key, unpack(items, first, math.min(first + 1999, #items)))

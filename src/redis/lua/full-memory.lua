@@ -1,8 +1,8 @@
--- A full Redis refuses a script's first write if that write needs memory, but never stops a script that has written. This
--- write needs no memory and changes nothing, so the rest of the script may run. Call it in scripts that move or remove
--- messages, or that keep a worker alive: workers are what empties a full Redis.
+-- Lets the rest of a script run even if Redis is at maxmemory. Redis rejects a script's first write if it needs memory,
+-- but never aborts a script that has already written. PERSIST counts as a write and needs no memory. Call this in
+-- scripts that move or remove messages or keep a worker alive, because workers must keep running to free memory.
 --
--- `key` is any key that must not have a time to live. It need not exist.
+-- `key` can be any key that should not have a TTL. It does not need to exist.
 local function allow_when_full(key)
   redis.call('PERSIST', key)
 end

@@ -1,4 +1,4 @@
--- Releases a lock, unless it has expired and belongs to another process by now.
+-- Releases a lock only if the caller still owns it. The lock may have expired and been acquired by another process.
 --
 -- KEYS  1 the lock    ARGV  1 the caller's token
 
