@@ -259,7 +259,7 @@ export class Fetcher {
   /**
    * Waits until the worker has more capacity.
    *
-   * @param before - the capacity at the start of this iteration. If it has grown since, the `changed` notification was
+   * @param before - the capacity at the start of this iteration. If it has grown since, the `demandChanged` notification was
    * missed, so this returns immediately.
    */
   async #waitForDemand(before: Demand): Promise<void> {

@@ -21,7 +21,7 @@ const SUPERSEDED: Holder = {
 type Settlement = 'acknowledged' | 'requeued' | 'parked' | 'quarantined' | 'kept as failed' | 'put back';
 
 /**
- * A received message. Settle it exactly once, with ack, requeue, park, deadLetter, keepFailed or release. If one of
+ * A received message. Settle it exactly once, with ack, requeue, park, deadLetter, deadLetterFailed or release. If one of
  * these resolves to false, the lease was lost and nothing was changed.
  */
 export class Delivery {
