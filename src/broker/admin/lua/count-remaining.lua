@@ -1,6 +1,6 @@
 -- Recomputes the offset of a client that pages through a list while workers pop from the same end. The client has read
 -- past `count` messages, and `last` was the last of them. Returns how many of those messages are still in the list.
-local function still_behind(list_key, count, last)
+local function count_remaining(list_key, count, last)
   if count == 0 or redis.call('LINDEX', list_key, -count) == last then return count end
   -- Workers pop the oldest message first, so if `last` is gone, all older messages are gone too.
   local at = redis.call('LPOS', list_key, last, 'RANK', -1)

@@ -22,7 +22,7 @@ return once(function()
   local refusal = refuse_non_member(member_key)
   if refusal then return refusal end
   local hold, write_scores = begin_holds(unacked_key, index_key, held_key)
-  local last = still_behind(list_key, tonumber(ARGV[4]), ARGV[#ARGV - 1])
+  local last = count_remaining(list_key, tonumber(ARGV[4]), ARGV[#ARGV - 1])
   if last == 0 then return {} end
   allow_when_full(held_key)
 

@@ -7,7 +7,7 @@
 
 --- @include "broker/admin/lua/count-remaining.lua"
 
-local behind = still_behind(KEYS[1], tonumber(ARGV[1]), ARGV[2])
+local behind = count_remaining(KEYS[1], tonumber(ARGV[1]), ARGV[2])
 local count, max_bytes = tonumber(ARGV[3]), tonumber(ARGV[4])
 local messages, bytes, step = {}, 0, 1
 while step > 0 and bytes < max_bytes do

@@ -1,12 +1,12 @@
 -- Pops messages from a list, but leaves the messages of skipped tasks where they are (see skipped-tasks.ts).
 
 -- Maximum number of messages inspected per call. This takes Redis about half a millisecond.
-local MOST_LOOKED = 200
+local MAX_SCANNED = 200
 -- This many messages at the front of a list are always inspected, because requeued messages are pushed there.
 local FRONT = 20
 -- Limits for a mark, the message at which a scan resumes: how deep in the list to search for it, and its maximum size
 -- in bytes.
-local DEEPEST_MARK, LONGEST_MARK = 100000, 65536
+local MAX_MARK_DEPTH, MAX_MARK_BYTES = 100000, 65536
 
 local function string_after(message, key)
   local _, at = string.find(message, key, 1, true)
@@ -30,7 +30,7 @@ end
 
 -- Returns true if the message must be skipped. `names` is a deny list, unless it has the key `"inverted"` (with the
 -- quotes, so it cannot be a task name), which makes it an allow list.
-local function is_passed(message, names)
+local function is_skipped(message, names)
   if names['"inverted"'] then return not is_listed(message, names) end
   return is_listed(message, names)
 end
@@ -38,35 +38,35 @@ end
 -- Creates the scan state for one script call. `marks[key]` is the last message that an earlier call skipped in that
 -- list. The scan resumes after it, so that a long queue is not reread each time. If that message is gone, so are all
 -- messages before it. `depths[key]` is the number of messages that this call has skipped.
-local function new_look(marks, max_bytes)
+local function new_scan(marks, max_bytes)
   return { marks = marks, depths = {}, count = 0, bytes_left = max_bytes }
 end
 
-local function is_cut_short(look)
-  return look.count >= MOST_LOOKED
+local function is_cut_short(scan)
+  return scan.count >= MAX_SCANNED
 end
 
 -- Removes and returns up to `count` messages whose tasks are not skipped.
-local function pop_passing(look, key, count, names)
-  local found, depth, mark = {}, look.depths[key] or 0, look.marks[key]
-  while #found < count and not is_cut_short(look) and look.bytes_left > 0 do
+local function pop_skipping(scan, key, count, names)
+  local found, depth, mark = {}, scan.depths[key] or 0, scan.marks[key]
+  while #found < count and not is_cut_short(scan) and scan.bytes_left > 0 do
     if depth == FRONT and mark then
-      local at = redis.call('LPOS', key, mark, 'RANK', -1, 'MAXLEN', DEEPEST_MARK)
+      local at = redis.call('LPOS', key, mark, 'RANK', -1, 'MAXLEN', MAX_MARK_DEPTH)
       if at then depth = math.max(depth, redis.call('LLEN', key) - at) end
       mark = nil
     end
     local message = redis.call('LINDEX', key, -1 - depth)
     if not message then break end
-    look.count = look.count + 1
-    if is_passed(message, names) then
+    scan.count = scan.count + 1
+    if is_skipped(message, names) then
       depth = depth + 1
-      look.bytes_left = look.bytes_left - #message
-      if depth > FRONT and #message <= LONGEST_MARK then look.marks[key] = message end
+      scan.bytes_left = scan.bytes_left - #message
+      if depth > FRONT and #message <= MAX_MARK_BYTES then scan.marks[key] = message end
     else
       redis.call('LREM', key, -1, message)
       found[#found + 1] = message
     end
   end
-  look.depths[key] = depth
+  scan.depths[key] = depth
   return found
 end

@@ -20,15 +20,15 @@
 -- Messages that will be parked or will wait for a limit need no slot, so up to this many extra ones are taken per call.
 -- Otherwise a worker with one slot would park one message per call, and a task behind a million ETA messages would wait
 -- for hours.
-local MOST_PARKED, MOST_LIMITED = 100, 400
+local MAX_PARKED, MAX_LIMITED = 100, 400
 
 local function decode_or_empty(json)
   return json ~= '' and cjson.decode(json) or {}
 end
 
 local unacked_key, index_key, held_key, aside_key, member_key = unpack(KEYS, 1, 5)
-local request, passed_by, limited = cjson.decode(ARGV[1]), decode_or_empty(ARGV[2]), decode_or_empty(ARGV[4])
-local look = new_look(decode_or_empty(ARGV[3]), request.maxBytes)
+local request, skipped, limited = cjson.decode(ARGV[1]), decode_or_empty(ARGV[2]), decode_or_empty(ARGV[4])
+local scan = new_scan(decode_or_empty(ARGV[3]), request.maxBytes)
 local list_count, width, served = #KEYS - 5, request.width, request.served
 
 local refusal = refuse_non_member(member_key)
@@ -62,12 +62,12 @@ end
 -- Pops up to `count` messages from the list at position `list`, and holds them or sets them aside. Returns how many.
 local function take_from(list, count)
   local key, queue_json = KEYS[5 + list], ARGV[4 + list]
-  local names = passed_by[queue_json] or passed_by['*']
-  local messages = names and pop_passing(look, key, count, names) or redis.call('RPOP', key, count) or {}
+  local names = skipped[queue_json] or skipped['*']
+  local messages = names and pop_skipping(scan, key, count, names) or redis.call('RPOP', key, count) or {}
   for _, message in ipairs(messages) do
     bytes = bytes + #message
     local tag, eta, task = judge_next(message)
-    if (without_slot < MOST_PARKED and is_later(eta)) or (without_slot < MOST_LIMITED and limited[task or '']) then
+    if (without_slot < MAX_PARKED and is_later(eta)) or (without_slot < MAX_LIMITED and limited[task or '']) then
       without_slot = without_slot + 1
     else
       with_slot = with_slot + 1
@@ -106,7 +106,7 @@ local function wanted_of(queued)
 end
 
 -- Distributes `count` pops round-robin over the lists of a row. Returns the number of pops for each column.
-local function deal(count, lengths)
+local function distribute(count, lengths)
   local quotas = {}
   while count > 0 do
     served = served % width + 1
@@ -123,7 +123,7 @@ for offset = 0, list_count - width, width do
   local wanted, step = wanted_of(queued), 1
   while wanted > 0 and bytes < request.maxBytes do
     local count, without_slot_before = math.min(wanted, step), without_slot
-    local quotas = deal(count, lengths)
+    local quotas = distribute(count, lengths)
     wanted, queued, step = wanted - count, queued - count, step * 2
     for column = 1, width do
       local missing = quotas[column] and quotas[column] - take_from(offset + column, quotas[column]) or 0
@@ -138,9 +138,9 @@ for offset = 0, list_count - width, width do
 end
 write_scores()
 
-local crowded = {}
+local lists_with_skips = {}
 for list = 1, list_count do
-  local key, n = KEYS[5 + list], #crowded
-  if (look.depths[key] or 0) > 0 then crowded[n + 1], crowded[n + 2] = list, look.marks[key] or '' end
+  local key, n = KEYS[5 + list], #lists_with_skips
+  if (scan.depths[key] or 0) > 0 then lists_with_skips[n + 1], lists_with_skips[n + 2] = list, scan.marks[key] or '' end
 end
-return { set_aside, served, wrong_type, taken, crowded, is_cut_short(look), matched }
+return { set_aside, served, wrong_type, taken, lists_with_skips, is_cut_short(scan), matched }

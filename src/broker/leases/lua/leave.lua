@@ -19,14 +19,14 @@ local last_inbox = last_consumers - tonumber(ARGV[3])
 -- Gives the keys listed in `expiry` a real TTL. Called when the last worker leaves, because no worker remains to delete
 -- them. Only the first 5,000 keys are handled, and the rest stay listed for the next worker.
 local function leave_expiry_to_redis()
-  local most = 5000
-  local listed = redis.call('ZRANGE', expiry_key, 0, most - 1, 'WITHSCORES')
+  local max_count = 5000
+  local listed = redis.call('ZRANGE', expiry_key, 0, max_count - 1, 'WITHSCORES')
   for i = 1, #listed, 2 do
     local seconds = redis.call('TTL', listed[i])
     if seconds == -1 then redis.call('EXPIREAT', listed[i], listed[i + 1]) end
     if seconds == -2 then redis.call('ZREM', expiry_key, listed[i]) end
   end
-  if #listed > 0 and #listed < 2 * most then redis.call('EXPIREAT', expiry_key, listed[#listed]) end
+  if #listed > 0 and #listed < 2 * max_count then redis.call('EXPIREAT', expiry_key, listed[#listed]) end
 end
 
 local function is_alive(node)

@@ -11,10 +11,10 @@ local list_key = KEYS[1]
 
 local length, at, step, hits = redis.call('LLEN', list_key), tonumber(page.cursor) or 0, 1, {}
 while at < length and not is_page_full() do
-  for _, message in ipairs(redis.call('LRANGE', list_key, at, at + math.min(step, page.most - page.looked) - 1)) do
+  for _, message in ipairs(redis.call('LRANGE', list_key, at, at + math.min(step, page.max_count - page.scanned) - 1)) do
     at = at + 1
     if is_hit(message) then hits[#hits + 1] = { length - at, message } end
   end
   step = step * 2
 end
-return { at < length and tostring(at) or '', page.looked, hits }
+return { at < length and tostring(at) or '', page.scanned, hits }

@@ -4,10 +4,10 @@
 -- match)
 -- Each search script returns { cursor of the next page or '', number of messages scanned, hits }.
 
-local page = { cursor = ARGV[1], most = tonumber(ARGV[2]), looked = 0, bytes = 0 }
+local page = { cursor = ARGV[1], max_count = tonumber(ARGV[2]), scanned = 0, bytes = 0 }
 
 local function is_hit(message)
-  page.looked, page.bytes = page.looked + 1, page.bytes + #message
+  page.scanned, page.bytes = page.scanned + 1, page.bytes + #message
   for i = 3, #ARGV do
     if string.find(message, ARGV[i], 1, true) then return true end
   end
@@ -15,5 +15,5 @@ local function is_hit(message)
 end
 
 local function is_page_full()
-  return page.looked >= page.most or page.bytes >= 2097152
+  return page.scanned >= page.max_count or page.bytes >= 2097152
 end

@@ -10,10 +10,10 @@
 local unacked_key, index_key = KEYS[1], KEYS[2]
 
 local taken, at, hits = redis.call('ZCOUNT', index_key, '-inf', now_seconds + 60), tonumber(page.cursor) or 0, {}
-for _, field in ipairs(at < taken and redis.call('ZRANGE', index_key, at, math.min(at + page.most, taken) - 1) or {}) do
+for _, field in ipairs(at < taken and redis.call('ZRANGE', index_key, at, math.min(at + page.max_count, taken) - 1) or {}) do
   if is_page_full() then break end
   at = at + 1
   local entry = redis.call('HGET', unacked_key, field)
   if entry and is_hit(entry) then hits[#hits + 1] = { field, entry } end
 end
-return { at < taken and tostring(at) or '', page.looked, hits }
+return { at < taken and tostring(at) or '', page.scanned, hits }

@@ -13,4 +13,4 @@ repeat
     if is_hit(entries[i + 1]) then hits[#hits + 1] = { entries[i], entries[i + 1] } end
   end
 until cursor == '0' or is_page_full()
-return { cursor == '0' and '' or cursor, page.looked, hits }
+return { cursor == '0' and '' or cursor, page.scanned, hits }
