@@ -2,9 +2,8 @@
 --
 -- KEYS   1 to 4 as in last-call.lua, 5 unacked, 6 expiry, 7 (optional) the list that contains the pending call
 -- ARGV   1 task id, 2 delivery tag, 3 entry for `unacked`, 4 seconds to wait, 5 maximum seconds since the first call
--- ('' for
---        no limit), 6 id of the pending call that the sender found ('' for none), 7 that call's message, if it is in
---        KEYS[7]
+--        ('' for no limit), 6 id of the pending call that the sender found ('' for none), 7 that call's message, if it
+--        is in KEYS[7]
 -- Returns 1, or 0 without writing anything if the pending call has changed since the sender checked.
 --- @include "redis/lua/clock.lua"
 --- @include "broker/lua/expire-later.lua"

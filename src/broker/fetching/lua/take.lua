@@ -2,11 +2,10 @@
 -- needs full validation goes to the aside list instead.
 --
 -- KEYS  1 unacked, 2 unacked_index, 3 held, 4 aside, 5 member, 6... the lists, in rows of `width`. Rows are drained in
--- order,
---       and the lists within a row round-robin.
+--       order, and the lists within a row round-robin.
 -- ARGV  1 the request as JSON (TakeRequest in fetching/scripts.ts), 2 tasks to skip, 3 marks where earlier scans
--- stopped,
---       4 tasks that usually wait for a limit (2 to 4 are JSON or ''), 5... the queue name of each list, as JSON
+--       stopped, 4 tasks that usually wait for a limit (2 to 4 are JSON or ''), 5... the queue name of each list, as
+--       JSON
 -- Returns { number set aside, the column served last, { position of a key that is not a list, ... },
 -- { position of the list, field, message, ... }, { position of a list with skipped messages, its mark, ... },
 -- whether the scan past skipped messages hit its limit, number of messages that matched the shape }.

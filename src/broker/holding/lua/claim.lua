@@ -3,8 +3,7 @@
 --
 -- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 member, then each message's inbox, then the consumed lists
 -- ARGV  1 and 2 for `once`, 3 number of messages, 4... for each: the message, its queue name as JSON, its field ('' if
--- it is
---       acknowledged), and a spare field in case the first is in use
+--       it is acknowledged), and a spare field in case the first is in use
 -- Returns { number of messages left in the lists, then for each message: 0 if another worker requeued it, 1 if it was
 -- claimed, 2 if it was claimed under the spare field }.
 

@@ -2,8 +2,7 @@
 --
 -- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 dead letter stream
 -- ARGV  1 and 2 for `once`, 3 maximum stream length, 4 instance, 5 field, 6 queue, 7 the suffix that follows the
--- message in an
---       entry written by celeriac (', "", "<queue>"]'), 8 reason
+--       message in an entry written by celeriac (', "", "<queue>"]'), 8 reason
 -- Returns { 0 if the lease was lost, else 1 }.
 
 --- @include "redis/lua/full-memory.lua"

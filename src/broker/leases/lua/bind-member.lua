@@ -1,7 +1,7 @@
 -- Writes a worker's temporary bindings, which belong to its remote-control mailbox.
 --
 -- KEYS  the binding set of each exchange    ARGV  1 key of kombu's binding deadlines, 2... for each key: binding,
--- exchange
+--       exchange
 
 --- @include "broker/lua/bind-temporary.lua"
 

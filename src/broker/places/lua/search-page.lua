@@ -1,7 +1,7 @@
 -- Shared paging code for the scripts that search for messages containing any of the given strings.
 --
 -- ARGV  1 cursor, or '' for the first page, 2 maximum number of messages to scan, 3... search strings (if none, all
--- match)
+--       match)
 -- Each search script returns { cursor of the next page or '', number of messages scanned, hits }.
 
 local page = { cursor = ARGV[1], max_count = tonumber(ARGV[2]), scanned = 0, bytes = 0 }
