@@ -277,7 +277,7 @@ export class Channel {
     await this.#holds.unacked.idle();
     if (!(await this.#membership.leave()))
       this.#options.logger.warn(
-        'Some messages are still held; another worker recovers them when the lease has run out',
+        'Some messages are still unacknowledged; another worker will recover them when the lease expires',
       );
     await this.#queues.close(instance);
     this.#closed.abort();
@@ -304,7 +304,7 @@ export class Channel {
     if (stored.length > 0) this.#deliver(stored);
     if (fanout === undefined) return;
     for (const copy of deliveries.filter(({ queue }) => fanout.has(queue))) {
-      void this.#chores.once('Taking a broadcast over', async () => {
+      void this.#chores.once('Receiving a broadcast from its queue', async () => {
         if (await copy.ack()) fanout.adopt(copy.queue, copy.raw);
       });
     }

@@ -44,7 +44,9 @@ export class ConsumedQueues {
   /** Starts consuming a queue. @throws ConfigError for a broadcast queue */
   add(queue: QueueDeclaration): Promise<void> {
     if (isBroadcastQueue(queue)) {
-      throw new ConfigError(`queue "${queue.name}" is a broadcast's: a worker consumes those it was started with`);
+      throw new ConfigError(
+        `queue "${queue.name}" is a broadcast queue, which can only be added when the worker starts`,
+      );
     }
     const { bindings, membership, fetcher } = this.#parts;
     return this.#change(async () => {
@@ -66,7 +68,7 @@ export class ConsumedQueues {
   cancel(name: string): Promise<void> {
     const queue = this.#find(name);
     if (queue !== undefined && isBroadcastQueue(queue))
-      throw new ConfigError(`queue "${name}" is a broadcast's: it is consumed as long as the worker lives`);
+      throw new ConfigError(`queue "${name}" is a broadcast queue, which cannot be canceled while the worker runs`);
     const { membership, places, fetcher } = this.#parts;
     return this.#change(async () => {
       if (this.#find(name) === undefined) return;

@@ -60,7 +60,7 @@ export class Upkeep {
       chores.regularly('Reading the paused queues', recoveryIntervalSeconds, () => this.#readPauses()),
       chores.regularly('Visibility sweep', unackedRestoreIntervalSeconds, () => this.#sweep()),
       chores.regularly('Refreshing bindings', REFRESH_BINDINGS_SECONDS, () => this.#refreshBindings()),
-      chores.regularly('Deleting what is over', EXPIRE_SECONDS, () => this.#expire()),
+      chores.regularly('Deleting expired keys', EXPIRE_SECONDS, () => this.#expire()),
     ]);
   }
 
@@ -107,7 +107,7 @@ export class Upkeep {
     const { bindings, queues, membership } = this.#parts;
     const missing = await bindings.refresh(queues.declarations);
     if (missing > 0)
-      this.#options.logger.warn(`${missing} binding(s) of queues were gone from Redis and are written anew`);
+      this.#options.logger.warn(`${missing} binding(s) of queues were missing from Redis and have been recreated`);
     await membership.bind();
   }
 

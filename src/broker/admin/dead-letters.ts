@@ -215,9 +215,9 @@ export class DeadLetters {
     }
     const reason =
       exchange === ''
-        ? 'nothing tells which queue it came from'
+        ? 'its source queue is unknown'
         : `no queue is bound to exchange ${JSON.stringify(exchange)} for the routing key ${JSON.stringify(routingKey)}`;
-    logger.warn(`Dead letter ${id} stays: ${printable(reason)}`);
+    logger.warn(`Dead letter ${id} was not requeued: ${printable(reason)}`);
     return null;
   }
 }

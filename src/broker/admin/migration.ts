@@ -253,7 +253,7 @@ class Migration {
 
   #warnStays(queue: string, reason: string): void {
     this.#options.logger.warn(
-      `A message of queue "${queue}" stays where it is, no worker could run it: ${printable(reason)}`,
+      `A message of queue "${queue}" was not migrated, because no worker could run it: ${printable(reason)}`,
     );
   }
 

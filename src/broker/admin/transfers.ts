@@ -112,7 +112,7 @@ export class Transfers {
 
   #warnLost(count: number): void {
     this.#options.logger.warn(
-      `${count} message(s) that were under way have been put back into their queues by others: they may be there twice now`,
+      `${count} message(s) were requeued by other workers during the transfer, and may now be duplicated`,
     );
   }
 }

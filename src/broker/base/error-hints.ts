@@ -17,7 +17,7 @@ export function explainRefusal(error: unknown, keys: BrokerKeys): string {
   const message = error instanceof Error ? error.message : String(error);
   switch (error instanceof RedisReplyError ? error.reply : '') {
     case 'NOPERM':
-      return `${message}. The Redis user may not do this; celeriac needs the queues' keys, kombu's keys and "${keys.prefix}celeriac:*", for example: ACL SETUSER <name> ${aclRule(keys)}`;
+      return `${message}. The Redis user lacks a permission; celeriac needs the queues' keys, kombu's keys and "${keys.prefix}celeriac:*", for example: ACL SETUSER <name> ${aclRule(keys)}`;
     case 'OOM':
       return `${message}: raise maxmemory, or let consumers empty the queues`;
     case 'WRONGTYPE':

@@ -106,7 +106,7 @@ class TransportOptions {
   }
 
   text(name: string): string | undefined {
-    return this.#read(name, 'a text', (value) => typeof value === 'string') as string | undefined;
+    return this.#read(name, 'a string', (value) => typeof value === 'string') as string | undefined;
   }
 
   flag(name: string): boolean | undefined {
@@ -115,7 +115,7 @@ class TransportOptions {
 
   flagOrText(name: string): boolean | string | undefined {
     const fits = (value: unknown): boolean => typeof value === 'boolean' || typeof value === 'string';
-    return this.#read(name, 'true, false or a text', fits) as boolean | string | undefined;
+    return this.#read(name, 'true, false or a string', fits) as boolean | string | undefined;
   }
 
   seconds(name: string): number | undefined {

@@ -78,7 +78,7 @@ export class RevokeSearch {
       this.#texts = consumed === null ? texts : new Set();
       try {
         isDone = consumed !== null && (await this.#step(consumed, [...texts]));
-        this.#trouble.over((seconds) => `Revoked tasks that wait in Redis are found again, after ${seconds} s`);
+        this.#trouble.over((seconds) => `Searching Redis for revoked tasks works again, after ${seconds} s`);
         if (!isDone) await sleep(POLL_MS, signal);
       } catch (error) {
         for (const text of texts) this.#texts.add(text);
@@ -134,6 +134,6 @@ export class RevokeSearch {
   #report(error: unknown): void {
     if (this.#options.signal.aborted) return;
     const reason = error instanceof Error ? error.message : String(error);
-    this.#trouble.met(reason, `Cannot search Redis for revoked tasks that wait there: ${reason}`);
+    this.#trouble.met(reason, `Cannot search Redis for revoked tasks: ${reason}`);
   }
 }

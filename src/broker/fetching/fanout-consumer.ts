@@ -182,7 +182,7 @@ export class FanoutConsumer implements Holder {
     const reason = `it has ${payload.length} bytes, more than celeriac_max_message_bytes (${maxMessageBytes})`;
     logger.critical(`Can't read a broadcast of queue "${queue}": ${reason}`);
     this.#keepBytes(queue, payload, reason).catch((error: unknown) => {
-      logger.error('It could not be kept in the quarantine either', { error });
+      logger.error('Could not store the broadcast as a dead letter', { error });
     });
   }
 
@@ -206,8 +206,8 @@ export class FanoutConsumer implements Holder {
     // Drops come in floods, so log only the first and then every thousandth.
     if (this.#dropped % 1000 !== 1) return;
     this.#options.logger.error(
-      `${MAX_KEPT} broadcasts wait for a slot: those of queue "${queue}" that come now are dropped (${this.#dropped} so far). ` +
-        'Raise the concurrency, or send what must not be lost to a queue',
+      `${MAX_KEPT} broadcasts are waiting for a slot: new broadcasts of queue "${queue}" are dropped (${this.#dropped} so far). ` +
+        'Raise the concurrency, or use a regular queue for messages that must not be lost',
     );
   }
 
@@ -229,7 +229,9 @@ export class FanoutConsumer implements Holder {
 
   #warnOfDropped(count: number): void {
     if (count > 0)
-      this.#options.logger.warn(`Dropped ${count} broadcast(s) that were not done: nobody keeps them for later`);
+      this.#options.logger.warn(
+        `Dropped ${count} broadcast(s) that had not finished: broadcasts are not stored for redelivery`,
+      );
   }
 }
 

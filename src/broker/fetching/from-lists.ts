@@ -170,7 +170,7 @@ export class FromLists {
     for (const list of lists) {
       if (this.#wrongType.has(list)) continue;
       this.#options.logger.error(
-        `The key ${JSON.stringify(list)} of a queue holds something that is no list: nothing is consumed from it. Rename or delete that key, or consume another queue`,
+        `The key ${JSON.stringify(list)} of a queue is not a list: nothing is consumed from it. Rename or delete that key, or consume another queue`,
       );
     }
     this.#wrongType = new Set(lists);

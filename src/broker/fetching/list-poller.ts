@@ -37,7 +37,7 @@ export class SideLook {
       if (Number(await redis.command('EXISTS', ...lists)) > 0) found();
     } catch (error) {
       // Debug level is enough, because the next TAKE call gets the same error and logs it.
-      logger.debug('Looking at further queues failed', { error });
+      logger.debug('Polling the queues failed', { error });
     } finally {
       this.#isAsking = false;
     }

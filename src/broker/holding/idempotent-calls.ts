@@ -59,7 +59,7 @@ export class AnsweredCalls {
     for (let attempt = 1; ; attempt += 1) {
       try {
         const answer = await call();
-        if (attempt > 1) this.#trouble.over((seconds) => `Redis takes "${what}" again, after ${seconds} s`);
+        if (attempt > 1) this.#trouble.over((seconds) => `Redis accepts "${what}" again, after ${seconds} s`);
         return answer;
       } catch (error) {
         if (closed.aborted || !isOfServer(error)) throw error;
@@ -67,7 +67,7 @@ export class AnsweredCalls {
         const reason = await explainWithKey(error, keys, redis);
         this.#trouble.met(
           kindOf(error),
-          `Redis did not take "${what}": ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`,
+          `Redis did not accept "${what}": ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`,
         );
         await sleep(pauseMs, closed);
       }

@@ -18,7 +18,7 @@ export class LeaseLosses {
   /** Records that Redis no longer lists these messages as held by this worker. */
   found(fields: ReadonlySet<string>): void {
     this.#logger.warn(
-      `Lease lost: ${fields.size} message(s) held here were restored by somebody else, or Redis lost them`,
+      `Lease lost: ${fields.size} message(s) held here were restored by another worker, or Redis lost them`,
     );
     this.#count += fields.size;
     for (const field of fields) this.#fields.add(field);
@@ -32,7 +32,7 @@ export class LeaseLosses {
     if (this.#fields.delete(field) || ours) return;
     this.#count += 1;
     this.#logger.warn(
-      `Lease lost: message ${field} was restored by somebody else, or Redis lost it, and is not touched`,
+      `Lease lost: message ${field} was restored by another worker, or Redis lost it; this worker leaves it unchanged`,
     );
   }
 }

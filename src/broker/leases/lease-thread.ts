@@ -59,8 +59,8 @@ function watchLoop(): void {
     writeSync(
       2,
       `CRITICAL: the event loop of process ${process.pid} has been blocked for ${Math.round(blocked)} s, over its limit of ${limit} s. ` +
-        `Ending the process; what it holds goes back to the queues within ${leaseSeconds} s. ` +
-        `CPU-bound tasks belong into --pool prefork or threads (setting celeriac_loop_block_limit).\n`,
+        `Ending the process; its unacknowledged messages will be requeued within ${leaseSeconds} s. ` +
+        `Run CPU-bound tasks with --pool prefork or threads (setting celeriac_loop_block_limit).\n`,
     );
   } catch {
     // Ignore a closed pipe or a full disk. The process must still be killed.

@@ -230,7 +230,7 @@ export class Membership {
     this.#instance = uuidv7();
     this.#keeper.confirm(0);
     logger.warn(
-      'Redis does not know this worker any more: its lease ran out and others recovered what it held (was the process stopped?), or Redis lost its data; joining anew',
+      'This worker is no longer registered in Redis: its lease expired and other workers recovered its messages (was the process suspended?), or Redis lost its data; rejoining',
     );
     await sleep(Math.max(0, this.#rejoinedAt + LEAST_BETWEEN_JOINS_MS - performance.now()));
     if (this.#state === 'left') return;
@@ -240,7 +240,7 @@ export class Membership {
       await NOTE.run(redis, keys, answers, OUTLIVED, 1);
     } catch (error) {
       // No retry is needed here. The next renewal detects the missing membership and triggers another rejoin.
-      logger.error('Could not join anew', { error });
+      logger.error('Could not rejoin', { error });
     }
     this.#keeper.update(this.#leaseKeys());
     onRejoined(this.#instance);

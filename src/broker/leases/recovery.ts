@@ -138,7 +138,7 @@ export class Recovery {
 
   async #condemn(member: string, field: string, reason: string): Promise<void> {
     const { redis, keys, quarantineMaxLength, logger } = this.#options;
-    logger.error(`Entry ${field} of a dead member cannot be restored and goes to the quarantine: ${reason}`);
+    logger.error(`Entry ${field} of a dead worker cannot be restored and becomes a dead letter: ${reason}`);
     await DEAD_LETTER.run(redis, repeatable(keys), keys, member, quarantineMaxLength, { field, queue: null, reason });
   }
 }

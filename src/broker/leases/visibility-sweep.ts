@@ -92,7 +92,7 @@ export class VisibilitySweep {
     const { redis, keys, logger, quarantineMaxLength } = this.#options;
     const scoreOf = (field: string): string => scores.get(field) ?? '';
     for (const { field, entry, reason } of poisonous) {
-      logger.error(`Entry ${field} of unacked cannot be restored and goes to the quarantine: ${reason}`);
+      logger.error(`Entry ${field} of unacked cannot be restored and becomes a dead letter: ${reason}`);
       await DEAD_LETTER_LISTED.run(redis, keys, quarantineMaxLength, { field, score: scoreOf(field), reason, entry });
     }
     const listed = [

@@ -44,7 +44,7 @@ export class Queues {
     const declared = readTaskQueues(config.taskQueues, this.defaults, (missing) => this.#missing(missing));
     this.#configured = declared.length > 0 ? declared : [{ name, ...this.defaults }];
     for (const queue of this.#configured) {
-      if (this.#byName.has(queue.name)) throw new ConfigError(`task_queues: queue "${queue.name}" is there twice`);
+      if (this.#byName.has(queue.name)) throw new ConfigError(`task_queues: queue "${queue.name}" is declared twice`);
       this.#add(queue);
     }
   }
@@ -131,7 +131,7 @@ export class Queues {
 
   #add(queue: QueueDeclaration): void {
     if (this.#keys.isReserved(queue.name)) {
-      throw new ConfigError(`no queue can be called "${queue.name}": the broker keeps something else under that key`);
+      throw new ConfigError(`no queue can be called "${queue.name}": that Redis key is reserved by the broker`);
     }
     for (const { exchange, exchangeType } of queueBindings(queue)) {
       const known = this.#exchangeTypes.get(exchange);

@@ -184,7 +184,7 @@ function text(fields: Fields, name: string, where: string): string | undefined {
   const value = fields[name];
   if (value === undefined || value === null) return undefined;
   if (typeof value === 'string') return value;
-  throw new ConfigError(`${where}: ${name} must be a text, not ${shown(value)}`);
+  throw new ConfigError(`${where}: ${name} must be a string, not ${shown(value)}`);
 }
 
 function shown(value: unknown): string {

@@ -576,7 +576,7 @@ describe('an outage', () => {
     });
     await channel.start();
     await redis.command('FLUSHDB');
-    await until('noticed', () => log.some((line) => line.includes('joining anew')));
+    await until('noticed', () => log.some((line) => line.includes('rejoining')));
     await redis.command('LPUSH', 'celery', envelope());
     await until('delivered', () => deliveries.length === 1);
     expect(await deliveries[0]?.ack()).toBe(true);
@@ -586,7 +586,7 @@ describe('an outage', () => {
   test('a member that is wiped again and again joins anew every other second', async () => {
     const { channel, log } = open({ leaseSeconds: 1 });
     await channel.start();
-    const joins = (): number => log.filter((line) => line.includes('joining anew')).length;
+    const joins = (): number => log.filter((line) => line.includes('rejoining')).length;
     const begunAt = performance.now();
     await until('it has joined anew three times', async () => {
       await redis.command('FLUSHDB');

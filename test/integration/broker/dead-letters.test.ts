@@ -105,7 +105,7 @@ test('what was an entry of unacked goes where its exchange leads by now; without
   expect(await app.deadLetters.requeue('all')).toEqual([]);
   expect(log.filter((line) => line.includes('stays'))).toEqual([
     expect.stringContaining('no queue is bound to exchange "shop" for the routing key "orders"'),
-    expect.stringContaining('nothing tells which queue it came from'),
+    expect.stringContaining('its source queue is unknown'),
   ]);
   await redis.command('SADD', keys.binding('shop'), ['orders', '', 'till'].join(keys.separator));
   expect(await app.deadLetters.requeue([id, garbage])).toEqual([id]);

@@ -330,7 +330,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await until('delivered', () => deliveries.length === 1);
     for (let renewals = 0; renewals < 3; renewals += 1) (await proxy.hold('reply', calls(RENEW))).pass();
     expect(await deliveries[0]?.ack()).toBe(true);
-    expect(log.filter((line) => line.includes('joining anew'))).toEqual([]);
+    expect(log.filter((line) => line.includes('rejoining'))).toEqual([]);
     expect(await redis.command('ZCARD', keys.members)).toBe(1);
   });
 
@@ -518,7 +518,7 @@ describe('calls that end holds', () => {
     proxy.refuse(true);
     await until('noticed', () => !channel.redis.isReady);
     const waiting = deliveries[1]?.ack();
-    await until('gave up', () => log.some((line) => line.includes('did not take "ack"')));
+    await until('gave up', () => log.some((line) => line.includes('did not accept "ack"')));
     proxy.refuse(false);
     expect(await Promise.all([sent, waiting])).toEqual([true, true]);
     await expectNothingLeft();

@@ -266,7 +266,7 @@ test('a parked one that no worker could run stays, and is told', async () => {
   await source.command('ZADD', keys.parked('celery'), Date.now() / 1000 + 3600, 'tag');
   expect(await run()).toBe(0);
   expect(await source.command('HGET', keys.unacked, 'tag')).toBe('garbage');
-  expect(log.filter((line) => line.includes('stays where it is'))).toHaveLength(1);
+  expect(log.filter((line) => line.includes('was not migrated'))).toHaveLength(1);
 });
 
 test('what no worker could run stays, and is told; the rest goes', async () => {
@@ -277,7 +277,7 @@ test('what no worker could run stays, and is told; the rest goes', async () => {
   expect(await run()).toBe(2);
   expect(((await source.command('LRANGE', 'celery', 0, -1)) as string[]).at(-1)).toBe('no JSON');
   expect(await source.command('LLEN', 'celery')).toBe(2);
-  expect(log.filter((line) => line.includes('stays where it is'))).toHaveLength(2);
+  expect(log.filter((line) => line.includes('was not migrated'))).toHaveLength(2);
   expect(log.join('')).not.toMatch(/\p{Cc}/u);
 });
 

@@ -437,7 +437,7 @@ describe('a server that lets nobody in', () => {
     expectEachOnce(ids);
     await nothingHeld(redis);
     expect(told()).toHaveLength(1);
-    expect(lines(running, 'ERROR|CRITICAL', /Redis did not take "ack".*NOPERM/).length).toBeLessThanOrEqual(1);
+    expect(lines(running, 'ERROR|CRITICAL', /Redis did not accept "ack".*NOPERM/).length).toBeLessThanOrEqual(1);
   });
 });
 

@@ -98,7 +98,7 @@ test('who consumes does too, for the sake of Python senders', async () => {
   const { deliveries, log } = await consume();
   await redis.command('DEL', TABLE, MAILBOX[0]);
   await until('both to be there again', async () => (await redis.command('EXISTS', TABLE, MAILBOX[0])) === 2);
-  expect(log.filter((line) => line.includes('written anew'))).toHaveLength(1);
+  expect(log.filter((line) => line.includes('have been recreated'))).toHaveLength(1);
   await python(
     { broker: url },
     `

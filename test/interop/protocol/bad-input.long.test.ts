@@ -189,7 +189,7 @@ describe('a key of another type', () => {
       .output()
       .split('\n')
       .filter((line) => PROBLEM.test(line));
-    expect(told).toEqual([expect.stringMatching(/The key "blocked" of a queue holds something that is no list/)]);
+    expect(told).toEqual([expect.stringMatching(/The key "blocked" of a queue is not a list/)]);
   });
 
   test.each(['unacked', 'unacked_index'])(

@@ -77,7 +77,7 @@ test('a flood is cut off at 10,000 copies in hand, which is said once in a thous
   expect(deliveries).toHaveLength(10_000);
   expect(log).toEqual([
     expect.stringContaining(
-      'ERROR 10000 broadcasts wait for a slot: those of queue "one" that come now are dropped (1 so far)',
+      'ERROR 10000 broadcasts are waiting for a slot: new broadcasts of queue "one" are dropped (1 so far)',
     ),
     expect.stringContaining('(1001 so far)'),
   ]);

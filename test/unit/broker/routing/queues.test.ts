@@ -198,7 +198,7 @@ describe('unsound settings are refused', () => {
     ['task_queues: must be an object of name', ['']],
     ['task_queues: queue "q": must be an object of name', { q: null }],
     ['task_queues: queue "q": unknown field "exchang", did you mean "exchange"?', { q: { exchang: 'x' } }],
-    ['task_queues: queue "q": routingKey must be a text, not 5', [{ name: 'q', routing_key: 5 }]],
+    ['task_queues: queue "q": routingKey must be a string, not 5', [{ name: 'q', routing_key: 5 }]],
     ['task_queues: queue "q": exchange must be a name or an exchange with a name, not 5', [{ name: 'q', exchange: 5 }]],
     [
       'task_queues: queue "q": unknown exchange type "headers" (known: direct, topic, fanout)',
@@ -209,7 +209,7 @@ describe('unsound settings are refused', () => {
     ['delivery_mode must be 1 (transient) or 2 (persistent), not 3', { q: { delivery_mode: 3 } }],
     ['bindings: each needs an exchange', [{ name: 'q', bindings: [{ routing_key: 'x' }] }]],
     ['task_queues: queue "q": bindings must be a list', [{ name: 'q', bindings: 'x' }]],
-    ['task_queues: queue "q" is there twice', ['q', { name: 'q' }]],
+    ['task_queues: queue "q" is declared twice', ['q', { name: 'q' }]],
     [
       'queue "b": its exchange "x" is topic here, and direct for another queue',
       { a: { exchange: 'x' }, b: { exchange: 'x', exchange_type: 'topic' } },
