@@ -1,6 +1,6 @@
 /**
- * The tasks whose results are awaited, and their waiters with time limits and signals. A subclass finds out the states: by
- * subscription in Redis, by polling elsewhere.
+ * Base class that tracks the tasks whose results are awaited, and each caller's timeout and abort signal. Subclasses
+ * supply the task states: the Redis backend subscribes to them, and the other backends poll.
  */
 import { BackendError, TimeoutError } from '../errors.ts';
 import type { Logger } from '../log.ts';
@@ -13,11 +13,11 @@ export interface HasStatus {
 }
 
 export interface WaitOptions<Meta extends HasStatus = HasStatus> {
-  /** Rejects with TimeoutError after so many milliseconds. @defaultValue for ever */
+  /** Timeout in milliseconds, after which the wait rejects with TimeoutError. @defaultValue no timeout */
   readonly timeoutMs?: number;
-  /** Ends the wait; it rejects with the signal's reason. */
+  /** Aborts the wait, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
-  /** Called with each state that is not ready yet (STARTED, RETRY, PROGRESS ...) as it becomes known. */
+  /** Called with each intermediate state of the task (STARTED, RETRY, PROGRESS ...). */
   readonly onUpdate?: (meta: Meta) => void;
 }
 
@@ -26,7 +26,10 @@ interface Waiter<Meta> {
   readonly onUpdate: ((meta: Meta) => void) | undefined;
 }
 
-/** A task from its first waiter to its last. If it is awaited again later, that is another object. */
+/**
+ * A task id and the callers that wait for it. Dropped with the last waiter; a later wait for the same id gets a new
+ * object.
+ */
 export interface Awaited<Meta> {
   readonly id: string;
   readonly waiters: Set<Waiter<Meta>>;
@@ -41,19 +44,20 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
     this.#logger = logger;
   }
 
-  /** How many ids are awaited. */
+  /** Number of task ids that are being awaited. */
   get size(): number {
     return this.#awaited.size;
   }
 
   /**
-   * The first ready meta of a task, stored already or to come. Rejects with TimeoutError, the signal's reason,
-   * DecodeError when what is stored is no meta, or BackendError when the backend stays away or is closed.
+   * Resolves with the task's result meta once the task is in a ready state, which may already be the case. Rejects with
+   * TimeoutError, with the signal's reason, with DecodeError if the stored value is invalid, or with BackendError if
+   * the backend stays unreachable or is closed.
    */
   wait(id: string, options: WaitOptions<Meta> = {}): Promise<Meta> {
     const { timeoutMs, signal, onUpdate } = options;
     return new Promise<Meta>((resolve, reject) => {
-      // Throws for an id that is none; a closed waiter and an aborted signal are told before anything is set up.
+      // Fail on an invalid id, a closed backend or an aborted signal before any timer or listener is set up.
       checkedId(id, 'task');
       if (this.#closed) throw new BackendError(`can't wait for task ${id}: the result backend is closed`);
       if (signal?.aborted === true) throw reasonOf(signal);
@@ -80,7 +84,8 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
   }
 
   /**
-   * Tells of the end of each of many tasks, until the function that is returned is called. What can't be read is not told.
+   * Calls `onReady` for each of the tasks when it finishes. Results that cannot be read are skipped. Returns a function
+   * that stops watching.
    */
   watch(ids: readonly string[], onReady: (meta: Meta) => void): () => void {
     if (this.#closed) return () => undefined;
@@ -96,10 +101,10 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
     };
   }
 
-  /** A task has got its first waiter. */
+  /** Called when a task gets its first waiter. */
   protected abstract onAwaited(awaited: Awaited<Meta>): void;
 
-  /** A task is ready, or its last waiter has left. */
+  /** Called when a task has finished or no longer has any waiters. */
   protected abstract onDropped(awaited: Awaited<Meta>): void;
 
   protected find(id: string): Awaited<Meta> | undefined {
@@ -110,19 +115,22 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
     return this.#awaited.get(awaited.id) === awaited;
   }
 
-  /** A method, since the field changes during an await, which a narrowed field hides from the compiler. */
+  /**
+   * This is a method because TypeScript would keep a field's narrowed type across an `await`, although the value can
+   * change.
+   */
   protected isClosed(): boolean {
     return this.#closed;
   }
 
-  /** Rejects every wait, now and later. */
+  /** Rejects all pending waits and all future ones. */
   protected refuseWaits(): void {
     this.#closed = true;
     const reason = new BackendError('the result backend was closed while a result was awaited');
     this.reject([...this.#awaited.values()], reason);
   }
 
-  /** Tells the waiters of a state. A ready state ends their waits. */
+  /** Passes a task state to the waiters. A ready state resolves their waits; any other state goes to `onUpdate`. */
   protected report(awaited: Awaited<Meta>, meta: Meta): void {
     if (READY_STATES.has(meta.status)) {
       this.finish(awaited, meta);

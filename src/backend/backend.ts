@@ -1,6 +1,7 @@
 /**
- * The result backend as the rest of celeriac sees it: verbs on task ids, no keys, no bytes.
- * Every backend passes test/interop/backend/contract.ts. Counterparts: celery/backends/base.py (Backend, DisabledBackend), 5.6.3.
+ * The result backend interface that the rest of celeriac uses. It works with task ids and hides keys and serialization.
+ * Every backend passes test/interop/backend/contract.ts. Counterparts: celery/backends/base.py (Backend,
+ * DisabledBackend), 5.6.3.
  */
 import { BackendError } from '../errors.ts';
 import type { ResultRecord, TaskMeta } from '../protocol/result-meta.ts';
@@ -11,58 +12,75 @@ import { NoKeyValue, type KeyValue } from './key-value.ts';
 import type { WaitOptions } from './awaited-results.ts';
 
 export interface StoreOptions {
-  /** Seconds the meta lives in Redis; 0 or null: for ever. @defaultValue the backend's `result_expires` */
+  /** TTL of the result in Redis, in seconds. 0 or null means no expiry. @defaultValue the backend's `result_expires` */
   readonly expiresSeconds?: number | null;
-  /** Names the serializer, which must be an accepted one. @defaultValue `result_serializer` */
+  /** Name of the serializer, which must be an accepted one. @defaultValue `result_serializer` */
   readonly serializer?: string;
-  /** Nothing is written where the task runs or has ended; looked at and written in one step. @defaultValue false */
+  /**
+   * Skips the write if the task is already running or finished. The check and the write are atomic. @defaultValue false
+   */
   readonly onlyIfWaiting?: boolean;
 }
 
 export interface StoredMetas {
   readonly key: (taskId: string) => string;
-  /** What `fetch` would give for these bytes; null for a key that is not there. Rejects with DecodeError. */
+  /** Decodes a stored value as `fetch` does. Pass null if the key does not exist. Rejects with DecodeError. */
   readonly read: (taskId: string, payload: Buffer | null) => Promise<TaskMeta>;
 }
 
 export interface Backend {
-  /** `host:port/db` for people and logs, `disabled` without a backend. */
+  /** `host:port/db` for display and logs, or `disabled` if there is no backend. */
   readonly displayUrl: string;
   readonly isEnabled: boolean;
-  /** Texts kept beside the results. */
+  /** Key-value store for small strings, such as checkpoints. */
   readonly values: KeyValue;
-  /** Counters of chords. */
+  /** Counts the finished header tasks of chords. */
   readonly chords: Chords;
-  /** The connection that results go over, for the job layer, which lives in the same database; null if they are not in Redis. */
+  /**
+   * The backend's Redis connection, or null if results are not in Redis. Jobs use it because they are stored in the
+   * same database.
+   */
   readonly redis: RedisPort | null;
-  /** For the job layer, too: it reads metas along with keys of its own, in one call. */
+  /**
+   * Exposes result keys and their decoding, so that the job code can read results and its own keys in a single Redis
+   * call.
+   */
   readonly metas: StoredMetas;
-  /** Structures of groups. */
+  /** Saves and restores group results. */
   readonly groups: Groups;
 
   /**
-   * Writes a state of a task and tells who waits for it; a stored SUCCESS stays. Settles when it is durable, which takes
-   * as long as the server is away. Rejects with EncodeError when the record can't be serialised, with BackendError when the
-   * server refuses it for good.
+   * Stores a task state and notifies the clients that wait for it. A stored SUCCESS is never overwritten. Resolves once
+   * the state is written, so it stays pending while the server is unreachable. Rejects with EncodeError if the record
+   * cannot be serialized, or with BackendError if the server rejects it permanently.
    */
   store(record: ResultRecord, options?: StoreOptions): Promise<void>;
-  /** The stored meta; status PENDING where nothing is stored. Rejects with DecodeError when it is no meta. */
+  /**
+   * Returns the task's stored result meta, or a PENDING meta if there is none. Rejects with DecodeError if the stored
+   * value is invalid.
+   */
   fetch(taskId: string): Promise<TaskMeta>;
-  /** As `fetch`, for many in the order asked; one that is no meta is an Error in its place. */
+  /** Like `fetch` for several tasks, in the given order. An invalid stored value yields an Error at its index. */
   fetchMany(taskIds: readonly string[]): Promise<(TaskMeta | Error)[]>;
-  /** The first ready meta, stored already or to come. Rejects with TimeoutError when the time is over. */
+  /**
+   * Resolves with the task's result meta once the task is in a ready state. Rejects with TimeoutError if the timeout
+   * expires first.
+   */
   wait(taskId: string, options?: WaitOptions<TaskMeta>): Promise<TaskMeta>;
-  /** Tells of the end of each of these tasks, until the function that is returned is called. */
+  /** Calls `onReady` for each of the tasks when it finishes. Returns a function that stops watching. */
   watch(taskIds: readonly string[], onReady: (meta: TaskMeta) => void): () => void;
   /** Deletes the stored meta. */
   forget(taskId: string): Promise<void>;
-  /** Deletes results and groups that are older than `result_expires`. Absent where they expire by themselves. */
+  /**
+   * Deletes results and groups older than `result_expires`. Not implemented by backends whose entries expire
+   * automatically.
+   */
   cleanup?(): Promise<void>;
-  /** Writes what is pending, rejects whoever waits, closes the connections. Idempotent. */
+  /** Flushes pending writes, rejects pending waits and closes the connections. Idempotent. */
   close(): Promise<void>;
 }
 
-/** `result_backend` is not set: storing does nothing, so tasks run; asking for a result is an error. */
+/** Used when `result_backend` is not set. Storing is a no-op so that tasks can run, and reading a result throws. */
 export class DisabledBackend implements Backend {
   readonly displayUrl = 'disabled';
   readonly isEnabled = false;
@@ -73,7 +91,7 @@ export class DisabledBackend implements Backend {
   readonly metas = { key: noMeta, read: noMeta };
 
   async store(): Promise<void> {
-    // Nobody can ask for it.
+    // Results are discarded when there is no backend.
   }
 
   async fetch(): Promise<TaskMeta> {
@@ -97,7 +115,7 @@ export class DisabledBackend implements Backend {
   }
 
   async close(): Promise<void> {
-    // Nothing was opened.
+    // There are no connections to close.
   }
 }
 

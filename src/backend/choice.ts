@@ -1,4 +1,7 @@
-/** Which backend `result_backend` names, and where it is. Counterpart: by_url and by_name of celery/app/backends.py, 5.7.0. */
+/**
+ * Resolves `result_backend` to a backend type and its URL. Counterpart: by_url and by_name of celery/app/backends.py,
+ * 5.7.0.
+ */
 import { settingWithOrigin } from '../config/config.ts';
 import { ConfigError } from '../errors.ts';
 import { maskUrl } from '../util/values/masked-url.ts';
@@ -7,18 +10,21 @@ import type { BackendConfig } from './settings.ts';
 export interface Choice {
   readonly kind: 'redis' | 'django-db' | 'sqlalchemy' | 'django-cache';
   readonly url: string;
-  /** The setting that has the URL, and where it was given, for errors. */
+  /** Name and origin of the setting that provided the URL, for error messages. */
   readonly setting: string;
 }
 
-/** Each by its short name or by the path of its class. */
+/** These patterns match a backend's short name or its Python class path. */
 const DJANGO_DB = /^(?:django-db(?::\/\/)?|django_celery_results\.backends(?:\.database)?[.:]DatabaseBackend)$/u;
 const DJANGO_CACHE = /^(?:django-cache(?::\/\/)?|django_celery_results\.backends(?:\.cache)?[.:]CacheBackend)$/u;
 const SQLALCHEMY = /^(?:db|database|celery\.backends\.database[.:]DatabaseBackend)(?:\+(.*))?$/su;
 
 const KNOWN = 'redis://..., django-db, django-cache or db+...';
 
-/** Null: results are not kept. @throws ConfigError for a backend that celeriac does not have, or whose URL is missing */
+/**
+ * Returns the configured backend, or null if results are disabled. @throws ConfigError if the backend is unsupported or
+ * its URL is missing
+ */
 export function chooseBackend(config: BackendConfig): Choice | null {
   const name = config.resultBackend ?? '';
   if (name === '' || name === 'disabled' || name === 'disabled://') return null;
@@ -54,12 +60,12 @@ export function chooseBackend(config: BackendConfig): Choice | null {
         'write "disabled", and tasks run here without results',
     );
   }
-  // `redis` alone stands for redis_host, redis_port and redis_db, as in Celery.
+  // As in Celery, a plain `redis` means that the URL is built from redis_host, redis_port and redis_db.
   const byParts = `redis://${config.redisHost ?? 'localhost'}:${config.redisPort ?? 6379}/${config.redisDb ?? 0}`;
   return { kind: 'redis', url: name === 'redis' ? byParts : name, setting };
 }
 
-/** Whether results stay until `celery.backend_cleanup` deletes them. */
+/** True if results do not expire automatically, so that `celery.backend_cleanup` has to delete them. */
 export function needsCleanup({ resultBackend }: BackendConfig): boolean {
   return DJANGO_DB.test(resultBackend ?? '') || SQLALCHEMY.test(resultBackend ?? '');
 }

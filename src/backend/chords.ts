@@ -1,63 +1,76 @@
 /**
- * Chords as the canvas sees them: how many parts of a header have ended, and who sends the body.
+ * Backend interface for chords. It counts the finished header tasks ("parts") and decides which worker sends the body.
  *
- * What follows when a part has ended:
+ * A worker calls `add` when a part has finished, and gets one of these replies:
  *
- *   add -> counted     other parts are to come
- *       -> complete    the caller has the completion lock: it reads the parts, renews the lock, sends the body and calls
- *                      `end`. The lock expires, so if the caller dies, the next delivery of its part completes the chord
- *       -> done        the body was sent, or the chord has failed
+ *   counted     Other parts are still outstanding.
+ *   complete    The caller now has the completion lock. It reads the parts, renews the lock, sends the body and calls
+ *               `end`. If the caller dies, the lock expires and the redelivered part completes the chord.
+ *   done        The body was already sent, or the chord has failed.
  *
- * While another delivery of the last part has the lock, `add` waits.
+ * `add` waits while another delivery of the last part has the lock.
  */
 import { BackendError } from '../errors.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 
-/** A task of a chord's header has ended. */
+/** The outcome of one task in a chord's header. */
 export interface ChordPart {
   readonly groupId: string;
-  /** Its place in the header; null: unknown, as with protocol 1. */
+  /** Index of the task in the header, or null if unknown (as with message protocol 1). */
   readonly groupIndex: number | null;
   readonly taskId: string;
   readonly state: string;
-  /** What it returned, or its wire exception. */
+  /** The task's return value, or its serialized exception. */
   readonly result: unknown;
-  /** Its message was delivered before, so a Python worker may have counted it. @defaultValue false */
+  /**
+   * True if the task's message was redelivered, in which case a Python worker may already have counted
+   * it. @defaultValue false
+   */
   readonly isRedelivered?: boolean;
 }
 
-/** `complete`: this caller sends the body, and says `end` then. */
+/** Reply of `Chords.add`. On `complete`, the caller must send the chord's body and then call `end`. */
 export type PartAnswer = 'counted' | 'complete' | 'done';
 
 export type ChordEnd = 'sent' | 'failed' | 'released';
 
 export interface Chords {
-  /** The backend counts nothing. The sender of a chord sends `celery.chord_unlock`, and does not call `begin`. @defaultValue false */
+  /**
+   * True if the backend has no chord counters. The chord's sender then sends `celery.chord_unlock` and does not call
+   * `begin`. @defaultValue false
+   */
   readonly needsUnlockTask?: boolean;
   /**
-   * Notes the header before the first of its tasks is sent; `read` then gives its structure. Without this method, a header
-   * that contains groups is saved as a group.
+   * Records the chord's header before its first task is sent, so that `read` can return results in the header's
+   * structure. If a backend lacks this method, a header with nested groups is saved as a group result instead.
    */
   begin?(groupId: string, header: ResultTuple): Promise<void>;
-  /** How many tasks the header has; said before the first of them is sent. A chord that is sent again counts anew. */
+  /**
+   * Sets the number of header tasks. Called before the first task is sent. If a chord is run again, counting starts
+   * over.
+   */
   setSize(groupId: string, size: number): Promise<void>;
-  /** One task more: `addToChord`. */
+  /** Increases the header's size by one, for `addToChord`. */
   addToSize(groupId: string): Promise<void>;
   /**
-   * Counts a part. `token` names the caller, so that a call repeated after a lost reply gets the same answer. Rejects with
-   * EncodeError where the result is no data, with BackendError where the counters are none.
+   * Counts a finished header task. `token` identifies the caller, so that a retry after a lost reply gets the same
+   * reply. Rejects with EncodeError if the result cannot be serialized, or with BackendError if the stored counters are
+   * corrupt.
    */
   add(part: ChordPart, token: string): Promise<PartAnswer>;
-  /** The parts that have ended, in the order of the header; each task once. */
+  /** Returns the finished header tasks in header order, without duplicates. */
   read(groupId: string): Promise<ChordPart[]>;
-  /** The size that was set, with what was added; null where none is. */
+  /** Returns the header's size, including tasks added with `addToSize`, or null if no size is stored. */
   size(groupId: string): Promise<number | null>;
-  /** Renews the completion lock before the body is sent. False if the lock has passed to another caller, who sends it. */
+  /**
+   * Renews the completion lock before the body is sent. Returns false if another caller has taken the lock and will
+   * send the body.
+   */
   hold(groupId: string, token: string): Promise<boolean>;
   end(groupId: string, token: string, how: ChordEnd): Promise<void>;
 }
 
-/** Without a result backend nobody counts: a chord can't end. */
+/** Used when there is no result backend. Chords cannot work without one, so every method throws. */
 export class NoChords implements Chords {
   async setSize(): Promise<void> {
     throw noStore();

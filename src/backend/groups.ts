@@ -1,14 +1,20 @@
 /**
- * The structures of groups, kept for those who ask for them by id, and for chords whose headers hold groups.
+ * Stores the structure of groups, so that a group can be restored by id. Also used for chords with nested groups in the
+ * header.
  * Counterparts: _save_group, _restore_group and _delete_group of celery/backends/base.py, 5.7.0.
  */
 import { BackendError } from '../errors.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 
 export interface Groups {
-  /** Keeps a group's result tuple as long as results are kept; the header of a chord as long as its counters, if longer. */
+  /**
+   * Saves a group's result tuple with the same TTL as results. A chord header gets the TTL of the chord counters if
+   * that is longer.
+   */
   save(groupId: string, tuple: ResultTuple, options?: { readonly isHeader?: boolean }): Promise<void>;
-  /** What was kept, here or in Python; null where nothing is. Rejects with DecodeError. */
+  /**
+   * Returns the tuple that celeriac or Python saved for the group, or null if there is none. Rejects with DecodeError.
+   */
   restore(groupId: string): Promise<unknown>;
   delete(groupId: string): Promise<void>;
 }

@@ -1,16 +1,19 @@
 /**
- * Small texts kept in Redis, beside the results or else in the broker: checkpoints, and what applications hang on a
- * job. Counterpart: what task code does in Python with `app.backend.client` (get, setex, delete), hence keys as they are
- * given, without the backend's prefix.
+ * Key-value store for small strings, such as checkpoints and application data attached to a job. It uses the result
+ * backend's Redis, or the broker if results are not in Redis.
+ * Counterpart: `app.backend.client` (get, setex, delete) in Python task code. To match it, keys do not get the
+ * backend's prefix.
  */
 import { BackendError } from '../errors.ts';
 
 export interface KeyValue {
-  /** Null where nothing is kept. Rejects with BackendError. */
+  /** Returns the value, or null if the key does not exist. Rejects with BackendError. */
   get(key: string): Promise<string | null>;
-  /** Settles when Redis has it; `expiresSeconds` are whole seconds from 1 on. Rejects with BackendError. */
+  /**
+   * Resolves once Redis has stored the value. `expiresSeconds` must be a positive integer. Rejects with BackendError.
+   */
   set(key: string, value: string, expiresSeconds: number): Promise<void>;
-  /** As `set`, and puts these fields into a hash in the same step, which lives as long. */
+  /** Like `set`, but also writes `fields` to `hash` atomically. The hash gets the same TTL. */
   setWithFields(
     key: string,
     value: string,
@@ -18,18 +21,21 @@ export interface KeyValue {
     fields: Readonly<Record<string, string>>,
     expiresSeconds: number,
   ): Promise<void>;
-  /** All fields of a hash; none where there is none. */
+  /** Returns all fields of a hash, or an empty object if the hash does not exist. */
   getFields(hash: string): Promise<Readonly<Record<string, string>>>;
   delete(...keys: string[]): Promise<void>;
-  /** As `get`, in the order asked. */
+  /** Like `get` for several keys. Returns the values in the given order. */
   getMany(keys: readonly string[]): Promise<(string | null)[]>;
-  /** Puts texts at the end of a list of which the last `keep` stay, for so many seconds from now. */
+  /** Appends strings to a list, trims it to the last `keep` items and resets its TTL. */
   append(key: string, texts: readonly string[], keep: number, expiresSeconds: number): Promise<void>;
-  /** Takes one of the `limit` turns that there are in `perSeconds`: 0, or the milliseconds until there is one. */
+  /**
+   * Takes a permit from a rate limit of `limit` per `perSeconds`. Returns 0 on success, or else the milliseconds until
+   * a permit is available.
+   */
   takeTurn(key: string, limit: number, perSeconds: number): Promise<number>;
 }
 
-/** For direct calls and tests: nothing outlives the process. */
+/** In-memory implementation, for tasks that are called directly and for tests. */
 export class MemoryKeyValue implements KeyValue {
   readonly #values = new Map<string, { readonly value: string; readonly expiresAtMs: number }>();
   readonly #lists = new Map<string, readonly string[]>();
@@ -74,18 +80,21 @@ export class MemoryKeyValue implements KeyValue {
     this.#lists.set(key, [...(this.#lists.get(key) ?? []), ...texts].slice(-keep));
   }
 
-  /** There is nobody to share with. */
+  /** Always grants the permit, because there are no other processes to share the rate limit with. */
   async takeTurn(): Promise<number> {
     return 0;
   }
 
-  /** What was appended. */
+  /** Returns the strings that `append` stored under the key. */
   list(key: string): readonly string[] {
     return this.#lists.get(key) ?? [];
   }
 }
 
-/** Without a result backend: progress that is lost without a word would be worse than an error. */
+/**
+ * Used when there is no result backend. Every method throws, because silently losing a checkpoint would be worse than
+ * an error.
+ */
 export class NoKeyValue implements KeyValue {
   async get(): Promise<string | null> {
     throw noStore();

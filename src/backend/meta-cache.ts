@@ -1,16 +1,16 @@
 /**
- * Successes that were read before, so that Redis is not asked for them again: `result_cache_max`. Counterpart: Backend._cache
- * of celery/backends/base.py, 5.6.3.
+ * LRU cache of successful results (`result_cache_max`), which avoids reading them from the backend again.
+ * Counterpart: Backend._cache of celery/backends/base.py, 5.6.3.
  */
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { SUCCESS } from '../protocol/states.ts';
 
 export class MetaCache {
   readonly #max: number;
-  /** The one used last stands last. */
+  /** Ordered from least to most recently used. */
   readonly #metas = new Map<string, TaskMeta>();
 
-  /** @param max - the least used one goes when there are more; 0: no limit, below: nothing is kept. */
+  /** @param max - maximum number of entries. 0 means unlimited, and a negative number disables the cache. */
   constructor(max: number) {
     this.#max = max;
   }
@@ -21,9 +21,9 @@ export class MetaCache {
     return meta;
   }
 
-  /** Gives back what it was given. */
+  /** Caches `meta` if its state is SUCCESS, and returns it. */
   keep(taskId: string, meta: TaskMeta): TaskMeta {
-    // Any other state may change.
+    // Only SUCCESS is cached, because any other state can still change.
     if (this.#max < 0 || meta.status !== SUCCESS) return meta;
     this.#metas.delete(taskId);
     this.#metas.set(taskId, meta);

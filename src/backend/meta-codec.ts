@@ -1,7 +1,7 @@
 /**
- * Metas to bytes and back under the app's settings: `result_serializer`, `result_accept_content`, `result_compression`,
- * `result_extended`, `timezone`. No envelope names the serializer: Python members read what their own setting says. What is
- * compressed says so itself, and is read whatever the settings are.
+ * Encodes and decodes result metas according to `result_serializer`, `result_accept_content`, `result_compression`,
+ * `result_extended` and `timezone`. A stored value does not name its serializer; Python processes decode it with the
+ * one they have configured. Compressed values are self-describing and can be read with any settings.
  * Counterpart: encode, decode and _get_result_meta of celery/backends/base.py, 5.7.0.
  */
 import { ConfigError, DecodeError } from '../errors.ts';
@@ -32,17 +32,17 @@ export const DEFAULT_MAX_BYTES = 268_435_456;
 export interface MetaCodecOptions {
   /** `result_serializer`. @defaultValue json */
   readonly serializer?: string;
-  /** `result_accept_content`, or where that is not set `accept_content`. @defaultValue the serializer alone */
+  /** `result_accept_content`, falling back to `accept_content`. @defaultValue only the configured serializer */
   readonly acceptContent?: readonly string[] | null;
   /** `result_extended`: whether the request's name, args, worker ... are stored too. @defaultValue false */
   readonly extended?: boolean;
-  /** `result_compression`, made ready. @defaultValue nothing is compressed */
+  /** The compressor for `result_compression`. @defaultValue no compression */
   readonly compress?: ResultCompressor | null;
-  /** What a compressed value may grow to. @defaultValue DEFAULT_MAX_BYTES */
+  /** Maximum size of a value after decompression. @defaultValue DEFAULT_MAX_BYTES */
   readonly maxBytes?: number;
-  /** `timezone`, that of `date_done`. @defaultValue UTC */
+  /** The `timezone` setting, used for `date_done`. @defaultValue UTC */
   readonly timeZone?: string;
-  /** Milliseconds since 1970. @defaultValue Date.now */
+  /** Returns the current time in milliseconds since the epoch. @defaultValue Date.now */
   readonly now?: () => number;
 }
 
@@ -55,7 +55,7 @@ export class MetaCodec {
   readonly #timeZone: string | undefined;
   readonly #now: () => number;
 
-  /** Throws ConfigError for a serializer that is unknown. */
+  /** @throws ConfigError if the serializer is unknown */
   constructor(options: MetaCodecOptions = {}) {
     this.#serializer = options.serializer ?? 'json';
     assertHoldsResults(this.#serializer, 'result_serializer');
@@ -63,33 +63,41 @@ export class MetaCodec {
     this.#extended = options.extended ?? false;
     this.#compress = options.compress ?? null;
     this.#maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES;
-    // Asking Intl for an offset costs more than all the rest of a record.
+    // Skip the time zone lookup for UTC. Getting an offset from Intl is slower than all the rest of encoding a record.
     this.#timeZone = options.timeZone === 'UTC' ? undefined : options.timeZone;
     this.#now = options.now ?? Date.now;
   }
 
-  /** @throws EncodeError when the result cannot be serialised */
+  /** @throws EncodeError if the result cannot be serialized */
   encode(record: ResultRecord, serializer = this.#serializer): string | Buffer {
     const data = encodeMeta(this.#complete(record), serializer, this.#now());
     if (this.#compress !== null) return this.#compress(data);
-    // JSON is ASCII and may stay a string, which costs the socket less; any other text is measured as bytes.
+    // JSON output is ASCII and stays a string, which is cheaper to write to the socket. Other formats become a Buffer
+    // so that their length is in bytes.
     return typeof data === 'string' && serializer !== 'json' ? Buffer.from(data) : data;
   }
 
   /**
-   * Rejects with DecodeError when it is no meta, with ContentDisallowedError when the serializer is not accepted. What a
-   * task tells before its end may have any type: whoever waits for the end need not know it.
+   * Decodes a stored result meta. Rejects with DecodeError if it is invalid, or with ContentDisallowedError if its
+   * serializer is not accepted. Intermediate states may contain unregistered types, because a caller that waits for the
+   * final result does not need to decode them.
    */
   decode(payload: Buffer): Promise<TaskMeta> {
     return this.#decode(payload, ({ status }) => !READY_STATES.has(status));
   }
 
-  /** The state alone, also of a result whose type is not registered here. Rejects as `decode`. */
+  /**
+   * Returns only the state, even if the result contains a type that is not registered in this process. Rejects like
+   * `decode`.
+   */
   async statusOf(payload: Buffer): Promise<string> {
     return (await this.#decode(payload, () => true)).status;
   }
 
-  /** @param mayBeUntyped - whether values of unknown types may stay as they are written. */
+  /**
+   * @param mayBeUntyped - returns true if values of unregistered types in this meta may be left in their serialized
+   * form.
+   */
   async #decode(payload: Buffer, mayBeUntyped: (meta: TaskMeta) => boolean): Promise<TaskMeta> {
     const plain = await this.#plain(payload);
     const serializer = this.#serializerOf(plain);
@@ -103,16 +111,20 @@ export class MetaCodec {
     }
   }
 
-  /** How many bytes at the head of a part tell how long it is, and so differ where all else is the same. */
+  /**
+   * Number of leading bytes of an encoded chord part that hold its array length. Prefix comparisons must skip these
+   * bytes.
+   */
   get partHeadBytes(): number {
     return this.#serializer === 'msgpack' ? 1 : 0;
   }
 
   /**
-   * The part of a chord: `[1, id, state, result]`, with what every part of that id, and every success of it, begins with
-   * where it is not compressed.
+   * Encodes a finished chord header task as `[1, id, state, result]`. Also returns two prefixes of the uncompressed
+   * encoding, used to detect duplicates: one matches any part with this task id, and the other matches only a
+   * successful one.
    *
-   * @throws EncodeError when the result cannot be serialised
+   * @throws EncodeError if the result cannot be serialized
    */
   encodePart(taskId: string, state: string, result: unknown): EncodedPart {
     const part = this.#encodePart(taskId, state, result);
@@ -132,7 +144,7 @@ export class MetaCodec {
       const { data } = encodePayload(fields, this.#serializer);
       return typeof data === 'string' ? Buffer.from(data) : data;
     };
-    // How a serializer of the user's begins an array is not known: only the same part is taken for the same.
+    // The array format of a custom serializer is unknown, so only an identical encoding counts as a duplicate.
     if (ownSerializer(this.#serializer) !== undefined) {
       const member = encode(1, taskId, state, result ?? null);
       return { member, prefix: member, successPrefix: member };
@@ -145,7 +157,7 @@ export class MetaCodec {
     };
   }
 
-  /** Rejects with DecodeError when it is no part of a chord. */
+  /** Decodes a stored chord part. Rejects with DecodeError if it is invalid. */
   async decodePart(payload: Buffer): Promise<{ taskId: string; state: string; result: unknown }> {
     const part = await this.decodeValue(payload);
     const [, taskId, state, result] = Array.isArray(part) ? (part as unknown[]) : [];
@@ -159,7 +171,10 @@ export class MetaCodec {
     return this.#compress === null ? data : this.#compress(data);
   }
 
-  /** Anything that is kept beside the metas. Rejects with DecodeError, ContentDisallowedError. */
+  /**
+   * Decodes a stored value other than a result meta, such as a saved group. Rejects with DecodeError or
+   * ContentDisallowedError.
+   */
   async decodeValue(payload: Buffer): Promise<unknown> {
     return decodePayload(await this.#plain(payload), contentTypeOf(this.#serializer), null, this.#accept);
   }
@@ -168,14 +183,18 @@ export class MetaCodec {
     return isCompressed(payload) ? decompressResult(payload, this.#maxBytes) : payload;
   }
 
-  /** Some tasks have a serializer of their own, and a meta does not say which: its first byte does, for it is a map. */
+  /**
+   * Detects the serializer of a stored meta, since tasks can override it and the meta does not name it. A meta is
+   * always a map, so its first byte identifies the format.
+   */
   #serializerOf(payload: Buffer): string {
     if (ownSerializer(this.#serializer) !== undefined) return this.#serializer;
     const first = payload[0] ?? 0;
-    // In msgpack this byte is an empty map, which no meta is.
+    // 0x80 starts a pickle. In msgpack it would be an empty map, and a meta is never empty.
     if (first === 0x80) return 'pickle';
     if ((first & 0xf0) === 0x80 || first === 0xde || first === 0xdf) return 'msgpack';
-    // Any text that is no JSON object; where YAML is the rule, it reads JSON as well.
+    // Text that starts with `{` is JSON, and other text may be YAML. If YAML is the configured serializer, it parses
+    // JSON too.
     if (first === OPENING_BRACE) return this.#serializer === 'yaml' ? 'yaml' : 'json';
     return this.#serializer === 'json' && this.#accept.has('application/x-yaml') ? 'yaml' : this.#serializer;
   }
@@ -186,7 +205,7 @@ export class MetaCodec {
       const { extended: _, ...rest } = record;
       complete = rest;
     }
-    // In UTC, encodeMeta puts the time in by itself.
+    // For UTC, encodeMeta sets `date_done` itself.
     if (this.#timeZone === undefined || record.dateDone !== undefined || !READY_STATES.has(record.state))
       return complete;
     const now = this.#now();
@@ -200,12 +219,15 @@ export interface EncodedPart {
   readonly successPrefix: string | Buffer;
 }
 
-/** @throws ConfigError for a serializer that is unknown or has no structure; `what` says where it was chosen. */
+/**
+ * Checks that the serializer can encode results. `what` names the setting for the error message. @throws ConfigError if
+ * the serializer is unknown or cannot encode structured data
+ */
 export function assertHoldsResults(serializer: string, what: string): void {
   const contentType = contentTypeOf(serializer);
   if (contentType !== undefined && STRUCTURED.has(contentType)) return;
   if (ownSerializer(serializer) !== undefined) return;
-  // Says the same of unknown names as for accepting.
+  // For an unknown serializer, this throws the same error as an unknown name in `accept_content`.
   acceptSet([serializer]);
   throw new ConfigError(`${what} "${serializer}" holds no results: use json, yaml, msgpack or pickle`);
 }
@@ -218,7 +240,7 @@ const STRUCTURED: ReadonlySet<string> = new Set([
   PICKLE_TYPE,
 ]);
 
-/** What is known of a task nothing is stored of: it waits, or nobody ever sent it. */
+/** Returns the PENDING meta for a task with no stored state. The task is either still waiting or was never sent. */
 export function pendingMeta(taskId: string): TaskMeta {
   return {
     taskId,

@@ -1,4 +1,4 @@
-/** From the settings to a backend. The code of databases and of Django's cache is loaded only for those who use it. */
+/** Creates the result backend from the settings. The SQL and Django cache backends are loaded on demand. */
 import type { Logger } from '../log.ts';
 import type { RedisTarget } from '../redis/address/url.ts';
 import { DisabledBackend, type Backend } from './backend.ts';
@@ -7,10 +7,10 @@ import { openRedisBackend, redisTargetOf } from './redis/open-redis.ts';
 import type { BackendConfig, OpenOptions } from './settings.ts';
 
 /**
- * A client's backend connects with its first use, and a worker's connects now. A server that is away does not stop a worker:
- * its results wait.
+ * Opens the configured result backend. A client connects on first use, and a worker connects immediately. If the server
+ * is unreachable, the worker still starts and buffers its results.
  *
- * @throws ConfigError for settings that fit no backend
+ * @throws ConfigError if the backend settings are invalid
  */
 export async function openBackend(config: BackendConfig, logger: Logger, options: OpenOptions): Promise<Backend> {
   const choice = chooseBackend(config);
@@ -27,7 +27,9 @@ export async function openBackend(config: BackendConfig, logger: Logger, options
   }
 }
 
-/** The Redis of Celery's Redis backend; null for any other backend. @throws ConfigError */
+/**
+ * Returns the connection target if the result backend is Celery's Redis backend, or null otherwise. @throws ConfigError
+ */
 export function resultTarget(config: BackendConfig): RedisTarget | null {
   const choice = chooseBackend(config);
   return choice?.kind === 'redis' ? redisTargetOf(choice, config) : null;

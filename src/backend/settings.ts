@@ -1,4 +1,4 @@
-/** The settings that backends read, as celery/app/defaults.py names them, in camelCase. */
+/** The settings that result backends read. The names are those of celery/app/defaults.py, in camelCase. */
 import type { CredentialProvider } from '../config/kinds.ts';
 import { ConfigError } from '../errors.ts';
 import type { RedisPort } from '../redis/base/port.ts';
@@ -6,22 +6,22 @@ import type { RetrySettings } from './retry-policy.ts';
 
 export type Given<T> = T | null | undefined;
 
-/** The settings read here; what is not given has Celery's default. */
+/** Result backend settings. An omitted setting takes Celery's default. */
 export interface BackendConfig {
   readonly resultBackend?: Given<string>;
   readonly resultBackendTransportOptions?: Given<Readonly<Record<string, unknown>>>;
-  /** Seconds. */
+  /** TTL of results, in seconds. */
   readonly resultExpires?: Given<number>;
-  /** Seconds; not given: as `resultExpires`. */
+  /** TTL of FAILURE results, in seconds. Defaults to `resultExpires`. */
   readonly resultFailureExpires?: Given<number>;
-  /** Seconds; not given: as `resultExpires`. */
+  /** TTL of chord counters, in seconds. Defaults to `resultExpires`. */
   readonly resultChordExpires?: Given<number>;
   readonly resultSerializer?: Given<string>;
   readonly resultAcceptContent?: Given<readonly string[]>;
   readonly acceptContent?: Given<readonly string[]>;
   readonly resultExtended?: Given<boolean>;
   readonly resultCompression?: Given<string>;
-  /** Also what a compressed result may grow to. */
+  /** The backend uses this as the maximum size of a decompressed result. */
   readonly celeriacMaxMessageBytes?: Given<number>;
   readonly resultCacheMax?: Given<number>;
   readonly timezone?: Given<string>;
@@ -34,17 +34,17 @@ export interface BackendConfig {
   readonly redisPassword?: Given<string>;
   readonly celeriacBackendCredentials?: Given<CredentialProvider | string>;
   readonly celeriacWaitForReplicas?: Given<number>;
-  /** Seconds. */
+  /** In seconds. */
   readonly celeriacWaitForReplicasTimeout?: Given<number>;
   readonly redisHost?: Given<string>;
   readonly redisPort?: Given<number>;
   readonly redisDb?: Given<number>;
   readonly redisClientName?: Given<string>;
-  /** Seconds. */
+  /** In seconds. */
   readonly redisSocketTimeout?: Given<number>;
-  /** Seconds. */
+  /** In seconds. */
   readonly redisSocketConnectTimeout?: Given<number>;
-  /** Seconds. */
+  /** In seconds. */
   readonly redisBackendHealthCheckInterval?: Given<number>;
   readonly celeriacDjangoDatabaseUrl?: Given<string>;
   readonly celeriacDjangoCacheUrl?: Given<string>;
@@ -52,18 +52,18 @@ export interface BackendConfig {
   readonly databaseTableNames?: Given<Readonly<Record<string, unknown>>>;
   readonly databaseTableSchemas?: Given<Readonly<Record<string, unknown>>>;
   readonly brokerTransportOptions?: Given<Readonly<Record<string, unknown>>>;
-  /** Seconds. */
+  /** The worker's lease time, which is also the TTL of chord completion locks. */
   readonly celeriacLeaseSeconds?: Given<number>;
 }
 
 export interface OpenOptions {
-  /** True in a worker: a result is kept until it is written, however long the backend is away. @defaultValue false */
+  /** Retries writes forever, however long the backend is unreachable. Workers set this. @defaultValue false */
   readonly keepForEver?: boolean;
-  /** The app's connection to its broker. Asked for only where results are not in Redis. */
+  /** Returns the app's broker connection. Called only by backends that do not use Celery's Redis result backend. */
   readonly broker: () => RedisPort;
 }
 
-/** @throws ConfigError */
+/** Extracts the retry settings from the config. @throws ConfigError if `retry_policy.max_retries` is invalid */
 export function retrySettings(config: BackendConfig): RetrySettings {
   const policy = config.resultBackendTransportOptions?.['retry_policy'];
   const maxRetries =

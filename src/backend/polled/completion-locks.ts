@@ -1,4 +1,7 @@
-/** Who sends the body of a chord that is counted outside of Redis. A lock expires, so a dead owner blocks nobody for long. */
+/**
+ * Locks that decide which worker sends a chord's body when the chord is counted outside Redis. The locks expire, so a
+ * dead owner does not block the chord for long.
+ */
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import { patiently, type Patience } from '../redis/retrying-reads.ts';
@@ -23,7 +26,7 @@ export class CompletionLocks {
     this.#options = options;
   }
 
-  /** Takes the lock or renews it. False if another caller has it. */
+  /** Acquires or renews the lock. Returns false if another caller owns it. */
   take(groupId: string, token: string): Promise<boolean> {
     return this.#set(groupId, token, this.#options.lockMs);
   }

@@ -1,6 +1,7 @@
 /**
- * `django-cache` on Django's own Redis cache or on django-redis: Celery's keys behind the cache's prefix, and pickled values
- * whatever the serializer is. Python publishes nothing and counts no chords there.
+ * The `django-cache` backend, on Django's built-in Redis cache or on django-redis. It uses Celery's keys with the
+ * cache's prefix in front, and always pickles values regardless of the configured serializer. Python neither publishes
+ * results nor counts chords with this backend.
  * Counterpart: django_celery_results/backends/cache.py, 2.6.0.
  */
 import { ConfigError } from '../../errors.ts';
@@ -22,7 +23,7 @@ export async function openDjangoCache(
   const { url, keyPrefix } = readCacheUrl(choice);
   const transportOptions = config.resultBackendTransportOptions ?? {};
   const ofCelery = transportOptions['global_keyprefix'];
-  // The settings named redis_... are for Celery's own Redis backend, and do not apply.
+  // Drop the redis_* settings, which apply only to Celery's own Redis backend.
   const ofCache: BackendConfig = {
     ...Object.fromEntries(Object.entries(config).filter(([name]) => !name.startsWith('redis'))),
     resultBackendTransportOptions: {
@@ -38,7 +39,7 @@ export async function openDjangoCache(
   const results: ResultStore = {
     displayUrl: cache.displayUrl,
     groups: cache.groups,
-    // A task's own serializer does not apply either.
+    // Always use pickle, even if the task sets its own serializer.
     store: (record, given) => cache.store(record, { ...given, serializer: 'pickle' }),
     fetchMany: (taskIds) => cache.fetchMany(taskIds),
     forget: (taskId) => cache.forget(taskId),
@@ -53,7 +54,10 @@ export async function openDjangoCache(
   });
 }
 
-/** Takes `KEY_PREFIX` and `VERSION` out of the query, where django-environ and django-cache-url have them. */
+/**
+ * Splits a cache URL into the Redis URL and the key prefix. django-environ and django-cache-url put `KEY_PREFIX` and
+ * `VERSION` in the query string.
+ */
 function readCacheUrl({ url, setting }: Choice): { readonly url: string; readonly keyPrefix: string } {
   const [, place = '', query = ''] = /^([^?]*)\??(.*)$/su.exec(url) ?? [];
   const own = new Map([

@@ -1,6 +1,6 @@
 /**
- * A backend whose results are not in a Redis of Celery's own layout: a database, or Django's cache. Waiting polls. What needs
- * Redis, which is checkpoints, throttles and completion locks, goes to the broker's.
+ * Result backend for stores without pub/sub: SQL databases and Django's cache. It waits for results by polling.
+ * Features that need Redis (checkpoints, throttles and chord completion locks) use the broker's Redis.
  */
 import { BackendError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
@@ -17,17 +17,17 @@ import { retrySettings, type BackendConfig, type OpenOptions } from '../settings
 import { CompletionLocks } from './completion-locks.ts';
 import { Poller } from './poller.ts';
 
-/** The part of a backend that differs from store to store. */
+/** The backend methods that each store (SQL or Django's cache) implements itself. */
 export type ResultStore = Pick<
   Backend,
   'displayUrl' | 'groups' | 'store' | 'fetchMany' | 'forget' | 'cleanup' | 'close'
 >;
 
-/** What is kept in the broker's Redis. */
+/** The backend features that are stored in the broker's Redis. */
 export interface BesideResults {
   readonly values: KeyValue;
   readonly locks: CompletionLocks;
-  /** Ends all waiting for that Redis. The connection is the app's. */
+  /** Aborts pending retries. The connection stays open, because the app owns it. */
   close(): void;
 }
 
@@ -42,7 +42,7 @@ export function besideResults(config: BackendConfig, { broker, keepForEver }: Op
     locks: new CompletionLocks({
       patience: keepForEver === true ? { ...patience, retry: retryPolicy({}, true) } : patience,
       keyPrefix: typeof prefix === 'string' ? prefix : '',
-      // A worker that dies with a lock loses its messages in the same time.
+      // The lock lasts as long as the worker's lease, so a dead worker's lock expires when its messages are recovered.
       lockMs: (config.celeriacLeaseSeconds || 20) * 1000,
     }),
     close: () => closing.abort(),

@@ -1,6 +1,7 @@
 /**
- * Waiting for results where nothing is published. Counterpart: SyncBackendMixin.wait_for of celery/backends/base.py, 5.7.0.
- * Each task is read at once and then less and less often, down to Celery's two reads a second. Tasks that are due share one read.
+ * Waits for results by polling, for backends without pub/sub. Each task is read immediately and then with a growing
+ * interval, up to Celery's 500 ms. Tasks that are due at the same time share one read.
+ * Counterpart: SyncBackendMixin.wait_for of celery/backends/base.py, 5.7.0.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Logger } from '../../log.ts';
@@ -33,7 +34,7 @@ export class Poller extends AwaitedResults<TaskMeta> {
     this.#fetchMany = fetchMany;
   }
 
-  /** Rejects every wait. Idempotent. */
+  /** Rejects all pending waits. Idempotent. */
   close(): void {
     this.refuseWaits();
   }
@@ -57,18 +58,19 @@ export class Poller extends AwaitedResults<TaskMeta> {
     this.#timer = setTimeout(() => void this.#readDue(), Math.max(0, time - performance.now()));
   }
 
-  /** Never rejects: errors go to the waits. */
+  /** Reads the states of all tasks that are due for a poll. Never rejects; errors are passed to the waiters. */
   async #readDue(): Promise<void> {
     this.#timerAt = Infinity;
     this.#isReading = true;
-    // Tasks that are nearly due come along, which saves reads.
+    // Include tasks that are almost due, to reduce the number of reads.
     const now = performance.now();
     const due = [...this.#polls.values()].filter(({ dueAt, pauseMs }) => dueAt <= now + pauseMs / 4);
     try {
       const metas = await this.#fetchMany(due.map(({ awaited }) => awaited.id));
       due.forEach((poll, at) => this.#take(poll, metas[at] as TaskMeta | Error));
     } catch (error) {
-      // As in Redis, a wait that has begun outlasts an outage of any length.
+      // Only a failed first read rejects the wait. After that, polling continues through any outage, like a wait on the
+      // Redis backend.
       for (const poll of due) this.#take(poll, poll.last ?? (error as Error));
     }
     this.#isReading = false;

@@ -1,6 +1,7 @@
 /**
- * Chords of backends without counters. The sender adds the task `celery.chord_unlock`, which polls the header and sends the
- * body, so a part has nothing to do. Counterpart: fallback_chord_unlock of celery/backends/base.py, 5.7.0.
+ * Chord support for backends without counters. The sender also sends a `celery.chord_unlock` task, which polls the
+ * header and sends the body, so finished header tasks need not be counted.
+ * Counterpart: fallback_chord_unlock of celery/backends/base.py, 5.7.0.
  */
 import { BackendError } from '../../errors.ts';
 import { NoChords, type PartAnswer } from '../chords.ts';
@@ -9,7 +10,7 @@ export class UnlockedChords extends NoChords {
   readonly needsUnlockTask = true;
 
   override async setSize(): Promise<void> {
-    // The unlock task has the header.
+    // No size is stored, because the `celery.chord_unlock` task carries the list of header tasks.
   }
 
   override async addToSize(): Promise<void> {

@@ -1,7 +1,8 @@
 /**
- * Every key of the result backend. A meta is published on a channel of its key's own name.
+ * Builds all Redis keys of the result backend. A result is published on the channel that has the same name as its key.
  * Counterpart: celery/backends/base.py, BaseKeyValueStoreBackend, 5.6.3.
- * Invariant: same settings, same bytes as Python; the prefix rule differs from the broker's (no underscore there).
+ * With the same settings, the keys must match Python's exactly. Unlike the broker, the backend may append an underscore
+ * to the prefix.
  */
 import { checkedId } from '../ids.ts';
 
@@ -12,12 +13,12 @@ export class ResultKeys {
   readonly prefix: string;
   readonly taskPrefix: string;
   readonly groupPrefix: string;
-  /** Before the names of keys that are ours alone. */
+  /** Prefix of the keys that only celeriac uses. */
   readonly #ownPrefix: string;
 
   /**
-   * @param globalKeyprefix `result_backend_transport_options.global_keyprefix`; an underscore is put behind it unless it
-   *   ends with one of `: _ - .`
+   * @param globalKeyprefix `result_backend_transport_options.global_keyprefix`. An underscore is appended unless it
+   * ends with one of `: _ - .`
    */
   constructor(globalKeyprefix = '') {
     const prefix = globalKeyprefix === '' || /[:_\-.]$/.test(globalKeyprefix) ? globalKeyprefix : `${globalKeyprefix}_`;
@@ -27,44 +28,50 @@ export class ResultKeys {
     this.#ownPrefix = `${prefix}celeriac:`;
   }
 
-  /** String: the meta of a task; also the channel it is published on. Throws BackendError for an empty id. */
+  /**
+   * Key of the string that stores a task's result meta, and the name of its pub/sub channel. Throws BackendError for an
+   * empty id.
+   */
   task(taskId: string): string {
     return this.taskPrefix + checkedId(taskId, 'task');
   }
 
-  /** The task a channel or key belongs to, or null when it is no task's. */
+  /** Returns the task id in a result key or channel name, or null if it is not a result key. */
   taskOf(key: string): string | null {
     return key.startsWith(this.taskPrefix) ? key.slice(this.taskPrefix.length) : null;
   }
 
-  /** String: the saved structure of a group. Throws BackendError for an empty id. */
+  /** Key of the string that stores a saved group. Throws BackendError for an empty id. */
   group(groupId: string): string {
     return this.groupPrefix + checkedId(groupId, 'group');
   }
 
-  /** Sorted set (a list with `result_chord_ordered: false`): the part returns of a chord's header. */
+  /**
+   * Key of the sorted set that stores the results of a chord's header tasks. It is a list if `result_chord_ordered` is
+   * false.
+   */
   chordParts(groupId: string): string {
     return `${this.group(groupId)}.j`;
   }
 
-  /** Integer: how many members `add_to_chord` added to the size. */
+  /** Key of the counter of tasks that `add_to_chord` added to the header. */
   chordAdded(groupId: string): string {
     return `${this.group(groupId)}.t`;
   }
 
-  /** Integer: the size of a chord's header. */
+  /** Key of the integer that stores the size of a chord's header. */
   chordSize(groupId: string): string {
     return `${this.group(groupId)}.s`;
   }
 
-  /** Set: `<task id>:<place in the header>` of each part that was counted. */
+  /** Key of the set of header tasks that have been counted. Its members are `<task id>:<index in the header>`. */
   chordCounted(groupId: string): string {
     return `${this.group(groupId)}.d`;
   }
 
   /**
-   * All that the scripts of a chord look at, in their order (scripts.ts). Beside those above: who sends the body
-   * (`.c`), the saved header; and two of our own, which older workers read.
+   * Returns the 8 keys that the chord scripts expect, in order (see scripts.ts): the four keys above, the completion
+   * lock (`.c`), the saved header, and two celeriac-only keys that older workers read.
    */
   chord(groupId: string): string[] {
     const group = this.group(groupId);

@@ -1,4 +1,7 @@
-/** From the settings to a backend in Redis. Counterpart: RedisBackend.__init__ of celery/backends/redis.py, 5.6.3. */
+/**
+ * Creates the Redis result backend from the settings. Counterpart: RedisBackend.__init__ of celery/backends/redis.py,
+ * 5.6.3.
+ */
 import { ConfigError, EncodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { isCompression } from '../../protocol/compression/compression.ts';
@@ -17,10 +20,12 @@ import { RedisBackend } from './redis-backend.ts';
 import { retrySettings, type BackendConfig, type Given, type OpenOptions } from '../settings.ts';
 
 /**
- * A client's backend connects with its first use. A worker's connects now, so that what only other settings can mend ends
- * the start with BrokerConnectionError; a Redis that is away, or lets nobody in, does not: the results wait for it. With a
- * hash tag in the prefix the start waits too: the names of the keys of jobs depend on whether the server is a cluster.
- * @throws ConfigError for settings that fit no backend
+ * Opens the Redis result backend. A client connects on first use. A worker connects immediately, so that a
+ * misconfiguration fails startup with BrokerConnectionError. If Redis is unreachable or rejects the login, the worker
+ * still starts and buffers its results. The exception is a key prefix with a hash tag: startup then waits for Redis,
+ * because the names of job keys depend on whether the server is a cluster.
+ *
+ * @throws ConfigError if the backend settings are invalid
  */
 export async function openRedisBackend(
   choice: Choice,
@@ -33,7 +38,8 @@ export async function openRedisBackend(
   for (const warning of target.warnings)
     logger.warn(`${choice.kind === 'redis' ? 'result_backend' : choice.setting}: ${warning}`);
   const { keepForEver = false } = options;
-  // A worker waits for whoever mends the server, as it does at its broker; a client is told at once.
+  // If the server rejects the connection, a worker keeps retrying until it is fixed, as it does for the broker. A
+  // client fails immediately.
   const connection = {
     ...connectionOptions(config, target),
     retryRefusals: keepForEver,
@@ -48,7 +54,7 @@ export async function openRedisBackend(
       timeoutMs: (config.celeriacWaitForReplicasTimeout ?? 5) * 1000,
     }),
     openSubscriber: () => {
-      // What is stored is read next: both connect at once. A failure is told to whoever reads.
+      // A read follows the subscription, so open both connections in parallel. The read reports any connection error.
       redis.connect().catch(() => undefined);
       return openSubscriber(target, connection);
     },
@@ -61,7 +67,7 @@ export async function openRedisBackend(
     retry: retrySettings(config),
     ...(config.resultCacheMax === undefined ? {} : { cacheMax: config.resultCacheMax ?? 0 }),
     keepForEver,
-    // A worker that dies with a completion lock loses its messages in the same time.
+    // The lock lasts as long as the worker's lease, so a dead worker's lock expires when its messages are recovered.
     ...(config.celeriacLeaseSeconds ? { chordLockMs: config.celeriacLeaseSeconds * 1000 } : {}),
     chordOrdered: flagOption(transportOptions, 'result_chord_ordered', true),
   });
@@ -77,7 +83,7 @@ export async function openRedisBackend(
   return backend;
 }
 
-/** @throws ConfigError for a URL that is none */
+/** @throws ConfigError if the URL is invalid */
 export function redisTargetOf({ url, setting }: Choice, config: BackendConfig): RedisTarget {
   const transportOptions = config.resultBackendTransportOptions ?? {};
   const { prefix } = new ResultKeys(textOption(transportOptions, 'global_keyprefix'));
@@ -94,7 +100,7 @@ export function redisTargetOf({ url, setting }: Choice, config: BackendConfig): 
   });
 }
 
-/** @throws ConfigError for a compression that nobody knows */
+/** @throws ConfigError if the compression is unknown */
 async function compressorOf(
   name: Given<string>,
   target: RedisTarget,
@@ -110,7 +116,8 @@ async function compressorOf(
     return await resultCompressor(name);
   } catch (error) {
     if (!(error instanceof EncodeError)) throw error;
-    // Python members read both, so the setting that is right for them stops nobody here.
+    // Python reads both compressed and uncompressed results, so a compression that is unavailable here need not be
+    // fatal.
     logger.warn(`result_compression: ${error.message}. Results are stored uncompressed`);
     return null;
   }
@@ -156,7 +163,10 @@ function flagOption(options: Readonly<Record<string, unknown>>, name: string, ot
   );
 }
 
-/** Settles when the connection is usable or the first try has failed for now; rejects when it was refused for good. */
+/**
+ * Waits for the first connection attempt. Resolves if it succeeds or fails temporarily, and rejects if it fails
+ * permanently.
+ */
 async function firstTry(redis: RedisPort, logger: Logger): Promise<void> {
   let onRetrying: RedisEvents['retrying'] = () => undefined;
   const away = new Promise<string>((resolve) => {

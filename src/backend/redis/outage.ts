@@ -1,7 +1,9 @@
 /**
- * Whether results can be written now: from a lost connection or a failed try to the first call that goes through.
- * Told once at each end. Where the retry policy has an end, so has the patience with a connection that is away; the port
- * reconnects and sends again by itself, so nothing else would tell.
+ * Tracks periods in which results cannot be written. An outage starts with a lost connection or a failed write and ends
+ * with the first successful call. Its start and its end are each logged once.
+ *
+ * If the retry policy is bounded, this class also gives up on a connection that stays down. The Redis client reconnects
+ * and resends commands by itself, so the writer would otherwise never see an error.
  */
 import { SAID, type Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -13,17 +15,17 @@ export interface OutageOptions {
   readonly redis: RedisPort;
   readonly logger: Logger;
   readonly retry: RetryPolicy;
-  /** How many records wait. */
+  /** Returns the number of results that are waiting to be written. */
   readonly pending: () => number;
-  /** The connection was away for too long: what is pending fails. */
+  /** Called when the connection has been down for too long. The pending writes must then fail. */
   readonly giveUp: (reason: string) => void;
-  /** The connection is back: no need to pause on. */
+  /** Called when the connection is restored, so that the writer can cut its backoff short. */
   readonly onReady: () => void;
 }
 
 export class Outage {
   readonly #options: OutageOptions;
-  /** Why there is no connection, from its loss until it is ready again. */
+  /** The reason for the disconnect, or null while connected. */
   #awayBecause: string | null = null;
   #since: number | null = null;
   #failedTries = 0;
@@ -40,19 +42,19 @@ export class Outage {
     return this.#since !== null;
   }
 
-  /** A record begins to wait. */
+  /** Called when a result is queued for writing. */
   onWrite(): void {
     if (this.#awayBecause !== null) this.#away(this.#awayBecause);
   }
 
-  /** A try failed. Returns how long to pause before the next one, in milliseconds. */
+  /** Records a failed write attempt. Returns the delay before the next attempt, in milliseconds. */
   onFailedTry(reason: string): number {
     this.#begin(reason);
     this.#failedTries += 1;
     return this.#options.retry.pauseMs(this.#failedTries);
   }
 
-  /** A call went through. */
+  /** Ends the outage, if there is one. Called after a successful Redis call. */
   end(): void {
     if (this.#since === null) return;
     const seconds = (performance.now() - this.#since) / 1000;

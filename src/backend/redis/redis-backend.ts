@@ -1,8 +1,9 @@
 /**
- * Results in Redis, key for key and byte for byte where Python's members keep theirs.
+ * The Redis result backend. It uses the same keys and the same bytes as Celery's.
  * Counterpart: celery/backends/redis.py (RedisBackend), 5.6.3.
- * Invariants: a stored SUCCESS is never overwritten (result-writer.ts); what is stored is also published, the same bytes.
- * `result_persistent` has no effect on Redis, as in Celery.
+ * Invariants: a stored SUCCESS is never overwritten (result-writer.ts), and every stored value is also published
+ * unchanged.
+ * As in Celery, `result_persistent` has no effect on Redis.
  */
 import { BackendError, ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
@@ -23,37 +24,43 @@ import { ResultWaiter } from './result-waiter.ts';
 import { ResultWriter } from './result-writer.ts';
 import { retryPolicy, type RetrySettings } from '../retry-policy.ts';
 
-/** Celery: `result_expires` defaults to a day. */
+/** Celery's default for `result_expires`. */
 const DAY_SECONDS = 86_400;
-/** Metas in one MGET or DEL: they may be large, and Redis serves nobody else meanwhile. */
+/** Maximum number of keys per MGET or DEL. Results can be large, and Redis blocks other clients during a command. */
 const CHUNK = 200;
 
 export interface RedisBackendOptions {
-  /** Connected by whoever opened it, closed with the backend. */
+  /** The caller connects it, and the backend closes it in `close`. */
   readonly redis: RedisPort;
-  /** The same connection for results, groups and chords, where these wait for replicas. @defaultValue `redis` */
+  /** A wrapper of `redis` that waits for replicas, used to write results, groups and chords. @defaultValue `redis` */
   readonly resultWrites?: RedisPort;
-  /** A connection of its own for waiting; opened with the first wait, closed with the backend. */
+  /** Opens the dedicated pub/sub connection. Called on the first wait; the backend closes the connection in `close`. */
   readonly openSubscriber: () => SubscriberPort;
   readonly codec: MetaCodec;
   readonly keys: ResultKeys;
   readonly logger: Logger;
-  /** `result_expires`: whole seconds, a fraction is cut; 0 or null: for ever. @defaultValue 86400 */
+  /** `result_expires` in seconds, rounded down. 0 or null means no expiry. @defaultValue 86400 */
   readonly expiresSeconds?: number | null;
-  /** `result_failure_expires`, of tasks that failed; 0: for ever. @defaultValue as `expiresSeconds` */
+  /** `result_failure_expires`: the TTL of FAILURE results. 0 means no expiry. @defaultValue same as `expiresSeconds` */
   readonly failureExpiresSeconds?: number | null;
-  /** `result_chord_expires`, of the counters of chords; 0: for ever. @defaultValue as `expiresSeconds` */
+  /** `result_chord_expires`: the TTL of chord counters. 0 means no expiry. @defaultValue same as `expiresSeconds` */
   readonly chordExpiresSeconds?: number | null;
   readonly retry?: RetrySettings;
-  /** `result_cache_max`: successes kept in memory once they were read; 0: all, -1: none. @defaultValue -1 */
+  /**
+   * `result_cache_max`: the number of successful results to cache in memory. 0 means unlimited, and -1 disables the
+   * cache. @defaultValue -1
+   */
   readonly cacheMax?: number;
-  /** `result_chord_ordered`: header results in the header's order, else in that of their ends. @defaultValue true */
+  /**
+   * `result_chord_ordered`: true keeps chord results in header order, and false in order of completion. @defaultValue
+   * true
+   */
   readonly chordOrdered?: boolean;
-  /** How long whoever completes a chord keeps others from it. Milliseconds. @defaultValue 20000 */
+  /** TTL in milliseconds of the lock that a worker takes to send a chord's body. @defaultValue 20000 */
   readonly chordLockMs?: number;
-  /** True in a worker: results are kept until they are written, however long Redis is away. @defaultValue false */
+  /** Retries writes forever, however long Redis is unreachable. Workers set this. @defaultValue false */
   readonly keepForEver?: boolean;
-  /** How long `close` waits for what is pending. Milliseconds. @defaultValue 10000 */
+  /** Maximum time in milliseconds that `close` waits for pending writes. @defaultValue 10000 */
   readonly closeTimeoutMs?: number;
 }
 
@@ -73,7 +80,7 @@ export class RedisBackend implements Backend {
   readonly #cache: MetaCache;
   readonly #closing = new AbortController();
 
-  /** Throws ConfigError for a time to live that is none. */
+  /** @throws ConfigError if a TTL is invalid */
   constructor(options: RedisBackendOptions) {
     const { redis, resultWrites = redis, codec, keys, logger, openSubscriber } = options;
     this.#options = options;
@@ -90,7 +97,7 @@ export class RedisBackend implements Backend {
     });
     const patience: Patience = { redis, retry: retryPolicy(options.retry), signal: this.#closing.signal };
     this.values = new RedisKeyValue(redis, patience);
-    // Read as a result too, so never kept for less.
+    // A saved chord header can also be read as a group result, so its TTL is at least that of results.
     const headerExpiresSeconds =
       chordExpires === 0 || this.#expiresSeconds === 0 ? 0 : Math.max(chordExpires, this.#expiresSeconds);
     this.groups = new RedisGroups({
@@ -105,7 +112,7 @@ export class RedisBackend implements Backend {
       redis: resultWrites,
       keys,
       codec,
-      // A part that is not counted is a body that never runs.
+      // Retry as long as for results, because the chord's body never runs if a header task is not counted.
       patience: { ...patience, retry: retryPolicy(options.retry, options.keepForEver) },
       expiresSeconds: chordExpires,
       headerExpiresSeconds,
@@ -141,7 +148,7 @@ export class RedisBackend implements Backend {
     return this.#options.redis;
   }
 
-  /** Records stored but not durable yet: how far Redis is behind. */
+  /** Number of results that were passed to `store` but are not yet written to Redis. */
   get pendingStores(): number {
     return this.#writer.pending;
   }
@@ -173,7 +180,7 @@ export class RedisBackend implements Backend {
   }
 
   async fetch(taskId: string): Promise<TaskMeta> {
-    // An id that is none must not fail those it would be read with.
+    // Validate the id first, so that an invalid one does not fail the other reads in its batch.
     this.#options.keys.task(taskId);
     return this.#cache.get(taskId) ?? this.#decode(taskId, await this.#reader.add(taskId));
   }
@@ -210,7 +217,7 @@ export class RedisBackend implements Backend {
     await this.#writer.close(this.#options.closeTimeoutMs);
     this.#closing.abort();
     const { redis } = this.#options;
-    // A graceful close waits for replies, which a connection that is away will not give.
+    // A graceful close waits for replies, which never arrive while the connection is down.
     if (!redis.isReady) redis.destroy();
     await Promise.all([this.#waiter.close(), redis.close()]);
   }
@@ -218,7 +225,7 @@ export class RedisBackend implements Backend {
   async #read(taskIds: readonly string[]): Promise<(Buffer | null)[]> {
     const { keys, redis } = this.#options;
     const [only] = taskIds;
-    // MGET takes a key of another type for a missing one; GET says so.
+    // Prefer GET for a single key. It reports a key of the wrong type as an error, whereas MGET treats it as missing.
     if (taskIds.length === 1 && only !== undefined) {
       return [(await redis.commandBuffers('GET', keys.task(only))) as Buffer | null];
     }
@@ -237,7 +244,10 @@ export class RedisBackend implements Backend {
   }
 }
 
-/** Celery: `prepare_expires(type=int)`, and SETEX only when it is not 0. */
+/**
+ * Converts a TTL to whole seconds, like Celery's `prepare_expires(type=int)`. 0 means no expiry; Celery then skips
+ * SETEX.
+ */
 function wholeSeconds(seconds: number | null, setting: string): number {
   if (seconds === null) return 0;
   const whole = Math.trunc(seconds);

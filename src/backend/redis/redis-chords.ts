@@ -1,5 +1,5 @@
 /**
- * Chords in Redis, key for key as Python's members keep them.
+ * Chord counters in Redis, with the same keys as Celery's.
  * Counterpart: celery/backends/redis.py on_chord_part_return, set_chord_size, add_to_chord, 5.7.0.
  */
 import { BackendError } from '../../errors.ts';
@@ -19,20 +19,23 @@ export interface RedisChordsOptions {
   readonly keys: ResultKeys;
   readonly codec: MetaCodec;
   readonly patience: Patience;
-  /** `result_chord_expires`: whole seconds, 0: for ever. */
+  /** `result_chord_expires` in whole seconds. 0 means no expiry. */
   readonly expiresSeconds: number;
-  /** How long the saved header lives, which is read as a result too. */
+  /** TTL of the saved chord header, which can also be read as a group result. */
   readonly headerExpiresSeconds: number;
-  /** `result_chord_ordered` of the transport options; all members must agree. @defaultValue true */
+  /** The transport option `result_chord_ordered`. All workers must use the same value. @defaultValue true */
   readonly ordered?: boolean;
-  /** How long a completion lock lasts unless it is renewed. Milliseconds. @defaultValue 20000 */
+  /** TTL of the completion lock in milliseconds. @defaultValue 20000 */
   readonly lockMs?: number;
 }
 
-/** How long parts that come late are told from those of another run. Celery: done_expires. */
+/**
+ * Minimum TTL of a finished chord's `done` marker, which distinguishes late header results from those of a new run.
+ * Celery: done_expires.
+ */
 const DONE_SECONDS = 300;
 const DEFAULT_LOCK_MS = 20_000;
-/** Parts that are read at once: Redis serves nobody else meanwhile. */
+/** Maximum number of header results per read, because Redis blocks other clients during a command. */
 const CHUNK = 1000;
 const BUSY_PAUSE_MS = 200;
 
@@ -72,7 +75,7 @@ export class RedisChords implements Chords {
     for (;;) {
       const answer = await this.#adder.add(toAdd);
       if (answer !== 'busy') return answer as PartAnswer;
-      // The owner of the lock is sending the body, or has died; both show before the lock expires.
+      // The lock's owner is either sending the body or has died. Poll until it finishes or the lock expires.
       const { signal } = this.#options.patience;
       await sleep(BUSY_PAUSE_MS, signal);
       if (signal.aborted) throw new BackendError(`chord ${groupId} not completed: the result backend is closed`);
@@ -94,10 +97,11 @@ export class RedisChords implements Chords {
       )) as Buffer[];
       for (let i = 0; i < reply.length; i += step) {
         const { taskId, state, result } = await codec.decodePart(reply[i] as Buffer);
-        // One task may stand in two places of a header: a frozen signature that is used twice.
+        // A task id can appear at two indexes of a header if a frozen signature is used twice, so the index is part of
+        // the key.
         const place = places === null ? `${taskId}:${String(reply[i + 1])}` : places(taskId);
         const known = parts.get(place);
-        // Members before Celery 5.7 count a task twice that was delivered twice and ended differently.
+        // Workers before Celery 5.7 store a redelivered task twice if its outcomes differ. Prefer the successful one.
         if (known === undefined || (known.state !== SUCCESS && state === SUCCESS))
           parts.set(place, { groupId, groupIndex: null, taskId, state, result });
       }
@@ -129,7 +133,11 @@ export class RedisChords implements Chords {
     );
   }
 
-  /** A list has no places: the set of counted parts tells how many a task has, and what comes beyond those came twice. */
+  /**
+   * Returns a function that assigns an `<id>:<index>` key to each entry of an unordered chord's list, which stores no
+   * indexes. The keys come from the set of counted parts. Extra entries of a task reuse its last key, and so are
+   * treated as duplicates.
+   */
   async #placesOf(groupId: string): Promise<(taskId: string) => string> {
     const { redis, keys, patience } = this.#options;
     const counted = (await patiently('chord parts not read', patience, () =>

@@ -13,9 +13,9 @@ export interface RedisGroupsOptions {
   readonly keys: ResultKeys;
   readonly codec: MetaCodec;
   readonly patience: Patience;
-  /** 0: for ever. */
+  /** TTL of saved groups. 0 means no expiry. */
   readonly expiresSeconds: number;
-  /** Of headers of chords; 0: for ever. */
+  /** TTL of saved chord headers. 0 means no expiry. */
   readonly headerExpiresSeconds: number;
 }
 
@@ -32,7 +32,7 @@ export class RedisGroups implements Groups {
     const key = keys.group(groupId);
     const value = codec.encodeValue({ result: tuple });
     const store: RedisCommand = expiresSeconds === 0 ? ['SET', key, value] : ['SETEX', key, expiresSeconds, value];
-    // Recorded: it is published as a result is.
+    // Celery was observed to publish a saved group just like a result, so do the same.
     await patiently(`group ${groupId} not stored`, patience, () => redis.transaction([store, ['PUBLISH', key, value]]));
   }
 

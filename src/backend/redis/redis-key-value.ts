@@ -1,4 +1,4 @@
-/** Checkpoints, progress and throttles in Redis. Their keys have no prefix, except on a cluster. */
+/** Stores checkpoints, progress and throttles in Redis. The keys have no prefix, except on Redis Cluster. */
 import { inSlotOf } from '../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisCommand, type RedisPort } from '../../redis/base/port.ts';
 import type { KeyValue } from '../key-value.ts';
@@ -66,7 +66,7 @@ export class RedisKeyValue implements KeyValue {
     return this.#do(`${key} not written`, (at) => TAKE_TURN.run(this.#redis, at(key), limit, perSeconds));
   }
 
-  /** @param operation - gets the function that makes a key's name in Redis */
+  /** Runs a Redis operation with retries. `operation` receives a function that maps a key to its full name in Redis. */
   #do<T>(what: string, operation: (at: (key: string) => string) => Promise<T>): Promise<T> {
     return patiently(what, this.#patience, async () => {
       const prefix = this.#redis.clusterPrefix ?? (await clusterPrefixOf(this.#redis));

@@ -1,11 +1,12 @@
 /**
- * Waiting for results: one subscriber connection, a map of the ids awaited, one resolver. Nothing is polled.
- * Counterparts: celery/backends/redis.py (ResultConsumer), asynchronous.py, 5.6.3; the shape is a request multiplexer.
+ * Waits for results through pub/sub, without polling. All waits share one subscriber connection.
+ * Counterparts: celery/backends/redis.py (ResultConsumer), asynchronous.py, 5.6.3.
  *
- * Life of an awaited id: new --SUBSCRIBE, then one GET--> listening --ready meta, or its last waiter gone--> dropped,
- * then UNSUBSCRIBE. Invariant: the GET follows the confirmed SUBSCRIBE, so a result stored at any moment is seen by one
- * of the two. After a reconnect every listening id is read again, for what was published meanwhile.
- * All commands of one turn of the event loop travel together, so thousands of waits cost a few round trips.
+ * For each task id, the waiter sends SUBSCRIBE and then one GET. It sends UNSUBSCRIBE when the task is ready or its
+ * last waiter is gone. The GET is sent only after the SUBSCRIBE is confirmed, so one of the two sees the result no
+ * matter when it is stored. After a reconnect, all subscribed ids are read again to catch missed messages.
+ *
+ * Commands from one event loop iteration are batched, so thousands of waits take only a few round trips.
  */
 import { BackendError } from '../../errors.ts';
 import { SAID, type Logger } from '../../log.ts';
@@ -14,26 +15,32 @@ import { textOf } from '../../redis/base/classify-error.ts';
 import { AwaitedResults, type Awaited, type HasStatus } from '../awaited-results.ts';
 import type { ResultKeys } from './keys.ts';
 
-/** Channels in one SUBSCRIBE, ids in one read: none holds Redis up for long. */
+/** Maximum number of channels per SUBSCRIBE and of ids per read, so that no command blocks Redis for long. */
 const CHUNK = 500;
 
 export interface ResultWaiterOptions<Meta extends HasStatus> {
   readonly keys: ResultKeys;
   readonly logger: Logger;
-  /** Opened with the first wait, closed by `close`. */
+  /** Opens the pub/sub connection. Called on the first wait; `close` closes the connection. */
   readonly openSubscriber: () => SubscriberPort;
-  /** What is stored: a PENDING meta where nothing is; an Error for an id alone, a rejection when Redis stays away. */
+  /**
+   * Reads the stored metas. A missing result yields a PENDING meta, and an unreadable one yields an Error. Rejects if
+   * Redis stays unreachable.
+   */
   readonly fetchMany: (ids: readonly string[]) => Promise<readonly (Meta | Error)[]>;
-  /** Rejects when the bytes are no meta. */
+  /** Decodes a published message. Rejects if it is not a valid result meta. */
   readonly decode: (payload: Buffer) => Promise<Meta>;
 }
 
 export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
   readonly #options: ResultWaiterOptions<Meta>;
   readonly #listening = new Set<Awaited<Meta>>();
-  /** One bad message of a task is logged, and its others are ignored in silence. */
+  /** Tasks for which an invalid message was already logged. Only the first one per task is logged. */
   readonly #toldBadMessage = new WeakSet<Awaited<Meta>>();
-  /** Ids without a subscription yet, and channels nobody listens to any more; both wait for the end of the turn. */
+  /**
+   * Tasks to subscribe to, and (below) channels to unsubscribe from. Both are flushed at the end of the event loop
+   * iteration.
+   */
   #fresh: Awaited<Meta>[] = [];
   #stale = new Set<string>();
   #subscriber: SubscriberPort | null = null;
@@ -45,7 +52,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
     this.#options = options;
   }
 
-  /** Rejects every wait and closes the subscriber. Idempotent. */
+  /** Rejects all pending waits and closes the subscriber. Idempotent. */
   async close(): Promise<void> {
     this.refuseWaits();
     const subscriber = this.#subscriber;
@@ -71,7 +78,10 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
     this.#flushing ??= this.#flush();
   }
 
-  /** Carries out what gathered, until nothing is left. Never rejects: errors go to the waits. Never runs twice at once. */
+  /**
+   * Sends the queued subscribe and unsubscribe commands until none are left. Only one flush runs at a time. Never
+   * rejects; errors are passed to the waiters.
+   */
   async #flush(): Promise<void> {
     do {
       await new Promise((resolve) => setImmediate(resolve));
@@ -84,7 +94,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
 
   async #unsubscribeStale(): Promise<void> {
     const { keys, logger } = this.#options;
-    // An id may be awaited anew since it was dropped: its subscription stays.
+    // Keep the subscription if the task is being awaited again since it was dropped.
     const channels = [...this.#stale].filter((channel) => this.find(keys.taskOf(channel) ?? '') === undefined);
     this.#stale.clear();
     if (this.#subscriber === null) return;
@@ -92,7 +102,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
       try {
         await this.#subscriber.unsubscribe(...channels.slice(i, i + CHUNK));
       } catch (error) {
-        // Harmless but not silent: a message on such a channel is ignored.
+        // A leftover subscription is harmless, because its messages are ignored.
         if (!this.isClosed()) logger.debug('unsubscribing from results failed', { error });
       }
     }
@@ -118,7 +128,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
     try {
       await subscriber.connect();
     } catch (error) {
-      // The next wait begins anew.
+      // Reset the subscriber so that the next wait opens a new connection.
       this.#subscriber = null;
       subscriber.destroy();
       throw error;
@@ -128,7 +138,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
     return subscriber;
   }
 
-  /** Reads what is stored under the ids; the errors go to their waits. */
+  /** Reads the tasks' stored states and passes them, or any errors, to their waiters. */
   async #read(many: readonly Awaited<Meta>[]): Promise<void> {
     let metas: readonly (Meta | Error)[];
     try {
@@ -145,13 +155,16 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
     }
   }
 
-  /** The subscriber is back and its subscriptions with it: what was published meanwhile is stored. Never rejects. */
+  /**
+   * Reads all subscribed tasks again after a reconnect, to catch results that were published during the outage. Never
+   * rejects.
+   */
   async #readAgain(): Promise<void> {
     const listening = [...this.#listening];
     for (let i = 0; i < listening.length; i += CHUNK) await this.#read(listening.slice(i, i + CHUNK));
   }
 
-  /** Never rejects. */
+  /** Handles a task state published on a result channel. Never rejects. */
   async #onMessage(channel: string, payload: Buffer): Promise<void> {
     const awaited = this.find(this.#options.keys.taskOf(channel) ?? '');
     if (awaited === undefined) return;
@@ -159,7 +172,8 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
     try {
       meta = await this.#options.decode(payload);
     } catch (error) {
-      // What is stored can't be read either, as where its type is not registered here: nothing better will come.
+      // If the stored value cannot be decoded either (for example, its type is not registered here), fail the wait
+      // instead of hanging.
       const stored = await this.#storedError(awaited.id);
       if (!this.isAwaited(awaited)) return;
       if (stored !== undefined) {
@@ -174,17 +188,17 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
       }
       return;
     }
-    // A later state may have been read first, where this one took longer to decompress.
+    // The wait may have finished during decoding, if a later state was faster to decompress.
     if (this.isAwaited(awaited)) this.report(awaited, meta);
   }
 
-  /** Why what is stored of a task can't be read; never rejects. */
+  /** Returns the error from decoding the task's stored value, or undefined if there is none. Never rejects. */
   async #storedError(id: string): Promise<Error | undefined> {
     try {
       const [meta] = await this.#options.fetchMany([id]);
       return meta instanceof Error ? meta : undefined;
     } catch {
-      // Redis is away: all is read again once it is back.
+      // Redis is unreachable. All awaited tasks are read again after the reconnect.
       return undefined;
     }
   }

@@ -1,19 +1,25 @@
 /**
- * Writes metas durably, many in one script call. What is asked for in one turn of the event loop goes together, and what
- * is asked for while a call is under way gathers for the next one, so batches grow with load.
+ * Writes result metas to Redis in batches, one script call per batch. Writes from the same event loop iteration share a
+ * batch, and writes that arrive during a call form the next one, so batches grow with load.
  * Counterpart: `store_result`, `ensure` and `_set` of celery/backends/base.py and redis.py, 5.6.3.
  *
- * Invariants: one call is under way at a time and what must be sent again goes to the front, so two writes of one task
- * never change places; a promise settles when its own record is durable or refused for good.
+ * Invariants: only one call is in flight, and retries go to the front of the queue, so the writes of a task are never
+ * reordered. Each promise settles when its own record is stored or permanently rejected.
  *
- *   idle --write--> gathering --end of the turn--> sending --all settled--> idle, or gathering when more came
- *   sending --the call failed, or Redis can't write now--> pausing --time, reconnect or close--> sending
- * During an outage a waiting progress of a task gives way to its next one, so that what waits is bounded by the tasks
- * under way.
+ *   idle --write--> collecting --next tick--> sending --all settled--> idle (or collecting, if more writes arrived)
+ *   sending --call failed, or Redis cannot write--> backing off --timer, reconnect or close--> sending
  *
- * Measured (Redis 7.0 and Node 20 on one noisy machine, metas of 214 bytes, batches of 100), CPU per record in Redis and
- * here: script 6.1 and 4 us; pipelined SETEX and PUBLISH, which guard nothing, 4.4 and 16; Celery's GET, then MULTI SETEX
- * PUBLISH EXEC, pipelined, 6.3 and 32. A call of 200 records holds Redis up for 0.9 ms.
+ * During an outage, a task's new progress update replaces its queued one, so the number of running tasks bounds the
+ * queue.
+ *
+ * Measured CPU time per record (Redis 7.0 and Node 20 on one noisy machine, 214-byte metas, batches of 100):
+ *
+ *   method                                                   Redis    Node
+ *   this script                                              6.1 us   4 us
+ *   pipelined SETEX and PUBLISH, without the SUCCESS check   4.4 us   16 us
+ *   Celery's GET, then MULTI SETEX PUBLISH EXEC, pipelined   6.3 us   32 us
+ *
+ * A call with 200 records blocks Redis for 0.9 ms.
  */
 import { createHash } from 'node:crypto';
 import { BackendError, RedisReplyError } from '../../errors.ts';
@@ -27,14 +33,14 @@ import { heals, mayBeMended, textOf } from '../../redis/base/classify-error.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
 import { STORE, type MetaToStore, type StoreAnswer } from './scripts.ts';
 
-/** Redis' own limit of a string, proto-max-bulk-len. Celery: `_MAX_STR_VALUE_SIZE`. */
+/** Redis's maximum string size (proto-max-bulk-len). Celery: `_MAX_STR_VALUE_SIZE`. */
 const MAX_VALUE_BYTES = 512 * 1024 * 1024;
 
 export interface Write extends Omit<MetaToStore, 'judged'> {
-  /** Decides what may give way: a ready state never does. */
+  /** True for a final state. During an outage, only other states can be replaced by a newer write or rejected. */
   readonly isReady: boolean;
   readonly isSuccess: boolean;
-  /** For messages. */
+  /** `taskId` and `state` are used only in error and log messages. */
   readonly taskId: string;
   readonly state: string;
 }
@@ -43,19 +49,22 @@ export interface ResultWriterOptions {
   readonly redis: RedisPort;
   readonly logger: Logger;
   readonly retry: RetryPolicy;
-  /** The state that stored bytes tell of; rejects when they can't be decoded. */
+  /** Returns the task state in a stored value. Rejects if the value cannot be decoded. */
   readonly statusOf: (stored: Buffer) => Promise<string>;
-  /** Records in one call; each holds Redis up for some 5 microseconds. @defaultValue 200 */
+  /** Maximum number of records per call. Each blocks Redis for about 5 microseconds. @defaultValue 200 */
   readonly maxRecords?: number;
-  /** Bytes in one call; a larger record goes alone. @defaultValue 1 MiB */
+  /** Maximum number of bytes per call. A larger record is sent on its own. @defaultValue 1 MiB */
   readonly maxBytes?: number;
-  /** During an outage states that are not ready are refused beyond this; ready ones never. @defaultValue 256 MiB */
+  /**
+   * Buffer limit during an outage. Above it, intermediate states are rejected, but final states are still
+   * queued. @defaultValue 256 MiB
+   */
   readonly maxWaitingBytes?: number;
 }
 
 interface Waiting extends Write {
   tries: number;
-  /** SHA1 of the stored bytes that were read and found to give way. */
+  /** SHA1 of the stored value, once it has been decoded and found safe to overwrite. Empty until then. */
   judged: string;
   isSettled: boolean;
   readonly resolve: () => void;
@@ -63,9 +72,9 @@ interface Waiting extends Write {
 }
 
 interface Attempt {
-  /** To be sent again, in this order, before anything newer. */
+  /** Writes to retry, in this order and before any newer write. */
   readonly again: readonly Waiting[];
-  /** Why Redis can't write now; null when it can. */
+  /** The reason why Redis cannot accept writes right now, or null if it can. */
   readonly trouble: string | null;
 }
 
@@ -84,9 +93,12 @@ export class ResultWriter {
   #closed = false;
   #isAbandoned = false;
   #hasStored = false;
-  /** A result was stored before this batch: a right that is missing now was taken away, and may be given back. */
+  /**
+   * True if a result was stored before the current batch. A permission error is then retried, because the permission
+   * was revoked and may be restored.
+   */
   #hadRights = false;
-  /** Redis refuses to publish: told once, since each record would say the same. */
+  /** True once a failed PUBLISH was logged. It is logged only once, because every record would fail the same way. */
   #toldUnpublished = false;
 
   constructor(options: ResultWriterOptions) {
@@ -104,14 +116,14 @@ export class ResultWriter {
     });
   }
 
-  /** Records not yet durable. */
+  /** Number of records that are not yet written. */
   get pending(): number {
     return this.#pending;
   }
 
   /**
-   * Settles when the record is durable, or needless because what is stored stays. Rejects with BackendError when Redis
-   * refuses it for good, when it is too large, when the tries are used up, or when the writer is closed.
+   * Queues a record. Resolves when it is stored, or skipped because the stored state takes precedence. Rejects with
+   * BackendError if Redis rejects it permanently, it is too large, the retries are exhausted, or the writer is closed.
    */
   write(write: Write): Promise<void> {
     if (this.#closed) return notStored(write, 'the result backend is closed');
@@ -127,7 +139,8 @@ export class ResultWriter {
     }
     return new Promise<void>((resolve, reject) => {
       const { key, value, expiresSeconds, isReady, isSuccess, onlyIfWaiting, taskId, state } = write;
-      // Spelled out: a spread costs as much as all the rest of this function, and it runs once per task.
+      // List the fields explicitly. This runs for every task, and a spread would cost as much as the rest of the
+      // function.
       const waiting: Waiting = {
         key,
         value,
@@ -151,8 +164,8 @@ export class ResultWriter {
   }
 
   /**
-   * Writes what is pending, for `timeoutMs` at most; what is left then is rejected and logged. New writes are refused
-   * from now on. Idempotent.
+   * Flushes pending writes for up to `timeoutMs`, then rejects and logs those that remain. Later writes are rejected.
+   * Idempotent.
    */
   async close(timeoutMs = 10_000): Promise<void> {
     this.#closed = true;
@@ -173,7 +186,7 @@ export class ResultWriter {
     for (const waiting of left) this.#refuse(waiting, 'Redis did not come back');
   }
 
-  /** A call under way may still go through, which does no harm. */
+  /** Rejects all pending writes. A call that is in flight may still succeed, which is harmless. */
   #giveUp(reason: string): void {
     for (const waiting of this.#takeAll()) this.#refuse(waiting, reason);
   }
@@ -184,7 +197,10 @@ export class ResultWriter {
     return all;
   }
 
-  /** The waiting progress of this task is outdated by a newer one: it counts as stored. */
+  /**
+   * Drops the task's queued progress update, because a newer one supersedes it. Its promise resolves as if it were
+   * stored.
+   */
   #giveWay(key: string): void {
     const index = this.#queue.findLastIndex((waiting) => waiting.key === key);
     const older = this.#queue[index];
@@ -193,10 +209,13 @@ export class ResultWriter {
     this.#done(older);
   }
 
-  /** Never rejects: every error goes to the promises of the records. Never runs twice at once. */
+  /**
+   * Sends batches until the queue is empty. Only one loop runs at a time. Never rejects; errors go to each record's
+   * promise.
+   */
   async #pump(): Promise<void> {
     while (this.#queue.length > 0) {
-      // Not a microtask: everything that a reply set off joins the same batch.
+      // Use nextTick rather than a microtask, so that all writes triggered by the last reply join the same batch.
       await new Promise<void>((resolve) => process.nextTick(resolve));
       this.#sending = this.#nextBatch();
       if (this.#sending.length === 0) break;
@@ -222,7 +241,7 @@ export class ResultWriter {
     return this.#queue.splice(0, count);
   }
 
-  /** One try for a batch: settles what is decided, and tells the rest. Never rejects. */
+  /** Sends a batch once. Settles the records that have a final outcome and returns those to retry. Never rejects. */
   async #send(batch: readonly Waiting[]): Promise<Attempt> {
     let answers: StoreAnswer[];
     try {
@@ -240,7 +259,10 @@ export class ResultWriter {
     return this.#settle(batch, answers);
   }
 
-  /** The batch was refused as a whole for what may be one record's fault: the server closes the connection if it is too large, say. */
+  /**
+   * Sends the records one by one after Redis rejected the whole batch, because a single record (an oversized one, for
+   * example) may be the cause.
+   */
   async #sendEach(batch: readonly Waiting[]): Promise<Attempt> {
     const again: Waiting[] = [];
     for (const [i, waiting] of batch.entries()) {
@@ -285,14 +307,18 @@ export class ResultWriter {
     return { again, trouble };
   }
 
-  /** Whether what is stored stays. If not, the record carries its digest, and the next try overwrites it. */
+  /**
+   * Decodes the stored value and returns true if it must be kept. Otherwise, saves its SHA1 on the record so that the
+   * next attempt overwrites it.
+   */
   async #judge(waiting: Waiting, stored: Buffer): Promise<boolean> {
     try {
       const status = await this.#options.statusOf(stored);
       if (status === SUCCESS || (waiting.onlyIfWaiting && !WAITING_STATES.has(status))) return true;
     } catch (error) {
       if (waiting.onlyIfWaiting) return true;
-      // Differs from Celery, whose store_result fails here for ever: what nobody can read is no result to protect.
+      // An unreadable value is not worth protecting, so overwrite it. Differs from Celery, whose store_result fails
+      // here every time.
       this.#options.logger.warn(`${labelOf(waiting)} overwrites a stored value that can't be read`, { error });
     }
     waiting.judged = createHash('sha1').update(stored).digest('hex');
@@ -334,7 +360,10 @@ export class ResultWriter {
     if (this.#settled(waiting)) waiting.resolve();
   }
 
-  /** False when it was settled before: given up while its call was still under way. */
+  /**
+   * Marks a write as settled. Returns false if it already was, which happens if it was given up while its call was in
+   * flight.
+   */
   #settled(waiting: Waiting): boolean {
     if (waiting.isSettled) return false;
     waiting.isSettled = true;
@@ -352,7 +381,10 @@ function notStored(write: Write, reason: string): Promise<never> {
   return Promise.reject(new BackendError(`${labelOf(write)} not stored: ${reason}`));
 }
 
-/** A later state of the same task went through although this one was refused: sending this again would undo it. */
+/**
+ * True if a later state of the same task in this batch was stored. Retrying the rejected write at `index` would then
+ * overwrite the newer state.
+ */
 function isStoredLater(batch: readonly Waiting[], answers: readonly StoreAnswer[], index: number): boolean {
   const { key } = batch[index] as Waiting;
   return batch.some((other, i) => i > index && other.key === key && answers[i] === 'settled');

@@ -1,4 +1,4 @@
-/** Reads and deletes that outlast an outage, up to what the retry policy allows. */
+/** Retries Redis reads and deletes during an outage, within the limits of the retry policy. */
 import { BackendError, BrokerConnectionError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { pause } from '../../util/async/sleep.ts';
@@ -9,13 +9,14 @@ import { setTimeout } from '../../util/async/timers.ts';
 export interface Patience {
   readonly redis: RedisPort;
   readonly retry: RetryPolicy;
-  /** Ends all trying: the backend closes. */
+  /** Aborted when the backend closes, which stops all retries. */
   readonly signal: AbortSignal;
 }
 
 /**
- * Carries out an operation that may be repeated, again while Redis is away or can't serve it now.
- * Rejects with BackendError, `what` in its message: refused, tries or time used up, or the signal fired.
+ * Runs an idempotent operation, and retries it while Redis is unreachable or temporarily unable to serve it. Rejects
+ * with a BackendError whose message starts with `what` if Redis rejects the command, the retries or the time run out,
+ * or the signal aborts.
  */
 export async function patiently<T>(what: string, patience: Patience, operation: () => Promise<T>): Promise<T> {
   const { redis, retry, signal } = patience;
@@ -37,7 +38,10 @@ export async function patiently<T>(what: string, patience: Patience, operation: 
 
 class AwayTooLong extends BrokerConnectionError {}
 
-/** The operation's outcome, unless the connection, which keeps it and reconnects, stays away for so long. */
+/**
+ * Settles like `operation`, but rejects if the connection stays down for `timeoutMs`. Without this, the client would
+ * keep the command queued and reconnect indefinitely.
+ */
 function unlessAway<T>(redis: RedisPort, patienceMs: number, operation: Promise<T>): Promise<T> {
   if (patienceMs === Infinity) return operation;
   return new Promise<T>((resolve, reject) => {

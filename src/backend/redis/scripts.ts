@@ -1,4 +1,4 @@
-/** The scripts of the Redis backend. Each `.lua` file describes its keys, arguments and reply. */
+/** Lua script definitions of the Redis backend. Each `.lua` file documents its keys, arguments and reply. */
 import type { RedisArgument } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
@@ -7,17 +7,20 @@ import type { EncodedPart } from '../meta-codec.ts';
 
 export interface MetaToStore {
   readonly key: string;
-  /** Bytes, or text that is ASCII. */
+  /** The encoded meta, as a Buffer or an ASCII string. */
   readonly value: string | Buffer;
-  /** Seconds to live; 0: for ever. */
+  /** TTL in seconds. 0 means no expiry. */
   readonly expiresSeconds: number;
-  /** The stored state stays unless it is a state of a task that waits. */
+  /** If true, an existing state is overwritten only if it is one of `WAITING_STATES`. */
   readonly onlyIfWaiting: boolean;
-  /** SHA1 of stored bytes that the caller has read and found to give way; '' for none. */
+  /** SHA1 of a stored value that the caller has decoded and found safe to overwrite, or ''. */
   readonly judged: string;
 }
 
-/** A meta was stored, or the stored one stays. Any other answer is a verdict with its detail. */
+/**
+ * The store script's reply for one record. `settled` means that it was stored, or skipped in favor of the existing
+ * state. See store-results.lua for the other verdicts.
+ */
 export type StoreAnswer = 'settled' | { readonly verdict: string; readonly detail: Buffer };
 
 const verdict = reply.record({ verdict: reply.text, detail: reply.bytes });
@@ -49,7 +52,7 @@ export const BEGIN_CHORD = defineScript({
 });
 
 export interface PartToAdd extends EncodedPart {
-  /** `ResultKeys.chord`. */
+  /** The chord's Redis keys, from `ResultKeys.chord`. */
   readonly keys: readonly string[];
   readonly groupIndex: number | null;
   readonly taskId: string;
@@ -62,7 +65,7 @@ export interface Counting {
   readonly expiresSeconds: number;
   readonly headerExpiresSeconds: number;
   readonly lockMs: number;
-  /** `MetaCodec.partHeadBytes`. */
+  /** Number of leading bytes to skip when comparing encoded parts. See `MetaCodec.partHeadBytes`. */
   readonly headBytes: number;
 }
 

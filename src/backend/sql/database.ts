@@ -1,7 +1,7 @@
 /**
- * One connection to a database, made when it is needed and again after it was lost. Pieces of work take turns on it, and each
- * is repeated from its beginning until it succeeds, so it must be idempotent: the answer to a COMMIT can be lost.
- * Callers batch their work, which is why one connection is enough.
+ * A single database connection that is opened on demand and reopened after a disconnect. Operations run on it one at a
+ * time. A failed operation is retried from the start, so it must be idempotent: the reply to a COMMIT can be lost. One
+ * connection is enough because callers batch their work.
  */
 import { BackendError } from '../../errors.ts';
 import { SAID, type Logger } from '../../log.ts';
@@ -14,18 +14,18 @@ import { sql, type Statement, type Value } from './statement.ts';
 export type Query = (statement: Statement) => Promise<Answer>;
 export type Work<T> = (query: Query) => Promise<T>;
 
-/** An error of the driver. As the `cause` of a BackendError, it tells why the work has failed. */
+/** Wraps a driver error together with its classification. Used as the `cause` of a BackendError. */
 export class DatabaseTrouble extends Error {
   readonly trouble: Trouble;
 
   constructor(trouble: Trouble, cause: unknown) {
-    // Node's error for a name with several addresses has a code and no message.
+    // When a host name has several addresses, Node's connection error has a code but an empty message.
     super(String(fieldOf(cause, 'message') || fieldOf(cause, 'code')), { cause });
     this.trouble = trouble;
   }
 }
 
-/** Why a query or a piece of work has failed; null if not because of the database. */
+/** Returns the kind of database error behind `error`, or null if the database did not cause it. */
 export function troubleOf(error: unknown): Trouble | null {
   const cause = error instanceof BackendError ? error.cause : error;
   return cause instanceof DatabaseTrouble ? cause.trouble : null;
@@ -36,9 +36,9 @@ export interface DatabaseOptions {
   readonly displayUrl: string;
   readonly logger: Logger;
   readonly retry: RetryPolicy;
-  /** True in a worker: work also waits for a missing table or right, and an outage is logged. */
+  /** True in a worker. Missing tables and permissions are then retried too, and outages are logged. */
   readonly keepForEver: boolean;
-  /** What to do about a missing table. */
+  /** Hint that is appended to the error message when a table is missing. */
   readonly noTableAdvice: string;
 }
 
@@ -51,9 +51,9 @@ export class Database {
   readonly #closing = new AbortController();
   #connection: Connection | null = null;
   #lastTurn: Promise<unknown> = Promise.resolve();
-  /** Rejects the call to the driver that is under way. */
+  /** Rejects the driver call that is in flight, if any. */
   #interrupt: ((reason: Error) => void) | null = null;
-  /** Pieces of work that have failed twice and still wait. */
+  /** Number of operations that have failed twice and are still being retried. */
   #stuck = 0;
   #stuckSince = 0;
 
@@ -63,8 +63,10 @@ export class Database {
   }
 
   /**
-   * Rejects with BackendError, which begins with `what`, if the work is refused, the tries are used up, or after `close`.
-   * @param ifNoTable - the result if a table, or SQLite's whole file, is missing. @defaultValue that is a failure
+   * Runs `work` with retries. Rejects with a BackendError whose message starts with `what` if the database rejects the
+   * work, the retries are exhausted, or `close` was called.
+   * @param ifNoTable - value to return if the table (or the SQLite file) is missing. @defaultValue a missing table is
+   * an error
    */
   async read<T>(what: string, work: Work<T>, ifNoTable?: T): Promise<T> {
     const { retry, keepForEver } = this.#options;
@@ -83,7 +85,7 @@ export class Database {
           if (!mayPass) throw new BackendError(`${what}: ${reason}`, { cause });
           if (tries > retry.maxRetries)
             throw new BackendError(`${what}: gave up after ${tries} tries: ${reason}`, { cause });
-          // One failure is routine: a deadlock, or a connection that was closed while it was idle.
+          // Log only from the second failure. A single one is routine, such as a deadlock or a closed idle connection.
           if (tries === 2 && keepForEver) isStuck = this.#noteStuck(reason);
           await pause(retry.pauseMs(tries), signal);
         }
@@ -93,7 +95,7 @@ export class Database {
     }
   }
 
-  /** As `read`, in one transaction. Settles when it is committed. */
+  /** Like `read`, but runs `work` in a transaction. Resolves after the commit. */
   write<T>(what: string, work: Work<T>): Promise<T> {
     return this.read(what, async (query) => {
       await query(this.dialect.begin);
@@ -108,7 +110,7 @@ export class Database {
     });
   }
 
-  /** One try, when the work before it is done. Rejects with DatabaseTrouble. */
+  /** Runs `work` without retries, after all earlier operations have finished. Rejects with DatabaseTrouble. */
   once<T>(work: Work<T>): Promise<T> {
     const turn = this.#lastTurn.then(async () => {
       const connection = await this.#connected();
@@ -126,7 +128,7 @@ export class Database {
     return trouble === 'no table' ? `${message}; ${this.#options.noTableAdvice}` : message;
   }
 
-  /** Rejects all work, also the piece that is under way. Idempotent. */
+  /** Closes the connection and rejects all operations, including the one in flight. Idempotent. */
   close(): void {
     this.#closing.abort();
     this.#interrupt?.(new Error('the result backend is closed'));
@@ -147,7 +149,10 @@ export class Database {
     return connection;
   }
 
-  /** The timer also keeps the process alive, which the connection does not. */
+  /**
+   * Awaits a driver call with a timeout. The timer also keeps the process alive, since the connection's socket is
+   * unref'd.
+   */
   async #within<T>(limitMs: number, call: Promise<T>): Promise<T> {
     const timer = setTimeout(() => this.#interrupt?.(new Error(`no answer for ${limitMs / 1000} s`)), limitMs);
     try {
@@ -157,7 +162,7 @@ export class Database {
       });
     } catch (error) {
       const trouble = this.#options.driver.troubleOf(error);
-      // After a failover the same name leads to another server.
+      // Reconnect, because after a failover the host name may point to a different server.
       if (trouble === 'away') this.#disconnect();
       throw new DatabaseTrouble(trouble, error);
     } finally {

@@ -1,9 +1,9 @@
-/** What celeriac needs of a database's client library, and how that optional package is loaded. */
+/** The interface that celeriac needs from a database driver, and a loader for the optional driver packages. */
 import { join } from 'node:path';
 import { ConfigError } from '../../errors.ts';
 import type { Name, Spelling, Statement, Value } from './statement.ts';
 
-/** Times are text, and binary columns are Buffers. */
+/** A result row. Timestamps are strings, and binary columns are Buffers. */
 export type Row = Readonly<Record<string, unknown>>;
 
 export interface Answer {
@@ -11,61 +11,66 @@ export interface Answer {
   readonly columns: readonly string[];
 }
 
-/** One connection, used for one statement at a time. It does not keep the process alive. */
+/** A database connection that runs one statement at a time. It does not keep the process alive. */
 export interface Connection {
-  /** False once the server has closed it. */
+  /** Becomes false when the server closes the connection. */
   readonly isOpen: boolean;
   open(): Promise<void>;
   query(text: string, values: readonly Value[]): Promise<Answer>;
-  /** Ends it at once, which rolls back its transaction. */
+  /** Closes the connection immediately, which rolls back any open transaction. */
   close(): void;
 }
 
 /**
- * - `refused`: the database will never take these values.
- * - `no table`, `denied`: somebody must make the table, or correct a password or a right.
- * - `away`: a lost connection, a deadlock, a full disk, a replica: the same statement may succeed later.
+ * Classification of a database error:
+ *
+ * - `refused`: the database will never accept these values.
+ * - `no table`, `denied`: an operator must create the table, or fix a password or permission.
+ * - `away`: a transient error (lost connection, deadlock, full disk, read-only replica). A retry may succeed.
  */
 export type Trouble = 'refused' | 'no table' | 'denied' | 'away';
 
-/** What differs in the SQL of the databases. */
+/** The SQL fragments that differ between databases. */
 export interface Dialect extends Spelling {
-  /** Begins a transaction that writes. */
+  /** Starts a write transaction. */
   readonly begin: Statement;
-  /** Ends a SELECT whose rows stay locked until the transaction ends. */
+  /** Suffix for a SELECT that locks its rows until the transaction ends. */
   readonly forUpdate: Statement;
-  /** Within `onDuplicate`: the value that a column has, and the one that the INSERT brings. */
+  /** For use in `onDuplicate`: `stored` refers to a column's current value, and `given` to the value being inserted. */
   stored(table: Name, column: Name): Statement;
   given(column: Name): Statement;
-  /** Ends an INSERT: a row whose key exists gets these values if `when` holds. Only the last may be a column that `when` reads. */
+  /**
+   * Suffix that makes an INSERT an upsert: an existing row is updated with `values` if `when` is true. If `when` reads
+   * one of the updated columns, that column must come last in `values`.
+   */
   onDuplicate(key: Name, values: readonly (readonly [Name, Statement])[], when: Statement): Statement;
-  /** A SELECT that has a row if the sequence exists. */
+  /** Returns a SELECT that yields a row if the sequence exists. */
   findSequence(sequence: Name): Statement;
-  /** The next number of a sequence. */
+  /** Returns an expression for the sequence's next value. */
   nextOf(sequence: Name): Statement;
 }
 
 export interface Driver {
   readonly dialect: Dialect;
-  /** A connection that is not open yet. */
+  /** Creates a connection without opening it. */
   connection(): Connection;
   troubleOf(error: unknown): Trouble;
 }
 
-/** A property of an error from a driver. */
+/** Reads a property of a driver error. Returns undefined if the error is not an object. */
 export function fieldOf(error: unknown, name: string): unknown {
   return typeof error === 'object' && error !== null ? (error as Record<string, unknown>)[name] : undefined;
 }
 
 /**
- * Loads a driver from beside celeriac, or else from the working directory, for a celeriac that is installed elsewhere.
- * The name is not a literal, so that bundlers of programs without the package do not look for it.
+ * Loads a driver package. It is resolved relative to celeriac first, and then relative to the working directory in case
+ * celeriac is installed elsewhere. The name is not a literal, so bundlers do not try to resolve the optional package.
  *
- * @throws ConfigError with the command that installs it
+ * @throws ConfigError with the install command if the package is missing
  */
 export function loadPackage(name: string, database: string): unknown {
   const { createRequire } = process.getBuiltinModule('module');
-  // A program that was bundled as CommonJS has no `import.meta`.
+  // Each base path is evaluated inside the `try`, because a CommonJS bundle has no `import.meta`.
   for (const place of [() => import.meta.url, () => join(process.cwd(), 'package.json')]) {
     let path: string;
     try {
@@ -78,7 +83,10 @@ export function loadPackage(name: string, database: string): unknown {
   throw new ConfigError(`results in ${database} need the package ${name}: run "npm install ${name}"`);
 }
 
-/** `2026-01-31 12:00:00.123000` in UTC, as Django and SQLAlchemy write a time where columns have no zone. */
+/**
+ * Converts Dates to UTC strings such as `2026-01-31 12:00:00.123000`, the format that Django and SQLAlchemy use for
+ * columns without a time zone.
+ */
 export function withNaiveTimes(values: readonly Value[]): Exclude<Value, Date>[] {
   return values.map((value) =>
     value instanceof Date ? `${value.toISOString().slice(0, -1).replace('T', ' ')}000` : value,

@@ -1,4 +1,7 @@
-/** MySQL and MariaDB, by the package `mysql2`. Statements are prepared by the server, so values never become SQL text. */
+/**
+ * Driver for MySQL and MariaDB, based on `mysql2`. It uses server-side prepared statements, so values are never
+ * interpolated into SQL.
+ */
 import { connect, isIP, type Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import type mysql from 'mysql2';
@@ -23,7 +26,7 @@ const DIALECT: Dialect = {
   begin: sql`BEGIN`,
   forUpdate: sql`FOR UPDATE`,
   stored: (_table, column) => sql`${column}`,
-  // MariaDB does not have the row alias that MySQL 8 prefers.
+  // Use VALUES(), because MariaDB lacks the row alias syntax that MySQL 8 recommends.
   given: (column) => sql`VALUES(${column})`,
   onDuplicate: (_key, values, when) =>
     sql`ON DUPLICATE KEY UPDATE ${list(values.map(([name, value]) => sql`${name} = IF(${when}, ${value}, ${name})`))}`,
@@ -34,15 +37,20 @@ const DIALECT: Dialect = {
   nextOf: (sequence) => sql`NEXTVAL(${sequence})`,
 };
 
-/** Each size of a batch is a statement of its own, and all clients of a server share 16382. */
+/**
+ * Maximum number of cached prepared statements. Each batch size needs a separate statement, and all clients of a server
+ * share a limit of 16382.
+ */
 const PREPARED_STATEMENTS = 64;
-/** What a packet has besides the bytes of a value, at most. */
+/** Upper bound on the packet overhead per value, in bytes. */
 const BYTES_PER_VALUE = 32;
 
-/** @throws ConfigError if the package is missing, or cannot check the server as the URL asks */
+/**
+ * @throws ConfigError if the package is missing, or if it cannot verify the server's certificate as the URL requires
+ */
 export function mysqlDriver(target: ServerTarget): Driver {
   const { tls, host = '', displayUrl } = target;
-  // mysql2 would compare the certificate with "localhost".
+  // For an IP address, mysql2 would verify the certificate against "localhost".
   if (tls !== null && tls.checkServerIdentity === undefined && isIP(host) !== 0) {
     throw new ConfigError(`${displayUrl}: on MySQL, verify-full needs a host name; with an address, write verify-ca`);
   }
@@ -75,7 +83,7 @@ class MysqlConnection implements Connection {
       this.close();
       await this.#connect(null);
     }
-    // As Django does. REPEATABLE READ would lock the gaps between rows, and workers would deadlock.
+    // Use READ COMMITTED, as Django does. REPEATABLE READ takes gap locks, which would make workers deadlock.
     await this.query('SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED', []);
     await this.query('SET autocommit = 1', []);
     const { rows } = await this.query('SELECT @@max_allowed_packet AS bytes', []);
@@ -94,13 +102,16 @@ class MysqlConnection implements Connection {
   }
 
   close(): void {
-    // Says goodbye, which keeps a complaint out of the server's log.
+    // Send a quit message first, so that the server does not log an aborted connection.
     this.#client?.end().catch(() => undefined);
     this.#client = null;
     this.#socket?.destroy();
   }
 
-  /** The server would close the connection, which looks like an outage, and the statement would be repeated for ever. */
+  /**
+   * Throws if the values exceed `max_allowed_packet`. The server would otherwise close the connection, which looks like
+   * an outage, and the statement would be retried forever.
+   */
   #refuseTooLarge(values: readonly Exclude<Value, Date>[]): void {
     let bytes = 0;
     for (const value of values) {
@@ -137,9 +148,15 @@ class MysqlConnection implements Connection {
 
 const PACKET_TOO_LARGE = 1153;
 const NO_TABLE = 1146;
-/** A truncated value, and text that the column's character set cannot hold: their SQLSTATE does not tell. */
+/**
+ * Error numbers for invalid values that the SQLSTATE does not identify: an oversized packet, truncated data, or a
+ * character set mismatch.
+ */
 const BAD_VALUES: ReadonlySet<unknown> = new Set([PACKET_TOO_LARGE, 1265, 1267, 1366, 3988]);
-/** Too many connections or prepared statements, which have the SQLSTATE of a missing right. */
+/**
+ * Error numbers for too many connections or prepared statements. They are transient, but have the same SQLSTATE as a
+ * permission error.
+ */
 const BUSY: ReadonlySet<unknown> = new Set([1203, 1226, 1461]);
 
 function troubleOf(error: unknown): Trouble {

@@ -1,4 +1,4 @@
-/** The upsert that PostgreSQL and SQLite share. */
+/** The upsert syntax shared by PostgreSQL and SQLite. */
 import type { Dialect } from './driver.ts';
 import { list, sql } from './statement.ts';
 

@@ -1,4 +1,7 @@
-/** PostgreSQL, by the package `pg`. No statement is named and no session is changed, so a pooler may stand between. */
+/**
+ * Driver for PostgreSQL, based on `pg`. It uses no named statements or session state, so it works through a connection
+ * pooler.
+ */
 import { Socket } from 'node:net';
 import type pg from 'pg';
 import {
@@ -27,7 +30,10 @@ const DIALECT: Dialect = {
 
 const BYTEA = 17;
 
-/** Every value is read as text, except bytes. The application's own parsers for `pg` do not apply. */
+/**
+ * Reads BYTEA columns as Buffers and all others as strings, bypassing any `pg` type parsers that the application has
+ * set.
+ */
 const TYPES: pg.CustomTypesConfig = {
   getTypeParser: (type: number) => (text: string) => (type === BYTEA ? Buffer.from(text.slice(2), 'hex') : text),
 };
@@ -68,14 +74,15 @@ class PostgresqlConnection implements Connection {
 
   async query(text: string, values: readonly Value[]): Promise<Answer> {
     if (this.#client === null) throw new Error('the connection was closed');
-    // pg would write a Date in the local zone, which a column without a zone ignores.
+    // Pass Dates as UTC strings. pg would send local time with an offset, and a column without a time zone drops the
+    // offset.
     const inUtc = values.map((value) => (value instanceof Date ? value.toISOString() : value));
     const { rows, fields } = await this.#client.query<Row>(text, inUtc);
     return { rows, columns: fields.map(({ name }) => name) };
   }
 
   close(): void {
-    // Says goodbye, which keeps a complaint out of the server's log.
+    // Send a terminate message first, so that the server does not log an unexpected disconnect.
     this.#client?.end().catch(() => undefined);
     this.#client = null;
     this.#socket.destroy();
@@ -85,7 +92,7 @@ class PostgresqlConnection implements Connection {
     const { host, port, user, password, database, serverOptions } = this.#target;
     const client = new this.#Client({
       ...{ host, port, user, password, database, options: serverOptions },
-      // pg changes this object.
+      // Pass a copy, because pg mutates this object.
       ssl: typeof ssl === 'object' ? { ...ssl } : ssl,
       stream: () => this.#socket.unref(),
       keepAlive: true,
@@ -101,11 +108,12 @@ class PostgresqlConnection implements Connection {
   }
 }
 
-/** By the SQLSTATE, of which the first two characters are the class. */
+/** Classifies an error by its SQLSTATE, whose first two characters are the error class. */
 function troubleOf(error: unknown): Trouble {
   const state = fieldOf(error, 'severity') === undefined ? '' : String(fieldOf(error, 'code'));
   if (state === '42P01' || state === '3F000') return 'no table';
-  // Bad data, a constraint, a limit, an exception of a trigger. A duplicate id passes with the sequence's next number.
+  // Invalid data, constraint violations, exceeded limits and trigger exceptions are permanent. A duplicate id (23505)
+  // is retried, because the retry gets the next sequence value.
   if (/^(?:22|23|54|P0)/u.test(state)) return state === '23505' ? 'away' : 'refused';
   return /^(?:28|3D|42)/u.test(state) ? 'denied' : 'away';
 }

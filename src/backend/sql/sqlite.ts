@@ -1,6 +1,6 @@
 /**
- * SQLite, by the package `libsql`, which takes the same file locks as Python's module. Its calls block the event loop, so
- * it never waits for a lock itself: a statement that meets one is repeated after a pause.
+ * Driver for SQLite, based on `libsql`, which uses the same file locks as Python's module. Its calls block the event
+ * loop, so they never wait for a lock. A statement that finds the database locked is retried after a delay.
  */
 import { existsSync } from 'node:fs';
 import { types } from 'node:util';
@@ -23,13 +23,13 @@ import type { FileTarget } from './url.ts';
 
 const DIALECT: Dialect = {
   ...ON_CONFLICT,
-  // A name in double quotes that is no column would be taken for text.
+  // Quote with backticks, because SQLite treats a double-quoted unknown column name as a string literal.
   quote: '`',
   placeholder: () => '?',
-  // Takes the lock of the whole file, so rows need none.
+  // BEGIN IMMEDIATE locks the whole file, so no row locks are needed.
   begin: sql`BEGIN IMMEDIATE`,
   forUpdate: sql``,
-  // It has no sequences.
+  // SQLite has no sequences.
   findSequence: () => sql`SELECT 1 WHERE 0`,
   nextOf: () => sql`NULL`,
 };
@@ -57,7 +57,7 @@ class SqliteConnection implements Connection {
   }
 
   async open(): Promise<void> {
-    // Opening would make the file, and hide a mistyped path.
+    // Opening a missing file would create it, which would hide a mistyped path.
     if (!existsSync(this.#path)) throw new Error(`no such file: ${this.#path}`);
     this.#file = new this.#Database(this.#path);
   }
@@ -67,7 +67,8 @@ class SqliteConnection implements Connection {
       await this.#whenUnlocked((file) => file.exec(text));
       return { rows: [], columns: [] };
     }
-    // A statement that met a lock stays in progress, and forbids a commit, until it has run to its end.
+    // Prepare once and retry the same statement. A statement that hit a lock stays in progress, and blocks COMMIT,
+    // until it has run to completion.
     const statement = await this.#whenUnlocked((file) => file.prepare(text));
     const columns = statement.columns().map(({ name }) => name);
     const rows = await this.#whenUnlocked(() => statement.all(withNaiveTimes(values)) as Record<string, unknown>[]);
@@ -77,7 +78,7 @@ class SqliteConnection implements Connection {
   close(): void {
     const file = this.#file;
     this.#file = null;
-    // The file stays open, with its locks, until its statements are collected.
+    // Roll back explicitly, because the file stays open and locked until its statements are garbage collected.
     if (file?.inTransaction === true) file.exec('ROLLBACK');
     file?.close();
   }

@@ -1,9 +1,9 @@
-/** SQL statements in which a value can only become a parameter, never text. */
+/** SQL statement builder. Values are always sent as parameters and never interpolated into the SQL. */
 
-/** A Date is stored in UTC. */
+/** A statement parameter. Dates are stored in UTC. */
 export type Value = string | number | Buffer | Date | null;
 
-/** The name of a column, or of a table with its schema before it. */
+/** An SQL identifier: a column name, or a table name with an optional schema. */
 export class Name {
   readonly path: readonly string[];
 
@@ -12,10 +12,10 @@ export class Name {
   }
 }
 
-/** How one kind of database writes names and parameters. */
+/** A database's syntax for quoting identifiers and for parameter placeholders. */
 export interface Spelling {
   readonly quote: string;
-  /** @param position - from 1 */
+  /** @param position - the parameter's position, starting at 1 */
   placeholder(position: number): string;
 }
 
@@ -25,13 +25,13 @@ export class Statement {
   readonly #texts: readonly string[];
   readonly #pieces: readonly Piece[];
 
-  /** Piece `i` stands between text `i` and text `i + 1`. */
+  /** As in a tagged template, `pieces[i]` goes between `texts[i]` and `texts[i + 1]`. */
   constructor(texts: readonly string[], pieces: readonly Piece[]) {
     this.#texts = texts;
     this.#pieces = pieces;
   }
 
-  /** The text of the statement. Its parameters are appended to `values`. */
+  /** Returns the SQL string, and appends the statement's parameters to `values`. */
   render(spelling: Spelling, values: Value[]): string {
     let text = this.#texts[0] ?? '';
     this.#pieces.forEach((piece, at) => {
@@ -48,7 +48,7 @@ export function sql(texts: TemplateStringsArray, ...pieces: Piece[]): Statement 
   return new Statement(texts, pieces);
 }
 
-/** The pieces with commas between them. */
+/** Joins the pieces with commas. */
 export function list(pieces: readonly Piece[]): Statement {
   return new Statement(
     pieces.map((_, at) => (at === 0 ? '' : ', ')),

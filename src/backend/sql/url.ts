@@ -1,6 +1,6 @@
 /**
- * Database URLs as dj-database-url, django-environ and SQLAlchemy read them.
- * Invariant: no password reaches `displayUrl` or the text of an error.
+ * Parses database URLs the way dj-database-url, django-environ and SQLAlchemy do.
+ * Invariant: passwords never appear in `displayUrl` or in error messages.
  */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -18,17 +18,20 @@ export interface FileTarget {
 export interface ServerTarget {
   readonly engine: 'postgresql' | 'mysql';
   readonly displayUrl: string;
-  /** A name, an address, or a path: of MySQL's socket, or of the folder of PostgreSQL's. Undefined fields have the driver's default. */
+  /**
+   * Host name, IP address or Unix socket path (the socket file for MySQL, its directory for PostgreSQL). For this and
+   * the following fields, undefined means the driver's default.
+   */
   readonly host: string | undefined;
   readonly port: number | undefined;
   readonly user: string | undefined;
   readonly password: string | undefined;
   readonly database: string | undefined;
-  /** null: no TLS. */
+  /** TLS options, or null to connect without TLS. */
   readonly tls: ConnectionOptions | null;
-  /** A server that has no TLS is used without it. */
+  /** If true, fall back to an unencrypted connection when the server does not support TLS. */
   readonly isTlsOptional: boolean;
-  /** PostgreSQL's `options`. */
+  /** PostgreSQL's `options` connection parameter. */
   readonly serverOptions: string | undefined;
   readonly warnings: readonly string[];
 }
@@ -41,7 +44,7 @@ const ENGINES: ReadonlyMap<string, DatabaseTarget['engine']> = new Map([
   ...['sqlite', 'sqlite3', 'spatialite'].map((scheme) => [scheme, 'sqlite'] as const),
 ]);
 
-/** MySQL's names of the modes of TLS, and PostgreSQL's, which are used here. */
+/** Maps MySQL's TLS mode names to PostgreSQL's, which this module uses internally. */
 const MYSQL_MODES: ReadonlyMap<string, string> = new Map([
   ['disabled', 'disable'],
   ['preferred', 'prefer'],
@@ -51,14 +54,19 @@ const MYSQL_MODES: ReadonlyMap<string, string> = new Map([
 ]);
 const MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
 
-/** Options for Python's side of the connection. */
+/** URL options that only configure Python's driver. They are ignored without a warning. */
 const WITHOUT_EFFECT = /^(?:charset|conn_\w+|atomic_requests|autocommit|timeout|connect_timeout|keepalives\w*)$/u;
 
-/** After the scheme, SQLAlchemy may name Python's driver: `postgresql+psycopg2://`. */
+/**
+ * Matches the scheme, location and query. SQLAlchemy URLs can add a Python driver to the scheme, as in
+ * `postgresql+psycopg2://`.
+ */
 const URL_PARTS = /^([a-z][a-z\d-]*)(?:\+\w+)?:\/\/([^?]*)(?:\?(.*))?$/isu;
 const SERVER_PARTS = /^(?:([^:/]*)(?::(.*))?@)?(?:\[([^\]]*)\]|([^:/@]*))(?::(\d*))?(?:\/([^@]*))?$/su;
 
-/** @param setting - where the URL was given, for errors. @throws ConfigError */
+/**
+ * Parses a database URL. @param setting - the setting that provided the URL, for error messages. @throws ConfigError
+ */
 export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
   const displayUrl = maskUrl(url);
   const refuse = (problem: string): never => {
@@ -72,7 +80,7 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
   }
   const options = new Options(query);
   if (engine === 'sqlite') {
-    // Three slashes before a relative path, four before an absolute one.
+    // SQLite URLs have three slashes before a relative path and four before an absolute one.
     const path = place.startsWith('/') ? decoded(place.slice(1)) : '';
     if (path === '' || path === ':memory:') refuse('SQLite needs a file: sqlite:///RELATIVE or sqlite:////ABSOLUTE');
     return { engine, displayUrl, path: resolve(path), warnings: options.leftOver(refuse) };
@@ -99,7 +107,10 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
   };
 }
 
-/** As libpq and MySQL's client do it: TLS if the server has it, and a certificate is checked only if the URL asks for it. */
+/**
+ * Builds the TLS options. Like libpq and the MySQL client, it defaults to TLS if the server supports it, and verifies
+ * the certificate only on request.
+ */
 function tlsOf(
   engine: ServerTarget['engine'],
   options: Options,
@@ -135,7 +146,7 @@ function tlsOf(
   return { tls, isTlsOptional: mode === 'allow' || mode === 'prefer' };
 }
 
-/** The query of a URL. Names are compared in lower case, with `_` for `-`. */
+/** The query parameters of a database URL. Names are lowercased, and `-` is replaced with `_`. */
 class Options {
   readonly #values = new Map<string, string>();
 
@@ -151,7 +162,10 @@ class Options {
     return value;
   }
 
-  /** Warnings about options that were not taken. One about TLS is refused: to ignore it could weaken the connection. */
+  /**
+   * Returns a warning for each option that `take` has not consumed. An unknown TLS option is an error instead, because
+   * ignoring it could weaken security.
+   */
   leftOver(refuse: (problem: string) => never): string[] {
     const names = [...this.#values.keys()].filter((name) => !WITHOUT_EFFECT.test(name));
     const ofTls = names.find((name) => /^(?:ssl|tls)/u.test(name));
@@ -160,7 +174,7 @@ class Options {
   }
 }
 
-/** As Python's unquote: a `%` that begins no escape stays. */
+/** Decodes percent escapes like Python's `unquote`, which leaves invalid escapes unchanged. */
 function decoded(text: string | undefined): string {
   return (text ?? '').replace(/(?:%[\da-f]{2})+/giu, (bytes) =>
     Buffer.from(bytes.replaceAll('%', ''), 'hex').toString(),

@@ -1,4 +1,4 @@
-/** One value of a row to bytes and back, under `result_serializer` and `result_accept_content`. */
+/** Encodes and decodes a single column value according to `result_serializer` and `result_accept_content`. */
 import { DecodeError } from '../../errors.ts';
 import { decompressResult, isCompressed } from '../../protocol/compression/result-compression.ts';
 import { loadPickle } from '../../protocol/pickle/read.ts';
@@ -23,7 +23,7 @@ export class CellCodec {
   readonly #accept: ReadonlySet<string>;
   readonly #maxBytes: number;
 
-  /** @throws ConfigError for a serializer that is unknown, or holds no results */
+  /** @throws ConfigError if the serializer is unknown or cannot encode results */
   constructor(config: BackendConfig) {
     this.serializer = config.resultSerializer ?? 'json';
     assertHoldsResults(this.serializer, 'result_serializer');
@@ -44,8 +44,9 @@ export class CellCodec {
   }
 
   /**
-   * Rejects with DecodeError or ContentDisallowedError.
-   * @param state - of the task, if the value is its result. Progress may have types that nobody has registered here.
+   * Decodes a column value. Rejects with DecodeError or ContentDisallowedError.
+   * @param state - the task's state, if the value is its result. Intermediate states may contain types that are not
+   * registered in this process.
    */
   async decode(stored: Buffer, contentType: string, state?: string): Promise<unknown> {
     const data = isCompressed(stored) ? await decompressResult(stored, this.#maxBytes) : stored;

@@ -1,26 +1,30 @@
 /**
- * One row of django_celery_results_chordcounter: the header's result tuples, and how many parts are still to end.
+ * A row of django_celery_results_chordcounter: the result tuples of a chord's header, and the number of unfinished
+ * header tasks ("parts").
  *
- * Python only subtracts 1 for each part, so it counts a part twice that is delivered twice. We note in the same row which
- * parts we have counted: the tuple `[[id, parent], null]` gets `false` as its parent. Python reads that as no parent, never
- * rewrites the tuples, and deletes the notes with the row.
+ * Python simply decrements the count for each part, so it counts a redelivered part twice. To avoid that, celeriac
+ * marks counted parts in the same row, by setting the parent in the tuple `[[id, parent], null]` to `false`. Python
+ * treats `false` as no parent and never rewrites the tuples. The marks are deleted with the row.
  */
 import { BackendError } from '../../errors.ts';
 import type { ChordPart } from '../chords.ts';
 
-/** `[id, parent]`, the first half of the tuple of a task. */
+/** The first element of a task's result tuple. */
 type Head = [id: string, parent: unknown];
 
-/** A task of the header. Its `index` is that of the header's member that it is, or belongs to. */
+/**
+ * One occurrence of a task in the chord's header. `index` is its index in the header, or that of the nested group that
+ * contains it.
+ */
 interface Place {
   readonly head: Head;
   readonly index: number;
 }
 
-/** A task, or a group within the header. */
+/** A member of the chord's header: a task id or a nested group. */
 export type Member = string | { readonly id: string; readonly members: readonly Member[] };
 
-/** Deeper than any tuple that is written. */
+/** Recursion limit for parsing. Real result tuples are never nested this deeply. */
 const MAX_DEPTH = 300;
 
 export class ChordCounter {
@@ -44,7 +48,7 @@ export class ChordCounter {
     return [...this.#places.keys()];
   }
 
-  /** How many parts there are. One task may have two places: a frozen signature that is used twice. */
+  /** Number of header tasks. A task id counts twice if the same frozen signature is used twice. */
   get size(): number {
     return this.#placesOf(this.taskIds).length;
   }
@@ -62,12 +66,12 @@ export class ChordCounter {
     if (place !== undefined) place.head[1] = false;
   }
 
-  /** How many parts these tasks are, without those that we have counted. */
+  /** Returns how many occurrences of these tasks in the header are not yet marked as counted. */
   uncountedOf(taskIds: readonly string[]): number {
     return this.#placesOf(taskIds).filter(({ head }) => head[1] !== false).length;
   }
 
-  /** Sets the count to the parts of these tasks, and forgets that any of them was counted. */
+  /** Resets the counter to wait for exactly these tasks, and clears their "counted" marks. */
   waitFor(taskIds: readonly string[]): void {
     const places = this.#placesOf(taskIds);
     for (const { head } of places) if (head[1] === false) head[1] = null;
@@ -100,7 +104,7 @@ function parsed(subTasks: string): unknown[] {
     const tuples: unknown = JSON.parse(subTasks);
     if (Array.isArray(tuples)) return tuples;
   } catch {
-    // Reported below.
+    // Invalid JSON falls through to the error below.
   }
   throw unreadable();
 }

@@ -1,10 +1,11 @@
 /**
- * Chords of django-db: the sender inserts a counter, and the worker of each part counts it down under a row lock.
+ * Chords for the django-db backend. The sender inserts a counter row, and workers decrement it under a row lock as
+ * header tasks ("parts") finish.
  * Counterpart: apply_chord and on_chord_part_return of django_celery_results/backends/database.py, 2.6.0.
  *
- * Differs from Celery: the last part is not counted. The row stays at 1 until the body has been sent, so if the worker dies
- * in between, the next delivery of that part completes the chord, here or in Python. A completion lock in the broker's Redis
- * keeps two deliveries from doing so at the same time.
+ * Differs from Celery: the last part does not decrement the counter. It stays at 1 until the body has been sent, so if
+ * the worker dies in between, the redelivered part completes the chord in either celeriac or Python. A completion lock
+ * in the broker's Redis prevents two deliveries from doing so concurrently.
  */
 import { BackendError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
@@ -35,7 +36,10 @@ const GROUP_ID = new Name('group_id');
 
 const BUSY_PAUSE_MS = 200;
 
-/** `complete`: the part is the last one, and its caller may try to take the completion lock. */
+/**
+ * The outcome of counting each header task. Here `complete` only means that the task is the last one; its caller must
+ * still acquire the completion lock.
+ */
 type Answers = Map<ChordPart, PartAnswer | Error>;
 
 export class DjangoChords implements Chords {
@@ -47,7 +51,10 @@ export class DjangoChords implements Chords {
     this.#adder = new Batcher({ maxItems: 1000, maxInFlight: 1, run: (parts) => this.#addAll(parts) });
   }
 
-  /** A chord that is sent again, since its sender died before the ack, keeps its counter. */
+  /**
+   * Inserts the chord's counter row. An existing row is kept, because the chord is resent if its sender died before the
+   * ack.
+   */
   async begin(groupId: string, [, tuples]: ResultTuple): Promise<void> {
     const { database } = this.#options;
     const { subTasks, size } = new ChordCounter(JSON.stringify(tuples ?? []), 0);
@@ -60,7 +67,7 @@ export class DjangoChords implements Chords {
   }
 
   async setSize(): Promise<void> {
-    // `begin` has counted the header.
+    // `begin` has already stored the size.
   }
 
   async addToSize(): Promise<void> {
@@ -71,7 +78,7 @@ export class DjangoChords implements Chords {
     for (;;) {
       const answer = await this.#adder.add(part);
       if (answer !== 'complete' || (await this.#options.locks.take(part.groupId, token))) return answer;
-      // The owner of the lock is sending the body, or has died; both show before the lock expires.
+      // The lock's owner is either sending the body or has died. Poll until it finishes or the lock expires.
       await pause(BUSY_PAUSE_MS);
     }
   }
@@ -89,14 +96,17 @@ export class DjangoChords implements Chords {
     return (await this.#counterOf(groupId))?.members.length ?? null;
   }
 
-  /** Without the row, another worker has completed the chord meanwhile. */
+  /**
+   * Renews the completion lock. Returns false if another worker owns it, or has completed the chord and deleted the
+   * counter row.
+   */
   async hold(groupId: string, token: string): Promise<boolean> {
     const { database, locks } = this.#options;
     const exists = async (): Promise<boolean> => {
       const find = sql`SELECT id FROM ${COUNTERS} WHERE group_id = ${groupId}`;
       return (await database.read(`chord ${groupId} not read`, (query) => query(find))).rows.length > 0;
     };
-    // In this order, since the database may be away for longer than a lock lasts.
+    // Check the row first and renew the lock last, because a database outage can outlast the lock.
     return (await exists()) && (await locks.take(groupId, token));
   }
 
@@ -113,7 +123,7 @@ export class DjangoChords implements Chords {
     return this.#options.database.read(`chord ${groupId} not read`, (query) => findCounter(query, groupId));
   }
 
-  /** One transaction for each chord. */
+  /** Counts a batch of finished header tasks, using one transaction per chord. */
   async #addAll(parts: readonly ChordPart[]): Promise<(PartAnswer | Error)[]> {
     const byChord = new Map<string, ChordPart[]>();
     for (const part of parts) {
@@ -135,13 +145,17 @@ export class DjangoChords implements Chords {
     return parts.map((part) => answers.get(part) as PartAnswer | Error);
   }
 
-  /** The deliveries of the last part, if they are among these parts; null if the chord is over. */
+  /**
+   * Updates one chord's counter for these finished header tasks. Returns those that complete the chord (deliveries of
+   * its last task), or null if the chord has already finished.
+   */
   async #count(query: Query, groupId: string, parts: readonly ChordPart[]): Promise<Set<ChordPart> | null> {
     const counter = await findCounter(query, groupId, this.#options.database.dialect.forUpdate);
     if (counter === null) return null;
     let unready: Promise<string[]> | undefined;
     const unreadyIds = (): Promise<string[]> => (unready ??= this.#unready(query, counter.taskIds));
-    // Python leaves no note, so it may have counted these. They come last, when the count tells most about that.
+    // Python does not mark the tasks it counts, so it may already have counted a redelivered or unknown task. Process
+    // those last, when the remaining count best shows whether it did.
     const isDoubtful = (part: ChordPart): boolean => part.isRedelivered === true || !counter.has(part.taskId);
     const last = new Set<ChordPart>();
     let isRecounted = false;
@@ -154,7 +168,7 @@ export class DjangoChords implements Chords {
       counter.markCounted(part);
       if (isRecounted) continue;
       if (counter.count <= 1) {
-        // The count was too low: Python has counted a part twice, or has taken a group within the header for one part.
+        // The count is too low. Python either counted a task twice or counted a nested group as one task.
         this.#recount(counter, part, await unreadyIds());
         isRecounted = true;
       } else if (!isDoubtful(part) || counter.count > counter.uncountedOf(await unreadyIds())) {
@@ -185,7 +199,10 @@ async function findCounter(query: Query, groupId: string, lock = sql``): Promise
   return row === undefined ? null : new ChordCounter(textIn(row, 'sub_tasks') ?? '', Number(row['count']));
 }
 
-/** A group within the header is its first task that has not succeeded, or else the list of its results. */
+/**
+ * Returns the outcome of a header member. For a nested group, this is its first unfinished task, or else its first
+ * failed task, or else a success with the list of its results.
+ */
 function partOf(groupId: string, member: Member, metas: ReadonlyMap<string, TaskMeta | Error>): ChordPart {
   if (typeof member === 'string') {
     const meta = metas.get(member) ?? new BackendError(`the result of task ${member} was not read`);

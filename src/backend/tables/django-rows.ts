@@ -1,4 +1,6 @@
-/** Rows of django-celery-results. Counterpart: django_celery_results/backends/database.py and models.py, 2.6.0. */
+/**
+ * Row format of django-celery-results. Counterpart: django_celery_results/backends/database.py and models.py, 2.6.0.
+ */
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import type { EncodedPayload } from '../../protocol/serializers/serializers.ts';
 import { STARTED } from '../../protocol/states.ts';
@@ -14,7 +16,8 @@ export class DjangoRows implements RowFormat {
     name: new Name('django_celery_results_taskresult'),
     key: 'task_id',
     setOnce: ['date_created'],
-    // Differs from Celery: a state that is stored without its message, such as a revoke, does not erase these.
+    // Differs from Celery: storing a state without the task's message (a revoke, for example) does not clear these
+    // columns.
     keptIfNull: ['date_started', 'task_name', 'task_args', 'task_kwargs', 'worker', 'periodic_task_name'],
   };
   readonly groups: TableLayout = {
@@ -46,7 +49,7 @@ export class DjangoRows implements RowFormat {
       traceback: fitted(record.traceback),
       meta: encode({ children: record.children ?? [] }),
       task_name: fitted(extended?.name, 255),
-      // The sender may have hidden secrets from these two.
+      // Prefer argsrepr and kwargsrepr, because the sender may have used them to hide secrets.
       task_args: encode(extended?.argsrepr ?? extended?.args),
       task_kwargs: encode(extended?.kwargsrepr ?? extended?.kwargs),
       worker: fitted(extended?.worker, 100),
@@ -60,7 +63,7 @@ export class DjangoRows implements RowFormat {
     const { children = null, ...extra } = isPlainObject(meta) ? meta : {};
     const name = textIn(row, 'task_name');
     if (name !== null) {
-      // Older versions stored plain text there.
+      // Fall back to the raw string, because older django-celery-results versions stored the arguments as plain text.
       const lenient = (column: string): Promise<unknown> => this.#decode(row, column).catch(() => textIn(row, column));
       const [args, kwargs] = [await lenient('task_args'), await lenient('task_kwargs')];
       Object.assign(extra, { name, args, kwargs, worker: textIn(row, 'worker') });
@@ -90,7 +93,7 @@ export class DjangoRows implements RowFormat {
     const text = textIn(row, column);
     if (text === null || text === '') return null;
     const data = Buffer.from(text, textIn(row, 'content_encoding') === 'binary' ? 'base64' : 'utf8');
-    // A row that an application has made ahead of its task may name no type.
+    // `content_type` can be empty if the application created the row before the task ran.
     return this.#codec.decode(data, textIn(row, 'content_type') || this.#codec.contentType, state);
   }
 }

@@ -1,4 +1,4 @@
-/** Opens the result backends that are tables of a database: `django-db` and `db+...`. */
+/** Opens the SQL result backends: `django-db` and `db+...`. */
 import { ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { Backend } from '../backend.ts';
@@ -20,10 +20,10 @@ import { DjangoRows } from './django-rows.ts';
 import { ResultTables } from './result-tables.ts';
 import { SqlalchemyRows } from './sqlalchemy-rows.ts';
 
-/** Results wait in memory meanwhile, so a worker asks often whether the database is back. */
+/** Maximum retry delay in a worker. It is short because results pile up in memory while the database is down. */
 const LONGEST_PAUSE_MS = 2000;
 
-/** @throws ConfigError for a URL that is none, a missing driver, and in a worker for a missing table of Django */
+/** @throws ConfigError if the URL is invalid, the driver is missing, or (in a worker) a Django table is missing */
 export async function openTables(
   choice: Choice,
   config: BackendConfig,
@@ -54,12 +54,18 @@ function driverOf(target: DatabaseTarget): Driver {
   return target.engine === 'mysql' ? mysqlDriver(target) : postgresqlDriver(target);
 }
 
-/** Differs from Celery: a worker never gives up a result, whatever `result_backend_max_retries` says. */
+/**
+ * Returns the retry policy. Differs from Celery: a worker retries results forever, regardless of
+ * `result_backend_max_retries`.
+ */
 function retryOf(config: BackendConfig, keepForEver: boolean): RetryPolicy {
   return keepForEver ? retryPolicy({ maxSleepMs: LONGEST_PAUSE_MS }, true) : retryPolicy(retrySettings(config));
 }
 
-/** A database that is away, or lets nobody in, does not stop a worker: its results wait. A missing table of these does. */
+/**
+ * Checks the database when a worker starts, and throws ConfigError if one of `tables` is missing. An unreachable
+ * database or a rejected login only logs a warning, and the worker buffers its results.
+ */
 async function firstTry(
   database: Database,
   tables: readonly Name[],

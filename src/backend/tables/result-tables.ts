@@ -1,6 +1,6 @@
 /**
- * States and groups in a database, in the rows of a RowFormat. States are written in batches, one transaction at a time, so
- * they keep their order and batches grow with load.
+ * Stores task states and groups in SQL tables, using a RowFormat. States are written in batches, one transaction at a
+ * time, so their order is preserved and batches grow with load.
  */
 import { BackendError } from '../../errors.ts';
 import { SAID, type Logger } from '../../log.ts';
@@ -24,7 +24,7 @@ export interface ResultTablesOptions {
   readonly format: RowFormat;
   readonly displayUrl: string;
   readonly logger: Logger;
-  /** `result_expires`; 0: for ever. */
+  /** `result_expires`. 0 means no expiry. */
   readonly expiresSeconds: number;
 }
 
@@ -90,7 +90,7 @@ export class ResultTables implements ResultStore {
     for (const taskId of taskIds) checkedId(taskId, 'task');
     return Promise.all(
       taskIds.map(async (taskId) => {
-        // No column can hold such an id, and PostgreSQL would refuse the question.
+        // An id that contains NUL cannot be stored, and PostgreSQL would reject the query.
         const row = taskId.includes('\0') ? null : await this.#reader.add(taskId);
         return row === null
           ? pendingMeta(taskId)
@@ -125,7 +125,7 @@ export class ResultTables implements ResultStore {
   async #store(record: ResultRecord, options: StoreOptions = {}): Promise<void> {
     const { taskId, state } = record;
     checkedId(taskId, 'task');
-    // Every call waits for the same promise, so the calls keep their order.
+    // All calls await the same cached promise, so their order is preserved.
     const { columns } = await this.tasks.shape();
     const cells = this.#options.format.taskRow(record, columns, options.serializer);
     await this.#writer.add({ taskId, state, cells, onlyIfWaiting: options.onlyIfWaiting ?? false });
@@ -145,7 +145,7 @@ export class ResultTables implements ResultStore {
     return writes.map(() => null);
   }
 
-  /** One write for each task, with the effect that its writes would have one after the other. */
+  /** Merges a batch into one write per task, with the same effect as applying the writes in order. */
   #merged(writes: readonly Write[]): Write[] {
     const { keptIfNull = [] } = this.tasks.layout;
     const byTask = new Map<string, Write>();
@@ -179,7 +179,7 @@ export class ResultTables implements ResultStore {
   }
 }
 
-/** If the database refuses a batch, each item is tried alone, so that only the one at fault fails. */
+/** Runs a batch. If the database rejects it, retries each item separately so that only the invalid item fails. */
 async function aloneIfRefused<Item, Result>(
   items: readonly Item[],
   run: (items: readonly Item[]) => Promise<Result[]>,

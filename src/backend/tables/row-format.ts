@@ -1,4 +1,7 @@
-/** How states and groups become rows, and what the formats of Django and SQLAlchemy have in common. */
+/**
+ * Interface for converting task states and groups to and from rows, and helpers shared by the Django and SQLAlchemy
+ * formats.
+ */
 import { DecodeError } from '../../errors.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import type { Row } from '../sql/driver.ts';
@@ -7,18 +10,24 @@ import type { Cells, TableLayout } from './table.ts';
 export interface RowFormat {
   readonly tasks: TableLayout;
   readonly groups: TableLayout;
-  /** What to do about a missing table. */
+  /** Hint that is appended to the error message when a table is missing. */
   readonly noTableAdvice: string;
-  /** Every record gives the same columns. @param columns - those that the table has. @throws EncodeError */
+  /**
+   * Converts a task state to a row. The set of columns is the same for every record. @param columns - the columns that
+   * the table has. @throws EncodeError
+   */
   taskRow(record: ResultRecord, columns: ReadonlySet<string>, serializer: string | undefined): Cells;
-  /** Rejects with DecodeError or ContentDisallowedError. */
+  /** Converts a row to a result meta. Rejects with DecodeError or ContentDisallowedError. */
   readTask(row: Row): Promise<TaskMeta>;
-  /** @param taskColumns - those of the table of tasks, which tell the version of Celery. */
+  /** Converts a group to a row. @param taskColumns - the columns of the task table, which reveal the Celery version. */
   groupRow(groupId: string, tuple: ResultTuple, taskColumns: ReadonlySet<string>): Cells;
   readGroup(row: Row): Promise<unknown>;
 }
 
-/** Text that only describes a task must not keep its result from being stored: it is cut to its column, and loses NUL. */
+/**
+ * Truncates a string to the column's length and replaces NUL characters, so that metadata such as a task name cannot
+ * make the write fail.
+ */
 export function fitted(text: string | null | undefined, length = Infinity): string | null {
   if (text === null || text === undefined) return null;
   const cut = text.length > length ? Array.from(text).slice(0, length).join('') : text;
@@ -28,12 +37,12 @@ export function fitted(text: string | null | undefined, length = Infinity): stri
 export function textIn(row: Row, column: string): string | null {
   const value = row[column] ?? null;
   if (value === null || typeof value === 'string') return value;
-  // MySQL sends text with a binary collation as bytes.
+  // MySQL returns text columns with a binary collation as Buffers.
   if (Buffer.isBuffer(value)) return value.toString();
   throw new DecodeError(`the column ${column} of a stored result is not text`);
 }
 
-/** ISO 8601. A time without a zone is in UTC. */
+/** Reads a timestamp column as an ISO 8601 string. A value without a time zone is treated as UTC. */
 export function timeIn(row: Row, column: string): string | null {
   const time = textIn(row, column)?.replace(' ', 'T');
   if (time === undefined) return null;

@@ -1,8 +1,8 @@
 /**
- * Rows of Celery's own database backend. Counterpart: celery/backends/database, 5.6.3 and 5.7.0.
+ * Row format of Celery's SQLAlchemy backend. Counterpart: celery/backends/database, 5.6.3 and 5.7.0.
  *
- * Celery 5.6 pickles the column `result` whatever the settings say. Celery 5.7 uses `result_serializer`, reads pickles too,
- * and adds the column `children`, which therefore tells whose table it is.
+ * Celery 5.6 always pickles the `result` column. Celery 5.7 uses `result_serializer` but still reads pickles. It also
+ * adds a `children` column, so that column shows which version the table belongs to.
  */
 import { DecodeError } from '../../errors.ts';
 import { dumpPickle, PickledResult } from '../../protocol/pickle/write.ts';
@@ -16,7 +16,7 @@ import { readPickle, type CellCodec } from './cell-codec.ts';
 import { fitted, textIn, timeIn, type RowFormat } from './row-format.ts';
 import type { Cells, TableLayout } from './table.ts';
 
-/** Of `name`, `worker` and `queue`. */
+/** Length of the `name`, `worker` and `queue` columns. */
 const NAME_LENGTH = 155;
 const PICKLE_MARK = 0x80;
 
@@ -78,7 +78,7 @@ export class SqlalchemyRows implements RowFormat {
   }
 
   groupRow(groupId: string, tuple: ResultTuple, taskColumns: ReadonlySet<string>): Cells {
-    // Celery 5.6 hands on what it has unpickled, so that must be a GroupResult.
+    // Celery 5.6 returns the unpickled value as is, so the pickle must contain a GroupResult.
     const result = taskColumns.has('children') ? this.#encode(tuple) : dumpPickle(new PickledResult(tuple));
     return { taskset_id: groupId, result, date_done: new Date() };
   }
@@ -124,7 +124,7 @@ export class SqlalchemyRows implements RowFormat {
     const data = row[column] ?? null;
     if (data === null) return null;
     if (!Buffer.isBuffer(data)) throw new DecodeError(`the column ${column} of a stored result is not binary`);
-    // In msgpack, that byte alone is an empty map.
+    // Check the length too, because a lone 0x80 byte is an empty map in msgpack, not a pickle.
     if (data[0] === PICKLE_MARK && data.length > 1) return readPickle(data, state);
     return this.#codec.decode(data, this.#codec.contentType, state);
   }

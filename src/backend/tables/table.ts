@@ -1,4 +1,7 @@
-/** A table of results or of groups, as Django and SQLAlchemy both make them: a number `id`, a unique text key, and `date_done`. */
+/**
+ * A result table or group table. In both Django and SQLAlchemy, it has an integer `id`, a unique string key and a
+ * `date_done` column.
+ */
 import type { Database, Query } from '../sql/database.ts';
 import type { Row } from '../sql/driver.ts';
 import { list, Name, sql, type Statement, type Value } from '../sql/statement.ts';
@@ -8,17 +11,17 @@ export type Cells = Readonly<Record<string, Value>>;
 export interface TableLayout {
   readonly name: Name;
   readonly key: string;
-  /** Gives `id`, if the database has this sequence. @defaultValue the column counts by itself */
+  /** The sequence that generates `id`, if it exists in the database. @defaultValue the column auto-increments */
   readonly sequence?: Name;
-  /** Columns that only the first write sets. */
+  /** Columns that are set on insert and never updated. */
   readonly setOnce?: readonly string[];
-  /** Columns whose value is not replaced by null. */
+  /** Columns that keep their stored value when an update sets them to null. */
   readonly keptIfNull?: readonly string[];
-  /** Python makes the table at its first use, so a missing table is an empty one. */
+  /** If true, a missing table is treated as empty, because Python creates it on first use. */
   readonly mayBeMissing?: boolean;
 }
 
-/** Keys in one statement. */
+/** Maximum number of keys per statement. */
 export const CHUNK = 500;
 
 const ID = new Name('id');
@@ -35,7 +38,7 @@ export class Table {
     this.#key = new Name(layout.key);
   }
 
-  /** The columns differ with the version of the Python package. They are read once. */
+  /** Returns the table's columns, which depend on the version of the Python package. They are read once and cached. */
   shape(): Promise<Shape> {
     this.#shape ??= this.#database
       .read(`table ${this.layout.name.path.join('.')} not read`, (query) => this.#inspect(query))
@@ -54,7 +57,7 @@ export class Table {
     return { columns: new Set(columns), nextId: hasSequence ? dialect.nextOf(sequence) : null };
   }
 
-  /** The rows with these keys, by key. */
+  /** Returns the rows that have these keys, indexed by key. */
   async find(query: Query, keys: readonly string[], columns = sql`*`): Promise<Map<string, Row>> {
     const { name, key } = this.layout;
     const found = new Map<string, Row>();
@@ -72,8 +75,8 @@ export class Table {
   }
 
   /**
-   * Inserts rows with different keys and the same columns. A row that exists is updated if `when` holds for it.
-   * Cells for which the table has no column are left out.
+   * Inserts rows, which must have distinct keys and the same columns. An existing row is updated if it satisfies
+   * `when`. Values for columns that the table lacks are ignored.
    */
   async upsert(query: Query, shape: Shape, rows: readonly Cells[], when: Condition): Promise<void> {
     const { name, key, setOnce = [], keptIfNull = [] } = this.layout;
@@ -98,7 +101,8 @@ export class Table {
       });
       await query(sql`INSERT INTO ${name} (${list(names)}) VALUES ${list(tuples)} ${onDuplicate}`);
     };
-    // An insert that becomes an update would use up a number, and `id` has only 31 bits. So known rows bring their own.
+    // An upsert consumes a sequence value even if it updates, and `id` has only 31 bits. Pass the ids of existing rows
+    // explicitly to avoid that.
     const keyOf = (row: Cells): string => row[key] as string;
     const known = await this.find(query, rows.map(keyOf), list([ID, this.#key]));
     const { nextId } = shape;
@@ -116,12 +120,12 @@ export class Table {
     await this.#deleteFound(what, sql`${this.#key} IN (${list(keys)})`);
   }
 
-  /** Deletes a few rows at a time, so that results are written in between. */
+  /** Deletes old rows in small batches, so that result writes can run in between. */
   async deleteOlderThan(time: Date): Promise<void> {
     while (await this.#deleteFound('old results not deleted', sql`${new Name('date_done')} < ${time}`));
   }
 
-  /** Deletes up to 1000 rows. False if there was none. */
+  /** Deletes up to 1000 matching rows. Returns false if none matched. */
   async #deleteFound(what: string, condition: Statement): Promise<boolean> {
     const { name } = this.layout;
     const find = sql`SELECT ${ID} FROM ${name} WHERE ${condition} LIMIT 1000`;
@@ -138,7 +142,7 @@ export class Table {
 
 export interface Shape {
   readonly columns: ReadonlySet<string>;
-  /** Null: the database gives the id. */
+  /** Expression for the next `id`, or null if the database assigns it automatically. */
   readonly nextId: Statement | null;
 }
 

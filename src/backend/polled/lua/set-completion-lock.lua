@@ -1,8 +1,8 @@
--- Takes, renews or releases the completion lock of a chord, unless another caller has it.
+-- Acquires, renews or releases a chord's completion lock, unless another caller owns it.
 --
 -- KEYS  1 the lock
--- ARGV  1 the caller's token, 2 milliseconds that the lock lasts (0 releases it)
--- Returns 1, or 0 if another caller has the lock.
+-- ARGV  1 the caller's token, 2 the lock's TTL in milliseconds (0 releases it)
+-- Returns 1, or 0 if another caller owns the lock.
 
 local owner = redis.call('GET', KEYS[1])
 if owner and owner ~= ARGV[1] then return 0 end

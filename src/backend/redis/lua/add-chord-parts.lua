@@ -1,17 +1,22 @@
--- Counts parts of chords, and gives the completion lock of a complete one. Counterpart: CHORD_PART_RETURN_LUA of
--- celery/backends/redis.py, 5.7.0, with which it shares all keys; that takes one part a call.
+-- Counts a batch of finished chord header tasks ("parts"). The caller that completes a chord gets its completion lock.
+-- Counterpart: CHORD_PART_RETURN_LUA of celery/backends/redis.py, 5.7.0, which uses the same keys but one part per
+-- call.
 --
 -- KEYS  per part: the 8 keys of the chord (ResultKeys.chord)
--- ARGV  1 when parts are a sorted set, 0: a list; seconds that counters live, and the saved header (0: for ever);
---       milliseconds a completion lock lasts; bytes to skip before comparing; then per part: score (`+inf` without a
---       place), id, token of the caller, the member, '1' for a success, the beginning of every member of its id, the
---       same of a success
--- Returns per part: 'counted' others are to come; 'complete' the caller has the lock and goes on; 'busy' somebody else
---       has it; 'done' the chord has failed, nothing was written; { 'refused', error } the counters are none, and the
---       caller has the lock
+-- ARGV  '1' if parts are stored in a sorted set, '0' for a list; TTL of the counters and TTL of the saved header, in
+--       seconds (0: no expiry); TTL of the completion lock in milliseconds; bytes to skip when comparing prefixes.
+--       Then per part: score (`+inf` if it has no index), task id, caller's token, encoded part, '1' if it succeeded,
+--       prefix of any encoded part with this task id, prefix of a successful one
+-- Returns per part:
+--       'counted'             other parts are outstanding
+--       'complete'            the caller now has the lock and completes the chord
+--       'busy'                another caller has the lock
+--       'done'                the chord has failed, and nothing was written
+--       { 'refused', error }  the counters are corrupt, and the caller now has the lock
 --
--- A part that comes again counts once. Workers before Celery 5.7 keep no set of counted parts, so one that has a place
--- is looked for there too, and a success takes the place of anything else, unless that is compressed.
+-- A redelivered part is counted once. Workers before Celery 5.7 do not maintain the set of counted parts, so a part
+-- with
+-- an index is also looked up in the sorted set. There, a success replaces any other outcome, unless it is compressed.
 --- @include "backend/redis/lua/chord-lock.lua"
 
 local ordered, ttl, header_ttl = ARGV[1] == '1', tonumber(ARGV[2]), tonumber(ARGV[3])
@@ -30,8 +35,8 @@ local function add(i)
   local owner = other_owner(c, older, token)
   if owner == 'failed' then return 'done' end
   if owner == 'done' then
-    -- The chord is over: this came late, or is the first part of another run, of which a Python client says the size
-    -- only with its last task. What the last run left does not count in the next.
+    -- The chord already finished. This part is either late or the first of a new run (a Python client sets the size
+    -- only with its last task). Clear the leftovers of the previous run so that they are not counted.
     if redis.call('EXISTS', d) == 0 then redis.call('DEL', j, ids) end
     if size then redis.call('DEL', c) end
     owner = size and other_owner(c, older, token)
@@ -76,11 +81,11 @@ for i = 1, #KEYS / 8 do
   local ok, answer = pcall(add, i)
   if not ok then
     local reason = type(answer) == 'table' and answer.err or tostring(answer)
-    -- What stops every write stops the call, which is made again later.
+    -- These errors block all writes, so fail the whole call. The caller retries it later.
     for _, word in ipairs({ 'READONLY', 'OOM', 'MISCONF', 'LOADING', 'NOREPLICAS' }) do
       if string.find(reason, word, 1, true) then return redis.error_reply(reason) end
     end
-    -- One caller fails the chord.
+    -- Take the lock so that exactly one caller marks the chord as failed.
     local c, older, token = KEYS[8 * i - 3], KEYS[8 * i - 1], ARGV[5 + 7 * (i - 1) + 3]
     local asked, owner = pcall(other_owner, c, older, token)
     if asked and owner then

@@ -1,10 +1,11 @@
--- Sets the size, and takes away what an earlier run of the same chord left.
+-- Sets a chord's size and deletes the leftovers of an earlier run of the same chord.
 --
 -- KEYS  the 8 keys of the chord (ResultKeys.chord)
--- ARGV  size, seconds to live (0: for ever)
+-- ARGV  size, TTL in seconds (0: no expiry)
 --
--- A chord that was locked and has no size is over: what is there of it came late, or stayed when it failed. With a
--- size, the same header is being sent again (its sender died before the ack), and its parts count.
+-- A chord with a lock key but no size has finished. Its remaining parts arrived late or were kept after a failure, and
+-- are deleted. If a size exists, the same header is being resent (its sender died before the ack), so its parts are
+-- kept.
 
 local j, t, s, d, c, _, older, ids = unpack(KEYS)
 if redis.call('DEL', c, older) > 0 and redis.call('EXISTS', s) == 0 then redis.call('DEL', j, t, d, ids) end

@@ -1,7 +1,7 @@
 -- The completion lock of a chord. Celery 5.7 reads only the key `.c`, and older celeriac workers read only their own
 -- key, so both keys are written.
 
--- The value of the lock, unless the caller has it: 'done', or a token.
+-- Returns the lock's value ('done' or another caller's token), or nil if the lock is free or belongs to `token`.
 local function other_owner(c, older, token)
   for _, key in ipairs({ c, older }) do
     local owner = redis.call('GET', key)

@@ -1,11 +1,13 @@
--- Ends the completion lock, if it is still the caller's. Counterpart: CHORD_CLEANUP_LUA.
+-- Releases a chord's completion lock if the caller still owns it, and cleans up. Counterpart: CHORD_CLEANUP_LUA.
 --
 -- KEYS  the 8 keys of the chord (ResultKeys.chord)
--- ARGV  the caller's token; 'sent', 'failed', or 'released': it is not complete after all; seconds that a mark lives,
---       which tells parts that come late from those of a chord under way (0: for ever)
--- Returns 1, or 0 where the lock is not the caller's
+-- ARGV  1 the caller's token
+--       2 'sent', 'failed', or 'released' (the chord turned out to be incomplete)
+--       3 TTL in seconds of the 'done' marker, which distinguishes late parts from those of a running chord (0: no
+--       expiry)
+-- Returns 1, or 0 if the caller does not own the lock.
 --
--- The parts of a chord that failed stay, as Celery leaves them, and the mark with them.
+-- As in Celery, the parts of a failed chord are kept. The marker is kept with them.
 
 local j, t, s, d, c, _, older, ids = unpack(KEYS)
 if redis.call('GET', c) ~= ARGV[1] then return 0 end

@@ -1,8 +1,9 @@
--- Renews the completion lock, also one that has run out and that nobody took. Counterpart: CHORD_CLAIM_EXTEND_LUA.
+-- Renews a chord's completion lock. An expired lock is reacquired if no other caller took it. Counterpart:
+-- CHORD_CLAIM_EXTEND_LUA.
 --
 -- KEYS  the 8 keys of the chord (ResultKeys.chord)
--- ARGV  the caller's token, milliseconds a completion lock lasts
--- Returns 1, or 0 where the chord is another's by now, or over
+-- ARGV  the caller's token, the lock's TTL in milliseconds
+-- Returns 1, or 0 if another caller owns the lock or the chord has finished.
 --- @include "backend/redis/lua/chord-lock.lua"
 
 local _, _, s, _, c, _, older = unpack(KEYS)

@@ -1,9 +1,10 @@
--- A rate kept by all who share a key: turns come evenly, after a pause as many at once as the limit says (GCRA). By the
--- clock of Redis, so that nobody's own clock counts.
+-- Rate limiter (GCRA) shared by all callers that use the same key. Permits are spaced evenly, and after an idle period
+-- a
+-- burst of up to the limit is allowed. It uses the Redis clock, so client clock skew has no effect.
 --
--- KEYS  1 when the next turn would be due if they came evenly, in microseconds
--- ARGV  1 turns, 2 in so many seconds
--- Returns 0: the turn is taken; else the milliseconds until there is one.
+-- KEYS  1 the theoretical arrival time of the next permit, in microseconds
+-- ARGV  1 number of permits, 2 the period in seconds
+-- Returns 0 if a permit was taken, or else the milliseconds until one is available.
 
 local t = redis.call('TIME')
 local now = tonumber(t[1]) * 1000000 + tonumber(t[2])

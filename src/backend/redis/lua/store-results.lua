@@ -1,24 +1,30 @@
--- Writes a batch of metas: each is stored with its time to live and published, unless a SUCCESS is stored under its
--- key. A revoke leaves alone whatever is no state of a task that waits (`WAITING_STATES`).
--- Celery does the same per record in two round trips (backends/base.py `_store_result`, redis.py `_set`, 5.6.3) and
--- accepts the race between them; here looking and writing are one step.
+-- Stores a batch of result metas with their TTLs and publishes them. A stored SUCCESS is never overwritten. A revoke
+-- overwrites only the states of a task that is waiting (`WAITING_STATES`).
+-- Celery does this in two round trips per record (backends/base.py `_store_result`, redis.py `_set`, 5.6.3) and accepts
+-- the race between them. Here the check and the write are atomic.
 --
--- KEYS  the meta key of each record; the same key may come again, records are taken in order
--- ARGV  per record its seconds to live (0: for ever) and its bytes; behind them all, per record, '' or the SHA1 of a
---       stored value that the caller has read and found to give way; behind those, per record, '1' where only a state
---       of a task that waits gives way, else '' (either part is absent when no record needs it)
--- Returns per record: 1 stored and published; 0 left alone, what is stored stays; { 'unsure', bytes } nothing done, the
---       caller must read what is stored; { 'refused', error } nothing done; { 'unpublished', error } stored only.
---       On a read-only replica the whole call is answered with its error.
+-- KEYS  the result key of each record. A key may repeat; records are applied in order.
+-- ARGV  three sections, of which the last two are omitted if no record needs them:
+--       1 per record: its TTL in seconds (0: no expiry) and its bytes
+--       2 per record: '' or the SHA1 of a stored value that the caller has decoded and found safe to overwrite
+--       3 per record: '1' if it may only overwrite a waiting state, or else ''
+-- Returns per record:
+--       1                         stored and published
+--       0                         skipped; the stored value is kept
+--       { 'unsure', bytes }       not written; the caller must decode the stored value
+--       { 'refused', error }      not written
+--       { 'unpublished', error }  stored but not published
+-- On a read-only replica, the whole call fails with the READONLY error.
 --
--- The judgement looks at the first bytes alone, since a stored value may be megabytes: JSON and msgpack metas begin
--- with their status, whoever wrote them. Anything else (YAML sorts its keys, some are compressed) goes back to the
--- caller, who has a real decoder; cjson is not one (it takes what is no JSON, and refuses deep nesting).
+-- Only the first bytes of a stored value are inspected, since it may be megabytes long. JSON and msgpack metas from
+-- both
+-- celeriac and Python begin with the status. Other values (YAML, which sorts its keys, or compressed data) are returned
+-- for the caller to decode. cjson is unsuitable because it accepts invalid JSON and rejects deep nesting.
 
 local count = #KEYS
 local answers = {}
 
--- nil: can't tell from the head alone
+-- Returns the status found in the first bytes of a stored meta, or nil if it cannot be determined from them.
 local function status_of(head)
   local status = string.match(head, '^%s*{%s*"status"%s*:%s*"([^"\\]*)"')
   if status then return status end
@@ -52,7 +58,7 @@ for i = 1, count do
     local set
     if ttl == '0' then set = redis.pcall('SET', key, value) else set = redis.pcall('SETEX', key, ttl, value) end
     if set.err then
-      -- A replica refuses all of them: said as the call's own answer, the connection looks for the new master.
+      -- A replica rejects every write. Fail the whole call, so that the connection looks for the new master.
       if string.find(set.err, 'READONLY', 1, true) then return redis.error_reply(set.err) end
       answer = { 'refused', set.err }
     else
