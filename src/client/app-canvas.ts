@@ -1,4 +1,7 @@
-/** What signatures and results need, of an app. Counterpart: Signature.type and .app of celery/canvas.py, 5.6.3. */
+/**
+ * Adapts an app to the interface that signatures and results use. Counterpart: Signature.type and .app of
+ * celery/canvas.py, 5.6.3.
+ */
 import type { Backend } from '../backend/backend.ts';
 import type { CanvasPort, TaskCall } from '../canvas/canvas-app.ts';
 import type { Config } from '../config/config.ts';

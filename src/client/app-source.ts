@@ -1,4 +1,7 @@
-/** Where an app comes from, so that other processes can load the same one: a worker's children. Plain data. */
+/**
+ * Describes how to load an app, so that a worker's child processes can load the same one. Contains only serializable
+ * data.
+ */
 import type { Settings } from '../config/config.ts';
 import { ConfigError } from '../errors.ts';
 import { loadApp, loadModule } from '../tasks/loader.ts';
@@ -6,45 +9,45 @@ import { adviceOn } from '../util/system/typescript.ts';
 import { Celeriac } from './app.ts';
 
 export interface AppSource {
-  /** What -A says; see loadApp. Null: an app without tasks of its own. */
+  /** The value of `-A` (see loadApp), or null for a default app with no tasks. */
   readonly spec: string | null;
-  /** Relative paths start here. */
+  /** Base directory for relative paths. */
   readonly cwd: string;
-  /** A file of settings, --config. */
+  /** Path of the settings file (`--config`). */
   readonly config?: string | undefined;
-  /** Settings of the command line; they win. */
+  /** Settings from the command line, which take precedence over all others. */
   readonly cli?: Settings | undefined;
-  /** Further modules with tasks, -I. */
+  /** Additional task modules to load (`-I`). */
   readonly include?: readonly string[] | undefined;
 }
 
 export interface SourcedApp {
   readonly app: Celeriac;
-  /** The module it came from; null where there was none. */
+  /** Path of the module that exported the app, or null for the default app. */
   readonly file: string | null;
 }
 
-/** The app itself, with no settings but its own. @throws ConfigError */
+/** Loads the app without applying command line settings. @throws ConfigError */
 export async function openApp({ spec, cwd }: AppSource): Promise<SourcedApp> {
   if (spec === null) return { app: new Celeriac('default'), file: null };
   const { app, file } = await advised(loadApp(spec, cwd), cwd);
-  // Marked by the symbol, so it is a Celeriac, though perhaps of another copy of this package.
+  // loadApp has checked the marker symbol, so this is a Celeriac, though possibly from another copy of this package.
   return { app: app as unknown as Celeriac, file };
 }
 
-/** Lays the settings of the command line over the app's own. @throws ConfigError */
+/** Applies `--config` and the command line settings to the app. @throws ConfigError */
 export function configureFrom(app: Celeriac, { config, cli }: AppSource): void {
   if (config !== undefined) app.configFromObject(config);
   if (cli !== undefined) app.configure({ cli });
 }
 
-/** Loads what the settings `imports` and `include`, autodiscovery, and -I name. @throws ConfigError */
+/** Loads the task modules from the `imports` and `include` settings, autodiscovery and `-I`. @throws ConfigError */
 export async function loadTaskModules(app: Celeriac, { cwd, include = [] }: AppSource): Promise<void> {
   await advised(app.loadTasks(), cwd);
   for (const module of include) await advised(loadModule(module, cwd, '-I'), cwd);
 }
 
-/** An error that a loader of TypeScript would mend says so. */
+/** Awaits a module load. If it fails in a way that a TypeScript loader would fix, adds that hint to the error. */
 async function advised<T>(loading: Promise<T>, cwd: string): Promise<T> {
   try {
     return await loading;
@@ -55,7 +58,10 @@ async function advised<T>(loading: Promise<T>, cwd: string): Promise<T> {
   }
 }
 
-/** @throws ConfigError where there is none: an app that was made in this process cannot be made again in another. */
+/**
+ * Returns `source`, which pools need to load the app in other processes or threads. @throws ConfigError if it is
+ * undefined
+ */
 export function requireSource(source: AppSource | undefined, pool: string): AppSource {
   if (source !== undefined) return source;
   throw new ConfigError(

@@ -1,5 +1,6 @@
 /**
- * The application: its settings, its tasks, and the connections that sending and reading results open when first needed.
+ * A Celery application. It holds the settings and the task definitions, and opens its broker and result backend
+ * connections on first use.
  * Counterpart: celery/app/base.py Celery, 5.6.3.
  */
 import { openBackend } from '../backend/open.ts';
@@ -63,24 +64,24 @@ import { UnservedQueues } from './unserved-queues.ts';
 import { Task, type ClientTask, type TaskPorts } from './task.ts';
 
 export class Celeriac {
-  /** How `-A` recognises an app, also one of another copy of this package. */
+  /** Marker by which `-A` recognizes an app, even one created by another copy of this package. */
   readonly [appMark] = true;
-  /** The app's name, for people. */
+  /** The app's display name. */
   readonly name: string;
   /** @internal */
   readonly registry = new TaskRegistry();
   /** @internal */
   readonly errors = new ErrorRegistry(() => this.config.taskRemoteTracebacks);
-  /** Remote control commands: Celery's, and those of the app. @internal */
+  /** The remote control commands, both built-in and custom. @internal */
   readonly commands = new CommandRegistry<Celeriac>();
-  /** What {@link addPeriodicTask} was told, for the beat. @internal */
+  /** The entries added with {@link addPeriodicTask}, which beat reads. @internal */
   readonly periodicTasks = new PeriodicTasks();
-  /** Logical time of what this process sends: events, replies to remote control. @internal */
+  /** Lamport clock for the events and remote control replies that this process sends. @internal */
   readonly clock = new LamportClock();
   readonly #settings: Settings;
   readonly #middleware: Middleware[] = [];
   #moduleSettings: Readonly<Record<string, unknown>> | undefined;
-  /** What closes the connections that were opened. */
+  /** Functions that close the connections opened so far. */
   #closers: (() => Promise<void>)[] = [];
   #overrides: Partial<Parameters<typeof resolveConfig>[0]> = {};
   #config: Config | undefined;
@@ -89,10 +90,10 @@ export class Celeriac {
   readonly #configured = new ConfiguredTasks(() => this.config);
   #logger: Logger | undefined;
   #broker: Connection | undefined;
-  /** See {@link outlastOutages}. */
+  /** True if sends wait indefinitely for an unreachable broker. See {@link outlastOutages}. */
   #isPatient = false;
   #control: Control | undefined;
-  /** Receives the events of workers. Celery: app.events. */
+  /** Receives worker and task events. Celery: app.events. */
   readonly events = new AppEvents({
     config: () => this.config,
     logger: () => this.logger,
@@ -100,12 +101,12 @@ export class Celeriac {
     clock: this.clock,
     wakeUp: () => this.control.heartbeat(),
   });
-  /** Messages that no celeriac worker could run. You can list them, send them back or delete them. Not in Celery. */
+  /** Lists, requeues or deletes dead letters, which are messages that no celeriac worker could run. Not in Celery. */
   readonly deadLetters = new DeadLetters(() => {
     const { redis, bindings, settings } = this.#connection();
     return { redis, bindings, keys: settings.keys, prioritySteps: settings.prioritySteps, logger: this.logger };
   });
-  /** What has happened to tasks. You can list them, and run failed ones again. Not in Celery. */
+  /** Lists past tasks and reruns failed ones. Not in Celery. */
   readonly history = new TaskHistory(() => {
     const { redis, settings } = this.#connection();
     const { config, deadLetters } = this;
@@ -129,7 +130,7 @@ export class Celeriac {
     logger: () => this.logger,
   });
   readonly #modules = new TaskModules(() => this.config);
-  /** How signatures send. @internal */
+  /** The interface through which signatures send tasks. @internal */
   readonly canvas: CanvasPort = new AppCanvas({
     config: () => this.config,
     backend: () => this.backend(),
@@ -163,7 +164,7 @@ export class Celeriac {
     routed: (task, route) => this.#sender.routed(task, definedOnly(route) as SendOptions),
   });
   readonly #localRuntime = localRuntime<Celeriac>(this);
-  /** The same for all tasks of the app. */
+  /** Dependencies shared by all `Task` objects of this app. */
   readonly #taskPorts: TaskPorts = {
     send: (definition, options) => this.#sendDefined(definition, options),
     config: () => this.config,
@@ -180,7 +181,8 @@ export class Celeriac {
   };
 
   /**
-   * @param settings - Celery's setting names, lower case or camelCase. @throws ConfigError, at first use, for unknown ones.
+   * @param settings - Celery settings, with names in snake_case or camelCase. An unknown name throws ConfigError when
+   * the settings are first used.
    */
   constructor(name: string, settings: Settings = {}) {
     this.name = name;
@@ -205,7 +207,7 @@ export class Celeriac {
     registerBuiltins(this);
   }
 
-  /** The settings in use. They are read once, at the first use. */
+  /** The effective settings. They are resolved on first access and then cached. */
   get config(): Config {
     if (this.#config !== undefined) return this.#config;
     this.#config = resolveConfig({
@@ -224,7 +226,8 @@ export class Celeriac {
   }
 
   /**
-   * The queues of the settings, and those made since. @throws ConfigError, at first use, when they are unsound.
+   * The configured queues, plus those created on demand. @throws ConfigError on first access if the queue settings are
+   * invalid.
    * @internal
    */
   get queues(): Queues {
@@ -238,9 +241,10 @@ export class Celeriac {
   }
 
   /**
-   * Defines a task: `app.task('tasks.add', (x: number, y: number) => x + y)`, or with options before the handler.
+   * Defines a task: `app.task('tasks.add', (x: number, y: number) => x + y)`. To set options, pass them before the
+   * handler.
    *
-   * @throws ConfigError for an invalid name, option or handler.
+   * @throws ConfigError if the name, an option or the handler is invalid.
    */
   readonly task: DefineTask<TaskContext<Celeriac>, ClientTask> = (
     name: string,
@@ -253,8 +257,9 @@ export class Celeriac {
   };
 
   /**
-   * Adds a middleware around each run of the app's tasks, also of those that are defined already:
-   * `app.use((task, next) => tenants.run(task.request.headers['tenant'], next))`. The first one added is the outermost.
+   * Adds middleware that wraps every run of the app's tasks, including tasks that are already defined. The first
+   * middleware added is the outermost. Example:
+   * `app.use((task, next) => tenants.run(task.request.headers['tenant'], next))`
    */
   use(middleware: Middleware<TaskContext<Celeriac>>): this {
     if (typeof middleware !== 'function') throw new TypeError('app.use() needs a function (task, next) => ...');
@@ -262,7 +267,10 @@ export class Celeriac {
     return this;
   }
 
-  /** Sends a task by its name. It need not be defined here, so this always sends, also with `task_always_eager`. */
+  /**
+   * Sends a task by name. The task does not have to be defined in this app, so it is always sent to a worker, even with
+   * `task_always_eager`.
+   */
   async sendTask<Result = unknown>(name: string, options: SendOptions = {}): Promise<AsyncResult<Result>> {
     if (typeof name !== 'string' || name === '')
       throw new TypeError('sendTask() needs the name of a task, such as "tasks.add"');
@@ -272,12 +280,15 @@ export class Celeriac {
     return this.#send<Result>(name, options);
   }
 
-  /** A task that is not defined here, with the types that you give it: `app.remote<[path: string], number>('images.resize').delay('a.png')`. */
+  /**
+   * Returns a typed handle for a task that is defined elsewhere, such as in Python. Example:
+   * `app.remote<[path: string], number>('images.resize').delay('a.png')`
+   */
   remote<Args extends readonly unknown[] = readonly unknown[], Result = unknown>(
     name: string,
     options?: SendOptions,
   ): RemoteTask<Args, Result>;
-  /** With the types of its keyword arguments too. */
+  /** Returns a handle for a task that is defined elsewhere, with types for its keyword arguments as well. */
   remote<Args extends readonly unknown[], Result, Kwargs extends AnyKwargs>(
     name: string,
     options?: SendOptions,
@@ -293,10 +304,10 @@ export class Celeriac {
   }
 
   /**
-   * Makes `celeriac beat` send a task regularly: `app.addPeriodicTask(30, add.s(2, 2), { name: 'every 30 s' })`. Call it in
-   * the module of your tasks, before the beat starts. Celery: add_periodic_task.
+   * Schedules a task for `celeriac beat` to send periodically: `app.addPeriodicTask(30, add.s(2, 2), { name: 'every 30
+   * s' })`. Call it in your task module, before beat starts. Celery: add_periodic_task.
    *
-   * @returns the name of the entry. It replaces an entry of `beat_schedule` with the same name.
+   * @returns the name of the schedule entry. The entry replaces any `beat_schedule` entry with the same name.
    */
   addPeriodicTask(schedule: PeriodicSchedule, call: PeriodicCall, options: PeriodicOptions = {}): string {
     return this.periodicTasks.add(schedule, call, options);
@@ -306,18 +317,21 @@ export class Celeriac {
     return new AsyncResult<Result>(id, this.canvas.results);
   }
 
-  /** Tells where a task is, what it waits for, and what you can do. It finds tasks of Python workers too. Not in Celery. */
+  /**
+   * Reports where a task is, what it is waiting for, and what you can do about it. Also works for tasks of Python
+   * workers. Not in Celery.
+   */
   async why(taskId: string, options: WhyOptions = {}): Promise<Whereabouts> {
     const { why } = await import('./operations/why.ts');
     return why(this.#operations(), taskId, options);
   }
 
-  /** The result of a group, made of the results that you pass. */
+  /** Creates a `GroupResult` from the given results. */
   groupResult(id: string, results: readonly ResultBase[] = []): GroupResult {
     return new GroupResult(id, results, this.canvas.results);
   }
 
-  /** Loads a group's result that `save()` stored, here or in Python; null if there is none. */
+  /** Loads a group result that was stored with `save()`, by celeriac or Python. Returns null if it does not exist. */
   async restoreGroup(id: string): Promise<GroupResult | null> {
     const tuple = await (await this.backend()).groups.restore(id);
     if (tuple === null) return null;
@@ -327,7 +341,8 @@ export class Celeriac {
   }
 
   /**
-   * A signature of a task, whoever runs it, by its name; or of what JSON has of a signature, from here or from Python.
+   * Creates a signature from a task name (the task may be defined elsewhere), or from a signature that celeriac or
+   * Python serialized to JSON.
    *
    * @throws InvalidSignatureError
    */
@@ -338,8 +353,9 @@ export class Celeriac {
   }
 
   /**
-   * Connects an error class with Python's class at `path`, such as `shop.errors.OutOfStock`. If a task fails with Python's class,
-   * `get()` throws yours, with the same arguments. If a task here throws yours, Python gets its own.
+   * Maps an error class to the Python exception class at `path`, such as `shop.errors.OutOfStock`. If a task fails with
+   * the Python exception, `get()` throws your class with the same arguments. If a celeriac task throws your class,
+   * Python callers get the Python exception.
    */
   errorClass(path: string, errorClass: ErrorClass): void {
     this.errors.register(path, errorClass);
@@ -352,16 +368,16 @@ export class Celeriac {
   }
 
   /**
-   * Adds a remote control command that changes something: `celery control <name>`. The handler is given the worker and the
-   * arguments, by name; what it returns is the reply, and what it throws the error in it.
+   * Adds a custom remote control command for `celery control <name>`. The handler receives the worker and the keyword
+   * arguments. Its return value is the reply, and an error that it throws is sent as an error reply.
    *
-   * @throws ConfigError for a name that is taken by Celery, or none.
+   * @throws ConfigError if the name is invalid or belongs to a built-in command.
    */
   controlCommand(name: string, ...rest: CommandDefinition): void {
     this.#addCommand('control', name, rest);
   }
 
-  /** Adds a remote control command that asks something: `celery inspect <name>`. See {@link controlCommand}. */
+  /** Adds a custom read-only remote control command for `celery inspect <name>`. See {@link controlCommand}. */
   inspectCommand(name: string, ...rest: CommandDefinition): void {
     this.#addCommand('inspect', name, rest);
   }
@@ -372,20 +388,20 @@ export class Celeriac {
   }
 
   /**
-   * Takes settings from an object, or from a file or module: a path (JSON, YAML, JavaScript, and TypeScript where a loader
-   * is installed), a package, a `file:` URL. What was given to the constructor holds. Only before their first use; a second
-   * call replaces the first. Celery: config_from_object.
+   * Loads settings from an object, a file path, a package name or a `file:` URL. A file can be JSON, YAML, JavaScript,
+   * or TypeScript if a loader is installed. Settings passed to the constructor take precedence. Call it before the
+   * settings are first used; a second call replaces the first. Celery: config_from_object.
    *
-   * @throws ConfigError when it cannot be read; at first use, when it has unknown settings.
+   * @throws ConfigError if the source cannot be read. Unknown settings throw when the settings are first used.
    */
   configFromObject(source: object | string | URL, options: LoadOptions = {}): void {
     this.#moduleSettings = loadSettings(source, options);
     this.#forgetConfig();
   }
 
-  /** Overrides settings, for programs that run a worker themselves. Call it before the first use of a setting. */
+  /** Overrides settings, for programs that embed a worker. Call it before the settings are first used. */
   configure(overrides: { readonly cli?: Settings; readonly env?: NodeJS.ProcessEnv; readonly logger?: Logger }): void;
-  /** The logger may be one of winston's or pino's. */
+  /** Sets a winston or pino logger as the app's logger. */
   // oxlint-disable-next-line typescript/unified-signatures -- the first one stands as it was released
   configure(overrides: { readonly logger: WinstonLogger | PinoLogger }): void;
   configure(overrides: {
@@ -400,10 +416,11 @@ export class Celeriac {
   }
 
   /**
-   * Signs what is sent, and reads only what is signed by somebody whose certificate is there. It needs the settings
-   * `task_serializer = 'auth'` and `accept_content = ['auth']`, and those that are called `security_*`. Celery: setup_security.
+   * Enables message signing. Outgoing messages are signed, and incoming messages are accepted only if they are signed
+   * with a known certificate. Requires `task_serializer = 'auth'`, `accept_content = ['auth']` and the `security_*`
+   * settings. Celery: setup_security.
    *
-   * @throws ConfigError if a setting, key or certificate is missing or wrong.
+   * @throws ConfigError if a setting, key or certificate is missing or invalid.
    */
   setupSecurity(options: SecurityOptions = {}): void {
     setupSecurity(this.config, options);
@@ -417,26 +434,28 @@ export class Celeriac {
   }
 
   /**
-   * Names modules, or folders of them, whose tasks a worker of this app is to have. They are loaded when it starts, or by
-   * {@link loadTasks}. In a folder every module counts, those in its sub-folders too, but no tests, declarations, hidden
-   * files, nor names that begin with `_`.
+   * Registers task modules, or directories of them. They are loaded when a worker starts or when you call {@link
+   * loadTasks}. Directories are searched recursively, skipping tests, type declarations, hidden files and names that
+   * start with `_`.
    *
-   * @param options.from - `import.meta.url` of the caller, for paths relative to it. @defaultValue the working directory
+   * @param options.from - base for relative paths, usually the caller's `import.meta.url`. @defaultValue the working
+   * directory
    */
   autodiscoverTasks(paths: readonly string[], options: { readonly from?: string | URL } = {}): void {
     this.#modules.add(paths, options.from);
   }
 
   /**
-   * Loads the modules of the settings `imports` and `include` and of {@link autodiscoverTasks}, once.
+   * Loads the modules from the `imports` and `include` settings and from {@link autodiscoverTasks}. They are loaded
+   * only once.
    *
-   * @throws ConfigError for one that does not exist or fails to load.
+   * @throws ConfigError if a module does not exist or fails to load.
    */
   loadTasks(): Promise<void> {
     return this.#modules.load();
   }
 
-  /** The result backend, opened with the first call. @internal */
+  /** Returns the result backend, opening it on the first call. @internal */
   backend(): Promise<Backend> {
     this.#backend ??= openBackend(this.config, this.logger, { broker: () => this.broker }).then((backend) => {
       this.#closers.push(() => backend.close());
@@ -445,7 +464,7 @@ export class Celeriac {
     return this.#backend;
   }
 
-  /** Remote control: asks workers about their tasks, changes limits, revokes tasks. Celery: app.control. */
+  /** Remote control of workers: inspect their tasks, change limits and revoke tasks. Celery: app.control. */
   get control(): Control {
     this.#control ??= new Control({
       config: () => this.config,
@@ -458,7 +477,8 @@ export class Celeriac {
   }
 
   /**
-   * For workers: what their tasks send and read goes over the worker's own backend, which tries on however long it takes.
+   * Makes the app use the worker's result backend, so that backend calls from tasks share the worker's unlimited
+   * retries.
    * @internal
    */
   adoptBackend(backend: Backend): void {
@@ -466,54 +486,58 @@ export class Celeriac {
   }
 
   /**
-   * For workers and their children: what is sent waits for a broker that is away as long as the worker does. A client gives
-   * up by `task_publish_retry_policy`, and its caller is told.
+   * Makes sends wait indefinitely while the broker is unreachable. Called by workers and their child processes. A plain
+   * client instead gives up according to `task_publish_retry_policy` and rejects the call.
    * @internal
    */
   outlastOutages(): void {
     this.#isPatient = true;
-    // One that was opened before gives up; it is closed with the rest.
+    // An existing connection still has the client's retry limit, so stop using it. `close()` closes it later.
     this.#broker = undefined;
   }
 
-  /** For workers: warns of follow-ups that go to a queue without a consumer. @internal */
+  /**
+   * Enables a worker's warning about follow-up tasks (such as the next task of a chain) that are sent to a queue
+   * without a consumer. @internal
+   */
   watchFollowUps(): void {
     this.#unserved.watchFollowUps(this.logger);
   }
 
-  /** A connection to another Redis, which closes with the app. @internal */
+  /** Opens a connection to another Redis server. It is closed with the app. @internal */
   connectTo(target: RedisTarget): RedisPort {
     const redis = openRedis(target, { holdsProcess: false });
     this.#closers.push(() => redis.close());
     return redis;
   }
 
-  /** The worker did not start: the app is a client again, with connections of its own. @internal */
+  /** Turns the app back into a plain client with its own connections. Called if a worker fails to start. @internal */
   outliveWorker(): void {
     this.#isPatient = false;
     this.#broker = undefined;
     this.#backend = undefined;
   }
 
-  /** The connection to the broker that this app sends over; opened by its first command. @internal */
+  /** The app's broker connection, which connects on its first command. @internal */
   get broker(): RedisPort {
     return this.#connection().redis;
   }
 
-  /** What publishes for this app, also for the worker that runs it. @internal */
+  /** Publishes task messages for this app and for the worker that runs it. @internal */
   get sender(): Sender {
     return this.#sender;
   }
 
   /**
-   * What a task's own options, or its annotations, say of how it is sent; also for those who send it by its name.
+   * Returns the default send options from a task's options and annotations. They also apply when the task is sent by
+   * name.
    * @internal
    */
   sendOptionsOf(definition: TaskDefinition): SendOptions {
     return this.#configured.sendOptionsOf(definition);
   }
 
-  /** Sends pending messages and closes all connections. You can call it twice. */
+  /** Flushes pending messages and closes all connections. Safe to call more than once. */
   async close(): Promise<void> {
     this.#unserved.stopWatching();
     await this.#control?.close();
@@ -522,7 +546,7 @@ export class Celeriac {
     this.#backend = undefined;
     const closers = this.#closers;
     this.#closers = [];
-    // All at once: each waits for its last answers, on a slow line for long.
+    // Close in parallel, because each connection waits for its outstanding replies, which is slow at high latency.
     await Promise.all(closers.map((close) => close()));
   }
 
@@ -564,7 +588,7 @@ export class Celeriac {
   }
 }
 
-// The check of the released interface compares the declaration's text, which follows this layout.
+// Keep this line break. The API compatibility check compares the text of this declaration with the released one.
 // prettier-ignore
 type CommandDefinition =
   [handler: CommandHandler<Celeriac>] | [options: CommandOptions, handler: CommandHandler<Celeriac>];

@@ -1,4 +1,4 @@
-/** What to put into a bug report, secrets masked. Celery: bugreport of celery/app/utils.py, 5.6.3. */
+/** Collects the information for a bug report, with secrets masked. Celery: bugreport of celery/app/utils.py, 5.6.3. */
 import { arch, platform, release } from 'node:os';
 import { brokerSettings } from '../broker/base/settings.ts';
 import { censor } from '../config/config.ts';
@@ -6,10 +6,13 @@ import { maskUrl } from '../util/values/masked-url.ts';
 import { packageVersion } from '../util/system/package-version.ts';
 import type { Celeriac } from './app.ts';
 
-/** Whose ways we have: whoever reads the reports of a cluster looks for it first. */
+/**
+ * The Celery version that celeriac follows. It is listed first, because it is what readers compare across workers'
+ * reports.
+ */
 const CELERY = '5.7';
 
-/** The report as text. */
+/** Returns the bug report as formatted text. */
 export function bugReport(app: Celeriac): string {
   return asText(bugReportFacts(app));
 }

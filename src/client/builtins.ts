@@ -1,6 +1,7 @@
 /**
- * The tasks that every app has, since canvases are made of them: `celery.accumulate`, `celery.map` ...
- * Counterpart: celery/app/builtins.py, 5.6.3. They are left out of `registry.names()`.
+ * The built-in tasks that every app registers because canvas workflows use them, such as `celery.accumulate` and
+ * `celery.map`. They are omitted from `registry.names()`.
+ * Counterpart: celery/app/builtins.py, 5.6.3.
  */
 import { randomUUID } from 'node:crypto';
 import type { FollowUpApp } from '../canvas/follow-ups/ports.ts';
@@ -21,7 +22,7 @@ import { isPlainObject } from '../util/values/objects.ts';
 
 type Parameters = readonly unknown[];
 
-/** What the tasks need of their app. */
+/** The parts of the app that the built-in tasks use. */
 export interface BuiltinsApp extends FollowUpApp, RuntimeApp, UpkeepApp {
   readonly config: Config;
   readonly registry: TaskRegistry;
@@ -58,7 +59,7 @@ export function registerBuiltins(app: BuiltinsApp): void {
   define('celery.chain', ['*args', '**kwargs'], () => {
     throw new PythonError('NotImplementedError', ['chain is not a real task']);
   });
-  // Not sent any more; here for producers of before.
+  // Celery no longer sends this task. It is kept for older producers.
   defineBound(
     'celery.group',
     GROUP_PARAMS,
@@ -104,7 +105,7 @@ export function registerBuiltins(app: BuiltinsApp): void {
       const seconds = interval ?? config.resultChordRetryInterval;
       await unlockChord(task, { groupId, callback, interval: seconds, maxRetries, results: listed(results) }, ports);
     },
-    // Differs from Celery, whose early ack loses the body if the worker dies while it sends it.
+    // Ack late. Differs from Celery, whose early ack loses the chord's body if the worker dies while sending it.
     { maxRetries: null, ignoreResult: true, acksLate: true },
   );
 }
@@ -112,7 +113,7 @@ export function registerBuiltins(app: BuiltinsApp): void {
 const UNLOCK_PARAMS = ['group_id', 'callback', 'interval?', 'max_retries?', 'result?', '**kwargs'];
 const GROUP_PARAMS = ['tasks', 'result', 'group_id', 'partial_args', 'add_to_parent?'];
 
-/** Calls a task of this app as a function, once for each list of arguments. @throws NotRegisteredError */
+/** Calls a registered task directly, once per argument list, and returns the results. @throws NotRegisteredError */
 async function callEach(
   app: BuiltinsApp,
   signature: unknown,

@@ -1,4 +1,6 @@
-/** What Python's message about a call with too few arguments does not say, because it is about TypeScript or the option `bind`. */
+/**
+ * Adds hints about TypeScript and the `bind` option to the Python-style error for a task call with missing arguments.
+ */
 import type { TaskDefinition } from '../tasks/task.ts';
 import { reword } from './replace-message.ts';
 
@@ -9,7 +11,10 @@ interface Call {
 
 const USUAL_NAMES_OF_THE_CONTEXT = /^(?:task|self|ctx|context)$/u;
 
-/** Does something with the arguments of a call. If that is a TypeError, and some are missing, it says what may be wrong. */
+/**
+ * Calls `use` with the call's arguments. If it throws a TypeError and required arguments are missing, appends the
+ * likely cause to the message.
+ */
 export async function withAdvice<T>(
   { parameters, options }: TaskDefinition,
   call: Call,

@@ -1,6 +1,7 @@
 /**
- * `celery.chord_unlock`: looks again and again whether all tasks of a header have ended, and sends the body then. Members
- * with another result backend send it; with Redis, parts are counted. Counterpart: celery/app/builtins.py, 5.6.3.
+ * The `celery.chord_unlock` task, which polls until all header tasks have finished and then sends the chord's body. It
+ * is sent by producers whose result backend has no chord counters; the Redis backend does not need it.
+ * Counterpart: celery/app/builtins.py, 5.6.3.
  */
 import { asSignature, type SignatureLike } from '../canvas/signature.ts';
 import { ChordError } from '../canvas/follow-ups/chord-error.ts';
@@ -17,14 +18,17 @@ import type { TaskContext } from '../tasks/context/context.ts';
 export interface ChordToUnlock {
   readonly groupId: string;
   readonly callback: SignatureLike;
-  /** Seconds between looks. */
+  /** Polling interval in seconds. */
   readonly interval: number;
   readonly maxRetries: number | null;
-  /** Tuples of the header's results. */
+  /** The result tuples of the header tasks. */
   readonly results: readonly unknown[];
 }
 
-/** @throws Retry as long as a task has not ended. */
+/**
+ * Sends the chord's body if all header tasks succeeded, or fails the chord if one failed. @throws Retry while a header
+ * task is unfinished.
+ */
 export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports: FollowUpPorts): Promise<void> {
   const { groupId, callback, interval, maxRetries, results } = chord;
   const { app } = ports;
@@ -48,7 +52,7 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
   } catch (error) {
     const cause = toWireException(error);
     const culprit = await firstFailed(header.results).catch(() => null);
-    // All were ready and none has failed, so it was the backend that went away.
+    // If all tasks are ready and none has failed, the error came from a backend outage, so retry.
     const isAway = culprit === null && (error instanceof TimeoutError || error instanceof BackendError);
     if (isAway) throw task.retry({ exc: error, ...again });
     const text = exceptionRepr(cause);

@@ -1,4 +1,4 @@
-/** What the settings make of the tasks that an app defines. */
+/** Applies the app's settings to its task definitions, and caches the results. */
 import type { Config } from '../config/config.ts';
 import { annotated } from '../tasks/annotations.ts';
 import { SENT_WITH } from '../tasks/python-tasks.ts';
@@ -15,7 +15,7 @@ export class ConfiguredTasks {
     this.#config = config;
   }
 
-  /** The task with what `task_annotations` say of it. */
+  /** Returns the task definition with `task_annotations` applied. */
   annotate(definition: TaskDefinition): TaskDefinition {
     let found = this.#annotated.get(definition);
     if (found === undefined) {
@@ -25,21 +25,22 @@ export class ConfiguredTasks {
     return found;
   }
 
-  /** What a task's own options, or its annotations, say of how it is sent. */
+  /** Returns the default send options from a task's options and annotations. */
   sendOptionsOf(definition: TaskDefinition): SendOptions {
     let found = this.#sendOptions.get(definition);
     if (found === undefined) {
       const { options } = this.annotate(definition);
       const { taskIgnoreResult } = this.#config();
       const own = Object.fromEntries(SENT_WITH.map((name) => [name, options[name]]));
-      // Said either way: a task that is sent by its name alone leaves it to its worker.
+      // Always set ignoreResult for a task that this app defines. If it is unset, as when a task is sent by name, the
+      // worker decides.
       found = definedOnly({ ...own, ignoreResult: options.ignoreResult ?? taskIgnoreResult });
       this.#sendOptions.set(definition, found);
     }
     return found;
   }
 
-  /** The settings are others now. */
+  /** Clears the caches. Called when the settings change. */
   forget(): void {
     this.#annotated.clear();
     this.#sendOptions.clear();

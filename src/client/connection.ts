@@ -1,4 +1,4 @@
-/** What an app sends over: one connection to the broker, and all that writes there. */
+/** An app's broker connection, together with the publishers that use it. */
 import { hostname } from 'node:os';
 import { Bindings } from '../broker/routing/bindings.ts';
 import { Debounced } from '../broker/debounce/debounced.ts';
@@ -22,11 +22,11 @@ export interface ConnectionOptions {
   readonly queues: () => Queues;
   readonly clock: LamportClock;
   readonly logger: Logger;
-  /** What is sent waits for a broker that is away, as long as that takes. Else `task_publish_retry_policy` holds. */
+  /** If true, sends wait indefinitely for an unreachable broker. Otherwise `task_publish_retry_policy` applies. */
   readonly isPatient: boolean;
 }
 
-/** Opened by its first command. */
+/** The broker connection and its publishers. It connects to Redis on the first command. */
 export class Connection {
   readonly settings: BrokerSettings;
   readonly redis: RedisPort;
@@ -58,14 +58,14 @@ export class Connection {
     });
     this.debounced = new Debounced(sends, this.settings);
     this.uniqueSends = uniqueSends(sends, keys);
-    // The node name of a client is that of no worker.
+    // A client uses an anonymous node name, so that its events are not attributed to a worker.
     const name = anonNodename(process.pid, hostname());
     const { eventExchange: exchange, eventSerializer: serializer } = config;
     const sink = new EventPublisher({ redis, channels: fanout, exchange, serializer, hostname: name, logger });
     this.events = new EventDispatcher({ sink, hostname: name, clock });
   }
 
-  /** Settles when all that was to be sent is sent. */
+  /** Resolves when all pending messages and events have been sent. */
   async idle(): Promise<void> {
     await this.producer.idle();
     await this.uniqueSends.idle();

@@ -1,6 +1,6 @@
 /**
- * `debounce`: of the calls of a task under one key only the last runs, once no other has come for a while. All of them share
- * one id, so whoever waits for any of them gets the result of the last.
+ * Implements the `debounce` option. Of all calls to a task with the same key, only the last one runs, after a period
+ * with no new calls. The calls share one task id, so they all get the last call's result.
  */
 import { randomUUID } from 'node:crypto';
 import type { DebouncePlace, WaitingCall } from '../broker/debounce/debounced.ts';
@@ -10,21 +10,24 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 
 type Debounce = NonNullable<SendOptions['debounce']>;
 
-/** Options that say what `debounce` decides. */
+/** Options that conflict with `debounce`, because it sets the task's time and id itself. */
 const DECIDED = ['countdown', 'eta', 'taskId'] as const satisfies readonly (keyof SendOptions)[];
 
 const LONGEST_KEY = 256;
 
 export interface DebouncePorts {
-  /** The call that waits under this name. */
+  /** Returns the pending call stored under this debounce name, or null. */
   readonly find: (name: string) => Promise<WaitingCall | null>;
-  /** Whether this program has revoked a task: workers may not have heard of it yet. */
+  /** True if this process revoked the task, even if the workers have not received the revoke yet. */
   readonly isRevoked: (id: string) => boolean;
-  /** False: another one waits by now, and nothing was sent. */
+  /** Sends the call. Returns false without sending if the pending call has changed since `find`. */
   readonly send: (options: SendOptions, place: DebouncePlace) => Promise<boolean>;
 }
 
-/** @returns the id that the call shares with those before it. @throws ConfigError for options that make no sense. */
+/**
+ * Sends a debounced call and returns the task id that it shares with the calls it replaces. @throws ConfigError if the
+ * options are invalid.
+ */
 export async function sendDebounced(taskName: string, options: SendOptions, ports: DebouncePorts): Promise<string> {
   const { debounce, ...call } = options;
   const { key, wait, maxWait } = checked(taskName, debounce as Debounce, call);

@@ -1,19 +1,19 @@
 /**
- * Where a task's message goes: a queue straight away, or an exchange with a routing key. Counterpart: celery/app/amqp.py
- * AMQP._create_task_sender (send_task_message), 5.6.3.
+ * Resolves where a task message is published: directly to a queue, or to an exchange with a routing key.
+ * Counterpart: celery/app/amqp.py AMQP._create_task_sender (send_task_message), 5.6.3.
  */
 import type { QueueDeclaration } from '../broker/routing/queue.ts';
 import type { Queues } from '../broker/routing/queues.ts';
 
 export interface Destination {
-  /** '' is the anonymous exchange: the routing key is the queue's name. */
+  /** The exchange name. '' is the anonymous exchange, for which the routing key is the queue name. */
   readonly exchange: string;
   readonly routingKey: string;
-  /** The queue it was meant for; undefined where an exchange was named and there is no default queue. */
+  /** The target queue. Undefined if the caller gave only an exchange and routing key, and there is no default queue. */
   readonly queue: QueueDeclaration | undefined;
 }
 
-/** What a caller may say of it. */
+/** The routing options that a caller can set. */
 export interface Route {
   readonly queue?: string | undefined;
   readonly exchange?: string | undefined;
@@ -21,10 +21,10 @@ export interface Route {
 }
 
 /**
- * Direct queues are reached by their name, whatever their exchange is; only who gives both exchange and routing key, or
- * whose queue hangs on another kind of exchange, publishes through one.
+ * Resolves routing options to a destination. A queue on a direct exchange is addressed by its name. A named exchange is
+ * used only if the caller sets both `exchange` and `routingKey`, or if the queue is bound to another type of exchange.
  *
- * @throws ConfigError for a queue that is unknown and must not be made.
+ * @throws ConfigError if the queue is unknown and may not be created automatically.
  */
 export function destinationOf(queues: Queues, { queue: name, exchange, routingKey }: Route): Destination {
   if (!name && exchange && routingKey) {

@@ -1,4 +1,4 @@
-/** The result of a task that has run already, in place. Counterpart: celery/result.py EagerResult, 5.6.3. */
+/** The result of a task that ran eagerly in the calling process. Counterpart: celery/result.py EagerResult, 5.6.3. */
 import type { ErrorIdentity } from '../protocol/values/error-identity.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { PROPAGATE_STATES, SUCCESS } from '../protocol/states.ts';
@@ -10,9 +10,9 @@ import type { GetOptions } from '../results/result-base.ts';
 export interface EagerEnding {
   readonly id: string;
   readonly name: string;
-  /** SUCCESS, FAILURE, REVOKED; IGNORED and REJECTED too, which no backend stores. */
+  /** SUCCESS, FAILURE or REVOKED, or else IGNORED or REJECTED, which result backends never store. */
   readonly state: string;
-  /** What the task returned, or what it threw: the error itself. */
+  /** The task's return value, or the error that it threw. */
   readonly value: unknown;
   readonly exception: ErrorIdentity | null;
   readonly traceback: string | null;
@@ -33,7 +33,10 @@ export class EagerResult<Result = unknown> extends AsyncResult<Result> {
     return this.#ending.name;
   }
 
-  /** @throws what the task threw, unless `propagate` is off. Null for a task that threw Ignore or Reject. */
+  /**
+   * Returns the task's result, or null if the task threw Ignore or Reject. @throws the task's error, unless `propagate`
+   * is false.
+   */
   override async get({ propagate = true }: GetOptions = {}): Promise<Result> {
     const { state, value } = this.#ending;
     if (PROPAGATE_STATES.has(state) && propagate) throw value as Error;
@@ -67,6 +70,6 @@ export class EagerResult<Result = unknown> extends AsyncResult<Result> {
   }
 
   override async forget(): Promise<void> {
-    // Nothing is kept anywhere else.
+    // An eager result has no backend entry to delete.
   }
 }

@@ -1,8 +1,10 @@
 /**
- * Runs a task here and now, as a worker would, without a message: `task.apply()`, and every call under
- * `task_always_eager`. Counterpart: celery/app/task.py Task.apply and the eager branches of app/trace.py, 5.6.3.
+ * Runs a task in the current process, without a message, as a worker would. Used by `task.apply()` and by every call
+ * when `task_always_eager` is set.
+ * Counterpart: celery/app/task.py Task.apply and the eager branches of app/trace.py, 5.6.3.
  *
- * Differs from Celery: `updateState` stores only under `task_store_eager_result`, where Celery asks the backend always.
+ * Differs from Celery: `updateState` writes to the backend only with `task_store_eager_result`, whereas Celery always
+ * writes.
  */
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -31,7 +33,10 @@ import { withPassedHeaders } from './passed-headers.ts';
 import type { SendOptions } from './send.ts';
 
 export interface EagerOptions extends SendOptions {
-  /** Failures are thrown here instead of kept in the result; so is a Retry. @defaultValue setting task_eager_propagates */
+  /**
+   * Throws the task's error, including a Retry, instead of returning it in the result. @defaultValue the
+   * `task_eager_propagates` setting
+   */
   readonly throw?: boolean;
 }
 
@@ -39,12 +44,15 @@ export interface EagerPorts {
   readonly config: Config;
   readonly backend: () => Promise<Backend>;
   readonly runtime: TaskRuntime;
-  /** Sends, or runs, what is linked to the task. */
+  /** Used to send or run the task's linked callbacks and errbacks. */
   readonly app: FollowUpApp;
   readonly logger: () => Logger;
 }
 
-/** Rejects when a hook throws after the run, and under `throw`; else the result says how it went. */
+/**
+ * Runs a task, including its retries, and resolves to its result. Rejects only if a hook throws after the run, or if
+ * the task fails and `throw` is set.
+ */
 export async function runEagerly(
   definition: TaskDefinition,
   options: EagerOptions,
@@ -60,7 +68,7 @@ export async function runEagerly(
   }
 }
 
-/** One attempt. */
+/** A single attempt of an eager task. */
 class EagerRun {
   readonly #definition: TaskDefinition;
   readonly #request: TaskRequest;
@@ -76,7 +84,7 @@ class EagerRun {
     this.#context = new TaskContext(definition, request, ports.runtime);
   }
 
-  /** Its result, or the request of the next attempt, which follows at once. */
+  /** Runs the attempt. Returns the result, or the request for the next attempt if the task asked for a retry. */
   async end(): Promise<EagerResult | TaskRequest> {
     const outcome = await runTask(this.#definition, this.#context, this.#request.args, this.#request.kwargs);
     try {
@@ -107,7 +115,7 @@ class EagerRun {
       }
       case 'ignored': {
         const replacement = replacementOf(thrown);
-        // What was linked to the task is linked to its replacement, and has run.
+        // The task was replaced. Skip its callbacks, because they moved to the replacement and have already run.
         if (replacement !== undefined) return this.#succeed(replacement.value, false);
         return this.#result('IGNORED', thrown);
       }
@@ -149,7 +157,7 @@ class EagerRun {
     return this.#result('FAILURE', error);
   }
 
-  /** A hook that fails fails the call, as in Celery: there is no worker that could log it. */
+  /** Runs the task's hooks. As in Celery, a hook's error fails the eager call, since there is no worker to log it. */
   async #callHooks(ending: Ending): Promise<void> {
     if (!hasEnd(this.#definition)) return;
     const failure = await runEndHooks(this.#definition, this.#context, ending);
@@ -212,7 +220,10 @@ function eagerRequest(definition: TaskDefinition, options: EagerOptions, config:
   });
 }
 
-/** The arguments as a worker would get them, so that what cannot be sent fails eagerly too. @throws EncodeError */
+/**
+ * Serializes and deserializes the arguments, so that an eager task gets the same values, and the same errors, as one
+ * sent to a worker. @throws EncodeError
+ */
 export function throughSerializer(
   args: readonly unknown[],
   kwargs: Readonly<Record<string, unknown>>,

@@ -1,4 +1,7 @@
-/** The app's ear: `app.events`. Counterpart: celery/app/events.py Events, 5.6.3; what sends events is the worker's. */
+/**
+ * `app.events`, for receiving events. The code that sends events belongs to the worker. Counterpart:
+ * celery/app/events.py Events, 5.6.3.
+ */
 import type { BrokerSettings } from '../broker/base/settings.ts';
 import type { Config } from '../config/config.ts';
 import { EventReceiver, type EventHandler, type ReceivedEvent } from '../events/receiver.ts';
@@ -10,22 +13,24 @@ import { openSubscriber } from '../redis/connection/subscriber.ts';
 import type { LamportClock } from '../util/values/lamport-clock.ts';
 
 export interface ReceiverOptions {
-  /** Which types, with dots for dashes: `worker.#`. @defaultValue all */
+  /**
+   * Pattern of the event types to receive, with dots instead of dashes, such as `worker.#`. @defaultValue all events
+   */
   readonly routingKey?: string;
-  /** Ask the workers to announce themselves at once. @defaultValue true */
+  /** Asks the workers to send a heartbeat as soon as the receiver is listening. @defaultValue true */
   readonly wakeup?: boolean;
-  /** Called when it listens, first time or again. */
+  /** Called when the receiver starts listening, and again after each reconnect. */
   readonly onListening?: () => void;
 }
 
-/** An event of a task; its fields have Celery's names. */
+/** A task event. Its fields have the same names as in Celery. */
 export interface TaskEvent extends ReceivedEvent {
   readonly uuid: string;
 }
 
 /**
- * What is called with events, by their types; `*` for those without a handler of their own. Handlers that are written in a
- * `const handlers: EventHandlers` know the fields of their events.
+ * Event handlers by event type. The `*` handler receives the events that have no specific handler. Declare your
+ * handlers as `const handlers: EventHandlers` to get typed event fields.
  */
 export interface EventHandlers {
   readonly 'task-received'?: (
@@ -47,7 +52,7 @@ export interface EventHandlers {
 }
 
 type FailedEvent = TaskEvent & { readonly exception: string; readonly traceback: string | null };
-// Methods, whose parameters may say more than is known of any event.
+// Method syntax makes the parameter bivariant, so a handler can declare a more specific event type.
 type TaskListener = { on(event: TaskEvent): void }['on'];
 type Listener = { on(event: ReceivedEvent): void }['on'];
 
@@ -67,10 +72,10 @@ export class AppEvents {
   }
 
   /**
-   * Listens to the events of the cluster, once started, until stopped. It outlasts any outage of Redis; what is told
-   * meanwhile is missed.
+   * Creates a receiver for the events of all workers. Once started, it listens until you stop it. It reconnects after
+   * any Redis outage, but misses the events sent in the meantime.
    *
-   * @param handlers - by type; `*` for those without one of their own.
+   * @param handlers - handlers by event type. `*` receives the events that have no specific handler.
    */
   receiver(handlers: Readonly<Record<string, EventHandler>>, options?: ReceiverOptions): EventReceiver;
   // oxlint-disable-next-line typescript/unified-signatures -- of a union no handler would know its event
@@ -81,7 +86,8 @@ export class AppEvents {
     const { target, connection, fanout } = settings();
     const { routingKey, wakeup = true, onListening } = options;
     return new EventReceiver({
-      // The first connection is tried as the settings say, so that a wrong address is told.
+      // Reconnects are unlimited, but the first connection follows the retry settings, so that a wrong address is
+      // reported.
       subscriber: openSubscriber(target, {
         ...untiring(connection),
         retryOnConnect: connection.retryOnConnect ?? true,
@@ -104,7 +110,10 @@ export class AppEvents {
     });
   }
 
-  /** A picture of the cluster, made of events: `app.events.receiver({ '*': state.event })`. */
+  /**
+   * Creates an in-memory view of workers and tasks that is updated from events: `app.events.receiver({ '*': state.event
+   * })`.
+   */
   state(options: ClusterStateOptions = {}): ClusterState {
     return new ClusterState(options);
   }

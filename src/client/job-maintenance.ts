@@ -1,6 +1,6 @@
 /**
- * Tasks that every app has for its beat to send, under the names that Python's job managers give theirs:
- * `celery.cleanup_completed_jobs` and `celery.health_check`. No counterpart in Celery.
+ * Built-in maintenance tasks that can be scheduled with beat: `celery.cleanup_completed_jobs` and
+ * `celery.health_check`. The names match those used by Python job managers. No counterpart in Celery.
  */
 import type { Backend } from '../backend/backend.ts';
 import type { Config } from '../config/config.ts';
@@ -19,7 +19,7 @@ export interface UpkeepApp {
   readonly control: { inspect(): { active(): Promise<unknown> } };
 }
 
-/** Forgets jobs that ended so many days ago; how many. */
+/** Deletes the jobs with these statuses that finished more than `days` days ago, and returns their number. */
 export async function cleanupCompletedJobs(
   app: UpkeepApp,
   days: unknown = 7,
@@ -41,7 +41,10 @@ export async function cleanupCompletedJobs(
   return { cleaned };
 }
 
-/** What Python's task of that name answers: it ran, so broker and worker do their work. */
+/**
+ * Returns the same reply as the Python task `celery.health_check`. The fact that it ran shows that the broker and a
+ * worker are working.
+ */
 export async function healthCheck(app: UpkeepApp): Promise<object> {
   return { status: 'healthy', timestamp: nowText(), workers: await app.control.inspect().active() };
 }

@@ -1,6 +1,6 @@
 /**
- * What tasks get that run without a worker: direct calls (`task.run()`) and eager ones. Nothing reaches Redis, unless
- * `task_store_eager_result` says that eager tasks store as those of a worker do.
+ * The task runtime for tasks that run without a worker: direct calls (`task.run()`) and eager calls. It writes nothing
+ * to Redis, unless `task_store_eager_result` is set.
  */
 import type { Backend } from '../backend/backend.ts';
 import { MemoryKeyValue } from '../backend/key-value.ts';
@@ -13,7 +13,7 @@ import type { TaskRuntime } from '../tasks/context/context.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
 import type { TaskRequest } from '../tasks/outcome/request.ts';
 
-/** What is needed of an app. */
+/** The parts of the app that the local runtime uses. */
 export interface RuntimeApp extends CanvasApp {
   readonly config: Config;
   readonly registry: TaskRegistry;
@@ -36,12 +36,12 @@ export function localRuntime<App extends RuntimeApp>(app: App): TaskRuntime<App>
       const record = { taskId, groupId: group, parentId, state, result: meta, traceback: null, children: [] };
       await (await app.backend()).store(record);
     },
-    // There is no worker whose monitors would listen.
+    // Events are dropped, because no worker is involved that a monitor could observe.
     sendEvent: () => Promise.resolve(),
   };
 }
 
-/** @throws EncodeError when a result that is to be stored is no data. */
+/** Checks that a task's result can be serialized, unless the result is ignored. @throws EncodeError */
 export function assertStorable(
   { config, registry }: Pick<RuntimeApp, 'config' | 'registry'>,
   request: TaskRequest,

@@ -1,10 +1,13 @@
-/** The headers that the current task passes on to what it sends: the setting `celeriac_passed_headers`. */
+/** Propagates the headers listed in `celeriac_passed_headers` from the current task to the tasks that it sends. */
 import type { Config } from '../config/config.ts';
 import { findCurrentTask } from '../tasks/context/context.ts';
 
 type Headers = Readonly<Record<string, unknown>>;
 
-/** Adds them to the headers of a call, which win. Returns `given` itself if there is nothing to add. */
+/**
+ * Adds the propagated headers to a call's own headers, which take precedence. Returns `given` itself if there is
+ * nothing to add.
+ */
 export function withPassedHeaders<Given extends Headers | undefined>(config: Config, given: Given): Given | Headers {
   const names = config.celeriacPassedHeaders;
   const received = names.length === 0 ? undefined : findCurrentTask()?.request.headers;

@@ -1,6 +1,7 @@
 /**
- * Periodic tasks that the app's own code defines. What is given is kept as `beat_schedule` would have it, and read by the
- * beat. Counterpart: Celery.add_periodic_task of celery/app/base.py, 5.6.3.
+ * Periodic tasks added with `app.addPeriodicTask()`. They are stored in the format of `beat_schedule` entries, and beat
+ * reads them.
+ * Counterpart: Celery.add_periodic_task of celery/app/base.py, 5.6.3.
  */
 import type { AnySignature } from '../canvas/signature.ts';
 import type { PeriodicSchedule } from '../config/entries.ts';
@@ -8,20 +9,20 @@ import { InvalidSignatureError } from '../errors.ts';
 import { toWireOptions, type SendOptions } from '../tasks/options/send-options.ts';
 
 export interface PeriodicOptions extends SendOptions {
-  /** Of the entry. @defaultValue the call as Python prints it: `tasks.add(2, 2)` */
+  /** Name of the schedule entry. @defaultValue the call as Python prints it, such as `tasks.add(2, 2)` */
   readonly name?: string;
 }
 
-/** A signature, or a task, which is called with the arguments of the options. */
+/** The call to schedule: a signature, or a task whose `args` and `kwargs` are given in the options. */
 export type PeriodicCall = AnySignature | { signature(): AnySignature };
 
-/** One task each: nobody is there to wait for the parts of these. */
+/** Workflow signatures, which cannot be scheduled directly because a schedule entry sends exactly one task. */
 const COMPOSED: readonly string[] = ['celery.chain', 'celery.group', 'celery.chord'];
 
 export class PeriodicTasks {
-  /** By name, as entries of `beat_schedule`. */
+  /** The entries by name, in the format of `beat_schedule`. */
   readonly entries = new Map<string, Readonly<Record<string, unknown>>>();
-  /** Names of which an earlier entry is lost, since nobody gave it one of its own. */
+  /** Default entry names that were used more than once, so that a later entry overwrote an earlier one. */
   readonly shadowed: string[] = [];
 
   add(schedule: PeriodicSchedule, call: PeriodicCall, given: PeriodicOptions): string {

@@ -1,4 +1,7 @@
-/** A task that runs elsewhere, typed by its caller: `app.remote<[path: string], number>('images.resize')`. Not in Celery. */
+/**
+ * A typed handle for a task that is defined elsewhere: `app.remote<[path: string], number>('images.resize')`. Not in
+ * Celery.
+ */
 import { signature, type SignatureOptions } from '../canvas/canvas.ts';
 import type { CanvasApp } from '../canvas/canvas-app.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
@@ -7,7 +10,7 @@ import type { Accepts, AnyKwargs, PartialArgs } from '../tasks/options/typing.ts
 import type { SendOptions } from './send.ts';
 import type { ApplyOptions, TaskSignatureOptions } from './task.ts';
 
-/** The part of an app that it needs. */
+/** The parts of the app that `RemoteTask` uses. */
 export interface RemoteTaskApp extends CanvasApp {
   sendTask<Result>(name: string, options?: SendOptions): Promise<AsyncResult<Result>>;
 }
@@ -32,22 +35,22 @@ export class RemoteTask<
     return this.#app.sendTask<Result>(this.name, { ...this.#options, args });
   }
 
-  /** Sends the task. @throws ConfigError and EncodeError when it cannot be sent. */
+  /** Sends the task with options. @throws ConfigError or EncodeError if the task cannot be sent. */
   applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
     return this.#app.sendTask<Result>(this.name, { ...this.#options, ...options });
   }
 
-  /** A signature with these arguments; the first may still come from the task before it in a chain. */
+  /** Creates a signature with these arguments. In a chain, the previous task's result is prepended to them. */
   s<Given extends PartialArgs<Args>>(...args: Given): TaskSignature<Accepts<Args, Given>, Result> {
     return this.#signature<Accepts<Args, Given>>({ args });
   }
 
-  /** An immutable signature: no result of an earlier task is passed to it. */
+  /** Creates an immutable signature, which does not receive the previous task's result. */
   si(...args: Args): TaskSignature<readonly unknown[], Result> {
     return this.#signature<readonly unknown[]>({ args, immutable: true });
   }
 
-  /** A signature with arguments, keywords and options of the call. */
+  /** Creates a signature with positional arguments, keyword arguments and call options. */
   signature(options: TaskSignatureOptions<Args, Kwargs> = {}): TaskSignature<readonly unknown[], Result> {
     return this.#signature<readonly unknown[]>(options);
   }

@@ -1,4 +1,4 @@
-/** Changes the message of an error, also where its stack repeats it: that is what Node.js prints. */
+/** Replaces an error's message. Also updates `stack`, which contains the message and is what Node.js prints. */
 export function reword(error: Error, message: string): void {
   const { message: before, stack } = error;
   error.message = message;

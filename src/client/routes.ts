@@ -1,8 +1,9 @@
 /**
- * `task_routes`: where tasks go that do not say it themselves. Counterpart: celery/app/routes.py MapRoute, Router and
- * prepare, 5.6.3. The setting is read once, and what it means for a task name is worked out once.
+ * Implements `task_routes`, which routes tasks that do not set their own destination. The setting is parsed once, and
+ * lookups are cached by task name.
+ * Counterpart: celery/app/routes.py MapRoute, Router and prepare, 5.6.3.
  *
- * Differs from Celery: a router is a function, not the name of one; there is nothing to import it from.
+ * Differs from Celery: a router must be a function. Import paths are not supported.
  */
 import type { Route, Router } from '../config/entries.ts';
 import { camelCase } from '../config/table.ts';
@@ -17,11 +18,11 @@ interface Call {
   readonly kwargs?: Readonly<Record<string, unknown>>;
 }
 
-/** Decides by the name alone, or not at all. */
+/** Returns the route for a task name, or undefined if none matches. */
 type ByName = (name: string) => Route | undefined;
 type Entry = { readonly byName: ByName } | { readonly router: Router };
 
-/** Routes by name are remembered for so many names; whoever makes up names as it goes does not fill the memory. */
+/** Maximum number of task names in the route cache, so that dynamically generated names cannot exhaust memory. */
 const REMEMBERED = 10_000;
 
 const KINDS: Readonly<Record<keyof Route, 'text' | 'number' | 'deliveryMode'>> = {
@@ -36,25 +37,29 @@ const KINDS: Readonly<Record<keyof Route, 'text' | 'number' | 'deliveryMode'>> =
 
 export class Routes {
   readonly #entries: readonly Entry[];
-  /** What a task's name leaves of the entries: functions to ask, and at most one route, the last. */
+  /**
+   * Cache of the routing steps for each task name: the router functions to try, followed by the first matching static
+   * route, if any.
+   */
   readonly #steps = new Map<string, readonly (Router | Route)[]>();
 
-  /** @throws ConfigError for anything that is no route. */
+  /** @throws ConfigError if the `task_routes` value is invalid. */
   constructor(setting: unknown) {
     this.#entries = readRoutes(setting);
   }
 
   /**
-   * The options with what the routes add; what the caller or the task itself says holds. Celery: Router.route.
+   * Merges the matching route into the send options. Options set by the caller or the task take precedence. Celery:
+   * Router.route.
    *
-   * @throws ConfigError when a function answers something that is no route; what it throws comes through.
+   * @throws ConfigError if a router function returns an invalid route. Errors thrown by a router propagate.
    */
   apply<T extends Call>(name: string, options: T): T {
     if (this.#entries.length === 0) return options;
     const route = this.#lookUp(name, options);
     if (route === undefined) return options;
     const merged: Record<string, unknown> = { ...route };
-    // Celery: lpmerge, what is None does not count.
+    // As in Celery's lpmerge, a null or undefined option does not override the route.
     for (const [key, value] of Object.entries(options)) {
       if ((value !== undefined && value !== null) || !(key in route)) merged[key] = value;
     }
@@ -95,10 +100,11 @@ export class Routes {
   }
 }
 
-/** One router or a list of them. Celery: prepare. */
+/** Parses `task_routes`, which is a single router or a list of routers. Celery: prepare. */
 function readRoutes(setting: unknown): Entry[] {
   if (setting === undefined || setting === null) return [];
-  // [['feed.*', 'feeds']] is a list of pairs, which Celery wants within another list; nobody can mean anything else.
+  // Accept a bare list of pairs, such as [['feed.*', 'feeds']]. Celery requires an outer list around it, but it is
+  // unambiguous.
   const entries: unknown[] = Array.isArray(setting) && !isPair(setting[0]) ? setting : [setting];
   return entries.map((entry) => {
     if (typeof entry === 'function') return { router: entry as Router };
@@ -115,7 +121,10 @@ function readRoutes(setting: unknown): Entry[] {
   });
 }
 
-/** A name itself comes before patterns, and those in the order they are written. Celery: MapRoute. */
+/**
+ * Builds a lookup from name-route pairs. Exact names take precedence, and patterns are then tried in order. Celery:
+ * MapRoute.
+ */
 function mapRoute(pairs: readonly unknown[]): ByName {
   const exact = new Map<string, Route>();
   const patterns: { readonly pattern: RegExp; readonly route: Route }[] = [];
@@ -124,7 +133,8 @@ function mapRoute(pairs: readonly unknown[]): ByName {
     const [key, value] = pair;
     const route = readRoute(value, `task_routes, ${key instanceof RegExp ? String(key) : JSON.stringify(key)}`);
     if (key instanceof RegExp) {
-      // Python's `match`: from the beginning. State (g, y) would make every other look fail.
+      // Anchor the pattern at the start, like Python's `match`. Drop the stateful g and y flags, which would make every
+      // second test fail.
       patterns.push({ pattern: new RegExp(`^(?:${key.source})`, key.flags.replace(/[gy]/g, '')), route });
     } else if (key.includes('*')) patterns.push({ pattern: globToRegExp(key), route });
     else exact.set(key, route);

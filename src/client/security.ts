@@ -1,4 +1,7 @@
-/** `app.setupSecurity()`: reads the key and the certificates. Counterpart: celery/security/__init__.py, 5.7.0. */
+/**
+ * Implements `app.setupSecurity()`, which loads the key and certificates for message signing. Counterpart:
+ * celery/security/__init__.py, 5.7.0.
+ */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -8,22 +11,22 @@ import { keepSerializer } from '../protocol/serializers/own-serializers.ts';
 import { signingSerializer } from '../protocol/serializers/signed.ts';
 import { globToRegExp } from '../util/values/glob.ts';
 
-/** What is left out is taken from the settings `security_*`. */
+/** Options for message signing. Omitted options default to the `security_*` settings. */
 export interface SecurityOptions {
-  /** File with the private RSA key, as PEM. */
+  /** Path of the private RSA key, in PEM format. */
   readonly key?: string;
   readonly keyPassword?: string;
-  /** File with the certificate of this key, as PEM. */
+  /** Path of the key's certificate, in PEM format. */
   readonly cert?: string;
-  /** Folder, or pattern such as `/etc/ssl/celery/*.pem`, with the certificates of all whose messages are read. */
+  /** Directory or glob (such as `/etc/ssl/celery/*.pem`) with the certificates of all trusted senders. */
   readonly store?: string;
-  /** @defaultValue `security_digest`, which is sha256 */
+  /** Hash algorithm for signatures. @defaultValue `security_digest`, which defaults to sha256 */
   readonly digest?: string;
-  /** What is signed is written with it. @defaultValue 'json' */
+  /** Serializer for the payload that is signed. @defaultValue 'json' */
   readonly serializer?: string;
 }
 
-/** Makes the serializer `auth`. @throws ConfigError */
+/** Creates and registers the `auth` serializer. @throws ConfigError */
 export function setupSecurity(config: Config, options: SecurityOptions): void {
   const { taskSerializer, acceptContent } = config;
   if (taskSerializer !== 'auth' || acceptContent.length !== 1 || acceptContent[0] !== 'auth')
@@ -59,7 +62,7 @@ function filesOf(store: string): string[] {
   const folder = isFolder ? store : dirname(store);
   const pattern = globToRegExp(isFolder ? '*' : basename(store));
   const names = statSync(folder, { throwIfNoEntry: false })?.isDirectory() === true ? readdirSync(folder) : [];
-  // As a shell has it, `*` leaves out hidden files.
+  // Skip hidden files, as a shell's `*` does.
   const files = names.filter((name) => !name.startsWith('.') && pattern.test(name)).map((name) => join(folder, name));
   if (files.length === 0) throw new ConfigError(`security_cert_store: ${store} has no certificates`);
   return files.sort();

@@ -1,6 +1,6 @@
 /**
- * From `applyAsync` options to a published message. Counterparts: celery/app/base.py Celery.send_task and
- * celery/app/amqp.py (Router, send_task_message), 5.6.3.
+ * Builds and publishes task messages from `applyAsync` options.
+ * Counterparts: celery/app/base.py Celery.send_task and celery/app/amqp.py (Router, send_task_message), 5.6.3.
  */
 import { randomUUID } from 'node:crypto';
 import { newDeliveryTag } from '../broker/base/delivery-tag.ts';
@@ -38,7 +38,9 @@ import type { FindUnique } from './unique-sending.ts';
 
 export type { SendOptions };
 
-/** Functions, since settings are resolved and connections opened at first use. */
+/**
+ * The sender's dependencies. They are functions because settings are resolved, and connections opened, on first use.
+ */
 export interface SenderPorts {
   readonly config: () => Config;
   readonly queues: () => Queues;
@@ -46,25 +48,25 @@ export interface SenderPorts {
   readonly producer: () => Producer;
   readonly debounced: () => Debounced;
   readonly bindings: () => Bindings;
-  /** Asked only where `task_send_sent_event` is on. */
+  /** Called only if `task_send_sent_event` is enabled. */
   readonly events: () => EventDispatcher;
   readonly findUnique: FindUnique;
-  /** Whether this program has revoked a task a moment ago. */
+  /** True if this process recently revoked the task. */
   readonly isRevoked: (id: string) => boolean;
   readonly logger: () => Logger;
 }
 
-/** What decides about a built message's way. */
+/** Options for routing and encoding a message that is already built. */
 export type PublishOptions = Pick<SendOptions, 'queue' | 'exchange' | 'routingKey' | 'priority' | 'deliveryMode'> & {
   readonly serializer: string;
   readonly compression?: string | undefined;
-  /** It takes the place of the last call under a name. */
+  /** Set for a debounced call, which replaces the pending call with the same debounce name. */
   readonly place?: DebouncePlace;
 };
 
 const ORIGIN = anonNodename(process.pid, hostname());
 
-/** `celeriac_hide_arguments`; what the caller gives for them is printed. */
+/** Placeholders used with `celeriac_hide_arguments`. A caller's own `argsrepr` or `kwargsrepr` overrides them. */
 export const HIDDEN_ARGUMENTS = { argsrepr: HIDDEN, kwargsrepr: HIDDEN } as const;
 
 export class Sender {
@@ -75,7 +77,7 @@ export class Sender {
   }
 
   /**
-   * Publishes a task; resolves to its id when Redis has it.
+   * Publishes a task. Resolves to its id once Redis has the message.
    *
    * @throws TypeError, ConfigError or EncodeError before anything is sent.
    */
@@ -86,7 +88,10 @@ export class Sender {
     return (await this.#send(taskName, options)) as string;
   }
 
-  /** As in Celery, the call wins over the task's Python decorator, and the decorator over the routes. */
+  /**
+   * Adds the options from the task's Python decorator. As in Celery, call options override the decorator, which
+   * overrides the routes.
+   */
   #withDecorator(taskName: string, given: SendOptions): SendOptions {
     const decorated = pythonTasks(this.#ports.config().celeriacPythonTasks).get(taskName);
     return decorated === undefined ? given : { ...decorated.sendOptions, ...definedOnly(given) };
@@ -104,7 +109,10 @@ export class Sender {
     });
   }
 
-  /** Null: another call has taken its place meanwhile. */
+  /**
+   * Builds and publishes the message. Returns the task id, or null if a debounced call lost a race with another call
+   * and was not sent.
+   */
   async #send(taskName: string, given: SendOptions, place?: DebouncePlace): Promise<string | null> {
     const config = this.#ports.config();
     const { routeName, addToParent = true, ...call } = given;
@@ -118,12 +126,12 @@ export class Sender {
       );
     }
     const id = options.taskId || randomUUID();
-    // What a task sends belongs to it. Celery: Celery.send_task, add_to_parent.
+    // A task that is sent from within another task becomes its child. Celery: Celery.send_task, add_to_parent.
     const sender = findCurrentTask();
     const parent = sender?.request;
     const inherited = config.taskInheritParentPriority ? (parent?.deliveryInfo.priority ?? undefined) : undefined;
     const priority = options.priority ?? inherited;
-    // The delivery mode is decided with the queue.
+    // Leave out deliveryMode here. It is resolved later, because its default depends on the queue.
     const { deliveryMode: _, link, linkError, ...fields } = options;
     const message = buildTaskMessage({
       ...(config.celeriacHideArguments ? HIDDEN_ARGUMENTS : {}),
@@ -158,14 +166,14 @@ export class Sender {
     return id;
   }
 
-  /** The options with what the routes say where these say nothing. */
+  /** Returns the options with defaults filled in from the task's Python decorator and from `task_routes`. */
   routed(taskName: string, options: SendOptions): SendOptions {
     return this.#ports.routes().apply(taskName, this.#withDecorator(taskName, options));
   }
 
   /**
-   * Publishes a message that is built already: a task's, or its retry. False: another one has taken its `place` meanwhile, and
-   * nothing was sent.
+   * Publishes a task or retry message that is already built. Returns false without sending if it is a debounced call
+   * and the pending call has changed in the meantime.
    */
   async publish(message: TaskMessage, options: PublishOptions): Promise<boolean> {
     if (!isInstrumented()) return this.#publish(message, options);
@@ -181,9 +189,10 @@ export class Sender {
     const { task, id } = headers;
     const { beforeTaskPublish, afterTaskPublish } = signals;
     const announced = beforeTaskPublish.isListened ? await this.#announce(message, destination, options) : options;
-    // What cannot be serialised is refused before Redis is asked for anything.
+    // Encode first, so that a serialization error is thrown before any Redis command is sent.
     const envelope = await this.#envelope(message, destination, announced);
-    // A broadcast's queue is of this process, which does not consume it: nobody would take its binding away.
+    // Do not declare a broadcast queue. It is specific to this process, which does not consume it, so its binding would
+    // never be removed.
     if (queue !== undefined && queue.isBroadcast !== true && !bindings().isDeclared(queue)) {
       await bindings().declare(queue);
     }
@@ -206,7 +215,7 @@ export class Sender {
     return true;
   }
 
-  /** Celery: AMQP.send_task_message, 5.6.3. */
+  /** Emits the `task-sent` event. Celery: AMQP.send_task_message, 5.6.3. */
   #tellSent({ headers }: TaskMessage, { exchange, routingKey, queue }: Destination): void {
     this.#ports.events().send('task-sent', {
       uuid: headers['id'],
@@ -224,7 +233,10 @@ export class Sender {
     });
   }
 
-  /** Lets receivers of the signal change the message, its priority among the properties. */
+  /**
+   * Emits the `beforeTaskPublish` signal. Its handlers can modify the message, including the priority in its
+   * properties.
+   */
   async #announce(
     message: TaskMessage,
     { exchange, routingKey }: Destination,
@@ -271,10 +283,13 @@ export class Sender {
   }
 }
 
-/** The parts of a body, in their order. */
+/** Names of the three elements of a message body, for error messages. */
 const PARTS = ['args', 'kwargs', 'options'];
 
-/** The caller knows arguments, not the body of the message that they are in. @throws EncodeError */
+/**
+ * Serializes a message body. In an error message, `value[0]` becomes `args` and so on, because callers do not know the
+ * body's layout. @throws EncodeError
+ */
 function encodeBody(body: TaskMessage['body'], serializer: string | null): ReturnType<typeof encodePayload> {
   try {
     return encodePayload(body, serializer);

@@ -1,4 +1,6 @@
-/** The modules whose tasks a worker of an app is to have: those of its settings, and those it was told. */
+/**
+ * Loads an app's task modules: those in the `imports` and `include` settings, and those added with `autodiscoverTasks`.
+ */
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { settingWithOrigin, type Config } from '../config/config.ts';
@@ -13,13 +15,16 @@ export class TaskModules {
     this.#config = config;
   }
 
-  /** @param from - a file or `file:` URL that paths are relative to. @defaultValue the working directory */
+  /**
+   * @param from - the base directory for relative paths, or the `file:` URL of a module in it. @defaultValue the
+   * working directory
+   */
   add(paths: readonly string[], from: string | URL | undefined): void {
     for (const path of paths) this.#told.push({ path, from: from === undefined ? undefined : folderOf(from) });
     this.#loading = undefined;
   }
 
-  /** Loads all of them, once. @throws ConfigError for one that does not exist or fails to load. */
+  /** Loads all modules once. @throws ConfigError if a module does not exist or fails to load. */
   load(): Promise<void> {
     this.#loading ??= this.#load();
     return this.#loading;
@@ -40,7 +45,10 @@ export class TaskModules {
   }
 }
 
-/** Settings that are shared with Python name its modules too: `shop.tasks`. A path is never taken for one. */
+/**
+ * Returns the dotted names in `imports` and `include` (such as `shop.tasks`) that do not resolve here. These are Python
+ * modules in settings shared with Python. File paths are never returned.
+ */
 export async function absentPythonModules({ imports, include }: Config): Promise<string[]> {
   const absent: string[] = [];
   for (const name of [...imports, ...include]) if (await isAbsentDottedName(name, process.cwd())) absent.push(name);

@@ -1,6 +1,7 @@
 /**
- * A registered task as its callers see it. Counterpart: celery/app/task.py Task, 5.6.3, the sending half; the running half
- * is its definition.
+ * The caller's handle for a registered task, used to send it and to create signatures. `TaskDefinition` covers its
+ * execution.
+ * Counterpart: the sending side of Task in celery/app/task.py, 5.6.3.
  */
 import { randomUUID } from 'node:crypto';
 import type { CanvasApp } from '../canvas/canvas-app.ts';
@@ -21,27 +22,27 @@ import type { AsyncResult } from '../results/async-result.ts';
 import type { SendOptions } from './send.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 
-/** Options of a call with the task's own arguments: the first of them by position, others by name. */
+/** Call options whose `args` and `kwargs` have the task's own argument types. */
 type WithArguments<Options, Args, Kwargs> = Omit<Options, 'args' | 'kwargs'> & {
   readonly args?: Args;
   readonly kwargs?: Kwargs;
 };
 
-/** `applyAsync` options. */
+/** Options for `task.applyAsync()`. */
 export type ApplyOptions<Args extends readonly unknown[], Kwargs = AnyKwargs> = WithArguments<
   SendOptions,
   Partial<Args>,
   Kwargs
 >;
 
-/** `apply` options. */
+/** Options for `task.apply()`. */
 export type EagerApplyOptions<Args extends readonly unknown[], Kwargs = AnyKwargs> = WithArguments<
   EagerOptions,
   Partial<Args>,
   Kwargs
 >;
 
-/** Of a signature; the first arguments may still come from the task before it in a chain. */
+/** Options for `task.signature()`. Leading arguments can be omitted if the previous task in a chain supplies them. */
 export type TaskSignatureOptions<Args extends readonly unknown[], Kwargs = AnyKwargs> = WithArguments<
   SignatureOptions,
   Partial<Args> | PartialArgs<Args>,
@@ -53,7 +54,7 @@ export interface TaskPorts {
   readonly applyEagerly: (definition: TaskDefinition, options: EagerOptions) => Promise<EagerResult>;
   readonly config: () => Config;
   readonly app: () => CanvasApp;
-  /** For direct calls. */
+  /** The runtime for direct calls with `task.run()`. */
   readonly runtime: TaskRuntime;
 }
 
@@ -76,7 +77,7 @@ export class Task<
     return this.definition.name;
   }
 
-  /** The app that it was registered with. */
+  /** The app that the task is registered with. */
   get app(): unknown {
     return this.#ports.runtime.app;
   }
@@ -91,14 +92,14 @@ export class Task<
   /**
    * Sends the task with options, such as `{ args: [2, 2], countdown: 60, queue: 'reports' }`.
    *
-   * @throws TypeError if the arguments do not fit the handler, unless the option `typing` is off; ConfigError or EncodeError if
-   * the task cannot be sent; BrokerConnectionError if Redis is away.
+   * @throws TypeError if the arguments do not match the handler's parameters (unless the `typing` option is false);
+   * ConfigError or EncodeError if the task cannot be sent; BrokerConnectionError if Redis is unreachable.
    */
   async applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
-    // As Python's `apply_async((2, 2))`.
+    // Reject an array of arguments, a common mistake when porting Python's `apply_async((2, 2))`.
     if (Array.isArray(options)) refuseUnknownOptions(options);
     const { definition } = this;
-    // Celery checks the call before it sends it: Task.typing, __header__.
+    // Like Celery (Task.typing, __header__), validate the arguments before sending.
     if (definition.options.typing && definition.kind === 'function') {
       await withAdvice(definition, options, (args, kwargs) => definition.bind(args, kwargs));
     }
@@ -110,51 +111,54 @@ export class Task<
   }
 
   /**
-   * Runs the task immediately in this process, with its hooks. Retries follow without a delay. With the option `throw` (setting
-   * `task_eager_propagates`) the call throws the error of the task, also a Retry.
+   * Runs the task immediately in this process, including its hooks. Retries run without a delay. With the `throw`
+   * option (default: `task_eager_propagates`), the call rejects with the task's error, even if it is a Retry.
    */
   async apply(options: EagerApplyOptions<Args, Kwargs> = {}): Promise<EagerResult<Result>> {
     return (await this.#ports.applyEagerly(this.definition, options)) as EagerResult<Result>;
   }
 
-  /** A signature with these arguments, for chains, groups and chords. In a chain, the result before it comes first. */
+  /**
+   * Creates a signature with these arguments, for chains, groups and chords. In a chain, the previous task's result is
+   * prepended to them.
+   */
   s<Given extends PartialArgs<Args>>(...args: Given): TaskSignature<Accepts<Args, Given>, Result> {
     return this.#signature<Accepts<Args, Given>>(args);
   }
 
-  /** A signature that ignores the result of the task before it. */
+  /** Creates an immutable signature, which does not receive the previous task's result. */
   si(...args: Args): TaskSignature<readonly unknown[], Result> {
     return this.#signature<readonly unknown[]>(args).set({ immutable: true });
   }
 
-  /** A signature with options: `add.signature({ args: [2, 2], countdown: 10 })`. */
+  /** Creates a signature with options: `add.signature({ args: [2, 2], countdown: 10 })`. */
   signature(options: TaskSignatureOptions<Args, Kwargs> = {}): TaskSignature<readonly unknown[], Result> {
     return signature<readonly unknown[], Result>(this.name, options, this.#ports.app());
   }
 
-  /** The one object of a task with a schema travels as keyword arguments. */
+  /** Creates a signature. A task with a schema takes a single object, which is sent as keyword arguments. */
   #signature<Missing extends readonly unknown[]>(args: readonly unknown[]): TaskSignature<Missing, Result> {
     const [only] = args;
     const parts = this.definition.kind === 'schema' && isPlainObject(only) ? { kwargs: only } : { args };
     return signature<Missing, Result>(this.name, parts, this.#ports.app());
   }
 
-  /** Calls it once for each item, in one task. */
+  /** Creates a signature that calls the task once per item, sequentially within a single task. */
   map(items: Iterable<unknown>): ItemMap<Result[]> {
     return xmap(this.signature(), items);
   }
 
-  /** Calls it once for each list of arguments, in one task. */
+  /** Creates a signature that calls the task once per argument list, sequentially within a single task. */
   starmap(items: Iterable<Args>): ItemMap<Result[]> {
     return xstarmap(this.signature(), items);
   }
 
-  /** Calls it once for each list of arguments, `size` of them in one task. */
+  /** Creates a signature that calls the task once per argument list, split into tasks of `size` calls each. */
   chunks(items: Iterable<Args>, size: number): Chunks<Result[][]> {
     return chunks(this.signature(), items, size);
   }
 
-  /** Calls the handler here and now, without a message, hooks or retries: for unit tests. */
+  /** Calls the handler directly, without a message, hooks or retries. Useful in unit tests. */
   async run(...args: Args): Promise<Result> {
     const { definition } = this;
     const request = createRequest({ id: randomUUID(), task: definition.name, args: [...args], calledDirectly: true });
@@ -163,7 +167,7 @@ export class Task<
   }
 }
 
-/** For DefineTask: how arguments and result make a Task. */
+/** Type-level function that lets `DefineTask` build the `Task` type from a handler's arguments and result. */
 export interface ClientTask extends TaskKind {
   readonly type: Task<KindArgs<this>, this['result'], KindKwargs<this>>;
 }

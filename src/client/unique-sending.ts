@@ -1,6 +1,7 @@
 /**
- * Sends tasks with the option `unique`. A call has its key from then on, and its message tells when it was sent, by Redis'
- * clock. A retry keeps the time of the first attempt, and takes over its key if the arguments give the same one.
+ * Sends tasks that have the `unique` option. A call acquires its unique key when it is sent, and its message records
+ * the send time from the Redis clock. A retry keeps the first attempt's send time, and inherits its key if the
+ * arguments still produce the same key.
  */
 import type { Push } from '../broker/routing/producer.ts';
 import type { UniqueSends } from '../limits/unique/sends.ts';
@@ -19,7 +20,7 @@ type Headers = TaskMessage['headers'];
 
 export interface UniqueSendingPorts {
   readonly registry: TaskRegistry;
-  /** Gives a task as the settings want it. */
+  /** Returns the task definition with `task_annotations` applied. */
   readonly annotate: (definition: TaskDefinition) => TaskDefinition;
   readonly redis: () => RedisPort;
   readonly sends: () => UniqueSends;
@@ -27,17 +28,23 @@ export interface UniqueSendingPorts {
 
 export interface UniqueSending {
   readonly push: Push;
-  /** Writes only the time, for a message that is not pushed to one list. It takes its key when a worker receives it. */
+  /**
+   * Sets only the send time header, for a message that is not pushed to exactly one list. Such a task acquires its
+   * unique key when a worker receives it.
+   */
   readonly stamp: (headers: Headers) => Promise<void>;
 }
 
-/** Undefined for tasks that are not unique. */
+/** Returns the send functions for a unique task's message, or undefined if the task is not unique. */
 export type FindUnique = (headers: Headers) => UniqueSending | undefined;
 
-/** The first match in a message is the real one: only the body comes before it, in base64. */
+/**
+ * Marks the start of the headers in an encoded message. The first match is always the right one, because only the
+ * base64 body precedes it.
+ */
 const HEADERS = '"headers": {';
 
-/** As much as Redis keeps in one string. */
+/** Redis's maximum string size. */
 const LONGEST_STRING = 512 * 1024 * 1024;
 
 export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendingPorts): FindUnique {
@@ -78,17 +85,20 @@ function isRetry(headers: Headers): boolean {
   return Number(headers['retries'] ?? 0) > 0;
 }
 
-/** The message; of a first attempt, cut where Redis inserts the time. */
+/** Encodes the message. A first attempt is split in two at the point where the Redis script inserts the send time. */
 function textOf(envelope: Envelope): readonly [head: string, tail?: string] {
   if (isRetry(envelope.headers)) return [encodeEnvelope(envelope)];
-  // A resumed job has the header of its first message.
+  // Remove any old send time, which a resumed job inherits from its original message.
   delete envelope.headers[SENT_AT];
   const text = encodeEnvelope(envelope);
   const at = text.indexOf(HEADERS) + HEADERS.length;
   return [`${text.slice(0, at)}"${SENT_AT}": "`, `", ${text.slice(at)}`];
 }
 
-/** Reads the key from the encoded message, as a worker will: a date, say, may be another text there. Null: it has none. */
+/**
+ * Computes the unique key from the encoded message, as a worker will, because serialization can change values such as
+ * dates. Returns null if there is no key.
+ */
 async function keyOf(envelope: Envelope, read: KeyReader): Promise<string | null> {
   const accept = new Set([String(envelope.contentType)]);
   try {

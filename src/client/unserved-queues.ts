@@ -1,4 +1,4 @@
-/** Why a task that was sent does not begin: perhaps no worker takes from its queue. Not in Celery. */
+/** Detects tasks that were sent to a queue that no worker consumes, to explain why they do not start. Not in Celery. */
 import type { Queues } from '../broker/routing/queues.ts';
 import type { Logger } from '../log.ts';
 import { setTimeout } from '../util/async/timers.ts';
@@ -8,9 +8,9 @@ import { destinationOf, type Destination, type Route } from './destination.ts';
 export interface UnservedQueuesPorts {
   readonly queues: () => Queues;
   readonly control: () => Control;
-  /** Whether messages wait in the queue. */
+  /** Resolves to true if the queue contains messages. */
   readonly isFilled: (queue: string) => Promise<boolean>;
-  /** The options with what the routes say. */
+  /** Applies the task's routes to its routing options. */
   readonly routed: (task: string, route: Route) => Route;
 }
 
@@ -19,33 +19,42 @@ interface Sent {
   readonly route: Route;
 }
 
-/** Seconds in which workers answer. */
+/** Timeout for the workers' replies to `active_queues`. */
 const ANSWER_SECONDS = 1;
 
-/** A queue that an idle worker consumes is empty by then, so most need no question to the workers. */
+/**
+ * Delay before checking a queue. An idle worker has emptied the queue by then, so most checks need not query the
+ * workers.
+ */
 const LOOK_AFTER_MS = 2_000;
 
-/** An app that makes up names of queues does not fill the memory. */
+/** Maximum number of tracked queues, so that dynamically generated queue names cannot exhaust memory. */
 const MOST_WATCHED = 1_000;
 
 export class UnservedQueues {
   readonly #ports: UnservedQueuesPorts;
   readonly #sent = new WeakMap<object, Sent>();
-  /** One question for all who ask at once. */
+  /** The `active_queues` request in flight, shared by concurrent callers. */
   #asking: Promise<ReadonlySet<string> | null> | undefined;
-  /** The queues of follow-ups; each is looked at once. Undefined outside a worker. */
+  /**
+   * The queues that this worker has sent follow-up tasks to, so that each is checked only once. Undefined outside a
+   * worker.
+   */
   #watch: { readonly queues: Set<string>; readonly logger: Logger } | undefined;
 
   constructor(ports: UnservedQueuesPorts) {
     this.#ports = ports;
   }
 
-  /** Remembers how a task was sent, for as long as somebody has its result. */
+  /** Records a sent task's name and route. The entry is garbage collected with the task's result object. */
   note(result: object, task: string, { queue, exchange, routingKey }: Route): void {
     this.#sent.set(result, { task, route: { queue, exchange, routingKey } });
   }
 
-  /** What to tell whoever waits; undefined where a worker takes from the queue, or nothing is known of the task. */
+  /**
+   * Returns a hint for a caller that is waiting for this result, if no worker consumes the task's queue. Returns
+   * undefined otherwise, or if the task's route is unknown.
+   */
   async reasonFor(result: object): Promise<string | undefined> {
     const sent = this.#sent.get(result);
     if (sent === undefined) return undefined;
@@ -53,12 +62,15 @@ export class UnservedQueues {
     if (queue === undefined) return undefined;
     const served = await (this.#asking ??= this.#ask());
     if (served?.has(queue) === true) return undefined;
-    // Else a worker has taken it that is too busy to answer, such as Python's pool solo.
+    // If the queue is empty, a worker took the task and is too busy to reply, as with Python's solo pool.
     if (!(await this.#ports.isFilled(queue))) return undefined;
     return `it waits in queue ${queue}, which no worker that answers takes from`;
   }
 
-  /** From now on, warns once for each queue that gets a follow-up and has no consumer. */
+  /**
+   * Starts watching follow-up tasks, such as the next task of a chain. Logs one warning per target queue that has no
+   * consumer.
+   */
   watchFollowUps(logger: Logger): void {
     this.#watch = { queues: new Set(), logger };
   }
@@ -67,26 +79,33 @@ export class UnservedQueues {
     this.#watch = undefined;
   }
 
-  /** A signature was sent, such as the next task of a chain. */
+  /**
+   * Called after a signature was sent, such as the next task of a chain. Schedules a check that its queue has a
+   * consumer.
+   */
   followedUp(result: object): void {
     const [watch, sent] = [this.#watch, this.#sent.get(result)];
     if (watch === undefined || sent === undefined) return;
-    // Through an exchange the task goes to whichever queues are bound.
+    // Only check tasks sent directly to a queue. With a named exchange, the target queues depend on the bindings.
     const { exchange, routingKey } = this.#destinationOf(sent);
     const queue = exchange === '' ? routingKey : undefined;
     if (queue === undefined || watch.queues.has(queue) || watch.queues.size >= MOST_WATCHED) return;
     watch.queues.add(queue);
-    // If Redis is away, the next follow-up tries again.
+    // If the check fails because Redis is unreachable, forget the queue so that the next task sent to it triggers a new
+    // check.
     const look = (): void =>
       void this.#warnIfUnserved(sent.task, queue, watch.logger).catch(() => watch.queues.delete(queue));
     setTimeout(look, LOOK_AFTER_MS).unref();
   }
 
-  /** Checks `#watch` after each wait: a question would open connections of a closed app again. */
+  /**
+   * Warns if the queue has messages but no consumer. Rechecks `#watch` after each await, because querying a closed app
+   * would reopen its connections.
+   */
   async #warnIfUnserved(task: string, queue: string, logger: Logger): Promise<void> {
     const isWaiting = async (): Promise<boolean> => this.#watch !== undefined && this.#ports.isFilled(queue);
     if (!(await isWaiting()) || this.#watch === undefined) return;
-    // Without any answer, not even this worker's, remote control is off and nothing is known.
+    // If no worker replies, not even this one, remote control is disabled and the consumers are unknown.
     const served = await (this.#asking ??= this.#ask());
     if (served === null || served.has(queue) || !(await isWaiting())) return;
     logger.warn(

@@ -1,30 +1,31 @@
 /**
- * The remote control commands by name: what they are for and what they take. The client and the command line read it here;
- * what a worker does about each is in src/worker/control. Counterpart: Panel.meta of celery/worker/control.py, 5.6.3.
+ * Names, help texts and arguments of the remote control commands, used by the client and the CLI. The worker's handlers
+ * are in src/worker/control.
+ * Counterpart: Panel.meta of celery/worker/control.py, 5.6.3.
  */
 
-/** `inspect` asks, `control` changes something: which of the two commands has it. */
+/** The CLI command that a remote command belongs to: `inspect` for queries, or `control` for changes. */
 export type CommandKind = 'inspect' | 'control';
 
-/** What the command line makes of an argument's text. */
+/** The type that the CLI parses an argument as. */
 export type ArgumentType = 'str' | 'int' | 'float' | 'bool';
 
 export interface CommandInfo {
   readonly name: string;
   readonly kind: CommandKind;
-  /** Another name it answers to. */
+  /** An alternative name for the command. */
   readonly alias?: string;
-  /** Not listed for people. @defaultValue false */
+  /** Hides the command from command listings. @defaultValue false */
   readonly isHidden?: boolean;
-  /** Seconds the command line waits for the next answer, where `--timeout` does not say. @defaultValue 1 */
+  /** Seconds that the CLI waits for the next reply if `--timeout` is not given. @defaultValue 1 */
   readonly defaultTimeout?: number;
-  /** One line. */
+  /** One-line description for the CLI's help. */
   readonly help: string;
-  /** Its arguments as the command line shows them: `<task_name> <rate_limit>`. */
+  /** Usage string for the arguments, such as `<task_name> <rate_limit>`. */
   readonly signature?: string;
-  /** Arguments by position, with the type each is read as. */
+  /** Names and types of the positional arguments. */
   readonly args?: readonly (readonly [name: string, type: ArgumentType])[];
-  /** The argument that takes all others, as a list. */
+  /** Name of the argument that collects all remaining positional arguments as a list. */
   readonly variadic?: string;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Steers workers: `app.control`. Each command goes to all of them, or to those of `destination` or `pattern`; answers come
- * only where `reply` asks for them. Counterpart: celery/app/control.py Control, 5.6.3.
+ * Remote control of workers (`app.control`). Commands go to all workers unless you set `destination` or `pattern`.
+ * Workers reply only if you set `reply`.
+ * Counterpart: celery/app/control.py Control, 5.6.3.
  */
 import type { PauseOptions, PauseReport } from '../operations/pausing.ts';
 import type { OperationsPorts } from '../operations/ports.ts';
@@ -10,9 +11,9 @@ import { Mailbox, type BroadcastOptions, type MailboxPorts, type NodeReply } fro
 import type { Revoked } from './revoked.ts';
 
 export interface RemoteRevokeOptions extends BroadcastOptions {
-  /** End it also where it runs. @defaultValue false */
+  /** Also terminates the task if it is already running. @defaultValue false */
   readonly terminate?: boolean;
-  /** What ends the process of a task that is terminated, where the pool has processes. @defaultValue SIGTERM */
+  /** The signal sent to a terminated task's process, if the pool uses processes. @defaultValue SIGTERM */
   readonly signal?: string;
 }
 
@@ -23,7 +24,7 @@ export interface ConsumerOptions extends BroadcastOptions {
   readonly exchangeType?: string;
   /** @defaultValue the queue's name */
   readonly routingKey?: string | null;
-  /** Further fields of a kombu queue, with their names on the wire. */
+  /** Additional kombu queue options, using kombu's snake_case names. */
   readonly options?: Readonly<Record<string, unknown>>;
 }
 
@@ -48,13 +49,13 @@ export class Control {
     this.#mailbox = new Mailbox(ports);
   }
 
-  /** Asks instead of steering: `app.control.inspect().active()`. */
+  /** Returns an object for querying workers, such as `app.control.inspect().active()`. */
   inspect(options: InspectOptions = {}): Inspect {
     const { logger } = this.#ports;
     return new Inspect({ broadcast: (method, args, how) => this.broadcast(method, args, how), logger }, options);
   }
 
-  /** Any command, also one that a project added to its workers. */
+  /** Sends a command by name, including custom commands that your workers define. */
   async broadcast(
     method: string,
     args: Readonly<Record<string, unknown>> = {},
@@ -68,13 +69,16 @@ export class Control {
     return this.broadcast('ping', {}, { ...options, reply: true });
   }
 
-  /** The task, or the tasks, will not run; what runs goes on unless `terminate` is set. */
+  /**
+   * Revokes one or more tasks so that they do not run. A task that is already running continues unless `terminate` is
+   * set.
+   */
   revoke(taskId: string | readonly string[], options: RemoteRevokeOptions = {}): Replies {
     const { terminate = false, signal = 'SIGTERM', ...how } = options;
     return this.broadcast('revoke', { task_id: taskId, terminate, signal }, how);
   }
 
-  /** Tasks with any of these stamps will not run. */
+  /** Revokes all tasks that have any of the given stamped headers. */
   revokeByStampedHeaders(
     headers: Readonly<Record<string, string | readonly string[]>>,
     options: RemoteRevokeOptions = {},
@@ -83,17 +87,20 @@ export class Control {
     return this.broadcast('revoke_by_stamped_headers', { headers, terminate, signal }, how);
   }
 
-  /** `revoke` with `terminate`. */
+  /** Shorthand for `revoke` with `terminate: true`. */
   terminate(taskId: string | readonly string[], options: Omit<RemoteRevokeOptions, 'terminate'> = {}): Replies {
     return this.revoke(taskId, { ...options, terminate: true });
   }
 
-  /** @param rateLimit - a number for each second, or `10/s`, `100/m`, `5/h`; 0: none. */
+  /**
+   * Changes a task's rate limit. @param rateLimit - tasks per second, or a string such as `10/s`, `100/m` or `5/h`. 0
+   * removes the limit.
+   */
   rateLimit(taskName: string, rateLimit: string | number, options: BroadcastOptions = {}): Replies {
     return this.broadcast('rate_limit', { task_name: taskName, rate_limit: rateLimit }, options);
   }
 
-  /** Seconds; null: none. */
+  /** Changes a task's soft and hard time limits, in seconds. Null means no limit. */
   timeLimit(
     taskName: string,
     { soft = null, hard = null, ...options }: BroadcastOptions & { soft?: number | null; hard?: number | null } = {},
@@ -101,14 +108,14 @@ export class Control {
     return this.broadcast('time_limit', { task_name: taskName, hard, soft }, options);
   }
 
-  /** Consume another queue. */
+  /** Makes workers start consuming from a queue. */
   addConsumer(queue: string, options: ConsumerOptions = {}): Replies {
     const { exchange = null, exchangeType = 'direct', routingKey = null, options: more, ...how } = options;
     const args = { queue, exchange, exchange_type: exchangeType, routing_key: routingKey, ...more };
     return this.broadcast('add_consumer', args, how);
   }
 
-  /** Consume a queue no more. */
+  /** Makes workers stop consuming from a queue. */
   cancelConsumer(queue: string, options: BroadcastOptions = {}): Replies {
     return this.broadcast('cancel_consumer', { queue }, options);
   }
@@ -137,26 +144,27 @@ export class Control {
     return this.broadcast('autoscale', { max, min }, options);
   }
 
-  /** Warm. Workers do not answer it. */
+  /** Starts a warm shutdown of the workers. Workers do not reply to this command. */
   shutdown(options: BroadcastOptions = {}): Replies {
     return this.broadcast('shutdown', {}, options);
   }
 
-  /** Each worker sends a heartbeat event at once. */
+  /** Makes each worker send a heartbeat event immediately. */
   heartbeat(options: BroadcastOptions = {}): Replies {
     return this.broadcast('heartbeat', {}, options);
   }
 
-  /** Lets the workers elect who does `action`. */
+  /** Makes the workers elect one worker to perform `action`. */
   election(id: string, topic: string, action: unknown = null, options: BroadcastOptions = {}): Replies {
     return this.broadcast('election', { id, topic, action }, options);
   }
 
   /**
-   * Deletes the queued and limited messages. Chords and chains that wait for them fail.
+   * Deletes the messages that are queued or waiting for a concurrency or rate limit. Chords and chains that depend on
+   * them fail.
    *
-   * @param options.queues - @defaultValue those of the app
-   * @returns how many messages there were.
+   * @param options.queues - the queues to purge. @defaultValue the app's queues
+   * @returns the number of deleted messages.
    */
   async purge(options: { readonly queues?: readonly string[] } = {}): Promise<number> {
     const { purge } = await import('../operations/purge.ts');
@@ -164,28 +172,32 @@ export class Control {
     return purge(ports, options.queues ?? ports.queueNames);
   }
 
-  /** Each queue with the messages in each place, the age of the oldest, and its consumers. Not in Celery. */
+  /**
+   * Lists the queues with their message counts by location, the age of their oldest message, and their consumers. Not
+   * in Celery.
+   */
   async listQueues(options: ListQueuesOptions = {}): Promise<QueueStatus[]> {
     const { listQueues } = await import('../operations/queue-list.ts');
     return listQueues(this.#ports.operations(), options);
   }
 
   /**
-   * Pauses a queue until it is resumed. Once this resolves without `unconfirmed` workers, no celeriac worker starts a task of
-   * the queue, and prefetched messages are back in it. Python workers are told by `cancel_consumer`. Not in Celery.
+   * Pauses a queue until it is resumed. If the report lists no `unconfirmed` workers, no celeriac worker will start
+   * another task from the queue, and prefetched messages have been requeued. Python workers are sent `cancel_consumer`.
+   * Not in Celery.
    */
   async pauseQueue(queue: string, options: PauseOptions = {}): Promise<PauseReport> {
     const { pauseQueue } = await import('../operations/pausing.ts');
     return pauseQueue(this.#ports.operations(), queue, options);
   }
 
-  /** Ends a pause. Of the Python workers, only those that consumed the queue at the pause are told. */
+  /** Resumes a paused queue. Python workers resume only if they were consuming from the queue when it was paused. */
   async resumeQueue(queue: string, options: PauseOptions = {}): Promise<PauseReport> {
     const { resumeQueue } = await import('../operations/pausing.ts');
     return resumeQueue(this.#ports.operations(), queue, options);
   }
 
-  /** For the app that it belongs to. */
+  /** Stops waiting for replies and closes the reply connection. `app.close()` calls this for you. */
   close(): Promise<void> {
     return this.#mailbox.close();
   }

@@ -1,5 +1,5 @@
 /**
- * Asks workers what they do. Every method resolves to the answers by node name, or null where nobody answered.
+ * Queries running workers. Every method resolves to the replies keyed by node name, or to null if no worker replied.
  * Counterpart: celery/app/control.py Inspect, 5.6.3.
  */
 import type { Logger } from '../../log.ts';
@@ -27,7 +27,7 @@ export class Inspect {
     this.#options = options;
   }
 
-  /** Any command, also one that a project added to its workers. */
+  /** Sends an inspect command by name, including custom commands that your workers define. */
   async request<Reply = unknown>(
     method: string,
     args: Readonly<Record<string, unknown>> = {},
@@ -37,7 +37,7 @@ export class Inspect {
     if (replies.length === 0) return null;
     const byNode = flattenReplies(replies, this.#ports.logger()) as Record<string, Reply>;
     if (pattern === null) return byNode;
-    // Members that know no patterns answer anyway.
+    // Filter the replies here too, because workers that do not support patterns reply regardless.
     return Object.fromEntries(Object.entries(byNode).filter(([node]) => matchesNode(node, pattern, matcher)));
   }
 
@@ -45,27 +45,33 @@ export class Inspect {
     return this.request('ping');
   }
 
-  /** @param safe - arguments as text, cut, instead of the values. */
+  /**
+   * Returns the tasks that are currently running. @param safe - return the arguments as truncated strings instead of
+   * values.
+   */
   active(safe: boolean | null = null): Promise<ByNode<TaskInfo[]> | null> {
     return this.request('active', { safe });
   }
 
-  /** Received, and waiting for a slot. */
+  /** Returns the tasks that workers have received but not yet started. */
   reserved(): Promise<ByNode<TaskInfo[]> | null> {
     return this.request('reserved');
   }
 
-  /** Waiting for their ETA. */
+  /** Returns the tasks that are waiting for their ETA. */
   scheduled(): Promise<ByNode<ScheduledInfo[]> | null> {
     return this.request('scheduled');
   }
 
-  /** Ids of revoked tasks. */
+  /** Returns the ids of revoked tasks. */
   revoked(): Promise<ByNode<string[]> | null> {
     return this.request('revoked');
   }
 
-  /** Names of tasks, each with those of these options that it has: `tasks.add [rate_limit=10/m]`. */
+  /**
+   * Returns the names of the registered tasks. Each name is followed by the requested options that the task sets, such
+   * as `tasks.add [rate_limit=10/m]`.
+   */
   registered(...options: string[]): Promise<ByNode<string[]> | null> {
     return this.request('registered', { taskinfoitems: options });
   }
@@ -74,7 +80,7 @@ export class Inspect {
     return this.request('stats');
   }
 
-  /** Settings, secrets masked. */
+  /** Returns each worker's settings, with secrets masked. */
   conf(withDefaults = false): Promise<ByNode<Readonly<Record<string, unknown>>> | null> {
     return this.request('conf', { with_defaults: withDefaults });
   }
@@ -83,7 +89,10 @@ export class Inspect {
     return this.request('active_queues');
   }
 
-  /** Of those tasks that a worker knows: `active`, `reserved` or `ready`, and the task. */
+  /**
+   * Looks up tasks by id. For each task that a worker knows, returns its state (`active`, `reserved` or `ready`) and
+   * its details.
+   */
   queryTask(
     ...ids: readonly string[] | [readonly string[]]
   ): Promise<ByNode<Readonly<Record<string, [string, TaskInfo]>>> | null> {
@@ -110,13 +119,18 @@ export class Inspect {
     return this.request('objgraph', { num, max_depth: maxDepth, type });
   }
 
-  /** Introduces a node as mingle does; `revoked` are ids with the moments they were revoked. */
+  /**
+   * Announces a node to the workers, as mingle does. `revoked` maps revoked task ids to the times they were revoked.
+   */
   hello(fromNode: string, revoked: Readonly<Record<string, unknown>> | null = null): Promise<ByNode<unknown> | null> {
     return this.request('hello', { from_node: fromNode, revoked });
   }
 }
 
-/** From `[{a: ...}, {b: ...}]` to `{a: ..., b: ...}`; warns of names that two workers share. Celery: flatten_reply. */
+/**
+ * Merges `[{a: ...}, {b: ...}]` into `{a: ..., b: ...}`, and warns if two workers have the same node name. Celery:
+ * flatten_reply.
+ */
 function flattenReplies(replies: readonly NodeReply[], logger: Logger): Record<string, unknown> {
   const byNode: Record<string, unknown> = {};
   const twice = new Set<string>();

@@ -1,12 +1,12 @@
 /**
- * Broadcasts to the workers' mailboxes, and gathers their answers. Counterpart: kombu/pidbox.py Mailbox, 5.6.
+ * Broadcasts remote control commands to workers and collects their replies. Counterpart: kombu/pidbox.py Mailbox, 5.6.
  *
- * One reply queue serves all calls of the app that wait at the same time; an answer finds its call by its ticket.
+ * All concurrent calls of an app share one reply queue, and each reply is matched to its call by ticket. The first call
+ * binds the queue and starts a blocking reader. When the last call finishes, the binding and the list are deleted.
  *
- *   closed -first call-> open: queue bound, one reader blocks -last call ended-> closed: binding and list are gone
- *
- * As with Celery's, a call ends when `timeout` has passed since its last answer, or with the answer that `limit` allows.
- * Differs from Celery: `timeout` is the workers' time. What the line to Redis needs is measured with each call, and comes on top.
+ * As in Celery, a call finishes when `timeout` has passed since its last reply, or when it has `limit` replies.
+ * Differs from Celery: the latency to Redis is measured on each call and added to `timeout`, so workers get the full
+ * time.
  */
 import { randomUUID } from 'node:crypto';
 import { ReplyQueue } from '../../broker/control/reply-queue.ts';
@@ -26,30 +26,33 @@ import { pause } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
-/** One worker's answer, by its node name. */
+/** One worker's reply, keyed by its node name. */
 export type NodeReply = Readonly<Record<string, unknown>>;
 
 export interface BroadcastOptions {
-  /** Node names; only these act. @defaultValue all */
+  /** Node names of the workers that should run the command. @defaultValue all workers */
   readonly destination?: readonly string[] | null;
-  /** With `matcher`: which node names act, unless there is a `destination`. */
+  /** Selects workers by node name. Requires `matcher`, and is ignored if `destination` is set. */
   readonly pattern?: string | null;
-  /** How `pattern` is read: a shell pattern, or a regular expression from the name's start. */
+  /** Syntax of `pattern`: a shell glob, or a regular expression anchored at the start of the name. */
   readonly matcher?: 'glob' | 'pcre' | null;
-  /** Wait for answers. @defaultValue false */
+  /** Whether to wait for replies. @defaultValue false */
   readonly reply?: boolean;
-  /** Seconds that workers have for the next answer; on a slow line the way there and back comes on top. @defaultValue 1 */
+  /** Seconds to wait for each next reply. The measured network latency is added to this. @defaultValue 1 */
   readonly timeout?: number;
-  /** Answers after which waiting ends. @defaultValue as many as there are in `destination` */
+  /** Stops waiting after this many replies. @defaultValue the number of workers in `destination` */
   readonly limit?: number | null;
-  /** Called with each answer as it arrives; `text` is its JSON as it came, for who prints numbers as Python does. */
+  /**
+   * Called with each reply as it arrives. `text` is the raw JSON (null for other formats), which preserves Python's
+   * number formatting.
+   */
   readonly callback?: (reply: NodeReply, text: string | null) => void;
 }
 
 export interface MailboxPorts {
   readonly config: () => Config;
   readonly logger: () => Logger;
-  /** Opened with the first call. */
+  /** Returns the app's broker connection, which is opened on first use. */
   readonly broker: () => {
     readonly settings: BrokerSettings;
     readonly redis: RedisPort;
@@ -57,9 +60,9 @@ export interface MailboxPorts {
   };
 }
 
-/** Longest block of the reader; so long after the last call its connection may still wait. */
+/** Timeout of the reader's blocking pop. The reader can stay blocked this long after the last call finishes. */
 const BLOCK_SECONDS = 1;
-/** Pause of the reader when the connection was lost. */
+/** Delay before the reader retries after a connection error. */
 const RETRY_MS = 100;
 
 interface Call {
@@ -67,25 +70,28 @@ interface Call {
   readonly limit: number;
   readonly replies: NodeReply[];
   readonly settle: (error?: unknown) => void;
-  /** What the way to the workers and back takes. */
+  /** Estimated network time for the request and its reply, which is added to the timeout. */
   lineMs: number;
   timer: NodeJS.Timeout | undefined;
 }
 
-/** Of Redis: to the worker and back, and once more where it has to load a script first. */
+/**
+ * Redis round trips allowed for latency: one for the request and its reply, and one in case a script must be loaded
+ * first.
+ */
 const TRIPS = 2;
 
 export class Mailbox {
   readonly #ports: MailboxPorts;
-  /** By ticket. */
+  /** Pending calls, keyed by ticket. */
   readonly #calls = new Map<string, Call>();
   readonly #clock = new LamportClock();
   #reader: RedisPort | undefined;
   #queue: ReplyQueue | undefined;
-  /** Opening and closing the queue, one after the other. */
+  /** Promise chain that serializes opening and closing the reply queue. */
   #turn: Promise<unknown> = Promise.resolve();
   #isReading = false;
-  /** Why the reader can't read now. */
+  /** The reader's last error, or null if its last read succeeded. */
   #trouble: unknown = null;
 
   constructor(ports: MailboxPorts) {
@@ -93,9 +99,9 @@ export class Mailbox {
   }
 
   /**
-   * Sends a command. Resolves to the answers in the order they came; to none where none was asked for.
+   * Sends a command. Resolves to the replies in order of arrival, or to an empty array if `reply` is not set.
    *
-   * @throws TypeError for a destination or timeout that is none; BrokerConnectionError when Redis is away.
+   * @throws TypeError if `destination`, `timeout` or `limit` is invalid; BrokerConnectionError if Redis is unreachable.
    */
   async broadcast(
     method: string,
@@ -110,7 +116,10 @@ export class Mailbox {
     return this.#call(method, args, options);
   }
 
-  /** Ends the waiting of all calls; they resolve to what they have. Another call opens it again. */
+  /**
+   * Resolves all pending calls with the replies received so far, and closes the reader. A later call reopens the
+   * mailbox.
+   */
   async close(): Promise<void> {
     for (const call of [...this.#calls.values()]) call.settle();
     await this.#turn;
@@ -135,13 +144,13 @@ export class Mailbox {
       timer: undefined,
     };
     this.#calls.set(ticket, call);
-    // A callback may fail while the call is still being published.
+    // Avoid an unhandled rejection if a callback throws while the command is still being published.
     done.promise.catch(() => undefined);
     try {
       const [queue, openingMs] = await this.#inTurn(() => this.#open());
       const publishedAt = performance.now();
       await this.#publish(method, args, options, { ticket, queue });
-      // The shorter one: Redis may have stood still for a moment.
+      // Use the shorter of the two measured round trips, because a brief Redis stall may have inflated one.
       call.lineMs = TRIPS * Math.min(openingMs, performance.now() - publishedAt);
       this.#arm(call);
       await done.promise;
@@ -153,7 +162,7 @@ export class Mailbox {
     }
   }
 
-  /** Once more the whole time: Celery waits so long for each answer. */
+  /** Restarts the call's timeout. As in Celery, each reply gets the full timeout. */
   #arm(call: Call): void {
     clearTimeout(call.timer);
     const ms = (call.options.timeout ?? 1) * 1000 + call.lineMs;
@@ -166,11 +175,11 @@ export class Mailbox {
     return result;
   }
 
-  /** Settles with how long Redis took to answer, too. */
+  /** Opens the reply queue and starts the reader. Resolves to the queue and the time that Redis took to open it. */
   async #open(): Promise<[queue: ReplyQueue, ms: number]> {
     const { settings, redis } = this.#ports.broker();
     const { keys, target, connection } = settings;
-    // What a pop brought and nobody heard is lost, so it is never sent again.
+    // Disable resending, because a pop whose reply was lost has already removed its message.
     this.#reader ??= openRedis(target, {
       ...connection,
       resend: false,
@@ -187,11 +196,12 @@ export class Mailbox {
   }
 
   async #closeQueue(): Promise<void> {
-    // Somebody has called meanwhile. The reader may block a little longer; whoever calls then finds it at its place.
+    // Keep the queue if a new call has started. After a close, the reader may stay blocked briefly, and the next call
+    // reuses it.
     if (this.#calls.size === 0) await this.#queue?.close();
   }
 
-  /** Reads until nobody waits any more. Never rejects. */
+  /** Reads replies until no calls are pending. Never rejects. */
   async #read(queue: ReplyQueue): Promise<void> {
     this.#isReading = true;
     let openedAt = Date.now();
@@ -200,10 +210,10 @@ export class Mailbox {
         const raw = await queue.take(BLOCK_SECONDS);
         this.#trouble = null;
         if (raw !== null) await this.#receive(raw);
-        // A call may wait for longer than a queue is known.
+        // Refresh the reply queue's registration, because it could expire during a long call.
         if (Date.now() - openedAt > 10_000) {
           openedAt = Date.now();
-          // The last call may have ended since, and taken it away.
+          // Do not reopen the queue if the last call has finished and closed it in the meantime.
           await this.#inTurn(async () => {
             if (this.#calls.size > 0) await queue.open();
           });
@@ -234,7 +244,7 @@ export class Mailbox {
     this.#clock.adjust(clock);
     if (typeof expires === 'number' && expires !== 0 && Date.now() / 1000 > expires) return;
     const call = typeof ticket === 'string' ? this.#calls.get(ticket) : undefined;
-    // Too late for its call.
+    // Drop the reply if its call has finished or already has enough replies.
     if (call === undefined || call.replies.length >= call.limit) return;
     call.replies.push(body);
     try {
@@ -258,7 +268,7 @@ export class Mailbox {
     const { settings, producer } = broker();
     const { destination = null, pattern = null, matcher = null, timeout = 1 } = options;
     const exchange = `${controlExchange}.pidbox`;
-    // Kombu sends both only where both are given.
+    // Like kombu, send the pattern and the matcher only if both are set.
     const matched = pattern !== null && matcher !== null;
     const message = {
       method,
@@ -285,7 +295,10 @@ export class Mailbox {
   }
 }
 
-/** Settles when answers can arrive: since the last call something on the way may have forgotten the connection. */
+/**
+ * Resolves once the reader's connection is usable. A proxy or firewall may have silently dropped it since the last
+ * call.
+ */
 async function hears(reader: RedisPort): Promise<void> {
   try {
     await reader.command('PING');

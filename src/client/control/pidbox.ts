@@ -1,6 +1,7 @@
 /**
- * The mailbox of a worker or a beat: remote control messages arrive as a fanout, each is answered to the asker's own queue.
- * Counterparts: kombu/pidbox.py Node, 5.6, and celery/worker/pidbox.py, 5.6.3. Commands are a table handed in.
+ * Receives remote control commands in a worker or in beat. Commands arrive on a fanout channel, and each reply goes to
+ * the requester's reply queue. The caller supplies the command handlers.
+ * Counterparts: kombu/pidbox.py Node, 5.6, and celery/worker/pidbox.py, 5.6.3.
  */
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../log.ts';
@@ -14,15 +15,18 @@ import { globToRegExp } from '../../util/values/glob.ts';
 import type { LamportClock } from '../../util/values/lamport-clock.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
-/** Returns the reply, or a promise of it; undefined and null are None. What it throws is answered as an error. */
+/**
+ * A command handler. It returns the reply or a promise of it; undefined and null become Python's None. A thrown error
+ * is sent as an error reply.
+ */
 export type Command = (args: Kwargs) => unknown;
 
 export type CommandTable = Readonly<Record<string, Command>>;
 
-/** Returned by a command that is never answered. */
+/** A command handler returns this to send no reply. */
 export const NO_REPLY = Symbol('no reply');
 
-/** Where somebody waits for answers. */
+/** Address of the requester's reply queue. */
 export interface ReplyTo {
   readonly exchange: string;
   readonly routingKey: string;
@@ -32,30 +36,35 @@ export interface PidboxOptions {
   readonly nodename: string;
   readonly clock: LamportClock;
   readonly subscriber: SubscriberPort;
-  /** Channel of the control exchange. */
+  /** The pub/sub channel of the control exchange. */
   readonly channel: string;
   readonly accept: ReadonlySet<string>;
-  /** Of replies: setting `task_serializer`. */
+  /** Serializer for replies, from the `task_serializer` setting. */
   readonly serializer: string;
   readonly maxBodyBytes: number;
   readonly logger: Logger;
-  /** Called when it hears again after it was cut off: something may have been missed. Must not reject. */
+  /** Called after the subscriber reconnects, since commands may have been missed. Must not reject. */
   readonly onConnected?: () => Promise<void>;
   readonly commands: CommandTable;
-  /** Others are left to whoever else gets them, instead of being answered with an error. @defaultValue false */
+  /**
+   * Ignores unknown commands instead of replying with an error, leaving them to other recipients. @defaultValue false
+   */
   readonly ignoresOthers?: boolean;
   readonly reply: (to: ReplyTo, envelope: Envelope) => Promise<boolean>;
-  /** Somebody, of whom these two are known, waits for answers: ours, or only those of others. */
+  /**
+   * Called for every command that expects replies, even if it is addressed to other nodes, with its reply address and
+   * `expires` header.
+   */
   readonly asked?: (to: ReplyTo, expires: unknown) => void;
-  /** Takes away what announces the mailbox, which came with the membership. */
+  /** Removes the mailbox's registration, which was created when the process joined the broker. Called on stop. */
   readonly remove?: () => Promise<unknown>;
 }
 
 interface ControlMessage {
   readonly method: string;
-  /** Arguments by name, if they are that. */
+  /** The keyword arguments. Not yet validated to be an object. */
   readonly args: unknown;
-  /** What the node name must be among; Python looks into a text too. */
+  /** The addressed node names, or null for all nodes. A string matches by substring, like Python's `in`. */
   readonly destination: readonly unknown[] | string | null;
   readonly pattern: string | null;
   readonly matcher: string | null;
@@ -75,7 +84,7 @@ export class Pidbox {
     subscriber.onMessage((from, payload) => {
       if (from === channel) this.#receive(payload);
     });
-    // Not PSUBSCRIBE, as kombu does: an ACL allows a pattern only where the rule names the very same one.
+    // Unlike kombu, avoid PSUBSCRIBE. A Redis ACL allows a pattern only if a rule contains exactly the same pattern.
     await subscriber.subscribe(channel);
     subscriber.on('ready', () => void onConnected?.());
   }
@@ -87,7 +96,7 @@ export class Pidbox {
   }
 
   #receive(payload: Buffer): void {
-    // Nobody waits for it, not even a stop: a command of the user's own may take for ever.
+    // Handlers are never awaited, not even on stop, because a custom command could run forever.
     this.#handle(payload).catch((error: unknown) => {
       this.#options.logger.error(
         `Control message could not be handled: ${error instanceof Error ? error.message : String(error)}`,
@@ -115,7 +124,7 @@ export class Pidbox {
       return {
         error: `TypeError('argument after ** must be a mapping, not ${Array.isArray(args) ? 'list' : typeof args}')`,
       };
-    // Celery answers with the repr of the exception, and so do we.
+    // Like Celery, reply with the repr of the Python exception.
     if (!isKnown) return { error: `KeyError(${pyRepr(method)})` };
     try {
       return (await (commands[method] as Command)(args)) ?? null;
@@ -150,7 +159,7 @@ export class Pidbox {
     try {
       return encodePayload({ [nodename]: reply }, serializer);
     } catch (error) {
-      // A command of the user's own that returned what is no data.
+      // A custom command returned a value that cannot be serialized.
       const text = exceptionRepr(toWireException(error));
       logger.error(`A reply to a control command is no data: ${text}`);
       return encodePayload({ [nodename]: { error: text } }, serializer);
@@ -176,7 +185,7 @@ function readControlMessage(body: unknown): ControlMessage {
   };
 }
 
-/** Kombu: Node.should_handle, pidbox.py handle_message. */
+/** True if the message is addressed to this node. Kombu: Node.should_handle, pidbox.py handle_message. */
 function isAddressed({ destination, pattern, matcher }: ControlMessage, nodename: string): boolean {
   if (destination !== null) return destination.includes(nodename);
   if (pattern === null || matcher === null) return true;

@@ -1,18 +1,20 @@
 /**
- * Remote control commands that an app adds to Celery's: `app.inspectCommand`, `app.controlCommand`. Counterpart:
- * control_command and inspect_command of celery/worker/control.py, 5.6.3.
+ * Registry of the custom remote control commands added with `app.inspectCommand` and `app.controlCommand`.
+ * Counterpart: control_command and inspect_command of celery/worker/control.py, 5.6.3.
  */
 import { ConfigError } from '../../errors.ts';
 import { COMMANDS, type CommandInfo, type CommandKind } from './commands.ts';
 
-/** What a command of the app's own is given of the worker that runs it. */
+/** Information about the current worker, passed to a custom command's handler. */
 export interface CommandWorker<App = unknown> {
   readonly app: App;
   /** The worker's node name. */
   readonly hostname: string;
 }
 
-/** Arguments by name, as they were sent; what it returns, or resolves to, is the reply. */
+/**
+ * Handles a custom command. `args` contains the keyword arguments as sent. The returned or resolved value is the reply.
+ */
 export type CommandHandler<App = unknown> = (
   worker: CommandWorker<App>,
   args: Readonly<Record<string, unknown>>,
@@ -28,7 +30,7 @@ export interface OwnCommand<App = unknown> {
 export class CommandRegistry<App = unknown> {
   readonly #own = new Map<string, OwnCommand<App>>();
 
-  /** @throws ConfigError for a name that is none, or that is taken by one of Celery's commands. */
+  /** Registers a custom command. @throws ConfigError if the name is invalid or belongs to a built-in command. */
   add(kind: CommandKind, name: string, options: CommandOptions, handler: CommandHandler<App>): void {
     const names = options.alias === undefined ? [name] : [name, options.alias];
     for (const each of names) {
@@ -45,12 +47,12 @@ export class CommandRegistry<App = unknown> {
     for (const each of names) this.#own.set(each, command);
   }
 
-  /** Those of Celery, and the app's own. */
+  /** Descriptions of all commands, built-in and custom. */
   get infos(): readonly CommandInfo[] {
     return [...COMMANDS, ...new Set([...this.#own.values()].map(({ info }) => info))];
   }
 
-  /** The app's own, by name and alias. */
+  /** The custom commands, keyed by name and by alias. */
   get own(): ReadonlyMap<string, OwnCommand<App>> {
     return this.#own;
   }

@@ -1,16 +1,18 @@
-/** What workers answer to inspect commands; the fields on the wire, so in snake_case. Celery: worker/control.py, 5.6.3. */
+/**
+ * Types of the replies to inspect commands. Fields use the wire format's snake_case. Celery: worker/control.py, 5.6.3.
+ */
 
-/** A task as a worker has it. Celery: Request.info. */
+/** A worker's description of a task. Celery: Request.info. */
 export interface TaskInfo {
   readonly id: string;
-  /** Its shadow name, if it has one. */
+  /** The task's name, or its shadow name if it has one. */
   readonly name: string;
-  /** Text where it was asked for with `safe`. */
+  /** The positional arguments, or their string form if `safe` was set. */
   readonly args: readonly unknown[] | string;
   readonly kwargs: Readonly<Record<string, unknown>> | string;
   readonly type: string;
   readonly hostname: string;
-  /** Unix seconds; null before it starts. */
+  /** Start time in seconds since the epoch, or null if the task has not started. */
   readonly time_start: number | null;
   readonly acknowledged: boolean;
   readonly delivery_info: Readonly<Record<string, unknown>>;
@@ -18,7 +20,7 @@ export interface TaskInfo {
 }
 
 export interface ScheduledInfo {
-  /** ISO 8601. */
+  /** The time at which the task is due, in ISO 8601 format. */
   readonly eta: string;
   readonly priority: number;
   readonly request: TaskInfo;
@@ -32,7 +34,7 @@ export interface QueueInfo {
 }
 
 export interface WorkerStats {
-  /** How many were accepted, by task name. */
+  /** Number of accepted tasks, by task name. */
   readonly total: Readonly<Record<string, number>>;
   readonly pid: number;
   readonly clock: string;
@@ -44,8 +46,11 @@ export interface WorkerStats {
   readonly [field: string]: unknown;
 }
 
-/** What a command said that went well, or why not. */
+/** A command's reply: `ok` on success, or `error` with the reason for the failure. */
 export type CommandReply = { readonly ok: unknown } | { readonly error: string };
 
-/** Answers by node name; null: nobody answered in time. A worker that could not answer gives `{ error }`. */
+/**
+ * Replies keyed by node name. A worker whose command failed replies with `{ error }`. Inspect methods return null
+ * instead if no worker replied in time.
+ */
 export type ByNode<Reply> = Readonly<Record<string, Reply>>;

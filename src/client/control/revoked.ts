@@ -1,6 +1,6 @@
 /**
- * What a client revokes is in Redis before workers are told. So it holds for workers that start later too, and scripts that ask
- * whether a task will run know it at once. Celery forgets a revoke that no worker hears.
+ * Stores a client's revokes in Redis before they are broadcast. They then also apply to workers that start later, and
+ * Lua scripts see them immediately. In Celery, a revoke is lost if no worker receives it.
  */
 import type { RevokedStore } from '../../broker/control/revoked-store.ts';
 import { BrokerConnectionError } from '../../errors.ts';
@@ -9,28 +9,28 @@ import { LimitedSet } from '../../util/values/limited-set.ts';
 import { listOf } from '../../util/values/objects.ts';
 
 export interface RevokedPorts {
-  /** Undefined: setting `celeriac_revoked_store` is off. */
+  /** Returns the store, or undefined if `celeriac_revoked_store` is off. */
   readonly store: () => RevokedStore | undefined;
   readonly logger: () => Logger;
 }
 
 export class Revoked {
   readonly #ports: RevokedPorts;
-  /** Until all workers know. */
+  /** Ids that this process revoked in the last minute, kept while the revoke reaches the workers. */
   readonly #recent = new LimitedSet(1000, 60, () => performance.now() / 1000);
 
   constructor(ports: RevokedPorts) {
     this.#ports = ports;
   }
 
-  /** Whether this program has revoked the task a moment ago. */
+  /** True if this process recently revoked the task. */
   has(id: string): boolean {
     return this.#recent.has(id);
   }
 
   /**
-   * @param method - of remote control, with its arguments; not all of them revoke.
-   * @throws BrokerConnectionError when Redis is away
+   * Stores the task ids or stamps that a remote control command revokes. Does nothing for other commands.
+   * @throws BrokerConnectionError if Redis is unreachable
    */
   async keep(method: string, args: Readonly<Record<string, unknown>>): Promise<void> {
     const ids = method === 'revoke' || method === 'terminate' ? listOf(args['task_id']).map(String) : [];
@@ -48,7 +48,7 @@ export class Revoked {
   }
 }
 
-/** An object, or on the command line a list of `name=value`. */
+/** Converts stamped headers to name-value pairs. They are an object, or a list of `name=value` strings from the CLI. */
 function stampsOf(headers: unknown): (readonly [name: string, values: unknown])[] {
   if (Array.isArray(headers))
     return headers.map((text) => String(text).split('=')).map(([name = '', value]) => [name, value]);

@@ -1,6 +1,6 @@
 /**
- * `app.history`: what has happened to tasks. It has two sources: the failures that celeriac workers keep, and the events of
- * all workers, which a manager records.
+ * The task history (`app.history`). It combines two sources: the failures that celeriac workers store, and the events
+ * of all workers, which a celeriac manager records.
  */
 import { InputError } from '../../errors.ts';
 import type { Gap } from '../../history/batch.ts';
@@ -18,24 +18,24 @@ import { rerun, type Rerun, type RerunOptions } from './rerun.ts';
 export type PastTask = Readonly<TaskRecord>;
 
 export interface TaskQuery extends TaskFilter {
-  /** @defaultValue 100 */
+  /** Maximum number of tasks per page. @defaultValue 100 */
   readonly limit?: number | undefined;
-  /** The `nextCursor` of the page before. */
+  /** The `nextCursor` of the previous page. */
   readonly cursor?: string | null | undefined;
 }
 
 export interface TaskPage {
-  /** The latest first. */
+  /** The tasks on this page, newest first. */
   readonly tasks: readonly PastTask[];
-  /** How many tasks match, on all pages. */
+  /** Total number of matching tasks across all pages. */
   readonly total: number;
   readonly nextCursor: string | null;
 }
 
 export interface Coverage {
-  /** Whether a manager records events now. */
+  /** True if a manager is currently recording events. */
   readonly isRecording: boolean;
-  /** Unix milliseconds of the oldest recorded event; null if there is none. */
+  /** Time of the oldest recorded event in milliseconds since the epoch, or null if there is none. */
   readonly sinceMs: number | null;
   readonly gaps: readonly Gap[];
 }
@@ -52,7 +52,10 @@ interface Sources {
   readonly failures: Failures;
 }
 
-/** Redis dates a failure, and the worker its events. An event counts as later only beyond this. */
+/**
+ * Allowed clock skew between failures (timestamped by Redis) and events (timestamped by the worker). An event must be
+ * newer by more than this to count as later.
+ */
 const CLOCK_TOLERANCE_MS = 1000;
 const MOST_RELATIVES = 500;
 
@@ -66,19 +69,22 @@ export class TaskHistory {
     this.#ports = ports;
   }
 
-  /** @throws InputError for an unknown state or cursor */
+  /**
+   * Returns one page of the tasks that match the query, newest first. @throws InputError if the state or cursor is
+   * invalid
+   */
   async list({ limit = 100, cursor = null, ...filter }: TaskQuery = {}): Promise<TaskPage> {
     const matching = await this.#select(matcherOf(filter));
     const { tasks, nextCursor } = pageOf(matching, limit, cursor);
     return { tasks: structuredClone(tasks), total: matching.length, nextCursor };
   }
 
-  /** The failed tasks that match, grouped by their errors. */
+  /** Returns the failed tasks that match the filter, grouped by error. */
   async errors(filter: TaskFilter = {}): Promise<ErrorGroup[]> {
     return groupByError(await this.#select(matcherOf({ ...filter, state: 'FAILURE' })));
   }
 
-  /** Null if the history does not have the task. */
+  /** Returns a task by id, or null if it is not in the history. */
   async get(taskId: string): Promise<PastTask | null> {
     const [task] = structuredClone(await this.#select(({ id }) => id === taskId));
     if (task?.state !== 'FAILURE' || task.traceback !== undefined) return task ?? null;
@@ -86,21 +92,21 @@ export class TaskHistory {
     return stored?.traceback ? { ...task, traceback: maskedTraceback(stored.traceback) } : task;
   }
 
-  /** The tasks of the same canvas or with the same first ancestor, the oldest first; at most 500. */
+  /** Returns up to 500 tasks with the same root task as the given one (the same workflow), oldest first. */
   async relatives({ id, rootId = id }: PastTask): Promise<PastTask[]> {
     const tasks = await this.#select((task) => (task.rootId ?? task.id) === rootId);
     const firstAt = ({ steps }: PastTask): number => steps[0]?.atMs ?? 0;
     return structuredClone(tasks.sort((a, b) => firstAt(a) - firstAt(b)).slice(0, MOST_RELATIVES));
   }
 
-  /** Numbers and times of tasks for each of the last minutes, at most a day. */
+  /** Returns per-minute task counts and timings for the last `minutes` minutes, up to one day. */
   counts(minutes = 60): Promise<MinuteCounts[]> {
     const { redis, keys } = this.#sources();
     const now = Date.now();
     return readCounters(redis, keys, now - (Math.min(minutes, 1440) - 1) * 60_000, now);
   }
 
-  /** For which time events were recorded. */
+  /** Returns the period for which events were recorded, including any gaps. */
   async coverage(): Promise<Coverage> {
     const { redis, keys, recorded } = await this.#refresh();
     const isRecording = Number(await redis.command('HGET', keys.recorder, 'lease')) > Date.now();
@@ -108,9 +114,9 @@ export class TaskHistory {
   }
 
   /**
-   * Runs a failed task again, under its id.
+   * Runs a failed task again with the same id.
    *
-   * @throws InputError that says why it cannot run again
+   * @throws InputError with the reason if the task cannot be rerun
    */
   rerun(taskId: string, options: RerunOptions = {}): Promise<Rerun> {
     const { keys, failures, recorded: known } = this.#sources();
@@ -119,7 +125,7 @@ export class TaskHistory {
     return rerun({ ...this.#ports(), historyKeys: keys, failures, recorded }, taskId, options);
   }
 
-  /** Runs the tasks of these ids again, or the failed tasks that match a filter, the oldest first. */
+  /** Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). */
   async rerunAll(choice: readonly string[] | TaskFilter, options: RerunOptions = {}): Promise<RerunReport> {
     const ids = Array.isArray(choice) ? (choice as string[]) : await this.#failedIds(choice as TaskFilter);
     const sent: Rerun[] = [];
@@ -153,7 +159,7 @@ export class TaskHistory {
     return selected;
   }
 
-  /** One refresh at a time. */
+  /** Loads new events and failures from Redis. Concurrent refreshes run one after another. */
   async #refresh(): Promise<Sources> {
     const sources = this.#sources();
     const { celeriacFailedMaxAge } = this.#ports().config;
@@ -166,7 +172,10 @@ export class TaskHistory {
     return sources;
   }
 
-  /** An app that was closed and is used again has another connection. */
+  /**
+   * Returns the cached readers. They are recreated if the connection has changed, which happens when an app is reused
+   * after `close()`.
+   */
   #sources(): Sources {
     const { redis, keys: brokerKeys } = this.#ports();
     if (this.#opened?.redis === redis) return this.#opened;

@@ -1,6 +1,6 @@
 /**
- * A task that runs again reads PENDING, so that callers wait for the new run. That is stored before its message is sent, since
- * afterwards it could replace the new result.
+ * Resets a task's state to PENDING for a rerun, so that callers wait for the new run. The reset happens before the
+ * message is sent, because afterward it could overwrite the new result.
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { ExtendedMeta, ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
@@ -8,8 +8,8 @@ import { PENDING } from '../../protocol/states.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
 /**
- * Makes these tasks PENDING and calls `send`. If that rejects, their states are stored again. An extended result keeps its
- * arguments all the while: it may be their only copy.
+ * Resets the tasks to PENDING and calls `send`. If `send` rejects, their previous states are restored. An extended
+ * result keeps its arguments throughout, because it may be their only copy.
  */
 export async function withFailuresSetAside(
   backend: Backend,
@@ -28,7 +28,7 @@ export async function withFailuresSetAside(
     await Promise.all(records.map((record) => backend.store({ ...record, ...pending })));
     await send();
   } catch (error) {
-    // The message may have arrived although its answer did not. Then the state of the new run stays.
+    // The message may have been sent even though the reply was lost. `onlyIfWaiting` then protects the new run's state.
     await Promise.allSettled(records.map((record) => backend.store(record, { onlyIfWaiting: true })));
     throw error;
   }

@@ -1,4 +1,4 @@
-/** What the history needs from the app. */
+/** The parts of the app that the task history uses. */
 import type { Backend } from '../../backend/backend.ts';
 import type { DeadLetters } from '../../broker/admin/dead-letters.ts';
 import type { BrokerKeys } from '../../broker/base/keys.ts';
@@ -17,7 +17,7 @@ export interface HistoryPorts {
   readonly send: (name: string, options: SendOptions) => Promise<unknown>;
 }
 
-/** What the result backend has of a task; null without a backend. */
+/** Returns the task's stored result meta, or null if there is no result backend. */
 export async function storedResult(ports: Pick<HistoryPorts, 'backend'>, taskId: string): Promise<TaskMeta | null> {
   const backend = await ports.backend();
   return backend.isEnabled ? backend.fetch(taskId) : null;

@@ -1,6 +1,7 @@
 /**
- * Runs a failed task again under its id. The message comes from the first of three sources that has it: the failures that
- * celeriac workers keep, the dead letters, and an extended result. A `repr` is never taken for arguments.
+ * Reruns a failed task with the same id. The message comes from the first of these sources that has it: the failures
+ * that celeriac workers store, the dead letters, or an extended result. Arguments are never reconstructed from a
+ * `repr`.
  */
 import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
 import { priorityStep } from '../../broker/base/priorities.ts';
@@ -23,29 +24,29 @@ import { storedResult, type HistoryPorts } from './ports.ts';
 import { withFailuresSetAside } from './pending-result.ts';
 
 export interface RerunOptions {
-  /** Replace the positional arguments. */
+  /** Replaces all positional arguments. */
   readonly args?: readonly unknown[] | undefined;
-  /** Replace the keyword arguments of these names. The others stay. */
+  /** Overrides these keyword arguments and keeps the others. */
   readonly kwargs?: Readonly<Record<string, unknown>> | undefined;
-  /** Called with the task's name before anything is changed. Throw to refuse. */
+  /** Called with the task's name before anything is changed. Throw an error to cancel the rerun. */
   readonly check?: ((taskName: string) => void) | undefined;
 }
 
 export interface Rerun {
   readonly taskId: string;
   readonly taskName: string;
-  /** What will not happen although the task runs again. */
+  /** Caveats about this rerun, such as that a chord's body or callbacks will not run. */
   readonly notes: readonly string[];
 }
 
 interface Ports extends HistoryPorts {
   readonly historyKeys: HistoryKeys;
   readonly failures: Failures;
-  /** What the events have told of a task. */
+  /** Returns the task's details from the recorded events. */
   readonly recorded: (taskId: string) => Promise<TaskFacts | undefined>;
 }
 
-/** Bounds the wait of others if a client dies in the middle of a rerun. */
+/** TTL of the per-task rerun lock. It limits how long other clients are blocked if a client dies during a rerun. */
 const LOCK_SECONDS = 10;
 
 const CHORD_NOTE = "It is a part of a chord. If the chord has failed already, the chord's body will not run.";
@@ -53,14 +54,14 @@ const RESULT_NOTE = 'It is sent from its stored result, which has no chain, chor
 
 export async function rerun(ports: Ports, taskId: string, options: RerunOptions): Promise<Rerun> {
   const { redis, historyKeys } = ports;
-  // Without the lock, a second client could replace the result of the run that the first one has started.
+  // Without the lock, a second client could reset the result of the run that the first client started.
   const lock = historyKeys.rerunLock(taskId);
   if ((await redis.command('SET', lock, 1, 'NX', 'EX', LOCK_SECONDS)) === null)
     refuse(taskId, 'another client is sending it now');
   try {
     const [kept, stored] = await Promise.all([ports.failures.read(taskId), storedResult(ports, taskId)]);
     const state = stored?.status ?? PENDING;
-    // The result of a failure may be ignored or expired.
+    // PENDING is allowed too, because a failed task's result may have been ignored or may have expired.
     if (state !== FAILURE && state !== PENDING)
       refuse(taskId, `its state is ${state}, and only failed tasks run again`);
     if (kept?.failure.withoutMessage === 'job') refuse(taskId, 'it is a job: use "celeriac jobs restart"');
@@ -84,7 +85,7 @@ async function fromMessage(ports: Ports, failure: Failure, raw: string, options:
       refuse(taskId, 'its arguments cannot be changed, since its message is of protocol 1 or cannot be read here');
     replaceArguments(ports, envelope, body, options);
   }
-  // The entry of the failed run in `unacked` may still have the old tag.
+  // Use a new delivery tag, because the failed run's entry in `unacked` may still exist under the old one.
   envelope.properties['delivery_tag'] = newDeliveryTag();
   const list = ports.keys.list(queue, priorityStep(envelope.properties['priority'], ports.prioritySteps));
   const message = withoutSentAt(Buffer.from(encodeEnvelope(envelope)));
@@ -129,7 +130,7 @@ async function fromResult(
   if (stored?.status !== FAILURE) refuse(taskId, 'it has been sent again already');
   options.check?.(taskName);
   const queueName = textOrNull(queue);
-  // A result does not say whether the sender has hidden the arguments. Only the history knows how they were shown.
+  // A stored result does not show whether the sender masked the arguments. Take their displayed form from the history.
   const shown = failure ?? (await ports.recorded(taskId));
   const sendOptions = {
     taskId,
@@ -142,7 +143,10 @@ async function fromResult(
   return { taskId, taskName, notes: [RESULT_NOTE] };
 }
 
-/** The rest of a chain has failed with the task, and waits with it again. */
+/**
+ * Resets the task to PENDING and sends it. The remaining tasks of its chain are reset too, because they failed along
+ * with it.
+ */
 async function sendAsPending(
   ports: Ports,
   taskId: string,
@@ -162,7 +166,10 @@ function optionsOf(signature: unknown): Readonly<Record<string, unknown>> {
   return isObjectNotArray(signature) && isObjectNotArray(signature['options']) ? signature['options'] : {};
 }
 
-/** Null for protocol 1, and for a serializer that only the worker's app has. The message can be sent unchanged all the same. */
+/**
+ * Decodes a message's body. Returns null for protocol 1, or for a serializer that only the worker's app has. Such a
+ * message can still be resent unchanged.
+ */
 async function bodyOf({ config }: Ports, envelope: Envelope): Promise<TaskBody | null> {
   try {
     const accept = acceptSet([envelope.contentType ?? 'json']);
@@ -181,7 +188,10 @@ function replaceArguments(ports: Ports, envelope: Envelope, body: TaskBody, opti
   Object.assign(envelope.headers, reprsOf(ports, body, envelope.headers, options));
 }
 
-/** How logs and events show the new run's arguments. A sender that gave another text for them wanted them hidden. */
+/**
+ * Returns the `argsrepr` and `kwargsrepr` that logs and events show for the rerun. If the original sender set a custom
+ * repr, it meant to mask the arguments, so changed arguments are masked too.
+ */
 function reprsOf(
   { config }: Ports,
   own: Arguments,

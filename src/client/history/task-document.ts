@@ -1,4 +1,4 @@
-/** A past task as JSON, the same for `celeriac tasks --json` and for the HTTP API. */
+/** JSON representation of a past task, shared by `celeriac tasks --json` and the HTTP API. */
 import type { HistoryState } from '../../history/record.ts';
 import type { PastTask } from './history.ts';
 

@@ -1,11 +1,11 @@
-/** Puts the facts about a task into words: one sentence on where it is, and one on what to do. */
+/** Turns the facts that `app.why()` collected into two sentences: where the task is, and what the user can do. */
 import type { SearchProgress } from '../../broker/places/search.ts';
 import { FAILURE } from '../../protocol/states.ts';
 import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
 
 type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 
-/** Missing parts of a chord that the sentence names. */
+/** Maximum number of a chord's missing header tasks that the summary lists by id. */
 const MOST_NAMED = 5;
 
 export function explain(facts: Facts): Pick<Whereabouts, 'summary' | 'advice'> {
@@ -58,7 +58,7 @@ function notFound({ worker, state, gaveUp }: Facts): string {
   return `has no message in Redis, no worker lists it, and ${stored}`;
 }
 
-/** Also for a line that shows the progress of a search. */
+/** Describes how far a search got, such as `after 1,000 messages of queue "celery"`. Also used for progress output. */
 export function searched({ place, queue, looked }: SearchProgress): string {
   const among = place === 'dead-letter' ? 'the dead letters' : 'the unacknowledged messages';
   return `after ${count(looked, 'message')} of ${queue === null ? among : `queue "${queue}"`}`;

@@ -1,4 +1,7 @@
-/** The workers of both languages during one operation: celeriac's by their leases, Python's by their answers. */
+/**
+ * A view of all workers for the duration of one operation. celeriac workers are found by their leases in Redis, and
+ * Python workers by their remote control replies.
+ */
 import { boundQueues } from '../../broker/admin/bound-queues.ts';
 import { backlogOwner } from '../../broker/base/keys.ts';
 import { readMembers, type Member } from '../../broker/places/members.ts';
@@ -12,7 +15,10 @@ export class Fleet {
   readonly members: readonly Member[];
   readonly #ports: OperationsPorts;
   readonly #timeout: number;
-  /** Nodes with a mailbox. A Python worker that was killed leaves its mailbox behind. */
+  /**
+   * Names of the nodes that have a remote control mailbox. This can include killed Python workers, which leave their
+   * mailbox behind.
+   */
   readonly #mailboxes: readonly string[];
   #queuesByNode: Promise<Map<string, QueueInfo[]>> | undefined;
 
@@ -23,7 +29,7 @@ export class Fleet {
     this.#mailboxes = mailboxes;
   }
 
-  /** @param timeout - seconds that workers have for an answer */
+  /** @param timeout - seconds to wait for a worker's reply */
   static async open(ports: OperationsPorts, timeout: number): Promise<Fleet> {
     const { redis, settings, config } = ports;
     const exchange = `${config.controlExchange}.pidbox`;
@@ -45,12 +51,14 @@ export class Fleet {
     );
   }
 
-  /** False for a node that has stopped, or has no remote control. */
+  /** True if the node has a remote control mailbox. False if it has stopped or has remote control disabled. */
   hasMailbox(node: string): boolean {
     return this.#mailboxes.includes(node);
   }
 
-  /** Answers by node name. Returns as soon as every node with a mailbox has answered. */
+  /**
+   * Broadcasts a command and returns the replies by node name. Resolves early once every addressed node has replied.
+   */
   async ask(
     method: string,
     args: Readonly<Record<string, unknown>> = {},
@@ -62,7 +70,7 @@ export class Fleet {
     return new Map((await this.#ports.broadcast(method, args, options)).flatMap((reply) => Object.entries(reply)));
   }
 
-  /** The queues of each worker that answers. Workers are asked once. */
+  /** Returns the queues of each worker that replies. The workers are queried once, and the result is cached. */
   queuesByNode(): Promise<Map<string, QueueInfo[]>> {
     this.#queuesByNode ??= this.ask('active_queues').then(
       (answers) => new Map([...answers].map(([node, answer]) => [node, queuesIn(answer)])),
@@ -70,7 +78,10 @@ export class Fleet {
     return this.#queuesByNode;
   }
 
-  /** Node names, sorted. A celeriac worker counts as long as its lease lasts, even if it does not answer. */
+  /**
+   * Returns the sorted names of the workers that consume the queue. A celeriac worker with a valid lease is included
+   * even if it does not reply.
+   */
   async consumersOf(queue: string): Promise<string[]> {
     const leased = this.members.filter(({ isAlive, queues }) => isAlive && queues.includes(queue));
     const answering = [...(await this.queuesByNode())].filter(([, queues]) =>
@@ -79,24 +90,30 @@ export class Fleet {
     return [...new Set([...leased.map(({ node }) => node), ...answering.map(([node]) => node)])].sort();
   }
 
-  /** Nodes without a lease that have a mailbox and did not answer: Python workers that are busy or dead. */
+  /**
+   * Returns the nodes that have a mailbox but no celeriac lease and did not reply. These are Python workers that are
+   * busy or dead.
+   */
   async silentNodes(): Promise<string[]> {
     const answers = await this.queuesByNode();
     return this.#mailboxes.filter((node) => !answers.has(node) && !this.members.some((m) => m.node === node)).sort();
   }
 
-  /** The queues of the settings and of celeriac's workers. */
+  /** The queues from the settings, plus those that celeriac workers consume. */
   get knownQueues(): string[] {
     return [...new Set([...this.#ports.queueNames, ...this.members.flatMap(({ queues }) => queues)])];
   }
 
-  /** Also the queues that anybody consumes or has sent to. This walks through all keys of the database. */
+  /**
+   * Returns `knownQueues`, plus every queue that a worker consumes or a client has sent to. This scans all keys in the
+   * database.
+   */
   async allQueues(): Promise<string[]> {
     const { redis, settings, config } = this.#ports;
     const [byNode, bound] = await Promise.all([
       this.queuesByNode(),
       boundQueues(redis, settings.keys, config).catch((error: unknown) => {
-        // Not every user of Redis may walk through its keys.
+        // The Redis user may lack permission to scan keys.
         if (error instanceof RedisReplyError) return [];
         throw error;
       }),

@@ -1,4 +1,7 @@
-/** A task of a canvas has no message before its turn. Until then its id is only in the bodies of the tasks before it. */
+/**
+ * Finds references to tasks that have not been sent yet. A later task of a chain or chord has no message of its own;
+ * its id appears only in the bodies of the messages that precede it.
+ */
 import type { Config } from '../../config/config.ts';
 import { readBody, type Envelope } from '../../protocol/envelope.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
@@ -6,10 +9,16 @@ import { readTaskBody, type TaskEmbed } from '../../protocol/task-message.ts';
 import { idText } from '../../protocol/typed-ids.ts';
 import { MAX_SIGNATURE_DEPTH } from '../../protocol/signature.ts';
 
-/** `chord`: the message is a part of the chord that leads to the task. `task`: the message itself leads to it. */
+/**
+ * How a message leads to a later task. `chord`: the message is in the header of a chord whose body contains the task.
+ * `task`: the task is in the message's own chain, callbacks or errbacks.
+ */
 export type Relation = 'chord' | 'task';
 
-/** The follow-ups in a message. Null if its body cannot be read; a worker of this app would refuse it too. */
+/**
+ * Returns a message's follow-ups (chain, chord, callbacks, errbacks), or null if its body cannot be decoded. A worker
+ * of this app would reject such a message too.
+ */
 export async function embedOf(envelope: Envelope, config: Config): Promise<TaskEmbed | null> {
   const reading = { accept: acceptSet(config.acceptContent), maxBytes: config.celeriacMaxMessageBytes };
   try {
@@ -19,7 +28,7 @@ export async function embedOf(envelope: Envelope, config: Config): Promise<TaskE
   }
 }
 
-/** How a message with these follow-ups leads to a task; null if it does not. */
+/** Returns how a message with these follow-ups leads to the given task, or null if it does not. */
 export function relationTo(taskId: string, { chord, chain, callbacks, errbacks }: TaskEmbed): Relation | null {
   if (mentions(chord, taskId, 0)) return 'chord';
   return mentions([chain, callbacks, errbacks], taskId, 0) ? 'task' : null;
@@ -31,7 +40,10 @@ function mentions(value: unknown, taskId: string, depth: number): boolean {
   return depth < MAX_SIGNATURE_DEPTH && Object.values(value).some((item) => mentions(item, taskId, depth + 1));
 }
 
-/** A base64 body that contains `text` contains one of these, depending on where the text begins. */
+/**
+ * Returns the base64 forms of `text` for all three byte alignments. Any base64 body that contains `text` contains one
+ * of them, so bodies can be searched without decoding.
+ */
 export function base64Forms(text: string): string[] {
   const bytes = Buffer.from(text);
   return [0, 1, 2].map((start) => {

@@ -1,7 +1,8 @@
 /**
- * Pauses and resumes a queue. The pause is stored in Redis first, so it holds for celeriac workers that start later. Running
- * ones confirm it (worker/queue-pauses.ts). Python workers and celeriac workers of earlier releases know only
- * `cancel_consumer`. The pause lists those, so that the resume adds the queue to no other worker.
+ * Pauses and resumes queues. The pause is stored in Redis first, so it also applies to celeriac workers that start
+ * later. Running celeriac workers confirm it (worker/queue-pauses.ts). Python workers and older celeriac releases only
+ * understand `cancel_consumer`. The stored pause lists those workers, so that resuming sends `add_consumer` only to
+ * them.
  */
 import { randomUUID } from 'node:crypto';
 import { readMembers, type Member } from '../../broker/places/members.ts';
@@ -12,27 +13,30 @@ import { Fleet } from './fleet.ts';
 import type { OperationsPorts } from './ports.ts';
 
 export interface PauseOptions {
-  /** Seconds to wait for the confirmations of workers. @defaultValue 15 */
+  /** Seconds to wait for workers to confirm. @defaultValue 15 */
   readonly timeout?: number | undefined;
 }
 
-/** What became of a pause or a resume. The lists have node names. */
+/** The outcome of pausing or resuming a queue. The arrays contain worker node names. */
 export interface PauseReport {
   readonly queue: string;
   /** Whether the queue was paused before this call. */
   readonly wasPaused: boolean;
   /** celeriac workers that have confirmed the change. */
   readonly confirmed: readonly string[];
-  /** Workers that have acknowledged `cancel_consumer` or `add_consumer`. They still run what they have prefetched. */
+  /**
+   * Workers that acknowledged `cancel_consumer` or `add_consumer` (Python and older celeriac workers). They still run
+   * the tasks that they have prefetched.
+   */
   readonly told: readonly string[];
   /** Consumers of the queue that did not confirm in time. */
   readonly unconfirmed: readonly string[];
-  /** Python workers that did not say which queues they consume, and were not told. They are busy or dead. */
+  /** Python workers that did not report their queues, because they are busy or dead. They were not paused. */
   readonly silent: readonly string[];
 }
 
 const POLL_MS = 20;
-/** Workers have so long for an answer; the command to read the pauses is repeated as often. */
+/** Timeout for a worker's reply, and the interval at which `celeriac_read_pauses` is resent. */
 const ANSWER_SECONDS = 2;
 
 export async function pauseQueue(
@@ -64,7 +68,7 @@ export async function resumeQueue(
   const store = new PausedQueues(ports.redis, ports.settings.keys);
   const pause = await store.get(queue);
   if (pause === null) return { queue, wasPaused: false, confirmed: [], told: [], unconfirmed: [], silent: [] };
-  // The pause is deleted last, so that a resume that fails halfway can be repeated.
+  // Delete the stored pause only after `add_consumer`, so that a resume that fails halfway can be retried.
   const others = await addConsumers(await Fleet.open(ports, Math.min(timeout, ANSWER_SECONDS)), pause);
   await store.delete(queue);
   const own = await confirmations(ports, queue, timeout, (ids) => !ids.includes(pause.id));
@@ -84,7 +88,10 @@ function checked(queue: string, { timeout = 15 }: PauseOptions): number {
   return timeout;
 }
 
-/** Tells the celeriac workers to read the pauses, until each living consumer of the queue has confirmed. */
+/**
+ * Repeatedly asks the celeriac workers to reload the paused queues, until every live consumer of the queue has
+ * confirmed or the timeout expires.
+ */
 async function confirmations(
   { redis, settings, broadcast }: OperationsPorts,
   queue: string,
@@ -142,7 +149,8 @@ async function addConsumers(
     {},
     Object.keys(cancelled).filter((node) => fleet.hasMailbox(node)),
   );
-  // A worker that has started again under the same name consumes the queues of its command line, which may be others now.
+  // Skip workers that restarted during the pause. They consume the queues from their command line, which may have
+  // changed.
   const isNew = (answer: unknown): boolean => isObjectNotArray(answer) && Number(answer['uptime']) < pausedSeconds - 2;
   const nodes = Object.keys(cancelled).filter((node) => fleet.hasMailbox(node) && !isNew(stats.get(node)));
   const answers = await Promise.all(nodes.map((node) => fleet.ask('add_consumer', cancelled[node], [node])));

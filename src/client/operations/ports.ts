@@ -1,4 +1,4 @@
-/** What the operator's commands (`why`, `queues`, `purge`) need from the app. */
+/** The parts of the app that the admin operations (`why`, `queues`, `purge`) use. */
 import type { Backend } from '../../backend/backend.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { FollowUpPorts } from '../../canvas/follow-ups/ports.ts';
@@ -12,7 +12,7 @@ export interface OperationsPorts {
   readonly logger: Logger;
   readonly redis: RedisPort;
   readonly settings: BrokerSettings;
-  /** The queues of the app's settings. */
+  /** Names of the queues in the app's settings. */
   readonly queueNames: readonly string[];
   readonly backend: () => Promise<Backend>;
   readonly followUps: () => Promise<FollowUpPorts>;

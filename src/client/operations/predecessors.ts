@@ -1,4 +1,4 @@
-/** What a task of a canvas waits for before it is sent: the task before it, or the parts of its chord. */
+/** Finds what an unsent task of a workflow is waiting for: the preceding task, or the header tasks of its chord. */
 import type { Found } from '../../broker/places/place.ts';
 import type { Places } from '../../broker/places/places.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
@@ -26,7 +26,10 @@ const PLACE_OF_PART: Readonly<Record<Found['place'], TaskPlace>> = {
   'dead-letter': 'dead-letter',
 };
 
-/** @param id - of a task that was not sent yet, or of the group that is a chord's header */
+/**
+ * Returns what an unsent task is waiting for, or null if nothing is found. @param id - the id of the task, or the group
+ * id of a chord's header
+ */
 export async function predecessorsOf(
   ports: PredecessorPorts,
   id: string,
@@ -39,7 +42,7 @@ export async function predecessorsOf(
   return { kind: 'task', taskId: before.taskId };
 }
 
-/** A compressed body is not searched. */
+/** Searches Redis for a message that has `id` among its follow-ups. Compressed bodies are not searched. */
 async function messageBefore({ places, search, config }: PredecessorPorts, id: string): Promise<Predecessor | null> {
   for await (const { place, taskId, envelope } of places.scan({ ...search, containing: base64Forms(id) })) {
     if (place === 'dead-letter' || taskId === null) continue;

@@ -1,7 +1,8 @@
 /**
- * Purges queues. Counterpart: Control.purge of celery/app/control.py, 5.6.3. A purged task stays PENDING, as in Celery.
+ * Purges queues. As in Celery, a purged task stays PENDING. Counterpart: Control.purge of celery/app/control.py, 5.6.3.
  *
- * Differs from Celery: a chord or chain that waits for a purged task fails, as after a revoke. In Celery it waits for ever.
+ * Differs from Celery: a chord or chain that depends on a purged task fails, as it does after a revoke. In Celery it
+ * waits forever.
  */
 import type { Message } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
@@ -12,10 +13,13 @@ import { readHeaders } from '../../protocol/task-message.ts';
 import { base64Forms, embedOf } from './followers.ts';
 import type { OperationsPorts } from './ports.ts';
 
-/** Texts of a part of a group, or of a body with the rest of a chain, as Python and JavaScript write JSON. */
+/**
+ * Substrings that identify a message that belongs to a group or has a chain in its body. Python's JSON has a space
+ * after the colon and JavaScript's does not.
+ */
 const CANVAS_TEXTS = ['', ' '].flatMap((blank) => [`"group":${blank}"`, ...base64Forms(`"chain":${blank}[{`)]);
 
-/** @returns how many messages were deleted. */
+/** Purges the queues and returns the number of deleted messages. */
 export async function purge(ports: OperationsPorts, queues: readonly string[]): Promise<number> {
   const { redis, settings, config, logger } = ports;
   const exception = toWireException(new TaskRevokedError('purged'));
@@ -29,7 +33,8 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
       if (followUps.backend.isEnabled)
         await followCancelled({ id, groupId, groupIndex, ...embed }, exception, followUps);
     } catch (error) {
-      // The result backend is probably away, and each further message would wait for it.
+      // The result backend is probably unreachable. Record the error and skip the remaining messages, which would each
+      // wait for it.
       if (!(error instanceof InvalidTaskError)) failure = error;
     }
   };

@@ -1,4 +1,4 @@
-/** Lists the queues: how many messages are in each place, how long the oldest has waited, and who consumes. */
+/** Lists the queues with their message counts, the age of their oldest message, and their consumers. */
 import { sentAtMs } from '../../broker/base/delivery-tag.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import { readMessage } from '../../broker/places/place.ts';
@@ -9,34 +9,37 @@ import type { OperationsPorts } from './ports.ts';
 
 export interface QueueStatus {
   readonly name: string;
-  /** In its lists. */
+  /** Number of messages that are ready for a worker to take. */
   readonly queued: number;
-  /** Parked until an ETA, a retry, the end of a debounce, or the release of a unique key. */
+  /** Number of messages waiting for an ETA, a retry delay, a debounce period or a unique key. */
   readonly scheduled: number;
-  /** Waiting for a limit or a turn. */
+  /** Number of messages held back by a concurrency limit, a rate limit or fair scheduling (`fairBy`). */
   readonly limited: number;
-  /** Taken by workers and not acknowledged yet. A running task that was acknowledged early has no message. */
+  /**
+   * Number of messages that workers have taken but not yet acknowledged. Running tasks that were acknowledged early are
+   * not counted.
+   */
   readonly reserved: number;
   readonly deadLetters: number;
   /**
-   * How long the oldest queued or limited message has waited. Python's messages carry no time of sending: for them this
-   * counts from the first listing that saw the message at the front, and `isExact` is false.
+   * Age of the oldest queued or limited message. Messages from Python have no send time, so their age is counted from
+   * the first listing that saw them at the front of the queue, and `isExact` is false.
    */
   readonly oldest: { readonly seconds: number; readonly isExact: boolean } | null;
-  /** Node names. celeriac workers remain consumers of a paused queue. */
+  /** Node names of the workers that consume the queue. celeriac workers are listed even while the queue is paused. */
   readonly consumers: readonly string[];
   readonly pausedSince: Date | null;
 }
 
 export interface ListQueuesOptions {
-  /** Seconds that workers have for an answer. @defaultValue 1 */
+  /** Seconds to wait for workers to reply. @defaultValue 1 */
   readonly timeout?: number | undefined;
 }
 
-/** So long Redis remembers when a message was first seen at the front of its queue. */
+/** TTL of the key that records when a message was first seen at the front of its queue. */
 const FIRST_SEEN_SECONDS = 86_400;
 
-/** The queues of the settings, those that are consumed or paused, and all others that have a message. Sorted by name. */
+/** Returns the status of every queue that is configured, consumed, paused or not empty, sorted by name. */
 export async function listQueues(
   ports: OperationsPorts,
   { timeout = 1 }: ListQueuesOptions = {},
@@ -77,7 +80,7 @@ async function oldestIn(ports: OperationsPorts, places: Places, queue: string): 
   for (const { headers, properties } of envelopes) {
     const tag = String(properties['delivery_tag']);
     const sentMs = sentAtMs(tag);
-    // A message for later has waited only since its ETA.
+    // A message with an ETA counts as waiting only from that time on.
     const etaMs = typeof headers['eta'] === 'string' ? (parseIso8601(headers['eta'])?.epochMs ?? 0) : 0;
     sinceMs = Math.min(sinceMs, Math.max(sentMs ?? (await firstSeenMs(ports, tag)), etaMs));
     isExact &&= sentMs !== null;
@@ -87,7 +90,7 @@ async function oldestIn(ports: OperationsPorts, places: Places, queue: string): 
 
 async function firstSeenMs({ redis, settings }: OperationsPorts, tag: string): Promise<number> {
   const key = settings.keys.firstSeen(tag);
-  // A full or read-only Redis refuses the write, and the age stays 0.
+  // If Redis is full or read-only, the SET fails and the message's age is reported as 0.
   const [, seen] = await redis.pipeline([
     ['SET', key, Date.now(), 'NX', 'EX', FIRST_SEEN_SECONDS],
     ['GET', key],

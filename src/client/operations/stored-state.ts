@@ -1,4 +1,4 @@
-/** What the result backend knows about a task: Celery's state, and the status of a job. */
+/** Reads a task's Celery state, and its job status if it is a job, from the result backend. */
 import { DecodeError } from '../../errors.ts';
 import { factsOf } from '../../jobs/facts.ts';
 import { jobKeysAt } from '../../jobs/keys.ts';
@@ -10,13 +10,13 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { OperationsPorts } from './ports.ts';
 
 export interface StoredState {
-  /** Null without a result backend, or if the stored value cannot be read. */
+  /** The task's Celery state, or null if there is no result backend or the stored value cannot be decoded. */
   readonly state: string | null;
   readonly taskName: string | null;
   readonly hasEnded: boolean;
   readonly isPaused: boolean;
   readonly resumedAs: string | null;
-  /** The worker that stored the state STARTED. */
+  /** Node name of the worker that stored the STARTED state, if that is the current state. */
   readonly startedBy: string | null;
 }
 

@@ -1,4 +1,4 @@
-/** The answer of `app.why(id)`: where a task is, and what it waits for. */
+/** Types for the result of `app.why(id)`, which reports where a task is and what it is waiting for. */
 import type { SearchProgress } from '../../broker/places/search.ts';
 
 export const TASK_PLACES = [
@@ -15,42 +15,45 @@ export const TASK_PLACES = [
 
 export type TaskPlace = (typeof TASK_PLACES)[number];
 
-/** What a task waits for. */
+/** The reason why a task is waiting. */
 export type WaitsFor =
-  /** A worker that consumes its queue. */
+  /** No worker is consuming the task's queue. */
   | { readonly kind: 'consumer' }
-  /** A free slot, after the tasks that are ahead of it. */
+  /** The task is waiting for a free worker slot, behind the tasks ahead of it. */
   | { readonly kind: 'slot' }
-  /** Its ETA, its next retry or the end of its debounce. */
+  /** The task is waiting for its ETA, its next retry or the end of its debounce period. */
   | { readonly kind: 'time'; readonly until: Date }
-  /** The resume of its paused queue. */
+  /** The task's queue is paused and must be resumed. */
   | { readonly kind: 'queue-resume' }
-  /** The resume of the paused job. */
+  /** The task is a paused job and must be resumed. */
   | { readonly kind: 'job-resume' }
-  /** A worker that takes its message back from a dead or silent one. */
+  /** The task's message must be recovered from a dead or unresponsive worker. */
   | { readonly kind: 'recovery' }
-  /** Its turn among the keys of `fairBy`. */
+  /** The task is waiting for its key to come up in the round-robin of `fairBy`. */
   | { readonly kind: 'turn'; readonly key: string | null }
   | {
       readonly kind: 'limit';
       readonly name: string;
-      /** The value of `by`. */
+      /** The task's value for the limit's `by` option. */
       readonly key: string | null;
       readonly concurrency: number | null;
       readonly running: number;
       readonly rate: string | null;
     }
-  /** The end of the task that has its unique key. */
+  /** Another task has the same unique key and must finish first. */
   | { readonly kind: 'unique'; readonly key: string; readonly holder: string | null }
-  /** The end of the task before it, which then sends it. */
+  /** The task has not been sent yet. It is sent when the preceding task, `taskId`, finishes. */
   | { readonly kind: 'task'; readonly taskId: string }
   | {
       readonly kind: 'chord';
       readonly groupId: string;
-      /** How many parts the header has; null if the result backend does not count them. */
+      /** Number of tasks in the chord's header, or null if the result backend does not count them. */
       readonly size: number | null;
       readonly ended: number;
-      /** The missing parts that were found. Any others are lost, not sent yet, or run in a Python worker. */
+      /**
+       * The unfinished header tasks that could be located. Any others are lost, not yet sent, or running on a Python
+       * worker.
+       */
       readonly missing: readonly { readonly taskId: string; readonly place: TaskPlace }[];
     };
 
@@ -58,38 +61,38 @@ export interface Whereabouts {
   readonly taskId: string;
   readonly taskName: string | null;
   readonly place: TaskPlace;
-  /** Where the task is and what it waits for, in a sentence. */
+  /** One sentence that says where the task is and what it is waiting for. */
   readonly summary: string;
-  /** What you can do; null if the task needs nothing from you. */
+  /** A suggested action, or null if none is needed. */
   readonly advice: string | null;
-  /** Celery's state; null without a result backend. */
+  /** The task's Celery state, or null if there is no result backend. */
   readonly state: string | null;
   readonly queue: string | null;
-  /** How many messages are before it in its queue, or in the line of its limit. */
+  /** Number of messages ahead of the task in its queue, or in the wait list of its limit. */
   readonly ahead: number | null;
-  /** The workers that consume its queue; null if the task does not wait for one. */
+  /** The workers that consume the task's queue, or null if the task is not waiting for a worker. */
   readonly consumers: readonly string[] | null;
-  /** The worker that has it. `isAlive` is null for a Python worker that does not answer. */
+  /** The worker that has the task. `isAlive` is null for a Python worker that does not reply. */
   readonly worker: { readonly name: string; readonly isAlive: boolean | null } | null;
   readonly waitsFor: WaitsFor | null;
-  /** Its message is still there, but the worker that takes it will discard it. */
+  /** Set if the task's message still exists but will be discarded by the worker that receives it. */
   readonly willBeDiscarded: 'revoked' | 'expired' | null;
   readonly deadLetter: { readonly id: string; readonly reason: string } | null;
-  /** The job that continues this one. */
+  /** If the task is a job that was resumed under a new id, that id. */
   readonly resumedAs: string | null;
-  /** Where the search stopped before the end. */
+  /** The searches that stopped at `maxMessages` before reaching the end of a list. */
   readonly gaveUp: readonly SearchProgress[];
 }
 
-/** The facts from which summary and advice are made. */
+/** The collected facts about a task, from which `summary` and `advice` are generated. */
 export type Facts = Omit<Whereabouts, 'summary' | 'advice'>;
 
 export interface WhyOptions {
-  /** Search only these queues. @defaultValue all */
+  /** The queues to search. @defaultValue all queues */
   readonly queues?: readonly string[] | undefined;
-  /** The most messages to look at in each list. @defaultValue 100000 */
+  /** Maximum number of messages to scan in each list. @defaultValue 100000 */
   readonly maxMessages?: number | undefined;
-  /** Seconds that workers have for an answer. @defaultValue 1 */
+  /** Seconds to wait for workers to reply. @defaultValue 1 */
   readonly timeout?: number | undefined;
   /** Called after each page of up to 1,000 messages. */
   readonly onProgress?: ((progress: SearchProgress) => void) | undefined;

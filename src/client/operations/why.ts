@@ -1,6 +1,6 @@
 /**
- * Finds out where a task is. Three sources are asked, in the order in which a task passes them: the places in Redis, the
- * workers, and the result backend. Nothing is changed.
+ * Implements `app.why()`, which locates a task without changing anything. It checks three sources in the order in which
+ * a task moves through them: the broker's Redis, the workers, and the result backend.
  */
 import { revokedStore } from '../../broker/control/revoked-store.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
@@ -22,9 +22,12 @@ import type { Facts, WaitsFor, Whereabouts, WhyOptions } from './task-location.t
 
 type Located = Pick<Facts, 'place'> & Partial<Facts>;
 
-/** How often to look at a task that moves between the question to Redis and the question to the workers. */
+/**
+ * Maximum number of search attempts. A task can be missed if it moves between the Redis search and the query to the
+ * workers.
+ */
 const LOOKS = 3;
-/** Of several messages of one task, the one that is nearest to running counts. */
+/** If a task has several messages, the one closest to running is reported. This is their order of precedence. */
 const NEAREST_FIRST: readonly Found['place'][] = ['held', 'arriving', 'queued', 'limited', 'parked', 'dead-letter'];
 
 const NO_FACTS = {
@@ -73,7 +76,8 @@ class Inquiry {
   async locate(): Promise<Located> {
     for (let look = 1; ; look += 1) {
       const located = await this.#look(look === LOOKS);
-      // A task that failed may have been sent again, to a queue that the first look left out.
+      // Search again for a failed task, because it may have been resent to a queue that the first attempt did not
+      // cover.
       const isDoubtful = look === 1 && located?.place === 'ended' && located.state !== SUCCESS;
       if (located !== null && !isDoubtful) return located;
       if (look === 1 && this.#options.queues === undefined)
@@ -81,7 +85,9 @@ class Inquiry {
     }
   }
 
-  /** Null: the task was not found or has moved, and another look may find it. */
+  /**
+   * Runs one search attempt. Returns null if the task was not found or has moved, so that another attempt may find it.
+   */
   async #look(isLast: boolean): Promise<Located | null> {
     const { found, gaveUp } = await this.#places.find([this.#id], this.#search);
     this.gaveUp = gaveUp;
@@ -102,7 +108,7 @@ class Inquiry {
     return located && { ...factsIn(stored), ...ofMessage, ...located };
   }
 
-  /** The message is in Redis, and no worker has it. */
+  /** Describes a task whose message is waiting in Redis and has not been taken by a worker. */
   async #waiting(message: QueuedMessage | DeferredMessage, stored: StoredState): Promise<Located> {
     const { redis, settings } = this.#ports;
     const [own, consumers, pause, isInRevoked] = await Promise.all([
@@ -112,7 +118,7 @@ class Inquiry {
       this.#isRevoked(message),
     ]);
     if (stored.isPaused) return { place: 'paused', waitsFor: { kind: 'job-resume' }, consumers };
-    // The job goes on under another id, and its old message will be dropped.
+    // The job was resumed under a new id, and its old message will be dropped.
     if (stored.resumedAs !== null) return { place: 'ended' };
     const isRevoked = stored.state === REVOKED || isInRevoked;
     const isEarly = own.waitsFor?.kind === 'time' && own.waitsFor.until.getTime() > Date.now();
@@ -122,14 +128,14 @@ class Inquiry {
     return { ...own, consumers, waitsFor, willBeDiscarded: fateOf(message, isRevoked) };
   }
 
-  /** By the revokes that Redis keeps, of its id or of one of its stamps. */
+  /** True if the revokes stored in Redis match the task's id or one of its stamps. */
   async #isRevoked({ envelope: { headers } }: Found): Promise<boolean> {
     const { config, redis, settings } = this.#ports;
     const stamps = Object.entries(isObjectNotArray(headers['stamps']) ? headers['stamps'] : {});
     return (await revokedStore(config, redis, settings.keys)?.has(this.#id, stamps)) ?? false;
   }
 
-  /** What the message would wait for if its queue were served. */
+  /** Returns what the message is waiting for, assuming that its queue is not paused and has a consumer. */
   async #ownReason(message: QueuedMessage | DeferredMessage): Promise<Located> {
     const { redis, settings } = this.#ports;
     switch (message.place) {
@@ -149,18 +155,23 @@ class Inquiry {
         const { ahead, ...limit } = standing;
         if (limit.concurrency === null && limit.rate === null && limit.name.startsWith('turns/'))
           return { place: 'limited', ahead, waitsFor: { kind: 'turn', key: limit.key } };
-        // A message stays in the line of a limit that has room, or was lifted, until a slot is free.
+        // If the limit has spare capacity or was removed, the message is only in its wait list because no worker slot
+        // is free.
         const hasRoom = limit.rate === null && limit.running < (limit.concurrency ?? Infinity);
         return { place: 'limited', ahead, waitsFor: hasRoom ? { kind: 'slot' } : { kind: 'limit', ...limit } };
       }
     }
   }
 
-  /** A worker says that it has the task. */
+  /**
+   * Locates the task from the workers' replies. Returns null if no worker lists it, or if the stored state is more
+   * recent.
+   */
   #sighted({ all }: Sightings, message: Found | undefined, stored: StoredState): Located | null {
     const own = all.filter(({ taskId }) => taskId === this.#id);
     const sighting = own.find(({ place }) => place === 'running') ?? own[0];
-    // A worker lists a task until its result is stored and its message acknowledged.
+    // Prefer the stored state, because a worker keeps listing a task until its result is stored and its message is
+    // acknowledged.
     if (sighting === undefined || stored.isPaused || (stored.state === SUCCESS && sighting.place === 'running'))
       return null;
     const { place, node, taskName } = sighting;
@@ -175,7 +186,7 @@ class Inquiry {
     return { place, taskName, waitsFor, willBeDiscarded, worker: { name: node, isAlive: true } };
   }
 
-  /** Redis says that a worker has the message, but no worker says so. */
+  /** Locates a task whose message was taken by a worker according to Redis, although no worker lists it. */
   async #taken(
     message: HeldMessage | ArrivingMessage,
     { answered }: Sightings,
@@ -199,7 +210,7 @@ class Inquiry {
     return { place, worker: name === undefined ? null : { name, isAlive: null }, waitsFor: { kind: 'recovery' } };
   }
 
-  /** There is no message, no worker lists the task, and it has not ended. */
+  /** Locates a task that has no message, is not listed by any worker and has not finished. */
   async #withoutMessage(
     sightings: Sightings,
     { startedBy: name }: StoredState,
@@ -219,7 +230,10 @@ class Inquiry {
   }
 }
 
-/** Null if the task may still run without anybody's help. */
+/**
+ * Returns the location of a task that is finished, paused or a dead letter, or null if it can still run without
+ * intervention.
+ */
 function ended(message: Found | undefined, stored: StoredState): Located | null {
   if (stored.isPaused) return { place: 'paused', waitsFor: { kind: 'job-resume' } };
   if (message?.place === 'dead-letter' && stored.state !== SUCCESS)
@@ -231,7 +245,7 @@ function factsIn({ state, taskName, resumedAs }: StoredState): Partial<Facts> {
   return { state, taskName, resumedAs };
 }
 
-/** Why a task that has not started never will; null if it may. */
+/** Returns why a task that has not started will be discarded, or null if it can still run. */
 function fateOf(message: Found | undefined, isRevoked: boolean): Facts['willBeDiscarded'] {
   if (isRevoked) return 'revoked';
   const expires = message === undefined ? null : timeIn(message, 'expires');

@@ -1,4 +1,7 @@
-/** What workers say about a task. A task that was acknowledged early has no message, so only its worker knows it. */
+/**
+ * Queries the workers about a task. A task that was acknowledged early has no message in Redis, so only its worker
+ * knows about it.
+ */
 import { idText } from '../../protocol/typed-ids.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
@@ -11,7 +14,10 @@ export interface Sighting {
   readonly node: string;
   readonly place: 'running' | 'reserved' | 'scheduled';
   readonly groupId: string | null;
-  /** How it leads to the task that was asked for; null if it is that task, or a part of that group. */
+  /**
+   * How this task leads to the requested task. Null if it is the requested task itself, or a member of the requested
+   * group.
+   */
   readonly relation: Relation | null;
 }
 
@@ -26,7 +32,10 @@ const PLACES: ReadonlyMap<unknown, Sighting['place']> = new Map([
   ['scheduled', 'scheduled'],
 ] as const);
 
-/** celeriac workers also name their tasks that lead to `id`, or belong to the group `id`. Others ignore that argument. */
+/**
+ * Sends `query_task` to all workers. With `celeriac_related`, celeriac workers also list the tasks that lead to `id` or
+ * belong to the group `id`. Python workers ignore that argument.
+ */
 export async function askAbout(fleet: Fleet, id: string): Promise<Sightings> {
   const answers = await fleet.ask('query_task', { ids: [id], celeriac_related: true });
   const all = [...answers].flatMap(([node, answer]) =>
@@ -42,7 +51,10 @@ export async function askAbout(fleet: Fleet, id: string): Promise<Sightings> {
   return { all, answered: new Set(answers.keys()) };
 }
 
-/** The worker that keeps a task until its ETA. Before Celery 5.7, `query_task` leaves such tasks out. */
+/**
+ * Returns the worker that is keeping the task until its ETA, or null. This needs a separate query, because `query_task`
+ * omits such tasks before Celery 5.7.
+ */
 export async function schedulerOf(fleet: Fleet, id: string): Promise<string | null> {
   const isIt = (item: unknown): boolean =>
     isObjectNotArray(item) && isObjectNotArray(item['request']) && idText(item['request']['id']) === id;
