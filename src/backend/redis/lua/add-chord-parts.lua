@@ -21,33 +21,33 @@
 
 local ordered, ttl, header_ttl = ARGV[1] == '1', tonumber(ARGV[2]), tonumber(ARGV[3])
 local lock_ms, skip = ARGV[4], tonumber(ARGV[5])
-local answers = {}
+local replies = {}
 
-local function begins(member, prefix)
+local function starts_with(member, prefix)
   return string.sub(member, 1 + skip, #prefix) == string.sub(prefix, 1 + skip)
 end
 
 local function add(i)
   local k, a = 8 * (i - 1), 5 + 7 * (i - 1)
-  local j, t, s, d, c, header, older, ids = unpack(KEYS, k + 1, k + 8)
+  local j, t, s, d, c, header, legacy, ids = unpack(KEYS, k + 1, k + 8)
   local score, id, token, member, success, prefix, success_prefix = unpack(ARGV, a + 1, a + 7)
   local size = redis.call('GET', s)
-  local owner = other_owner(c, older, token)
+  local owner = other_owner(c, legacy, token)
   if owner == 'failed' then return 'done' end
   if owner == 'done' then
     -- The chord already finished. This part is either late or the first of a new run (a Python client sets the size
     -- only with its last task). Clear the leftovers of the previous run so that they are not counted.
     if redis.call('EXISTS', d) == 0 then redis.call('DEL', j, ids) end
     if size then redis.call('DEL', c) end
-    owner = size and other_owner(c, older, token)
+    owner = size and other_owner(c, legacy, token)
   end
 
-  local mark, has_place = id .. ':' .. score, ordered and score ~= '+inf'
+  local mark, has_index = id .. ':' .. score, ordered and score ~= '+inf'
   local counted = redis.call('SISMEMBER', d, mark) == 1 or (score == '+inf' and redis.call('SISMEMBER', ids, id) == 1)
-  if has_place then
+  if has_index then
     for _, known in ipairs(redis.call('ZRANGEBYSCORE', j, score, score)) do
-      if begins(known, prefix) then
-        if success == '1' and not begins(known, success_prefix) then
+      if starts_with(known, prefix) then
+        if success == '1' and not starts_with(known, success_prefix) then
           redis.call('ZREM', j, known)
           redis.call('ZADD', j, score, member)
         end
@@ -59,7 +59,7 @@ local function add(i)
     if ordered then redis.call('ZADD', j, score, member) else redis.call('RPUSH', j, member) end
   end
   redis.call('SADD', d, mark)
-  if not has_place then
+  if not has_index then
     redis.call('SADD', ids, id)
     redis.call('EXPIRE', ids, ttl > 0 and ttl or 86400)
   end
@@ -73,28 +73,28 @@ local function add(i)
   if not total or not more then error({ err = 'the size of the chord is no number: ' .. string.sub(size, 1, 80) }) end
   if redis.call(ordered and 'ZCARD' or 'LLEN', j) < total + more then return 'counted' end
   if owner then return 'busy' end
-  take_lock(c, older, token, lock_ms)
+  take_lock(c, legacy, token, lock_ms)
   return 'complete'
 end
 
 for i = 1, #KEYS / 8 do
-  local ok, answer = pcall(add, i)
+  local ok, reply = pcall(add, i)
   if not ok then
-    local reason = type(answer) == 'table' and answer.err or tostring(answer)
+    local reason = type(reply) == 'table' and reply.err or tostring(reply)
     -- These errors block all writes, so fail the whole call. The caller retries it later.
     for _, word in ipairs({ 'READONLY', 'OOM', 'MISCONF', 'LOADING', 'NOREPLICAS' }) do
       if string.find(reason, word, 1, true) then return redis.error_reply(reason) end
     end
     -- Take the lock so that exactly one caller marks the chord as failed.
-    local c, older, token = KEYS[8 * i - 3], KEYS[8 * i - 1], ARGV[5 + 7 * (i - 1) + 3]
-    local asked, owner = pcall(other_owner, c, older, token)
-    if asked and owner then
-      answer = (owner == 'done' or owner == 'failed') and 'done' or 'busy'
+    local c, legacy, token = KEYS[8 * i - 3], KEYS[8 * i - 1], ARGV[5 + 7 * (i - 1) + 3]
+    local lock_read, owner = pcall(other_owner, c, legacy, token)
+    if lock_read and owner then
+      reply = (owner == 'done' or owner == 'failed') and 'done' or 'busy'
     else
-      take_lock(c, older, token, lock_ms)
-      answer = { 'refused', reason }
+      take_lock(c, legacy, token, lock_ms)
+      reply = { 'refused', reason }
     end
   end
-  answers[i] = answer
+  replies[i] = reply
 end
-return answers
+return replies

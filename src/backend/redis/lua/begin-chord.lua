@@ -7,7 +7,7 @@
 -- are deleted. If a size exists, the same header is being resent (its sender died before the ack), so its parts are
 -- kept.
 
-local j, t, s, d, c, _, older, ids = unpack(KEYS)
-if redis.call('DEL', c, older) > 0 and redis.call('EXISTS', s) == 0 then redis.call('DEL', j, t, d, ids) end
+local j, t, s, d, c, _, legacy, ids = unpack(KEYS)
+if redis.call('DEL', c, legacy) > 0 and redis.call('EXISTS', s) == 0 then redis.call('DEL', j, t, d, ids) end
 if ARGV[2] == '0' then redis.call('SET', s, ARGV[1]) else redis.call('SETEX', s, ARGV[2], ARGV[1]) end
 return 1

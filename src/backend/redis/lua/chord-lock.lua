@@ -2,15 +2,15 @@
 -- key, so both keys are written.
 
 -- Returns the lock's value ('done' or another caller's token), or nil if the lock is free or belongs to `token`.
-local function other_owner(c, older, token)
-  for _, key in ipairs({ c, older }) do
+local function other_owner(c, legacy, token)
+  for _, key in ipairs({ c, legacy }) do
     local owner = redis.call('GET', key)
     if owner and owner ~= token then return owner end
   end
   return nil
 end
 
-local function take_lock(c, older, token, ms)
+local function take_lock(c, legacy, token, ms)
   redis.call('SET', c, token, 'PX', ms)
-  redis.call('SET', older, token, 'PX', ms)
+  redis.call('SET', legacy, token, 'PX', ms)
 end

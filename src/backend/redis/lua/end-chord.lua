@@ -9,12 +9,12 @@
 --
 -- As in Celery, the parts of a failed chord are kept. The marker is kept with them.
 
-local j, t, s, d, c, _, older, ids = unpack(KEYS)
+local j, t, s, d, c, _, legacy, ids = unpack(KEYS)
 if redis.call('GET', c) ~= ARGV[1] then return 0 end
 if ARGV[2] == 'released' then
-  redis.call('DEL', c, older)
+  redis.call('DEL', c, legacy)
 else
-  redis.call('DEL', t, s, d, older, ids)
+  redis.call('DEL', t, s, d, legacy, ids)
   if ARGV[2] == 'sent' then redis.call('DEL', j) end
   if ARGV[3] == '0' then redis.call('SET', c, 'done') else redis.call('SETEX', c, ARGV[3], 'done') end
 end

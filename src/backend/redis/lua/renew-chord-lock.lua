@@ -6,8 +6,8 @@
 -- Returns 1, or 0 if another caller owns the lock or the chord has finished.
 --- @include "backend/redis/lua/chord-lock.lua"
 
-local _, _, s, _, c, _, older = unpack(KEYS)
-if other_owner(c, older, ARGV[1]) then return 0 end
+local _, _, s, _, c, _, legacy = unpack(KEYS)
+if other_owner(c, legacy, ARGV[1]) then return 0 end
 if redis.call('EXISTS', c) == 0 and redis.call('EXISTS', s) == 0 then return 0 end
-take_lock(c, older, ARGV[1], ARGV[2])
+take_lock(c, legacy, ARGV[1], ARGV[2])
 return 1

@@ -22,7 +22,7 @@
 -- for the caller to decode. cjson is unsuitable because it accepts invalid JSON and rejects deep nesting.
 
 local count = #KEYS
-local answers = {}
+local replies = {}
 
 -- Returns the status found in the first bytes of a stored meta, or nil if it cannot be determined from them.
 local function status_of(head)
@@ -35,37 +35,37 @@ local function status_of(head)
   return nil
 end
 
-local waits = { PENDING = true, RECEIVED = true, RETRY = true, REJECTED = true }
+local waiting_states = { PENDING = true, RECEIVED = true, RETRY = true, REJECTED = true }
 
 for i = 1, count do
   local key = KEYS[i]
   local head = redis.pcall('GETRANGE', key, 0, 95)
-  local answer
+  local reply
   if type(head) == 'table' then
-    answer = { 'refused', head.err }
+    reply = { 'refused', head.err }
   elseif head ~= '' then
     local status = status_of(head)
     if status then
-      if status == 'SUCCESS' or (ARGV[3 * count + i] == '1' and not waits[status]) then answer = 0 end
+      if status == 'SUCCESS' or (ARGV[3 * count + i] == '1' and not waiting_states[status]) then reply = 0 end
     else
       local stored = redis.call('GET', key)
-      local judged = ARGV[2 * count + i]
-      if not judged or judged == '' or redis.sha1hex(stored) ~= judged then answer = { 'unsure', stored } end
+      local digest = ARGV[2 * count + i]
+      if not digest or digest == '' or redis.sha1hex(stored) ~= digest then reply = { 'unsure', stored } end
     end
   end
-  if not answer then
+  if not reply then
     local ttl, value = ARGV[2 * i - 1], ARGV[2 * i]
     local set
     if ttl == '0' then set = redis.pcall('SET', key, value) else set = redis.pcall('SETEX', key, ttl, value) end
     if set.err then
       -- A replica rejects every write. Fail the whole call, so that the connection looks for the new master.
       if string.find(set.err, 'READONLY', 1, true) then return redis.error_reply(set.err) end
-      answer = { 'refused', set.err }
+      reply = { 'refused', set.err }
     else
-      local heard = redis.pcall('PUBLISH', key, value)
-      if type(heard) == 'table' then answer = { 'unpublished', heard.err } else answer = 1 end
+      local published = redis.pcall('PUBLISH', key, value)
+      if type(published) == 'table' then reply = { 'unpublished', published.err } else reply = 1 end
     end
   end
-  answers[i] = answer
+  replies[i] = reply
 end
-return answers
+return replies
