@@ -50,13 +50,13 @@ export function chooseBackend(config: BackendConfig): Choice | null {
   }
   if (/^[\w.]+[.:][A-Z]\w*Backend$/u.test(name)) {
     throw new ConfigError(
-      `${setting}: "${name}" is a Python class, which celeriac cannot run. If it stores as one of ${KNOWN} does, write ` +
+      `${setting}: "${name}" is a Python class, which celeriac cannot run. If its format matches one of ${KNOWN}, write ` +
         'that one; otherwise write "disabled", and tasks run here without results',
     );
   }
   if (/^(?:rpc|cache|amqp|file|mongodb|elasticsearch|cassandra|dynamodb|s3)(?:$|[+:])/u.test(name)) {
     throw new ConfigError(
-      `${setting}: celeriac does not have the result backend "${maskUrl(name)}". Change all members to ${KNOWN}, or ` +
+      `${setting}: celeriac does not have the result backend "${maskUrl(name)}". Switch all workers and clients to ${KNOWN}, or ` +
         'write "disabled", and tasks run here without results',
     );
   }

@@ -6,6 +6,6 @@ import { BackendError } from '../errors.ts';
  */
 export function checkedId(id: string, what: 'task' | 'group'): string {
   // Ids come from messages, so check the type at runtime. Otherwise a null would become the id "null".
-  if (typeof id !== 'string' || id === '') throw new BackendError(`the ${what} id must be a string that is not empty`);
+  if (typeof id !== 'string' || id === '') throw new BackendError(`the ${what} id must be a non-empty string`);
   return id;
 }

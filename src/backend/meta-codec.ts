@@ -161,7 +161,8 @@ export class MetaCodec {
   async decodePart(payload: Buffer): Promise<{ taskId: string; state: string; result: unknown }> {
     const part = await this.decodeValue(payload);
     const [, taskId, state, result] = Array.isArray(part) ? (part as unknown[]) : [];
-    if (typeof taskId !== 'string' || typeof state !== 'string') throw new DecodeError('stored chord part is none');
+    if (typeof taskId !== 'string' || typeof state !== 'string')
+      throw new DecodeError('the stored chord part is invalid');
     return { taskId, state, result: result ?? null };
   }
 
@@ -229,7 +230,7 @@ export function assertHoldsResults(serializer: string, what: string): void {
   if (ownSerializer(serializer) !== undefined) return;
   // For an unknown serializer, this throws the same error as an unknown name in `accept_content`.
   acceptSet([serializer]);
-  throw new ConfigError(`${what} "${serializer}" holds no results: use json, yaml, msgpack or pickle`);
+  throw new ConfigError(`${what} "${serializer}" cannot encode results: use json, yaml, msgpack or pickle`);
 }
 
 const OPENING_BRACE = 0x7b;

@@ -65,6 +65,6 @@ async function advised<T>(loading: Promise<T>, cwd: string): Promise<T> {
 export function requireSource(source: AppSource | undefined, pool: string): AppSource {
   if (source !== undefined) return source;
   throw new ConfigError(
-    `pool ${pool} loads the app in processes or threads of its own, so it needs to know its module: give \`source\``,
+    `pool ${pool} loads the app in processes or threads of its own, so it needs the app's module: pass \`source\``,
   );
 }

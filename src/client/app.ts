@@ -337,7 +337,7 @@ export class Celeriac {
     if (tuple === null) return null;
     const result = resultFromTuple(tuple, this.canvas.results);
     if (result instanceof GroupResult) return result;
-    throw new DecodeError(`what is stored as group ${id} is the result of a task`);
+    throw new DecodeError(`the value stored for group ${id} is a task result, not a group result`);
   }
 
   /**
@@ -402,7 +402,7 @@ export class Celeriac {
   /** Overrides settings, for programs that embed a worker. Call it before the settings are first used. */
   configure(overrides: { readonly cli?: Settings; readonly env?: NodeJS.ProcessEnv; readonly logger?: Logger }): void;
   /** Sets a winston or pino logger as the app's logger. */
-  // oxlint-disable-next-line typescript/unified-signatures -- the first one stands as it was released
+  // oxlint-disable-next-line typescript/unified-signatures -- the first overload must stay as released
   configure(overrides: { readonly logger: WinstonLogger | PinoLogger }): void;
   configure(overrides: {
     readonly cli?: Settings;

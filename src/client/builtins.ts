@@ -134,5 +134,5 @@ async function callEach(
 
 function listed(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value as unknown[];
-  throw new PythonError('TypeError', [`${value === null ? 'null' : typeof value} is no list`]);
+  throw new PythonError('TypeError', [`${value === null ? 'null' : typeof value} is not a list`]);
 }

@@ -49,12 +49,11 @@ function checked(taskName: string, debounce: Debounce, call: SendOptions): Debou
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) refuse(` has no option "${unknown}" (known are key, wait, maxWait)`);
   const isKey = typeof key === 'string' ? key !== '' && key.length <= LONGEST_KEY : Number.isFinite(key);
-  if (!isKey) refuse(`.key must be a number or a text of 1 to ${LONGEST_KEY} characters`);
+  if (!isKey) refuse(`.key must be a number or a string of 1 to ${LONGEST_KEY} characters`);
   if (!(Number.isFinite(wait) && wait > 0)) refuse('.wait must be a number of seconds above 0');
   if (maxWait !== undefined && !(Number.isFinite(maxWait) && maxWait >= wait))
     refuse(`.maxWait must be a number of seconds, and not below wait (${wait})`);
   const decided = DECIDED.find((name) => call[name] !== undefined);
-  if (decided !== undefined)
-    refuse(` and ${decided} exclude each other: it decides when the task runs, and under which id`);
+  if (decided !== undefined) refuse(` and ${decided} exclude each other: debounce sets the task's time and id`);
   return debounce;
 }

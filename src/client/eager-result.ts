@@ -18,7 +18,7 @@ export interface EagerEnding {
   readonly traceback: string | null;
 }
 
-const ASKS_NOBODY = noPorts(() => new IllegalStateError('an eager result asks no backend'));
+const ASKS_NOBODY = noPorts(() => new IllegalStateError('an eager result has no result backend'));
 
 export class EagerResult<Result = unknown> extends AsyncResult<Result> {
   readonly #ending: EagerEnding;

@@ -78,7 +78,7 @@ export class AppEvents {
    * @param handlers - handlers by event type. `*` receives the events that have no specific handler.
    */
   receiver(handlers: Readonly<Record<string, EventHandler>>, options?: ReceiverOptions): EventReceiver;
-  // oxlint-disable-next-line typescript/unified-signatures -- of a union no handler would know its event
+  // oxlint-disable-next-line typescript/unified-signatures -- a union would lose the inferred event types
   receiver(handlers: EventHandlers, options?: ReceiverOptions): EventReceiver;
   receiver(handlers: EventHandlers, options: ReceiverOptions = {}): EventReceiver {
     const { config, logger, settings, clock, wakeUp } = this.#ports;

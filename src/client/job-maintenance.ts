@@ -25,13 +25,13 @@ export async function cleanupCompletedJobs(
   days: unknown = 7,
   statuses: unknown = ['completed'],
 ): Promise<{ readonly cleaned: number }> {
-  if (typeof days !== 'number' || !(days >= 0)) throw new TypeError('days must be a number from 0');
+  if (typeof days !== 'number' || !(days >= 0)) throw new TypeError('days must be a non-negative number');
   const wanted = Array.isArray(statuses) ? statuses.map(readStatus) : [];
   if (
     wanted.length === 0 ||
     !wanted.every((status): status is JobStatus => status !== null && FINAL_STATUSES.has(status))
   ) {
-    throw new TypeError(`statuses must be some of ${[...FINAL_STATUSES].join(', ')}`);
+    throw new TypeError(`statuses must be one or more of ${[...FINAL_STATUSES].join(', ')}`);
   }
   const backend = await app.backend();
   if (backend.redis === null) throw new BackendError('jobs are kept in the result backend, and none is configured');

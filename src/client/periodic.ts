@@ -29,7 +29,9 @@ export class PeriodicTasks {
     const { name, args, kwargs, ...options } = given;
     const signature = ('signature' in call ? call.signature() : call).clone(args, kwargs, toWireOptions(options));
     if (COMPOSED.includes(signature.task)) {
-      throw new InvalidSignatureError(`a periodic task is one task: let one send the ${signature.task.slice(7)}`);
+      throw new InvalidSignatureError(
+        `a periodic task must be a single task: schedule a task that sends the ${signature.task.slice(7)}`,
+      );
     }
     const key = name ?? String(signature);
     if (name === undefined && this.entries.has(key)) this.shadowed.push(key);

@@ -129,7 +129,7 @@ function mapRoute(pairs: readonly unknown[]): ByName {
   const exact = new Map<string, Route>();
   const patterns: { readonly pattern: RegExp; readonly route: Route }[] = [];
   for (const pair of pairs) {
-    if (!isPair(pair)) throw new ConfigError(`task_routes: ${shown(pair)} is no pair of a task name and a route`);
+    if (!isPair(pair)) throw new ConfigError(`task_routes: ${shown(pair)} is not a pair of a task name and a route`);
     const [key, value] = pair;
     const route = readRoute(value, `task_routes, ${key instanceof RegExp ? String(key) : JSON.stringify(key)}`);
     if (key instanceof RegExp) {
@@ -172,7 +172,7 @@ function readRoute(value: unknown, where: string): Route {
           ? Number.isInteger(given)
           : given === 1 || given === 2 || given === 'transient' || given === 'persistent';
     if (!fits) {
-      const expected = { text: 'a text', number: 'a whole number', deliveryMode: '1, 2, transient or persistent' };
+      const expected = { text: 'a string', number: 'a whole number', deliveryMode: '1, 2, transient or persistent' };
       throw new ConfigError(`${where}: ${key} must be ${expected[kind]}, not ${shown(given)}`);
     }
     route[name] = given;

@@ -59,7 +59,7 @@ export interface TaskPorts {
 }
 
 export class Task<
-  // oxlint-disable-next-line typescript/no-explicit-any -- `Task` alone is any task
+  // oxlint-disable-next-line typescript/no-explicit-any -- a bare `Task` must accept any task
   Args extends readonly unknown[] = any,
   Result = unknown,
   Kwargs extends AnyKwargs = AnyKwargs,

@@ -109,7 +109,9 @@ async function compressorOf(
   if (!name) return null;
   if (!isCompression(name)) throw new ConfigError(`result_compression: unknown compression "${name}"`);
   if (target.query.readsText) {
-    logger.warn('result_compression is ignored: with decode_responses in the URL, Python members read text alone');
+    logger.warn(
+      'result_compression is ignored: with decode_responses in the URL, Python can read only uncompressed results',
+    );
     return null;
   }
   try {
@@ -150,7 +152,7 @@ function connectionOptions(config: BackendConfig, target: RedisTarget): RedisOpt
 function textOption(options: Readonly<Record<string, unknown>>, name: string): string {
   const value = options[name] ?? '';
   if (typeof value !== 'string') {
-    throw new ConfigError(`result_backend_transport_options: ${name} must be a text, not ${JSON.stringify(value)}`);
+    throw new ConfigError(`result_backend_transport_options: ${name} must be a string, not ${JSON.stringify(value)}`);
   }
   return value;
 }
@@ -181,7 +183,7 @@ async function firstTry(redis: RedisPort, logger: Logger): Promise<void> {
     redis.off('retrying', onRetrying);
   }
   if (reason === undefined) return;
-  logger.warn(`the result backend ${redis.displayUrl} is not there yet, results wait for it: ${reason}`);
+  logger.warn(`the result backend ${redis.displayUrl} is not available yet, results are buffered: ${reason}`);
   connected.catch(() => undefined);
-  redis.on('gaveUp', (error) => logger.critical(`the result backend is given up: ${error.message}`));
+  redis.on('gaveUp', (error) => logger.critical(`gave up connecting to the result backend: ${error.message}`));
 }

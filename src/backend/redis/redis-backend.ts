@@ -252,7 +252,7 @@ function wholeSeconds(seconds: number | null, setting: string): number {
   if (seconds === null) return 0;
   const whole = Math.trunc(seconds);
   if (!Number.isSafeInteger(whole) || whole < 0) {
-    throw new ConfigError(`${setting} must be seconds from 0 on, or null: ${seconds}`);
+    throw new ConfigError(`${setting} must be a non-negative number of seconds, or null: ${seconds}`);
   }
   return whole;
 }

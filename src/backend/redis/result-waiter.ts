@@ -114,7 +114,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
       await subscriber.subscribe(...fresh.map((awaited) => this.#options.keys.task(awaited.id)));
       for (const awaited of fresh) if (this.isAwaited(awaited)) this.#listening.add(awaited);
     } catch (error) {
-      this.reject(fresh, new BackendError('results can not be awaited: subscribing failed', { cause: error }));
+      this.reject(fresh, new BackendError('cannot wait for results: subscribing failed', { cause: error }));
       return;
     }
     await this.#read(fresh);
@@ -180,7 +180,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
         this.finish(awaited, stored);
       } else if (!this.#toldBadMessage.has(awaited)) {
         this.#toldBadMessage.add(awaited);
-        this.#options.logger.warn(`a message on ${channel} is no result, ignored`, {
+        this.#options.logger.warn(`ignored a message on ${channel} that is not a valid result`, {
           error,
           bytes: payload.length,
           [SAID]: true,

@@ -128,13 +128,13 @@ export class ResultWriter {
   write(write: Write): Promise<void> {
     if (this.#closed) return notStored(write, 'the result backend is closed');
     if (write.value.length > MAX_VALUE_BYTES) {
-      return notStored(write, `${write.value.length} bytes, Redis takes ${MAX_VALUE_BYTES}`);
+      return notStored(write, `${write.value.length} bytes exceed the Redis limit of ${MAX_VALUE_BYTES}`);
     }
     this.#outage.onWrite();
     if (this.#outage.isOn && !write.isReady) {
       this.#giveWay(write.key);
       if (this.#pendingBytes + write.value.length > this.#maxWaitingBytes) {
-        return notStored(write, `${this.#pendingBytes} bytes of results wait for Redis already`);
+        return notStored(write, `${this.#pendingBytes} bytes of results are already waiting for Redis`);
       }
     }
     return new Promise<void>((resolve, reject) => {
@@ -179,7 +179,7 @@ export class ResultWriter {
     this.#wake?.abort();
     const left = this.#takeAll();
     if (left.length === 0) return;
-    this.#options.logger.error(`${left.length} results were not stored: the result backend closed, Redis was away`, {
+    this.#options.logger.error(`${left.length} results were not stored: Redis was unreachable at shutdown`, {
       results: left.slice(0, 20).map((waiting) => labelOf(waiting)),
       [SAID]: true,
     });
@@ -348,7 +348,7 @@ export class ResultWriter {
   #tellUnpublished(reply: string): void {
     if (this.#toldUnpublished) return;
     this.#toldUnpublished = true;
-    this.#options.logger.error(`results are stored but not published, so whoever waits for one is not woken: ${reply}`);
+    this.#options.logger.error(`results are stored but not published, so waiting clients are not notified: ${reply}`);
   }
 
   #refuse(waiting: Waiting, reason: string, cause?: unknown): void {

@@ -75,7 +75,7 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
   const [, scheme = '', place = '', query = ''] = URL_PARTS.exec(url.trim()) ?? [];
   const engine = ENGINES.get(scheme.toLowerCase());
   if (engine === undefined) {
-    const given = scheme === '' ? 'this is no URL' : `celeriac cannot keep results in "${scheme}"`;
+    const given = scheme === '' ? 'this is not a URL' : `celeriac cannot keep results in "${scheme}"`;
     return refuse(`${given}; write postgres://USER:PASSWORD@HOST/NAME, mysql://... or sqlite:////PATH`);
   }
   const options = new Options(query);

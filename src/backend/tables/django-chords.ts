@@ -183,7 +183,7 @@ export class DjangoChords implements Chords {
   #recount(counter: ChordCounter, { groupId, taskId }: ChordPart, unreadyIds: readonly string[]): void {
     counter.waitFor(unreadyIds);
     if (!unreadyIds.includes(taskId)) return;
-    const line = `chord ${groupId} cannot end: task ${taskId} has stored no result. Tasks of a header must not ignore results`;
+    const line = `chord ${groupId} cannot complete: task ${taskId} has stored no result. Tasks of a header must not ignore results`;
     this.#options.logger.error(line);
   }
 

@@ -80,7 +80,7 @@ async function firstTry(
     if (!(error instanceof DatabaseTrouble)) throw error;
     const reason = database.explain(error);
     if (error.trouble !== 'no table' || tables.length === 0) {
-      logger.warn(`the result backend ${displayUrl} is not there yet, results wait for it: ${reason}`);
+      logger.warn(`the result backend ${displayUrl} is not available yet, results are buffered: ${reason}`);
       return;
     }
     database.close();

@@ -116,7 +116,7 @@ export class ResultTables implements ResultStore {
     void Promise.allSettled(this.#storing).then(() => stored.abort());
     await sleep(CLOSE_MS, stored.signal);
     if (!stored.signal.aborted) {
-      const line = `${this.#storing.size} results were not stored: the result backend closed, the database was away`;
+      const line = `${this.#storing.size} results were not stored: the database was unreachable at shutdown`;
       logger.error(line, { [SAID]: true });
     }
     database.close();

@@ -234,7 +234,7 @@ export class Mailbox {
     try {
       envelope = decodeEnvelope(raw);
       body = await readBody(envelope, { accept: acceptSet(acceptContent), maxBytes: celeriacMaxMessageBytes });
-      if (!isReply(body)) throw new TypeError('it is no object of node names');
+      if (!isReply(body)) throw new TypeError('it is not an object keyed by node name');
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       logger().warn(`A reply to remote control can't be read and is dropped: ${reason}`);

@@ -161,16 +161,16 @@ export class Pidbox {
     } catch (error) {
       // A custom command returned a value that cannot be serialized.
       const text = exceptionRepr(toWireException(error));
-      logger.error(`A reply to a control command is no data: ${text}`);
+      logger.error(`A reply to a control command cannot be serialized: ${text}`);
       return encodePayload({ [nodename]: { error: text } }, serializer);
     }
   }
 }
 
 function readControlMessage(body: unknown): ControlMessage {
-  if (!isObjectNotArray(body)) throw new Error('a control message is an object');
+  if (!isObjectNotArray(body)) throw new Error('a control message must be an object');
   const { method, arguments: args, destination, pattern, matcher, ticket, reply_to: replyTo } = body;
-  if (typeof method !== 'string') throw new Error('a control message names its method');
+  if (typeof method !== 'string') throw new Error('a control message must have a method name');
   const to = isObjectNotArray(replyTo) ? replyTo : null;
   const isReplyable = to !== null && typeof to['exchange'] === 'string' && typeof to['routing_key'] === 'string';
   return {

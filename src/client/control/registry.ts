@@ -36,11 +36,11 @@ export class CommandRegistry<App = unknown> {
     for (const each of names) {
       if (typeof each !== 'string' || !/^\w+$/u.test(each)) {
         throw new ConfigError(
-          `a remote control command is named with letters, digits and _, not ${JSON.stringify(each)}`,
+          `a remote control command name must consist of letters, digits and _, not ${JSON.stringify(each)}`,
         );
       }
       if (COMMANDS.some((known) => known.name === each || known.alias === each))
-        throw new ConfigError(`"${each}" is a remote control command of Celery's; choose another name`);
+        throw new ConfigError(`"${each}" is a built-in remote control command; choose another name`);
     }
     if (typeof handler !== 'function') throw new ConfigError(`remote control command "${name}" has no handler`);
     const command = { info: { help: '', ...options, name, kind }, handler };

@@ -43,7 +43,7 @@ export class Revoked {
       for (const [name, values] of stamps) await store()?.keepStamps(name, listOf(values));
     } catch (error) {
       if (error instanceof BrokerConnectionError) throw error;
-      logger().warn(`Only workers that run now hear of this revoke, since Redis did not store it: ${String(error)}`);
+      logger().warn(`This revoke reaches only the running workers, because Redis did not store it: ${String(error)}`);
     }
   }
 }

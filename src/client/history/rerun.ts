@@ -99,11 +99,11 @@ async function fromDeadLetter(ports: Ports, taskId: string, options: RerunOption
   const letter = await ports.deadLetters.get(taskId);
   if (letter === null || letter.taskName === null) return null;
   options.check?.(letter.taskName);
-  if (isChanged(options)) refuse(taskId, 'it is a dead letter, which goes back only with its own arguments');
+  if (isChanged(options)) refuse(taskId, 'it is a dead letter, which can be requeued only with its original arguments');
   const body = await bodyOf(ports, decodeEnvelope(letter.message.toString()));
   await sendAsPending(ports, taskId, body, async () => {
     if ((await ports.deadLetters.requeue([letter.id])).length === 0)
-      refuse(taskId, 'its dead letter has no queue to go back to');
+      refuse(taskId, 'its dead letter has no queue to return to');
   });
   return { taskId, taskName: letter.taskName, notes: notesOn(body) };
 }

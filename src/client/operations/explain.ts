@@ -47,7 +47,7 @@ function where(facts: Facts): string {
 
 function health(worker: Facts['worker']): string {
   if (worker?.isAlive === true) return '';
-  return worker?.isAlive === false ? ', which is dead' : ', which does not answer';
+  return worker?.isAlive === false ? ', which is dead' : ', which does not reply';
 }
 
 function notFound({ worker, state, gaveUp }: Facts): string {
@@ -73,7 +73,7 @@ function reason({ waitsFor, consumers }: Facts): string {
     case 'time':
       return waitsFor.until > new Date()
         ? `, and waits until ${waitsFor.until.toISOString()}`
-        : `, is due since ${waitsFor.until.toISOString()}, and waits for a free slot`;
+        : `, has been due since ${waitsFor.until.toISOString()}, and waits for a free slot`;
     case 'queue-resume':
       return ', and the queue is paused';
     case 'turn':
@@ -121,7 +121,7 @@ function advice(facts: Facts): string | null {
       return `Resume it: celeriac jobs resume ${taskId}`;
     case 'recovery':
       return worker?.isAlive === false
-        ? 'A running celeriac worker takes it back within seconds. If none runs: celeriac recover'
+        ? 'A running celeriac worker recovers it within seconds. If none runs: celeriac recover'
         : 'Check that worker. If it is dead, another worker restores the message after the visibility timeout';
     case 'limit':
       return `Wait, or raise the limit: celeriac control limit ${waitsFor.name} ${waitsFor.concurrency === null ? 'rate' : 'concurrency'} VALUE`;

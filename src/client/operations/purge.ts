@@ -40,6 +40,8 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
   };
   const purged = await new Places(redis, settings).purge(queues, { containing: CANVAS_TEXTS, onPurged: failFollowers });
   if (failure !== undefined)
-    logger.warn('Chords and chains of purged tasks could not be failed, and still wait', { error: failure });
+    logger.warn('Chords and chains of purged tasks could not be marked as failed, and are still waiting', {
+      error: failure,
+    });
   return purged;
 }

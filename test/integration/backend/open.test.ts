@@ -119,7 +119,9 @@ describe("a worker's backend", () => {
     const resultBackend = `redis://:wrong@127.0.0.1:${server.port}/0`;
     const lines: LogLine[] = [];
     const backend = await open({ resultBackend, redisSocketConnectTimeout }, true, lines);
-    expect(lines).toMatchObject([{ level: 'warn', message: expect.stringMatching(/results wait for it: .*password/) }]);
+    expect(lines).toMatchObject([
+      { level: 'warn', message: expect.stringMatching(/results are buffered: .*password/) },
+    ]);
     const store = backend.store({ taskId: 'mended', state: 'SUCCESS', result: 1 });
     const harness = new Harness();
     const admin = harness.redis(`redis://:secret@127.0.0.1:${server.port}/0`);

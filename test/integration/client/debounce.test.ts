@@ -113,7 +113,7 @@ test('it runs soon after a short wait', async () => {
 });
 
 test.each([
-  [{ key: '', wait: 1 }, {}, /debounce\.key must be a number or a text of 1 to 256 characters/],
+  [{ key: '', wait: 1 }, {}, /debounce\.key must be a number or a string of 1 to 256 characters/],
   [{ key: 'a'.repeat(257), wait: 1 }, {}, /debounce\.key/],
   [{ key: 1, wait: 0 }, {}, /debounce\.wait must be a number of seconds above 0/],
   [{ key: 1, wait: 5, maxWait: 1 }, {}, /debounce\.maxWait must be .* not below wait \(5\)/],

@@ -42,7 +42,7 @@ test.each([
 });
 
 test.each([
-  ['u:secret@db/app', /this is no URL; write postgres/u],
+  ['u:secret@db/app', /this is not a URL; write postgres/u],
   ['oracle://u:secret@db/app', /cannot keep results in "oracle"/u],
   ['postgres://u:secret?@db/app', /write \? in a password as %3F/u],
   ['postgres://u:secret@db:99999/app', /the port/u],

@@ -168,7 +168,7 @@ describe('while Redis is away', () => {
     });
     const first = results.write(write('a', 'SUCCESS', 'x'.repeat(100)));
     while (lines.length === 0) await turn();
-    await expect(results.write(write('b', 'PROGRESS'))).rejects.toThrow(/wait for Redis already/);
+    await expect(results.write(write('b', 'PROGRESS'))).rejects.toThrow(/are already waiting for Redis/);
     const kept = results.write(write('b', 'SUCCESS'));
     await turn();
     redis.emit('ready');

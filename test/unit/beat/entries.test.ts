@@ -86,7 +86,7 @@ test('what the code adds stands over the settings, named as Python prints the ca
 test('a chain is no periodic task', () => {
   const app = new Celeriac('a');
   const add = app.task('tasks.add', (x: number, y: number) => x + y);
-  expect(() => app.addPeriodicTask(1, chain(add.s(1, 2), add.s(3)))).toThrow('let one send the chain');
+  expect(() => app.addPeriodicTask(1, chain(add.s(1, 2), add.s(3)))).toThrow('schedule a task that sends the chain');
 });
 
 test.each([

@@ -79,12 +79,12 @@ describe('task_routes', () => {
 
   test.each([
     [{ a: { queu: 'x' } }, 'task_routes, "a": a route has no field "queu", did you mean "queue"?'],
-    [{ a: { queue: 3 } }, 'task_routes, "a": queue must be a text, not 3'],
+    [{ a: { queue: 3 } }, 'task_routes, "a": queue must be a string, not 3'],
     [{ a: { priority: 'high' } }, 'task_routes, "a": priority must be a whole number, not "high"'],
     [{ a: 3 }, `task_routes, "a": a route is a queue's name or a dict with queue, routing_key ..., not 3`],
     [['proj.routers:route'], 'task_routes: give the router itself, not its name "proj.routers:route"'],
     [7, 'task_routes must be a dict of task names or patterns, a function, or a list of those, not 7'],
-    [[[['a', 'b'], 'c']], 'task_routes: "c" is no pair of a task name and a route'],
+    [[[['a', 'b'], 'c']], 'task_routes: "c" is not a pair of a task name and a route'],
   ])('%j is refused', (setting, message) => {
     expect(() => new Routes(setting)).toThrow(new ConfigError(message));
   });

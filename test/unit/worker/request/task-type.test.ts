@@ -23,7 +23,7 @@ test("a task's own result serializer and lifetime go with what it stores", () =>
 
 test.each([
   ['msgpack', {}, /results in "msgpack" are not accepted: add it to result_accept_content \(now \["json"\]\)/],
-  ['raw', { accept_content: ['json', 'raw'] }, /resultSerializer "raw" holds no results/],
+  ['raw', { accept_content: ['json', 'raw'] }, /resultSerializer "raw" cannot encode results/],
   ['yamll', {}, /yamll/],
   ['pickle', {}, /pickle/],
 ])('a result serializer that nobody can read, %s, is refused with the task', (resultSerializer, settings, message) => {
