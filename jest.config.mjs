@@ -17,6 +17,7 @@ const project = (name, extra = {}) => ({
 
 export default {
   projects: [project('unit'), project('golden'), project('integration'), project('interop'), project('compat')],
+  testSequencer: '<rootDir>/scripts/test/durations.mjs',
   // Jest keeps the modules of each test file. With such a heap, a collection blocks a worker under test for seconds.
   workerIdleMemoryLimit: '400MB',
   coverageProvider: 'v8',

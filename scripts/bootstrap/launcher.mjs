@@ -4,19 +4,22 @@
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
+/** Redis 7 refuses to start in a locale that the machine doesn't have. */
+const LOCALE = ['export LC_ALL=C'];
+
 const quoted = (/** @type {string} */ text) => `'${text.replaceAll("'", `'\\''`)}'`;
 
 /**
  * @param {string} folder
  * @param {string} name
- * @param {{ binary: string, libraryPath?: string | undefined }} program
+ * @param {{ binary: string, libraryPath?: string | undefined, before?: readonly string[] }} program
+ *   `before`: shell commands that prepare the environment
  */
-export function writeLauncher(folder, name, { binary, libraryPath }) {
+export function writeLauncher(folder, name, { binary, libraryPath, before = LOCALE }) {
   mkdirSync(folder, { recursive: true });
   const lines = [
     '#!/bin/sh',
-    // Redis 7 refuses to start in a locale that the machine doesn't have.
-    'export LC_ALL=C',
+    ...before,
     ...(libraryPath === undefined ? [] : [`export LD_LIBRARY_PATH=${quoted(libraryPath)}`]),
     // exec: the process id is the program's own, for whoever wants to kill it.
     `exec ${quoted(binary)} "$@"`,

@@ -11,8 +11,8 @@ import { ensureOlderCelery, ensurePython } from '../bootstrap/python.mjs';
 import { cut } from './parts.mjs';
 import { PYTHON, runConformance } from './run.mjs';
 import { baselineOf } from './suite.mjs';
-import { describeUnsteady } from '../test/second-try.mjs';
-import { closingLine, isGood } from '../test/tally.mjs';
+import { describeUnsteady, tallyOfUnsteady } from '../test/second-try.mjs';
+import { closingLine, isGood, sum } from '../test/tally.mjs';
 
 const USAGE = `Usage: npm run test:conformance -- [--celery=5.6] [--python-worker] [FILE | TEST ...] [-- PYTEST-ARGUMENT ...]
 
@@ -49,8 +49,9 @@ async function main() {
   const worker = own.includes('--python-worker') ? { worker: PYTHON } : {};
   const { tally, unsteady } = await runConformance({ python, parts, more, ...worker });
   for (const line of describeUnsteady(unsteady)) log.plain(line);
-  process.stdout.write(`${closingLine(tally)}\n`);
-  return isGood(tally);
+  const total = sum([tally, tallyOfUnsteady(unsteady)]);
+  process.stdout.write(`${closingLine(total)}\n`);
+  return isGood(total);
 }
 
 const lifetime = openLifetime();

@@ -46,6 +46,8 @@ export async function runPytest({ tree, excluded, python, worker }, { name, test
       PYTHONPATH: [stage, inRoot('test', 'conformance')].join(':'),
       PYTHONDONTWRITEBYTECODE: '1',
       PYTHON: python,
+      // The baselines were recorded in UTC. The celeriac worker runs in another zone.
+      TZ: 'UTC',
       REDIS_HOST: redis.host,
       REDIS_PORT: String(redis.port),
       TEST_BROKER: redis.urlOf(0),

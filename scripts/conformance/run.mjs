@@ -1,11 +1,12 @@
 /* The suite, or parts of it, in runs of pytest side by side: most of their time they wait. What fails gets a second try. */
 import { log, secondsSince } from '../bootstrap/log.mjs';
 import { inRoot } from '../bootstrap/paths.mjs';
+import { NODE_ZONE } from '../test/time-zones.mjs';
 import { runPytest } from './pytest-run.mjs';
 import { baselineOf, fetchSuite } from './suite.mjs';
 import { describe, judge } from './verdict.mjs';
 
-export const CELERIAC = `exec ${process.execPath} ${inRoot('scripts', 'conformance', 'worker.mjs')}`;
+export const CELERIAC = `TZ=${NODE_ZONE} exec ${process.execPath} ${inRoot('scripts', 'conformance', 'worker.mjs')}`;
 
 /** The worker that the baselines were made with. */
 export const PYTHON =
@@ -39,8 +40,26 @@ export async function runConformance({ python, parts, more = [], worker = CELERI
   const latest = new Map([...first, ...again].map((result) => [result.test, result]));
   return {
     tally: judge([...latest.values()], baseline).tally,
-    unsteady: lost
-      .filter(({ test }) => !isLost.has(test))
-      .map(({ test, outcome, note }) => ({ file: `Celery ${version}: ${test}`, failure: `${outcome}: ${note}` })),
+    unsteady: byFile(
+      lost.filter(({ test }) => !isLost.has(test)),
+      version,
+    ),
   };
+}
+
+/**
+ * Groups tests that passed on the second try by their file in Celery's suite.
+ *
+ * @param {readonly import('./suite.mjs').Result[]} results - of the first try
+ * @param {string} version
+ */
+function byFile(results, version) {
+  const fileOf = (/** @type {{ test: string }} */ { test }) => test.split('::')[0];
+  return [...new Set(results.map(fileOf))].map((file) => ({
+    file: `Celery ${version}: ${file}`,
+    failure: results
+      .filter((result) => fileOf(result) === file)
+      .map(describe)
+      .join('\n'),
+  }));
 }

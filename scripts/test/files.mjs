@@ -5,6 +5,9 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { inRoot } from '../bootstrap/paths.mjs';
 
+/** @param {string} file */
+export const isLong = (file) => /\.long\.test\.[jt]s$/.test(file);
+
 /**
  * @param {string} suite
  * @param {{ speeds: readonly import('./arguments.mjs').Speed[], paths: readonly string[] }} request
@@ -16,7 +19,7 @@ export function testFilesOf(suite, { speeds, paths }) {
   if (!existsSync(folder)) return [];
   const patterns = paths.map((path) => new RegExp(path.replace(/^\.\//, ''), 'i'));
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.test.ts') && speeds.includes(name.endsWith('.long.test.ts') ? 'long' : 'quick'))
+    .filter((name) => name.endsWith('.test.ts') && speeds.includes(isLong(name) ? 'long' : 'quick'))
     .map((name) => join(folder, name))
     .filter((file) => patterns.length === 0 || patterns.some((pattern) => pattern.test(file)));
 }

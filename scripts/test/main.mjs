@@ -1,7 +1,7 @@
 /*
- * The tests on any machine: installs what is missing, builds, finds a Redis, runs, counts, stops what it started. Test
- * files that failed are run again at the end, each alone; what passes then counts as passed and is listed as unsteady. The
- * last line is always `N passed, N failed, N skipped`; the exit code is 0 only when tests ran and none failed.
+ * The tests on any machine: installs what is missing, builds, finds a Redis, runs, counts, stops what it started. Only
+ * long files get a second try (second-try.mjs). The last line is
+ * always `N passed, N failed, N skipped`; the exit code is 0 only when tests ran and none failed.
  *
  * Usage: npm test -- [SUITE ...] [PATH ...] [-t NAME] [--long | --all] [--install-redis]
  *   SUITE   static, unit, golden, integration, compat, interop, conformance (default: all)
@@ -24,11 +24,13 @@ import { ensureOlderCelery, ensurePython } from '../bootstrap/python.mjs';
 import { putOnPath } from '../bootstrap/redis/redis-path.mjs';
 import { startRedis } from '../bootstrap/redis/redis.mjs';
 import { readArguments, suiteOf } from './arguments.mjs';
+import { writeDurations } from './durations.mjs';
 import { describeSlowest, testFilesOf } from './files.mjs';
 import { runJest } from './jest-run.mjs';
-import { describeUnsteady, tryAgain } from './second-try.mjs';
+import { describeUnsteady, tallyOfUnsteady, tryAgain } from './second-try.mjs';
 import { runStaticChecks } from './static-checks.mjs';
 import { closingLine, isGood, NOTHING, sum } from './tally.mjs';
+import { inPythonZone, NODE_ZONE } from './time-zones.mjs';
 
 /** Tests spend much of their time waiting, for leases to run out and for Python to start. Each has a Redis and workers. */
 const FILES_AT_ONCE = Math.min(Math.ceil(availableParallelism() * 1.5), 12);
@@ -57,7 +59,7 @@ async function runSuites() {
   /** @type {import('./tally.mjs').Tally[]} */
   const tallies = [];
   const needsServer = wants('integration') || wants('compat') || wants('interop') || wants('conformance');
-  const env = withoutCelerySettings(process.env);
+  const env = { ...withoutCelerySettings(process.env), TZ: NODE_ZONE };
 
   // A first run mostly waits for registries, so Python is installed beside the packages and the tests that need no server.
   const installed = ensureNodeModules({ log });
@@ -122,8 +124,11 @@ async function runSuites() {
     }
   });
   for (const line of describeSlowest(results)) log.plain(line);
-  for (const line of describeUnsteady([...celerys.unsteady, ...unsteady])) log.plain(line);
-  return sum([...tallies, celerys.tally, tally]);
+  // A run of some tests of a file does not measure the file.
+  if (flags.length === 0) writeDurations(results);
+  const allUnsteady = [...celerys.unsteady, ...unsteady];
+  for (const line of describeUnsteady(allUnsteady)) log.plain(line);
+  return sum([...tallies, celerys.tally, tally, tallyOfUnsteady(allUnsteady)]);
 }
 
 /**
@@ -142,10 +147,10 @@ async function prepareServers(env, installed) {
   if ('missing' in celery) {
     if (isCI) throw new BootstrapError(`with CI=true the interop suite must run: ${celery.missing}`);
   } else {
-    env.CELERIAC_TEST_PYTHON = celery.python;
+    env.CELERIAC_TEST_PYTHON = inPythonZone(celery.python, 'today');
     const older = await ensureOlderCelery({ log });
     if ('missing' in older) log.step('python', `${older.missing}: what looks at both versions is skipped`);
-    else env.CELERIAC_TEST_PYTHON_5_6 = older.python;
+    else env.CELERIAC_TEST_PYTHON_5_6 = inPythonZone(older.python, '5.6');
   }
 
   await installed;

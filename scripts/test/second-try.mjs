@@ -1,15 +1,19 @@
 /*
- * Failed test files get a second run, each alone, when all suites have ended. What passes then was chance or load: it counts
- * as passed, and is listed as unsteady with its first failure, so that somebody mends it.
+ * The second try of long test files. In this product a test that fails once looks exactly like a real race, so quick files
+ * get none. A long file runs many processes beside two other files and can starve: if it fails, it runs again alone. At
+ * most MAX_UNSTEADY files may pass that way, and each is listed with its first failure.
  */
 import { relative } from 'node:path';
 import { inRoot } from '../bootstrap/paths.mjs';
-import { sum } from './tally.mjs';
+import { isLong } from './files.mjs';
+import { NOTHING, sum } from './tally.mjs';
 
 /**
  * @typedef {import('./journal.mjs').FileResult} FileResult
  * @typedef {{ file: string, failure: string }} Unsteady
  */
+
+const MAX_UNSTEADY = 2;
 
 /**
  * @param {ReadonlyMap<string, FileResult>} results of the first run
@@ -21,11 +25,11 @@ export async function tryAgain(results, runAlone) {
   const unsteady = [];
   const tallies = [];
   for (const [file, first] of results) {
-    if (first.tally.failed === 0) {
+    if (first.tally.failed === 0 || !isLong(file)) {
       tallies.push(first.tally);
       continue;
     }
-    // A second run that comes to nothing proves nothing: the first failure stands.
+    // If the second run has no result, the first failure stands.
     const { tally } = (await runAlone(file)) ?? first;
     if (tally.failed === 0) unsteady.push({ file, failure: first.failure ?? 'no reason given' });
     tallies.push(tally);
@@ -34,13 +38,17 @@ export async function tryAgain(results, runAlone) {
 }
 
 /**
- * The lines that tell of them, one list for people.
+ * Counts each unsteady file beyond MAX_UNSTEADY as one failed test.
  * @param {readonly Unsteady[]} unsteady
  */
+export const tallyOfUnsteady = (unsteady) => ({ ...NOTHING, failed: Math.max(0, unsteady.length - MAX_UNSTEADY) });
+
+/** @param {readonly Unsteady[]} unsteady */
 export function describeUnsteady(unsteady) {
   if (unsteady.length === 0) return [];
+  const verdict = unsteady.length > MAX_UNSTEADY ? ` The run fails, since at most ${MAX_UNSTEADY} may.` : '';
   return [
-    `unsteady: ${unsteady.length} failed first and passed when run again, alone. Their first failures:`,
+    `unsteady: ${unsteady.length} failed first and passed when run again, alone.${verdict} Their first failures:`,
     ...unsteady.flatMap(({ file, failure }) => [
       `  ${relative(inRoot(), file)}`,
       ...failure.split('\n').map((line) => `      ${line}`.trimEnd()),

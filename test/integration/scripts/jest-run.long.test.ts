@@ -23,7 +23,7 @@ function project(files: Record<string, string>) {
     const mark = JSON.stringify(join(folder, `${name}.ran`));
     const isFirst = `const { existsSync, writeFileSync } = require('node:fs');
       const FIRST = !existsSync(${mark}); writeFileSync(${mark}, '');`;
-    writeFileSync(join(folder, `${name}.test.js`), `${isFirst}\n${code}\n`);
+    writeFileSync(join(folder, `${name}.long.test.js`), `${isFirst}\n${code}\n`);
   }
   return { projects: ['tried'], config, env: process.env, quiet: true };
 }
@@ -31,7 +31,7 @@ function project(files: Record<string, string>) {
 /** Without the time that each took. */
 const byName = <T extends object>(results: ReadonlyMap<string, T>) =>
   Object.fromEntries(
-    [...results].map(([file, result]) => [basename(file, '.test.js'), { ...result, seconds: undefined }]),
+    [...results].map(([file, result]) => [basename(file, '.long.test.js'), { ...result, seconds: undefined }]),
   );
 
 test('what fails by chance passes when it is run alone, and what is broken stays failed', async () => {
@@ -55,7 +55,7 @@ test('what fails by chance passes when it is run alone, and what is broken stays
     (await runJest({ ...tried, files: [file], workers: 1 })).get(file),
   );
   expect(tally).toEqual({ passed: 3, failed: 2, skipped: 0 });
-  expect(unsteady.map(({ file }) => basename(file))).toEqual(['chance.test.js']);
+  expect(unsteady.map(({ file }) => basename(file))).toEqual(['chance.long.test.js']);
 });
 
 test.each([

@@ -1,11 +1,13 @@
 import { describe, expect, test } from '@jest/globals';
+import { join } from 'node:path';
 import { script } from '../../support/scripts.ts';
 
 const { readArguments } = await script('test/arguments');
 const { closingLine, isGood, sum, tallyOfFile } = await script('test/tally');
 const { describeSlowest, testFilesOf } = await script('test/files');
 const { readJournal } = await script('test/journal');
-const { describeUnsteady, tryAgain } = await script('test/second-try');
+const { describeUnsteady, tallyOfUnsteady, tryAgain } = await script('test/second-try');
+const { default: SlowestFirst, estimateWallTime, readDurations } = await script('test/durations');
 const { readNodeName } = await script('quickstart/worker-process');
 
 const ALL = ['static', 'unit', 'golden', 'integration', 'compat', 'interop', 'conformance'];
@@ -46,6 +48,40 @@ describe('what npm test is asked for', () => {
 test('the slowest files are listed, the slowest first', () => {
   const results = new Map([3, 61.2, 9].map((seconds) => [`test/${seconds}.ts`, { seconds }]));
   expect(describeSlowest(results, 2)).toEqual(['the slowest files:', '    61 s  test/61.2.ts', '     9 s  test/9.ts']);
+});
+
+describe('the recorded durations', () => {
+  const durations = Object.entries(readDurations() as Record<string, number>);
+  /** On the two cores where they were recorded, three files run at once. */
+  const minutes = (pattern: RegExp): number =>
+    estimateWallTime(
+      durations.filter(([file]) => pattern.test(file)).map(([, seconds]) => seconds),
+      3,
+    ) / 60;
+  const quick =
+    minutes(/^test\/(unit|golden)\/.*(?<!long)\.test\.ts$/) + minutes(/^test\/(?!unit|golden).*(?<!long)\.test\.ts$/);
+  /** A fresh clone installs and builds first. */
+  const INSTALL_MINUTES = 2;
+
+  test('cover nine tenths of the test files; CONTRIBUTING.md says how to record them', () => {
+    const files: string[] = WITH_FILES.flatMap((suite) => testFilesOf(suite, readArguments(['--all'])));
+    const recorded = files.filter((file) => durations.some(([name]) => file.endsWith(name)));
+    expect(recorded.length / files.length).toBeGreaterThan(0.9);
+  });
+  test('keep npm test within 10 minutes', () => {
+    expect(INSTALL_MINUTES + quick).toBeLessThan(10);
+  });
+  test('keep .ci/run within 60 minutes', () => {
+    expect(INSTALL_MINUTES + quick + minutes(/\.long\.test\.ts$/)).toBeLessThan(60);
+  });
+  test('start the slowest file first, and a new file before all', () => {
+    const known = durations.toSorted(([, a], [, b]) => a - b).map(([file]) => ({ path: join(process.cwd(), file) }));
+    const [quickest, slowest, added] = [known[0], known.at(-1), { path: 'new.test.ts' }];
+    expect(new SlowestFirst().sort([quickest, slowest, added])).toEqual([added, slowest, quickest]);
+  });
+  test('add up to the time of the busiest worker', () => {
+    expect(estimateWallTime([1, 5, 2, 2, 3], 2)).toBe(7);
+  });
 });
 
 const tally = (passed: number, failed: number, skipped = 0) => ({ passed, failed, skipped });
@@ -93,13 +129,13 @@ describe('what jest has told when it dies', () => {
 
 describe('the second try', () => {
   const first = new Map([
-    ['steady', { tally: tally(4, 0, 1) }],
-    ['chance', { tally: tally(2, 1), failure: 'timed out' }],
-    ['broken', { tally: tally(0, 3), failure: 'is not a function' }],
+    ['steady.long.test.ts', { tally: tally(4, 0, 1) }],
+    ['chance.long.test.ts', { tally: tally(2, 1), failure: 'timed out' }],
+    ['broken.long.test.ts', { tally: tally(0, 3), failure: 'is not a function' }],
   ]);
   const second = new Map([
-    ['chance', { tally: tally(3, 0) }],
-    ['broken', { tally: tally(1, 2), failure: 'is not a function' }],
+    ['chance.long.test.ts', { tally: tally(3, 0) }],
+    ['broken.long.test.ts', { tally: tally(1, 2), failure: 'is not a function' }],
   ]);
 
   test('is for the files that failed; what passes then counts as passed and is listed', async () => {
@@ -108,8 +144,21 @@ describe('the second try', () => {
       tried.push(file);
       return second.get(file);
     });
-    expect(tried).toEqual(['chance', 'broken']);
-    expect(outcome).toEqual({ tally: tally(8, 2, 1), unsteady: [{ file: 'chance', failure: 'timed out' }] });
+    expect(tried).toEqual(['chance.long.test.ts', 'broken.long.test.ts']);
+    expect(outcome).toEqual({
+      tally: tally(8, 2, 1),
+      unsteady: [{ file: 'chance.long.test.ts', failure: 'timed out' }],
+    });
+  });
+  test('is never for a quick file', async () => {
+    const quick = new Map([['race.test.ts', { tally: tally(2, 1), failure: 'timed out' }]]);
+    expect(await tryAgain(quick, async () => ({ tally: tally(3, 0) }))).toEqual({ tally: tally(2, 1), unsteady: [] });
+  });
+  test('may save two files, and a third fails the run', () => {
+    const unsteady = ['a', 'b', 'c'].map((file) => ({ file, failure: 'timed out' }));
+    expect(tallyOfUnsteady(unsteady.slice(0, 2))).toEqual(tally(0, 0));
+    expect(tallyOfUnsteady(unsteady)).toEqual(tally(0, 1));
+    expect(describeUnsteady(unsteady)[0]).toContain('The run fails');
   });
   test('changes nothing when it comes to nothing', async () => {
     expect(await tryAgain(first, async () => undefined)).toEqual({ tally: tally(6, 4, 1), unsteady: [] });
