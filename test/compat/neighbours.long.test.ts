@@ -209,7 +209,7 @@ withHistory('what waits for a limit that b8a4c1d does not know', () => {
   });
 });
 
-withHistory('the lines of limits, shared with 04f51eb', () => {
+withHistory('the wait lists of limits, shared with an older release', () => {
   let cluster: Cluster;
   beforeEach(() => {
     cluster = new Cluster();
@@ -220,23 +220,26 @@ withHistory('the lines of limits, shared with 04f51eb', () => {
     startWorker({ broker: cluster.url }, { ...versions.get(version), env, args: ['-n', `${version}@%h`, '-c', '2'] });
   const waiting = async (): Promise<number> => Number(await cluster.redis.command('ZCARD', 'celeriac:waiting:celery'));
 
-  test('both keep one limit and its turns, and today finishes what the other leaves', async () => {
-    const env = { CELERIAC_QUEUE_LIMITS: JSON.stringify({ celery: { fairBy: 'customer', concurrency: 3 } }) };
-    const [old] = await Promise.all([start('04f51eb', env), start('today', env)]);
-    const sent = await Promise.all(
-      Array.from({ length: 200 }, (_, i) => cluster.app.sendTask('counted', { args: [cluster.marks, `c${i % 3}`] })),
-    );
-    const lines = (): string[] => (existsSync(cluster.marks) ? readFileSync(cluster.marks, 'utf8').split('\n') : []);
-    await until('half of them to have run', () => lines().length > 200);
-    await old.stop();
-    const by = await Promise.all(sent.map((one) => one.get({ timeout: 120 })));
-    expect(new Set(by).size).toBe(2);
-    let running = 0;
-    expect(Math.max(...lines().map((line) => (running += Number(line))))).toBeLessThanOrEqual(3);
-    expect([lines().filter((line) => line === '1').length, await waiting()]).toEqual([200, 0]);
-  });
+  test.each(RELEASES.slice(1))(
+    '%s and today keep one limit and its round-robin, and today finishes the rest',
+    async (commit) => {
+      const env = { CELERIAC_QUEUE_LIMITS: JSON.stringify({ celery: { fairBy: 'customer', concurrency: 3 } }) };
+      const [old] = await Promise.all([start(commit, env), start('today', env)]);
+      const sent = await Promise.all(
+        Array.from({ length: 200 }, (_, i) => cluster.app.sendTask('counted', { args: [cluster.marks, `c${i % 3}`] })),
+      );
+      const lines = (): string[] => (existsSync(cluster.marks) ? readFileSync(cluster.marks, 'utf8').split('\n') : []);
+      await until('half of them to have run', () => lines().length > 200);
+      await old.stop();
+      const by = await Promise.all(sent.map((one) => one.get({ timeout: 120 })));
+      expect(new Set(by).size).toBe(2);
+      let running = 0;
+      expect(Math.max(...lines().map((line) => (running += Number(line))))).toBeLessThanOrEqual(3);
+      expect([lines().filter((line) => line === '1').length, await waiting()]).toEqual([200, 0]);
+    },
+  );
 
-  test('what it left in a line for rate_limit is run', async () => {
+  test('messages that 04f51eb left in a wait list for rate_limit are run', async () => {
     const rated = (rate: string) => ({ CELERY_TASK_ANNOTATIONS: JSON.stringify({ echo: { rate_limit: rate } }) });
     const old = await start('04f51eb', rated('1/h'));
     const values = Array.from({ length: 20 }, (_, i) => i);

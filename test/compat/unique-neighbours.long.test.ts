@@ -9,17 +9,18 @@ import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { killLeftovers, startWorker } from '../support/processes.ts';
 import { testRedis, type TestRedis } from '../support/redis.ts';
-import { releasedCheckout, whyNotReleased } from '../support/released.ts';
+import { releasedCheckout, RELEASES, whyNotReleased } from '../support/released.ts';
 import { linesOf } from '../support/run-lines.ts';
 import { makeDue } from '../support/time-passes.ts';
 import { until } from '../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', 'fixtures', 'apps', 'limits.mjs');
-const RELEASE = '04f51eb';
+/** The first release has no unique tasks. */
+const [, ...WITH_UNIQUE] = RELEASES;
 const keys = new BrokerKeys();
-const missing = await whyNotReleased(RELEASE);
+const missing = await whyNotReleased(WITH_UNIQUE[0]);
 
-(missing === undefined ? describe : describe.skip)(`unique tasks beside a worker of ${RELEASE}`, () => {
+(missing === undefined ? describe : describe.skip).each(WITH_UNIQUE)('unique tasks beside a worker of %s', (commit) => {
   let server: TestRedis;
   let redis: RedisPort;
   let client: Celeriac;
@@ -34,7 +35,7 @@ const missing = await whyNotReleased(RELEASE);
     // The client takes the keys of these when it sends. The others it sends as a Python program would.
     for (const task of ['unique.skip', 'unique.after', 'unique.retries'])
       client.task(task, { unique: { by: 'key' } }, (_log: string, key: string) => key);
-    const checkout = await releasedCheckout(RELEASE);
+    const checkout = await releasedCheckout(commit);
     copyFileSync(APP, join(checkout, 'limits.mjs'));
     const argsOf = (name: string): string[] => ['-c', '10', '-Q', name, '-n', `${name}@%h`];
     await Promise.all([

@@ -20,7 +20,7 @@ const root = join(import.meta.dirname, '..', '..');
 const run = promisify(execFile);
 
 /** The commits that count as released, the oldest first. */
-export const RELEASES = ['b8a4c1d', '04f51eb'] as const;
+export const RELEASES = ['b8a4c1d', '04f51eb', 'a1af68a'] as const;
 
 /** Why the history cannot give the commit, as in a shallow clone or a tarball; undefined where it can. */
 export async function whyNotReleased(commit: string): Promise<string | undefined> {
