@@ -68,7 +68,12 @@ function admin(url: string): RedisPort {
   return port;
 }
 
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+/** Waits until the worker has logged `count` more failed attempts. Repeated failures are logged at debug level. */
+async function untilRetried(from: RunningWorker, pattern: RegExp, count = 2): Promise<void> {
+  const attempts = (): number => lines(from, 'DEBUG|WARNING|ERROR|CRITICAL', pattern).length;
+  const before = attempts();
+  await until(`${count} more attempts: ${pattern}`, () => attempts() >= before + count);
+}
 
 /** Lines of the log at one of these levels that match. */
 function lines(from: RunningWorker, levels: string, pattern: RegExp): string[] {
@@ -228,8 +233,9 @@ describe('a server that restarts', () => {
     const running = await worker({ broker: url }, { args: ['-c', '10'] });
     for (const share of [100, 250, 400]) {
       await until(`${share} tasks ran`, () => marked().size >= share);
+      const retried = untilRetried(running, /Trying again/, 1);
       await own.kill();
-      await pause(300);
+      await retried;
       own = await server(args, port);
     }
     await expectResults(app, ids);
@@ -257,7 +263,7 @@ describe('a server that restarts', () => {
     const told = (): string[] =>
       lines(running, 'WARNING|ERROR|CRITICAL', /still loading/).filter((line) => line.includes('consumer:'));
     await until('it is told', () => told().length > 0);
-    await pause(2000);
+    await untilRetried(running, /consumer:.*still loading/);
     await ask(port, '127.0.0.1', [['CONFIG', 'SET', 'key-load-delay', '0']]).catch((error: unknown) => {
       // Redis 6.2 cannot be told meanwhile, and takes its time.
       if (!String(error).includes('during loading')) throw error;
@@ -279,7 +285,7 @@ describe('a server that takes no writes', () => {
     letEnd();
     await until('they have run', () => marked().size === 6);
     await until('it is told', () => lines(running, 'WARNING|ERROR|CRITICAL', /read-only replica/).length > 0);
-    await pause(4000);
+    await untilRetried(running, /read-only replica/, 4);
     await redis.command('REPLICAOF', 'NO', 'ONE');
     await expectResults(app, ids);
     expectEachOnce(ids);
@@ -387,7 +393,7 @@ describe('a server that lets nobody in', () => {
     await until('it is told', () => lines(running, 'ERROR', /consumer:.*password is wrong/).length > 0);
     letEnd();
     await until('they have run', () => marked().size === 4);
-    await pause(3000);
+    await untilRetried(running, /consumer:.*password is wrong/);
     await redis.command('CONFIG', 'SET', 'requirepass', 'secret');
     await expectResults(app, ids);
     expectEachOnce(ids);
@@ -431,7 +437,7 @@ describe('a server that lets nobody in', () => {
     letEnd();
     const told = (): string[] => lines(running, 'ERROR|CRITICAL', /Cannot take messages.*NOPERM.*ACL SETUSER/);
     await until('they have run, and it is told', () => marked().size === 4 && told().length > 0);
-    await pause(3000);
+    await untilRetried(running, /NOPERM/, 4);
     await redis.command('ACL', 'SETUSER', 'limited', '~celeriac:*');
     await expectResults(app, ids);
     expectEachOnce(ids);
@@ -475,7 +481,10 @@ describe('a result backend of its own', () => {
     await until('all ran', () => marked().size === 10);
     const told = (): string[] => lines(running, 'ERROR|CRITICAL', /./);
     await until('it is told', () => told().length > 0);
-    await pause(1500);
+    await until('every handler to return', async () => {
+      const active = await app.control.inspect({ limit: 1, timeout: 60 }).active();
+      return active !== null && Object.values(active).flat().length === 0;
+    });
     // Early acks are given; a late ack is not, as long as its result is not durable.
     expect(await redis.command('HLEN', 'unacked')).toBe(5);
     expect(told()).toEqual([expect.stringMatching(/results can't be written to redis:.*, they wait/)]);

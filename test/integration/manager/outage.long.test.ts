@@ -91,6 +91,10 @@ test('what is refused while Redis is away is not done when it is back, and stand
 
 test('a manager whose Redis is away stops when it is told to', async () => {
   proxy.refuse(true);
-  await server.stop();
+  await until('the outage to be noticed', async () => (await list()).status === 503);
+  let isStopped = false;
+  void server.stop().then(() => (isStopped = true));
+  await until('the server to stop during the outage', () => isStopped, 30_000);
+  await expect(list()).rejects.toThrow('fetch failed');
   proxy.refuse(false);
 });

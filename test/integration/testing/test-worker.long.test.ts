@@ -147,14 +147,17 @@ describe('what is borrowed', () => {
       commit: () => log.push('commit'),
       rollback: () => log.push('rollback'),
     });
+    let [mayReturn, hasReturned] = [false, false];
     const task = app.task('t', { bind: true, timeLimit: 0.2, softTimeLimit: 0.1 }, async (self) => {
       await self.resource(lock);
-      await sleep(400);
+      await until('the test to release the handler', () => mayReturn);
+      hasReturned = true;
     });
     await start(app);
     await expect((await task.delay()).get({ timeout: 60 })).rejects.toMatchObject({ excType: 'TimeLimitExceeded' });
     expect(log).toEqual(['rollback']);
-    await sleep(300); // the handler returns meanwhile
+    mayReturn = true;
+    await until('the handler to return', () => hasReturned);
     expect(log).toEqual(['rollback']);
   });
 });

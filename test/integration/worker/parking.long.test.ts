@@ -57,7 +57,7 @@ test(`${COUNT} parked messages take less than 20 MB, an immediate task behind th
     (await redis.command('LLEN', 'celery')) === 0 &&
     (await redis.command('EXISTS', 'celery-task-meta-warm-29999')) === 1;
   await until('warm', isDrained, 300_000);
-  await new Promise((resolve) => setTimeout(resolve, 1000));
+  await until('all acknowledged', async () => (await redis.command('HLEN', 'unacked')) === 0);
   const before = residentMiB(worker.pid);
 
   await push(COUNT, 'later', new Date(Date.now() + 3_600_000).toISOString());

@@ -22,6 +22,8 @@ let ours: RunningWorker[];
 let theirs: RunningWorker;
 let client: Celeriac;
 let file: string;
+/** How many runs each file of marks must show. */
+const expectedRuns = new Map<string, number>();
 
 beforeAll(async () => {
   server = await testRedis();
@@ -47,6 +49,8 @@ afterAll(async () => {
     expect(await worker.stop()).toBe(0);
     expect(worker.output()).not.toMatch(/CRITICAL|Unrecoverable|Traceback/);
   }
+  // All workers have finished, so a late duplicate would show now.
+  for (const [marks, count] of expectedRuns) expect(runs(marks)).toBe(count);
   // A broadcast's queue goes with its worker, its binding too, as kombu's does.
   expect(await redis.command('EXISTS', '_kombu.binding.news')).toBe(0);
   await redis.close();
@@ -56,14 +60,13 @@ beforeEach(() => {
   file = join(mkdtempSync(join(tmpdir(), 'celeriac-broadcast-')), 'ran');
 });
 
-const runs = (): number => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n').length : 0);
+const runs = (marks = file): number => (existsSync(marks) ? readFileSync(marks, 'utf8').trim().split('\n').length : 0);
 const mark = (options: SendOptions, task = 'tasks.mark'): Promise<unknown> =>
   client.sendTask(task, { args: [file, 'x'], ...options });
 
 async function expectRuns(count: number): Promise<void> {
   await until(`${count} runs`, () => runs() >= count);
-  // One too many would come now.
-  await new Promise((resolve) => setTimeout(resolve, 300));
+  expectedRuns.set(file, count);
   expect(runs()).toBe(count);
 }
 

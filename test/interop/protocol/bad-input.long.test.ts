@@ -195,12 +195,12 @@ describe('a key of another type', () => {
   test.each(['unacked', 'unacked_index'])(
     'at %s stops the taking, with the reason and growing pauses, until it is gone',
     async (key) => {
-      const own = await startWorker({ broker: url }, { args: ['-Q', 'own'] });
+      const own = await startWorker({ broker: url }, { args: ['-Q', 'own', '-l', 'debug'] });
       await redis.command('DEL', key);
       await redis.command('SET', key, 'x');
       await redis.command('LPUSH', 'own', message(`t-${key}`));
       await until('it is told', () => /WRONGTYPE.*used for something else/.test(own.output()));
-      await new Promise((resolve) => setTimeout(resolve, 3000));
+      await until('further attempts', () => own.output().split('WRONGTYPE').length > 4);
       // It waits where it came from, or where an idle worker got it.
       const lists = ['own', ...((await redis.command('KEYS', 'celeriac:inbox:*:own')) as string[])];
       const lengths = (await redis.pipeline(lists.map((list) => ['LLEN', list]))) as number[];

@@ -135,7 +135,11 @@ test('with no celeriac worker left, a Python member takes everything over after 
   await until('some are under way', async () => (await heldNow()) >= 5);
   await worker.kill();
   expect(await heldNow()).toBeGreaterThan(0);
-  await new Promise((resolve) => setTimeout(resolve, 4000));
+  // A Python worker sweeps when it starts, and rarely after that.
+  await until('every entry to outlive the visibility timeout', async () => {
+    const [now] = (await redis.command('TIME')) as [string, string];
+    return (await redis.command('ZCOUNT', 'unacked_index', Number(now) - 1, '+inf')) === 0;
+  });
   const pythonWorker = await startPythonWorker(
     { broker: url },
     { settings: { broker_transport_options: { visibility_timeout: 1 } }, args: ['-P', 'threads', '-c', '10'] },

@@ -3,6 +3,7 @@ import { EventDispatcher } from '../../../src/events/dispatcher.ts';
 import type { Event, JsonEvents } from '../../../src/events/event.ts';
 import { dumps } from '../../../src/protocol/serializers/json.ts';
 import { LamportClock } from '../../../src/util/values/lamport-clock.ts';
+import { until } from '../../support/until.ts';
 
 function dispatcher(options: { groups?: readonly string[] | null; gathered?: readonly string[]; isEnabled?: boolean }) {
   const sent: { routingKey: string; payload: Event | readonly Event[] | JsonEvents }[] = [];
@@ -18,9 +19,6 @@ function dispatcher(options: { groups?: readonly string[] | null; gathered?: rea
   });
   return { events, sent, clock };
 }
-
-/** Longer than events are gathered. */
-const turn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 30));
 
 test('an event has what all events have, in the order Python writes it, and its own fields', () => {
   const { events, sent } = dispatcher({});
@@ -41,20 +39,21 @@ test('events of tasks are gathered for a moment, each with its own clock', async
   events.send('worker-heartbeat');
   events.send('task-started', { uuid: 'a' });
   expect(sent.map(({ routingKey }) => routingKey)).toEqual(['worker.heartbeat']);
-  await turn();
+  await until('the batch', () => sent.length === 2);
   expect(sent[1]?.routingKey).toBe('task.multi');
   expect((sent[1]?.payload as Event[] | undefined)?.map(({ type, clock }) => [type, clock])).toEqual([
     ['task-received', 1],
     ['task-started', 3],
   ]);
-  await turn();
-  expect(sent).toHaveLength(2);
+  events.send('task-succeeded', { uuid: 'a' });
+  await until('the next batch', () => sent.length > 2);
+  expect(sent.slice(2).flatMap(({ payload }) => payload as Event[])).toMatchObject([{ type: 'task-succeeded' }]);
 });
 
 test('no more than 200 events go together', async () => {
   const { events, sent } = dispatcher({ gathered: ['task'] });
   for (let i = 0; i < 250; i += 1) events.send('task-started', { uuid: String(i) });
-  await turn();
+  await until('both batches', () => sent.length === 2);
   expect(sent.map(({ payload }) => (payload as Event[]).length)).toEqual([200, 50]);
 });
 
