@@ -4,16 +4,16 @@
  * A call below the log level costs one comparison. Callers check `isEnabled` before they build an expensive message.
  */
 
-import { lineStyle, wantsColour, type Templates } from './log/format.ts';
+import { lineStyle, supportsColor, type Templates } from './log/format.ts';
 import { readFields, readMessage } from './log/normalize-args.ts';
 import { SEVERITY, severityOf, type LogLevel, type LogMethod } from './log/levels.ts';
-import { PatientOutput } from './log/bounded-stderr.ts';
+import { BoundedStderr } from './log/bounded-stderr.ts';
 import { WatchedFile } from './log/watched-file.ts';
 import { LogWriter, type Output } from './log/writer.ts';
 
 export { type LogLevel, type LogMethod } from './log/levels.ts';
-export { SAID } from './log/normalize-args.ts';
-export { HIDDEN, sentences } from './log/celery-log-lines.ts';
+export { JSON_ONLY } from './log/normalize-args.ts';
+export { HIDDEN, logLines as sentences } from './log/celery-log-lines.ts';
 
 /**
  * Structured fields, printed after the log message. An Error in the `error` field is printed with its stack on the
@@ -102,7 +102,7 @@ class Sink {
   readonly #output: Output;
   readonly #writer: LogWriter;
   /** Number of lines dropped because the output buffer was full. */
-  #lost = 0;
+  #dropped = 0;
   #closed: Promise<void> | undefined;
 
   constructor(options: LogOptions) {
@@ -110,8 +110,8 @@ class Sink {
     this.taskThreshold = options.taskLevel === undefined ? null : severityOf(options.taskLevel);
     this.#processName = options.processName ?? 'MainProcess';
     const { file, stream = process.stderr } = options;
-    const style = lineStyle(options, file === undefined && options.color !== false && wantsColour(stream));
-    this.#output = file === undefined ? new PatientOutput(stream) : new WatchedFile(file, options);
+    const style = lineStyle(options, file === undefined && options.color !== false && supportsColor(stream));
+    this.#output = file === undefined ? new BoundedStderr(stream) : new WatchedFile(file, options);
     this.#writer = new LogWriter(style, this.#output);
   }
 
@@ -122,29 +122,29 @@ class Sink {
   write(level: LogMethod, message: string, fields: LogFields, isTask: boolean): void {
     if (this.#closed !== undefined) return;
     if (!this.#output.hasRoom) {
-      this.#lost += 1;
+      this.#dropped += 1;
       return;
     }
-    if (this.#lost > 0) this.#tellOfLost();
+    if (this.#dropped > 0) this.#reportDropped();
     this.#put(level, message, fields, isTask);
   }
 
   #put(level: LogMethod, message: string, fields: LogFields, isTask: boolean): void {
-    const by = (fields as { readonly [PROCESS]?: LogProcess })[PROCESS];
-    const processName = by?.name ?? this.#processName;
-    const pid = by?.pid ?? process.pid;
+    const origin = (fields as { readonly [PROCESS]?: LogProcess })[PROCESS];
+    const processName = origin?.name ?? this.#processName;
+    const pid = origin?.pid ?? process.pid;
     this.#writer.write({ timeMs: Date.now(), level, message, fields, processName, pid, isTask });
   }
 
   close(): Promise<void> {
-    if (this.#lost > 0) this.#tellOfLost();
+    if (this.#dropped > 0) this.#reportDropped();
     this.#closed ??= this.#output.finish();
     return this.#closed;
   }
 
-  #tellOfLost(): void {
-    const count = this.#lost;
-    this.#lost = 0;
+  #reportDropped(): void {
+    const count = this.#dropped;
+    this.#dropped = 0;
     this.#put('warn', `${count} log lines were dropped because the log reader stalled`, {}, false);
   }
 }
@@ -197,8 +197,8 @@ class CeleriacLogger implements Logger {
   }
 
   /** The arguments are typed `unknown` because JavaScript callers can pass any value. */
-  #write(level: LogMethod, message: unknown, given: unknown): void {
-    const fields = readFields(message, given);
+  #write(level: LogMethod, message: unknown, rawFields: unknown): void {
+    const fields = readFields(message, rawFields);
     const all = this.#hasFields ? { ...this.#fields, ...fields } : fields;
     this.sink.write(level, readMessage(message), all, this.#isTask);
   }

@@ -45,7 +45,7 @@ export type { EventHandler, EventReceiver, ReceivedEvent } from './events/receiv
 export type { ClusterState, ClusterStateOptions } from './events/state.ts';
 export type { LogLevel, LogMethod, RootLogger } from './log.ts';
 export type { PinoLogger } from './log/pino.ts';
-export type { UsersLogger } from './log/custom-logger.ts';
+export type { CustomLogger as UsersLogger } from './log/custom-logger.ts';
 export type { WinstonLogger } from './log/winston.ts';
 export type { JobCheckpoint, JobLogOptions } from './manager/manager.ts';
 export type { ErrorClass } from './protocol/exceptions.ts';

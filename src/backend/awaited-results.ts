@@ -63,7 +63,7 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
       if (signal?.aborted === true) throw reasonOf(signal);
 
       let timer: NodeJS.Timeout | undefined;
-      const abort = (): void => this.#leave(id, waiter, reasonOf(signal));
+      const abort = (): void => this.#rejectWaiter(id, waiter, reasonOf(signal));
       const waiter: Waiter<Meta> = {
         onUpdate,
         settle: (outcome) => {
@@ -75,11 +75,11 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
       };
       if (timeoutMs !== undefined) {
         timer = setTimeout(() => {
-          this.#leave(id, waiter, new TimeoutError(`task ${id} was not ready after ${timeoutMs / 1000} s`));
+          this.#rejectWaiter(id, waiter, new TimeoutError(`task ${id} was not ready after ${timeoutMs / 1000} s`));
         }, timeoutMs);
       }
       signal?.addEventListener('abort', abort, { once: true });
-      this.#join(id, waiter);
+      this.#addWaiter(id, waiter);
     });
   }
 
@@ -95,9 +95,9 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
         if (!(outcome instanceof Error)) onReady(outcome);
       },
     };
-    for (const id of ids) this.#join(id, waiter);
+    for (const id of ids) this.#addWaiter(id, waiter);
     return () => {
-      for (const id of ids) this.#withdraw(id, waiter);
+      for (const id of ids) this.#removeWaiter(id, waiter);
     };
   }
 
@@ -124,7 +124,7 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
   }
 
   /** Rejects all pending waits and all future ones. */
-  protected refuseWaits(): void {
+  protected rejectAllWaits(): void {
     this.#closed = true;
     const reason = new BackendError('the result backend was closed while a result was awaited');
     this.reject([...this.#awaited.values()], reason);
@@ -145,8 +145,8 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
     }
   }
 
-  protected reject(many: readonly Awaited<Meta>[], reason: Error): void {
-    for (const awaited of many) if (this.isAwaited(awaited)) this.finish(awaited, reason);
+  protected reject(tasks: readonly Awaited<Meta>[], reason: Error): void {
+    for (const awaited of tasks) if (this.isAwaited(awaited)) this.finish(awaited, reason);
   }
 
   protected finish(awaited: Awaited<Meta>, outcome: Meta | Error): void {
@@ -154,7 +154,7 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
     for (const waiter of awaited.waiters) waiter.settle(outcome);
   }
 
-  #join(id: string, waiter: Waiter<Meta>): void {
+  #addWaiter(id: string, waiter: Waiter<Meta>): void {
     const known = this.#awaited.get(id);
     if (known !== undefined) {
       known.waiters.add(waiter);
@@ -165,12 +165,12 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
     this.onAwaited(awaited);
   }
 
-  #leave(id: string, waiter: Waiter<Meta>, reason: Error): void {
-    this.#withdraw(id, waiter);
+  #rejectWaiter(id: string, waiter: Waiter<Meta>, reason: Error): void {
+    this.#removeWaiter(id, waiter);
     waiter.settle(reason);
   }
 
-  #withdraw(id: string, waiter: Waiter<Meta>): void {
+  #removeWaiter(id: string, waiter: Waiter<Meta>): void {
     const awaited = this.#awaited.get(id);
     if (awaited?.waiters.delete(waiter) === true && awaited.waiters.size === 0) this.#drop(awaited);
   }

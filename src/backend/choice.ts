@@ -7,7 +7,7 @@ import { ConfigError } from '../errors.ts';
 import { maskUrl } from '../util/values/masked-url.ts';
 import type { BackendConfig } from './settings.ts';
 
-export interface Choice {
+export interface BackendChoice {
   readonly kind: 'redis' | 'django-db' | 'sqlalchemy' | 'django-cache';
   readonly url: string;
   /** Name and origin of the setting that provided the URL, for error messages. */
@@ -19,13 +19,13 @@ const DJANGO_DB = /^(?:django-db(?::\/\/)?|django_celery_results\.backends(?:\.d
 const DJANGO_CACHE = /^(?:django-cache(?::\/\/)?|django_celery_results\.backends(?:\.cache)?[.:]CacheBackend)$/u;
 const SQLALCHEMY = /^(?:db|database|celery\.backends\.database[.:]DatabaseBackend)(?:\+(.*))?$/su;
 
-const KNOWN = 'redis://..., django-db, django-cache or db+...';
+const SUPPORTED_BACKENDS = 'redis://..., django-db, django-cache or db+...';
 
 /**
  * Returns the configured backend, or null if results are disabled. @throws ConfigError if the backend is unsupported or
  * its URL is missing
  */
-export function chooseBackend(config: BackendConfig): Choice | null {
+export function chooseBackend(config: BackendConfig): BackendChoice | null {
   const name = config.resultBackend ?? '';
   if (name === '' || name === 'disabled' || name === 'disabled://') return null;
   const setting = settingWithOrigin(config, 'result_backend');
@@ -43,26 +43,26 @@ export function chooseBackend(config: BackendConfig): Choice | null {
   }
   const [isSqlalchemy, url] = SQLALCHEMY.exec(name) ?? [];
   if (isSqlalchemy !== undefined) {
-    const place = url
+    const location = url
       ? { url, setting }
       : from('database_url', config.databaseUrl, 'postgresql://USER:PASSWORD@HOST/NAME');
-    return { kind: 'sqlalchemy', ...place };
+    return { kind: 'sqlalchemy', ...location };
   }
   if (/^[\w.]+[.:][A-Z]\w*Backend$/u.test(name)) {
     throw new ConfigError(
-      `${setting}: "${name}" is a Python class, which celeriac cannot run. If its format matches one of ${KNOWN}, write ` +
+      `${setting}: "${name}" is a Python class, which celeriac cannot run. If its format matches one of ${SUPPORTED_BACKENDS}, write ` +
         'that one; otherwise write "disabled", and tasks run here without results',
     );
   }
   if (/^(?:rpc|cache|amqp|file|mongodb|elasticsearch|cassandra|dynamodb|s3)(?:$|[+:])/u.test(name)) {
     throw new ConfigError(
-      `${setting}: celeriac does not have the result backend "${maskUrl(name)}". Switch all workers and clients to ${KNOWN}, or ` +
+      `${setting}: celeriac does not have the result backend "${maskUrl(name)}". Switch all workers and clients to ${SUPPORTED_BACKENDS}, or ` +
         'write "disabled", and tasks run here without results',
     );
   }
   // As in Celery, a plain `redis` means that the URL is built from redis_host, redis_port and redis_db.
-  const byParts = `redis://${config.redisHost ?? 'localhost'}:${config.redisPort ?? 6379}/${config.redisDb ?? 0}`;
-  return { kind: 'redis', url: name === 'redis' ? byParts : name, setting };
+  const urlFromSettings = `redis://${config.redisHost ?? 'localhost'}:${config.redisPort ?? 6379}/${config.redisDb ?? 0}`;
+  return { kind: 'redis', url: name === 'redis' ? urlFromSettings : name, setting };
 }
 
 /** True if results do not expire automatically, so that `celery.backend_cleanup` has to delete them. */

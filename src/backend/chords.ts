@@ -30,7 +30,7 @@ export interface ChordPart {
 }
 
 /** Reply of `Chords.add`. On `complete`, the caller must send the chord's body and then call `end`. */
-export type PartAnswer = 'counted' | 'complete' | 'done';
+export type AddPartReply = 'counted' | 'complete' | 'done';
 
 export type ChordEnd = 'sent' | 'failed' | 'released';
 
@@ -57,7 +57,7 @@ export interface Chords {
    * reply. Rejects with EncodeError if the result cannot be serialized, or with BackendError if the stored counters are
    * corrupt.
    */
-  add(part: ChordPart, token: string): Promise<PartAnswer>;
+  add(part: ChordPart, token: string): Promise<AddPartReply>;
   /** Returns the finished header tasks in header order, without duplicates. */
   read(groupId: string): Promise<ChordPart[]>;
   /** Returns the header's size, including tasks added with `addToSize`, or null if no size is stored. */
@@ -80,7 +80,7 @@ export class NoChords implements Chords {
     throw noStore();
   }
 
-  async add(): Promise<PartAnswer> {
+  async add(): Promise<AddPartReply> {
     throw noStore();
   }
 

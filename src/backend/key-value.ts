@@ -42,8 +42,8 @@ export class MemoryKeyValue implements KeyValue {
   readonly #hashes = new Map<string, Readonly<Record<string, string>>>();
 
   async get(key: string): Promise<string | null> {
-    const kept = this.#values.get(key);
-    return kept === undefined || kept.expiresAtMs <= Date.now() ? null : kept.value;
+    const entry = this.#values.get(key);
+    return entry === undefined || entry.expiresAtMs <= Date.now() ? null : entry.value;
   }
 
   async set(key: string, value: string, expiresSeconds: number): Promise<void> {

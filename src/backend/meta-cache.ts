@@ -17,12 +17,12 @@ export class MetaCache {
 
   get(taskId: string): TaskMeta | undefined {
     const meta = this.#metas.get(taskId);
-    if (meta !== undefined) this.keep(taskId, meta);
+    if (meta !== undefined) this.put(taskId, meta);
     return meta;
   }
 
   /** Caches `meta` if its state is SUCCESS, and returns it. */
-  keep(taskId: string, meta: TaskMeta): TaskMeta {
+  put(taskId: string, meta: TaskMeta): TaskMeta {
     // Only SUCCESS is cached, because any other state can still change.
     if (this.#max < 0 || meta.status !== SUCCESS) return meta;
     this.#metas.delete(taskId);

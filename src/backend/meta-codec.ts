@@ -15,7 +15,7 @@ import {
   type TaskMeta,
 } from '../protocol/result-meta.ts';
 import { decompressResult, isCompressed, type ResultCompressor } from '../protocol/compression/result-compression.ts';
-import { ownSerializer } from '../protocol/serializers/own-serializers.ts';
+import { findCustomSerializer } from '../protocol/serializers/own-serializers.ts';
 import {
   acceptSet,
   contentTypeOf,
@@ -58,7 +58,7 @@ export class MetaCodec {
   /** @throws ConfigError if the serializer is unknown */
   constructor(options: MetaCodecOptions = {}) {
     this.#serializer = options.serializer ?? 'json';
-    assertHoldsResults(this.#serializer, 'result_serializer');
+    assertResultSerializer(this.#serializer, 'result_serializer');
     this.#accept = acceptSet(options.acceptContent ?? [this.#serializer]);
     this.#extended = options.extended ?? false;
     this.#compress = options.compress ?? null;
@@ -99,8 +99,8 @@ export class MetaCodec {
    * form.
    */
   async #decode(payload: Buffer, mayBeUntyped: (meta: TaskMeta) => boolean): Promise<TaskMeta> {
-    const plain = await this.#plain(payload);
-    const serializer = this.#serializerOf(plain);
+    const plain = await this.#decompress(payload);
+    const serializer = this.#detectSerializer(plain);
     try {
       return decodeMeta(plain, { serializer, accept: this.#accept });
     } catch (error) {
@@ -145,7 +145,7 @@ export class MetaCodec {
       return typeof data === 'string' ? Buffer.from(data) : data;
     };
     // The array format of a custom serializer is unknown, so only an identical encoding counts as a duplicate.
-    if (ownSerializer(this.#serializer) !== undefined) {
+    if (findCustomSerializer(this.#serializer) !== undefined) {
       const member = encode(1, taskId, state, result ?? null);
       return { member, prefix: member, successPrefix: member };
     }
@@ -177,10 +177,10 @@ export class MetaCodec {
    * ContentDisallowedError.
    */
   async decodeValue(payload: Buffer): Promise<unknown> {
-    return decodePayload(await this.#plain(payload), contentTypeOf(this.#serializer), null, this.#accept);
+    return decodePayload(await this.#decompress(payload), contentTypeOf(this.#serializer), null, this.#accept);
   }
 
-  async #plain(payload: Buffer): Promise<Buffer> {
+  async #decompress(payload: Buffer): Promise<Buffer> {
     return isCompressed(payload) ? decompressResult(payload, this.#maxBytes) : payload;
   }
 
@@ -188,8 +188,8 @@ export class MetaCodec {
    * Detects the serializer of a stored meta, since tasks can override it and the meta does not name it. A meta is
    * always a map, so its first byte identifies the format.
    */
-  #serializerOf(payload: Buffer): string {
-    if (ownSerializer(this.#serializer) !== undefined) return this.#serializer;
+  #detectSerializer(payload: Buffer): string {
+    if (findCustomSerializer(this.#serializer) !== undefined) return this.#serializer;
     const first = payload[0] ?? 0;
     // 0x80 starts a pickle. In msgpack it would be an empty map, and a meta is never empty.
     if (first === 0x80) return 'pickle';
@@ -224,10 +224,10 @@ export interface EncodedPart {
  * Checks that the serializer can encode results. `what` names the setting for the error message. @throws ConfigError if
  * the serializer is unknown or cannot encode structured data
  */
-export function assertHoldsResults(serializer: string, what: string): void {
+export function assertResultSerializer(serializer: string, what: string): void {
   const contentType = contentTypeOf(serializer);
   if (contentType !== undefined && STRUCTURED.has(contentType)) return;
-  if (ownSerializer(serializer) !== undefined) return;
+  if (findCustomSerializer(serializer) !== undefined) return;
   // For an unknown serializer, this throws the same error as an unknown name in `accept_content`.
   acceptSet([serializer]);
   throw new ConfigError(`${what} "${serializer}" cannot encode results: use json, yaml, msgpack or pickle`);

@@ -15,7 +15,7 @@ const CELERY_PAUSES: BackoffPolicy = { startMs: 0, stepMs: 1000, maxMs: 1000, ji
 
 /** Policies beyond these limits are treated as unlimited, because summing their delays would slow down startup. */
 const DAY_MS = 86_400_000;
-const MANY_RETRIES = 100_000;
+const MAX_FINITE_RETRIES = 100_000;
 
 export interface RetrySettings {
   /** `result_backend_always_retry`. @defaultValue false */
@@ -42,7 +42,7 @@ export interface RetryPolicy {
    * defaults). A time limit is needed because the Redis client reconnects by itself, so there are no failed attempts to
    * count.
    */
-  readonly patienceMs: number;
+  readonly maxOutageMs: number;
 }
 
 /**
@@ -51,11 +51,11 @@ export interface RetryPolicy {
  */
 export function retryPolicy(
   settings: RetrySettings = {},
-  keepForEver = false,
+  retryForever = false,
   random: () => number = Math.random,
 ): RetryPolicy {
   const { alwaysRetry = false, baseSleepMs = 10, maxSleepMs = 10_000 } = settings;
-  if (!alwaysRetry && !keepForEver) {
+  if (!alwaysRetry && !retryForever) {
     return policy(settings.policyMaxRetries ?? CELERY_MAX_RETRIES, (retry) => backoffMs(CELERY_PAUSES, retry));
   }
   // Only half of each delay is random. Celery uses full jitter, so its delay can be zero.
@@ -65,8 +65,8 @@ export function retryPolicy(
 }
 
 function policy(maxRetries: number, pauseMs: (retry: number) => number): RetryPolicy {
-  if (maxRetries > MANY_RETRIES) return { maxRetries, pauseMs, patienceMs: Infinity };
-  let patienceMs = 0;
-  for (let retry = 1; retry <= maxRetries && patienceMs < DAY_MS; retry += 1) patienceMs += pauseMs(retry);
-  return { maxRetries, pauseMs, patienceMs: patienceMs >= DAY_MS ? Infinity : patienceMs };
+  if (maxRetries > MAX_FINITE_RETRIES) return { maxRetries, pauseMs, maxOutageMs: Infinity };
+  let maxOutageMs = 0;
+  for (let retry = 1; retry <= maxRetries && maxOutageMs < DAY_MS; retry += 1) maxOutageMs += pauseMs(retry);
+  return { maxRetries, pauseMs, maxOutageMs: maxOutageMs >= DAY_MS ? Infinity : maxOutageMs };
 }

@@ -4,61 +4,61 @@ import { ConfigError } from '../errors.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import type { RetrySettings } from './retry-policy.ts';
 
-export type Given<T> = T | null | undefined;
+export type Optional<T> = T | null | undefined;
 
 /** Result backend settings. An omitted setting takes Celery's default. */
 export interface BackendConfig {
-  readonly resultBackend?: Given<string>;
-  readonly resultBackendTransportOptions?: Given<Readonly<Record<string, unknown>>>;
+  readonly resultBackend?: Optional<string>;
+  readonly resultBackendTransportOptions?: Optional<Readonly<Record<string, unknown>>>;
   /** TTL of results, in seconds. */
-  readonly resultExpires?: Given<number>;
+  readonly resultExpires?: Optional<number>;
   /** TTL of FAILURE results, in seconds. Defaults to `resultExpires`. */
-  readonly resultFailureExpires?: Given<number>;
+  readonly resultFailureExpires?: Optional<number>;
   /** TTL of chord counters, in seconds. Defaults to `resultExpires`. */
-  readonly resultChordExpires?: Given<number>;
-  readonly resultSerializer?: Given<string>;
-  readonly resultAcceptContent?: Given<readonly string[]>;
-  readonly acceptContent?: Given<readonly string[]>;
-  readonly resultExtended?: Given<boolean>;
-  readonly resultCompression?: Given<string>;
+  readonly resultChordExpires?: Optional<number>;
+  readonly resultSerializer?: Optional<string>;
+  readonly resultAcceptContent?: Optional<readonly string[]>;
+  readonly acceptContent?: Optional<readonly string[]>;
+  readonly resultExtended?: Optional<boolean>;
+  readonly resultCompression?: Optional<string>;
   /** The backend uses this as the maximum size of a decompressed result. */
-  readonly celeriacMaxMessageBytes?: Given<number>;
-  readonly resultCacheMax?: Given<number>;
-  readonly timezone?: Given<string>;
-  readonly resultBackendAlwaysRetry?: Given<boolean>;
-  readonly resultBackendMaxRetries?: Given<number>;
-  readonly resultBackendBaseSleepBetweenRetriesMs?: Given<number>;
-  readonly resultBackendMaxSleepBetweenRetriesMs?: Given<number>;
-  readonly redisBackendUseSsl?: Given<boolean | Readonly<Record<string, unknown>>>;
-  readonly redisUsername?: Given<string>;
-  readonly redisPassword?: Given<string>;
-  readonly celeriacBackendCredentials?: Given<CredentialProvider | string>;
-  readonly celeriacWaitForReplicas?: Given<number>;
+  readonly celeriacMaxMessageBytes?: Optional<number>;
+  readonly resultCacheMax?: Optional<number>;
+  readonly timezone?: Optional<string>;
+  readonly resultBackendAlwaysRetry?: Optional<boolean>;
+  readonly resultBackendMaxRetries?: Optional<number>;
+  readonly resultBackendBaseSleepBetweenRetriesMs?: Optional<number>;
+  readonly resultBackendMaxSleepBetweenRetriesMs?: Optional<number>;
+  readonly redisBackendUseSsl?: Optional<boolean | Readonly<Record<string, unknown>>>;
+  readonly redisUsername?: Optional<string>;
+  readonly redisPassword?: Optional<string>;
+  readonly celeriacBackendCredentials?: Optional<CredentialProvider | string>;
+  readonly celeriacWaitForReplicas?: Optional<number>;
   /** In seconds. */
-  readonly celeriacWaitForReplicasTimeout?: Given<number>;
-  readonly redisHost?: Given<string>;
-  readonly redisPort?: Given<number>;
-  readonly redisDb?: Given<number>;
-  readonly redisClientName?: Given<string>;
+  readonly celeriacWaitForReplicasTimeout?: Optional<number>;
+  readonly redisHost?: Optional<string>;
+  readonly redisPort?: Optional<number>;
+  readonly redisDb?: Optional<number>;
+  readonly redisClientName?: Optional<string>;
   /** In seconds. */
-  readonly redisSocketTimeout?: Given<number>;
+  readonly redisSocketTimeout?: Optional<number>;
   /** In seconds. */
-  readonly redisSocketConnectTimeout?: Given<number>;
+  readonly redisSocketConnectTimeout?: Optional<number>;
   /** In seconds. */
-  readonly redisBackendHealthCheckInterval?: Given<number>;
-  readonly celeriacDjangoDatabaseUrl?: Given<string>;
-  readonly celeriacDjangoCacheUrl?: Given<string>;
-  readonly databaseUrl?: Given<string>;
-  readonly databaseTableNames?: Given<Readonly<Record<string, unknown>>>;
-  readonly databaseTableSchemas?: Given<Readonly<Record<string, unknown>>>;
-  readonly brokerTransportOptions?: Given<Readonly<Record<string, unknown>>>;
+  readonly redisBackendHealthCheckInterval?: Optional<number>;
+  readonly celeriacDjangoDatabaseUrl?: Optional<string>;
+  readonly celeriacDjangoCacheUrl?: Optional<string>;
+  readonly databaseUrl?: Optional<string>;
+  readonly databaseTableNames?: Optional<Readonly<Record<string, unknown>>>;
+  readonly databaseTableSchemas?: Optional<Readonly<Record<string, unknown>>>;
+  readonly brokerTransportOptions?: Optional<Readonly<Record<string, unknown>>>;
   /** The worker's lease time, which is also the TTL of chord completion locks. */
-  readonly celeriacLeaseSeconds?: Given<number>;
+  readonly celeriacLeaseSeconds?: Optional<number>;
 }
 
 export interface OpenOptions {
   /** Retries writes forever, however long the backend is unreachable. Workers set this. @defaultValue false */
-  readonly keepForEver?: boolean;
+  readonly retryForever?: boolean;
   /** Returns the app's broker connection. Called only by backends that do not use Celery's Redis result backend. */
   readonly broker: () => RedisPort;
 }

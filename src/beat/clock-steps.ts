@@ -15,16 +15,16 @@ export interface Clocks {
 export const SYSTEM_CLOCKS: Clocks = { wall: Date.now, steady: () => performance.now() };
 
 /** Smallest difference that counts as a clock jump. Smaller differences are normal drift of a synchronized clock. */
-const LEAST_STEP_MS = 1000;
+const MIN_STEP_MS = 1000;
 
 export class ClockSteps {
   readonly #clocks: Clocks;
   /** Difference between the wall clock and the monotonic clock, in milliseconds. */
-  #lead: number;
+  #offset: number;
 
   constructor(clocks: Clocks) {
     this.#clocks = clocks;
-    this.#lead = clocks.wall() - clocks.steady();
+    this.#offset = clocks.wall() - clocks.steady();
   }
 
   /**
@@ -32,10 +32,10 @@ export class ClockSteps {
    * negative for a backward jump. Waking up from system sleep counts as a forward jump.
    */
   next(): number {
-    const lead = this.#clocks.wall() - this.#clocks.steady();
-    const step = lead - this.#lead;
-    if (Math.abs(step) < LEAST_STEP_MS) return 0;
-    this.#lead = lead;
+    const offset = this.#clocks.wall() - this.#clocks.steady();
+    const step = offset - this.#offset;
+    if (Math.abs(step) < MIN_STEP_MS) return 0;
+    this.#offset = offset;
     return step;
   }
 }
@@ -49,7 +49,7 @@ export class ClockSteps {
  *
  * Differs from Celery, whose beat always waits for the clock to catch up.
  */
-export function countedFrom(schedule: Schedule, lastRunAt: number, now: number, context: ScheduleContext): number {
+export function scheduleBaseTime(schedule: Schedule, lastRunAt: number, now: number, context: ScheduleContext): number {
   if (lastRunAt <= now) return lastRunAt;
   const secondsAfter = (time: number): number => schedule.isDue(time, time, context).nextSeconds;
   return secondsAfter(now) + (lastRunAt - now) / 1000 < secondsAfter(lastRunAt) ? lastRunAt : now;

@@ -5,7 +5,7 @@
 import { needsCleanup } from '../backend/choice.ts';
 import type { Celeriac } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
-import { numberIn } from '../config/env-values.ts';
+import { parseNumber } from '../config/env-values.ts';
 import { ConfigError } from '../errors.ts';
 import { checkedOptions } from '../protocol/call-options.ts';
 import { fromWireOptions, toWireOptions } from '../tasks/options/send-options.ts';
@@ -56,54 +56,54 @@ function cleanupEntry(config: Config): [string, unknown][] {
  */
 export function readEntry(name: string, fields: unknown, origin = 'beat_schedule'): EntryDefinition {
   const where = `${origin}: entry "${name}"`;
-  const refuse = (what: string, cause?: unknown): never => {
+  const fail = (what: string, cause?: unknown): never => {
     throw new ConfigError(`${where}: ${what}`, { cause });
   };
-  if (!isPlainObject(fields)) return refuse(`it must be a dict of ${FIELDS.join(', ')}`);
+  if (!isPlainObject(fields)) return fail(`it must be a dict of ${FIELDS.join(', ')}`);
   for (const field of Object.keys(fields)) {
     if (FIELDS.includes(field)) continue;
     const nearest = nearestName(field, FIELDS);
     const hint = nearest === null ? `: an entry has ${FIELDS.join(', ')}` : `, did you mean "${nearest}"?`;
-    return refuse(`unknown field "${field}"${hint}`);
+    return fail(`unknown field "${field}"${hint}`);
   }
   const { task, args = [], kwargs = {}, options = {} } = withoutNulls(fields);
-  if (typeof task !== 'string' || task.trim() === '') return refuse('it needs the name of a task');
-  if (!Array.isArray(args)) return refuse('args must be a list');
-  if (!isPlainObject(kwargs)) return refuse('kwargs must be a dict');
-  if (!isPlainObject(options)) return refuse('options must be a dict');
+  if (typeof task !== 'string' || task.trim() === '') return fail('it needs the name of a task');
+  if (!Array.isArray(args)) return fail('args must be a list');
+  if (!isPlainObject(kwargs)) return fail('kwargs must be a dict');
+  if (!isPlainObject(options)) return fail('options must be a dict');
   return {
     name,
     task: task.trim(),
     schedule: scheduleOf(fields, where),
     args: args as unknown[],
     kwargs,
-    options: optionsOf(options, refuse),
+    options: optionsOf(options, fail),
   };
 }
 
 function scheduleOf({ schedule: given, relative }: Readonly<Record<string, unknown>>, where: string): Schedule {
   // As in Celery's `maybe_schedule`, `relative` only applies if the schedule is a number of seconds.
-  const seconds = typeof given === 'string' ? numberIn(given) : given;
+  const seconds = typeof given === 'string' ? parseNumber(given) : given;
   return readSchedule(typeof seconds === 'number' ? { __type__: 'interval', every: seconds, relative } : given, where);
 }
 
 /** Validates the send options of an entry. Accepts both Celery's snake_case names and our camelCase names. */
 function optionsOf(
   options: Readonly<Record<string, unknown>>,
-  refuse: (what: string, cause: unknown) => never,
+  fail: (what: string, cause: unknown) => never,
 ): EntryDefinition['options'] {
   try {
-    return checkedOptions(withBareNames(fromWireOptions(toWireOptions(options))));
+    return checkedOptions(withTrimmedNames(fromWireOptions(toWireOptions(options))));
   } catch (error) {
-    return refuse(error instanceof Error ? error.message : String(error), error);
+    return fail(error instanceof Error ? error.message : String(error), error);
   }
 }
 
-const NAMES = ['queue', 'exchange', 'routingKey'] as const;
+const ROUTING_OPTIONS = ['queue', 'exchange', 'routingKey'] as const;
 
 /** Trims whitespace from the queue, exchange and routing key, as is done for these names in all other settings. */
-function withBareNames(options: EntryDefinition['options']): EntryDefinition['options'] {
-  const names = NAMES.flatMap((name) => {
+function withTrimmedNames(options: EntryDefinition['options']): EntryDefinition['options'] {
+  const names = ROUTING_OPTIONS.flatMap((name) => {
     const given: unknown = options[name];
     return typeof given === 'string' ? [[name, given.trim()] as const] : [];
   });

@@ -7,11 +7,11 @@
  * does not repeat runs.
  */
 import type { Celeriac } from '../client/app.ts';
-import { ClockSteps, countedFrom, SYSTEM_CLOCKS } from './clock-steps.ts';
+import { ClockSteps, scheduleBaseTime, SYSTEM_CLOCKS } from './clock-steps.ts';
 import { scheduleContext } from './context.ts';
 import { readEntries } from './entries.ts';
 import type { Entry, EntryDefinition } from './entry.ts';
-import { RunsFile, type KeptRuns } from './runs-file.ts';
+import { RunsFile, type StoredRuns } from './runs-file.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Due, ScheduleContext } from './schedules/schedule.ts';
 import { EntrySender, RETRY_SECONDS } from './send.ts';
@@ -22,8 +22,8 @@ const MAX_INTERVAL_SECONDS = 300;
  * Maximum delay before a run is written to the file when entries are constantly due. This limits how many runs a crash
  * can repeat.
  */
-const LONGEST_UNWRITTEN_MS = 1000;
-interface Planned {
+const MAX_WRITE_DELAY_MS = 1000;
+interface PlannedEntry {
   readonly entry: Entry;
   /**
    * The time from which the next run is calculated. This is the last run, unless the clock was set back to before that
@@ -31,7 +31,7 @@ interface Planned {
    */
   readonly since: number;
   /** When to check next whether the entry is due, in Unix milliseconds. */
-  readonly askAt: number;
+  readonly checkAt: number;
 }
 
 export class FileScheduler implements Scheduler {
@@ -44,7 +44,7 @@ export class FileScheduler implements Scheduler {
   readonly #context: ScheduleContext;
   readonly #file: RunsFile;
   readonly #sender: EntrySender;
-  readonly #plan = new Map<string, Planned>();
+  readonly #plan = new Map<string, PlannedEntry>();
   #sentSinceWrite = 0;
   #unwrittenSince = 0;
   #isClosed = false;
@@ -72,8 +72,8 @@ export class FileScheduler implements Scheduler {
   open(): Promise<void> {
     const definitions = readEntries(this.#app);
     this.#openedAt = this.#now();
-    for (const entry of this.#merge(definitions)) this.#planAnew(entry, this.#openedAt);
-    this.#file.create(this.#kept());
+    for (const entry of this.#merge(definitions)) this.#replan(entry, this.#openedAt);
+    this.#file.create(this.#snapshot());
     for (const { name, task, schedule } of definitions)
       this.#app.logger.debug(`beat: ${name}: ${task} ${String(schedule)}`);
     return Promise.resolve();
@@ -86,15 +86,15 @@ export class FileScheduler implements Scheduler {
   async tick(): Promise<number> {
     const step = this.#steps.next();
     const now = this.#now();
-    if (step !== 0) this.#heedStep(step, now);
-    const due: Planned[] = [];
+    if (step !== 0) this.#handleClockStep(step, now);
+    const due: PlannedEntry[] = [];
     let next = this.#earliest();
-    for (; next !== undefined && next.askAt <= now; next = this.#earliest()) {
-      const { isDue, nextSeconds } = this.#ask(next, now);
+    for (; next !== undefined && next.checkAt <= now; next = this.#earliest()) {
+      const { isDue, nextSeconds } = this.#checkDue(next, now);
       // Schedule the next check at least 1 ms ahead, so that this loop checks each entry only once per tick.
-      const asked = { ...next, askAt: now + Math.max(1, nextSeconds * 1000) };
-      this.#plan.set(next.entry.name, asked);
-      if (isDue) due.push(asked);
+      const checked = { ...next, askAt: now + Math.max(1, nextSeconds * 1000) };
+      this.#plan.set(next.entry.name, checked);
+      if (isDue) due.push(checked);
     }
     if (due.length > 0) {
       const sending: Promise<void>[] = [];
@@ -108,14 +108,14 @@ export class FileScheduler implements Scheduler {
     }
     if (next === undefined) return this.maxIntervalSeconds;
     this.#write();
-    return Math.min((next.askAt - now) / 1000, this.maxIntervalSeconds);
+    return Math.min((next.checkAt - now) / 1000, this.maxIntervalSeconds);
   }
 
   /**
    * Checks whether an entry is due. If its schedule (which may be user code) throws, the error is logged and the other
    * entries still run. Differs from Celery, whose beat exits.
    */
-  #ask({ entry: { name, schedule }, since }: Planned, now: number): Due {
+  #checkDue({ entry: { name, schedule }, since }: PlannedEntry, now: number): Due {
     try {
       const { isDue, nextSeconds } = schedule.isDue(since, now, this.#context);
       if (typeof nextSeconds === 'number' && !Number.isNaN(nextSeconds)) return { isDue, nextSeconds };
@@ -135,19 +135,19 @@ export class FileScheduler implements Scheduler {
     return Promise.resolve();
   }
 
-  async #send({ entry, since, askAt }: Planned, now: number): Promise<void> {
+  async #send({ entry, since, checkAt }: PlannedEntry, now: number): Promise<void> {
     if (!(await this.#sender.send(entry))) {
-      this.#plan.set(entry.name, { entry, since, askAt: this.#now() + RETRY_SECONDS * 1000 });
+      this.#plan.set(entry.name, { entry, since, checkAt: this.#now() + RETRY_SECONDS * 1000 });
       return;
     }
     const ran = { ...entry, lastRunAt: now, totalRunCount: entry.totalRunCount + 1 };
-    this.#plan.set(entry.name, { entry: ran, since: now, askAt });
+    this.#plan.set(entry.name, { entry: ran, since: now, checkAt });
     if (this.#sentSinceWrite === 0) this.#unwrittenSince = now;
     this.#sentSinceWrite += 1;
     const { beatSyncEvery } = this.#app.config;
-    const isMany = beatSyncEvery > 0 && this.#sentSinceWrite >= beatSyncEvery;
+    const isSyncDue = beatSyncEvery > 0 && this.#sentSinceWrite >= beatSyncEvery;
     // If the send completed after `close()`, no further tick will write the file, so write it now.
-    if (isMany || this.#isClosed || now - this.#unwrittenSince >= LONGEST_UNWRITTEN_MS) this.#write();
+    if (isSyncDue || this.#isClosed || now - this.#unwrittenSince >= MAX_WRITE_DELAY_MS) this.#write();
   }
 
   /**
@@ -156,43 +156,43 @@ export class FileScheduler implements Scheduler {
    * merge_inplace.
    */
   #merge(definitions: readonly EntryDefinition[]): Entry[] {
-    const kept = this.#file.read();
+    const stored = this.#file.read();
     const { zone } = this.#context;
-    if (kept !== null && kept.zone !== zone) {
-      this.#app.logger.warn(`Reset: Timezone changed from '${kept.zone}' to '${zone}'`);
+    if (stored !== null && stored.zone !== zone) {
+      this.#app.logger.warn(`Reset: Timezone changed from '${stored.zone}' to '${zone}'`);
     }
-    const runs = kept?.zone === zone ? kept.runs : undefined;
-    const anew = { lastRunAt: this.#openedAt, totalRunCount: 0 };
-    return definitions.map((definition) => ({ ...definition, ...(runs?.get(definition.name) ?? anew) }));
+    const runs = stored?.zone === zone ? stored.runs : undefined;
+    const initialRuns = { lastRunAt: this.#openedAt, totalRunCount: 0 };
+    return definitions.map((definition) => ({ ...definition, ...(runs?.get(definition.name) ?? initialRuns) }));
   }
 
-  #earliest(): Planned | undefined {
-    let earliest: Planned | undefined;
+  #earliest(): PlannedEntry | undefined {
+    let earliest: PlannedEntry | undefined;
     for (const planned of this.#plan.values()) {
-      if (earliest === undefined || planned.askAt < earliest.askAt) earliest = planned;
+      if (earliest === undefined || planned.checkAt < earliest.checkAt) earliest = planned;
     }
     return earliest;
   }
 
-  #heedStep(step: number, now: number): void {
+  #handleClockStep(step: number, now: number): void {
     const seconds = (Math.abs(step) / 1000).toFixed(1);
     this.#app.logger.info(`beat: the clock went ${step < 0 ? 'back' : 'forward'} by ${seconds} seconds`);
     const openedAt = this.#openedAt + step;
     for (const { entry } of this.#plan.values()) {
       const isNew = entry.totalRunCount === 0 && entry.lastRunAt === this.#openedAt;
-      this.#planAnew(isNew ? { ...entry, lastRunAt: openedAt } : entry, now);
+      this.#replan(isNew ? { ...entry, lastRunAt: openedAt } : entry, now);
     }
     this.#openedAt = openedAt;
-    this.#file.keep(this.#kept());
+    this.#file.save(this.#snapshot());
   }
 
-  #planAnew(entry: Entry, now: number): void {
-    this.#plan.set(entry.name, { entry, since: this.#countedFrom(entry, now), askAt: now });
+  #replan(entry: Entry, now: number): void {
+    this.#plan.set(entry.name, { entry, since: this.#baseTime(entry, now), checkAt: now });
   }
 
-  #countedFrom({ schedule, lastRunAt }: Entry, now: number): number {
+  #baseTime({ schedule, lastRunAt }: Entry, now: number): number {
     try {
-      return countedFrom(schedule, lastRunAt, now, this.#context);
+      return scheduleBaseTime(schedule, lastRunAt, now, this.#context);
     } catch {
       // The schedule's error is logged later, when `#checkDue` calls the schedule again.
       return lastRunAt;
@@ -201,10 +201,10 @@ export class FileScheduler implements Scheduler {
 
   #write(): void {
     if (this.#sentSinceWrite === 0) return;
-    if (this.#file.keep(this.#kept())) this.#sentSinceWrite = 0;
+    if (this.#file.save(this.#snapshot())) this.#sentSinceWrite = 0;
   }
 
-  #kept(): KeptRuns {
+  #snapshot(): StoredRuns {
     const runs = this.entries.map(
       ({ name, lastRunAt, totalRunCount }) => [name, { lastRunAt, totalRunCount }] as const,
     );

@@ -24,9 +24,9 @@ export interface EntryOverview {
 }
 
 /** Callback that throws if the caller is not allowed to run the given task. */
-type Check = (taskName: string) => void;
+type TaskCheck = (taskName: string) => void;
 
-const MOST_ENTRIES = 1000;
+const MAX_ENTRIES = 1000;
 
 const usesRedBeat = ({ config }: Celeriac): boolean => config.beatScheduler.startsWith('redbeat');
 
@@ -49,7 +49,7 @@ export async function listEntries(app: Celeriac): Promise<EntryOverview[]> {
 }
 
 /** Sends the task of an entry immediately. @returns the task id, or null if there is no such entry. */
-export async function runEntryNow(app: Celeriac, name: string, check: Check): Promise<string | null> {
+export async function runEntryNow(app: Celeriac, name: string, check: TaskCheck): Promise<string | null> {
   const entry = await findEntry(app, name);
   if (entry === null) return null;
   check(entry.task);
@@ -57,7 +57,12 @@ export async function runEntryNow(app: Celeriac, name: string, check: Check): Pr
 }
 
 /** Enables or disables a redbeat entry. @returns false if there is no such entry. */
-export async function setEntryEnabled(app: Celeriac, name: string, isEnabled: boolean, check: Check): Promise<boolean> {
+export async function setEntryEnabled(
+  app: Celeriac,
+  name: string,
+  isEnabled: boolean,
+  check: TaskCheck,
+): Promise<boolean> {
   if (!usesRedBeat(app))
     throw new InputError('only entries of redbeat can be enabled and disabled: see beat_scheduler');
   return withRedBeat(app, async (redbeat) => {
@@ -73,7 +78,7 @@ async function findEntry(app: Celeriac, name: string): Promise<EntryDefinition |
 }
 
 async function fromRedis(redbeat: RedBeat): Promise<EntryOverview[]> {
-  const overviews = (await redbeat.dueTimes(MOST_ENTRIES)).map(async ({ name, dueAt }) => {
+  const overviews = (await redbeat.dueTimes(MAX_ENTRIES)).map(async ({ name, dueAt }) => {
     const entry = await redbeat.load(name).catch(() => undefined);
     if (entry === null) return [];
     const {

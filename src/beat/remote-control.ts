@@ -12,7 +12,7 @@ import { NO_REPLY, Pidbox } from '../client/control/pidbox.ts';
 import { workerNodename } from '../protocol/nodename.ts';
 import { acceptSet } from '../protocol/serializers/serializers.ts';
 import { openRedis } from '../redis/connection/connection.ts';
-import { untiring } from '../redis/base/options.ts';
+import { withUnlimitedRetries } from '../redis/base/options.ts';
 import type { RedisPort, SubscriberPort } from '../redis/base/port.ts';
 import { openSubscriber } from '../redis/connection/subscriber.ts';
 
@@ -20,14 +20,14 @@ import { openSubscriber } from '../redis/connection/subscriber.ts';
  * Minimum time without a tick before beat counts as stuck, so that a short pause of a fast-ticking scheduler does not
  * fail the health check. Counterpart: Celery's BeatPidbox.min_tick_age.
  */
-const LEAST_AGE_SECONDS = 60;
+const MIN_TICK_AGE_SECONDS = 60;
 
 /** Returns beat's node name from the hostname option. Defaults to `celerybeat@host`. */
 export function beatNodename(option: string | undefined): string {
   return workerNodename(option, hostname(), 'celerybeat');
 }
 
-export interface BeatPulse {
+export interface BeatHealth {
   /** Time since the scheduler's last tick. */
   readonly tickAgeSeconds: number;
   readonly maxIntervalSeconds: number;
@@ -38,11 +38,11 @@ export class BeatRemoteControl {
   readonly #subscriber: SubscriberPort;
   readonly #pidbox: Pidbox;
 
-  constructor(app: Celeriac, nodename: string, pulse: () => BeatPulse) {
+  constructor(app: Celeriac, nodename: string, health: () => BeatHealth) {
     const { config, logger, clock } = app;
     const { target, connection, keys, fanout } = brokerSettings(config, 'read');
-    this.#redis = openRedis(target, untiring(connection));
-    this.#subscriber = openSubscriber(target, untiring(connection));
+    this.#redis = openRedis(target, withUnlimitedRetries(connection));
+    this.#subscriber = openSubscriber(target, withUnlimitedRetries(connection));
     this.#pidbox = new Pidbox({
       nodename,
       clock,
@@ -54,8 +54,8 @@ export class BeatRemoteControl {
       logger,
       commands: {
         ping: () => {
-          const { tickAgeSeconds: age, maxIntervalSeconds } = pulse();
-          const limit = config.beatRemoteControlMaxTickAge ?? Math.max(2 * maxIntervalSeconds, LEAST_AGE_SECONDS);
+          const { tickAgeSeconds: age, maxIntervalSeconds } = health();
+          const limit = config.beatRemoteControlMaxTickAge ?? Math.max(2 * maxIntervalSeconds, MIN_TICK_AGE_SECONDS);
           if (limit === 0 || age <= limit) return { ok: 'pong' };
           logger.warn(
             `beat: not replying to ping: due tasks have not been checked for ${age.toFixed(1)} s (limit: ${limit} s)`,
@@ -63,7 +63,7 @@ export class BeatRemoteControl {
           return NO_REPLY;
         },
       },
-      ignoresOthers: true,
+      ignoresUnknown: true,
       reply: (to, envelope) => sendReply(this.#redis, keys, to.exchange, to.routingKey, envelope),
     });
   }

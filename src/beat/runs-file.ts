@@ -13,7 +13,7 @@ import { isSpecial, replaceFile } from '../util/system/replace-file.ts';
 import type { EntryRuns } from './entry.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 
-export interface KeptRuns {
+export interface StoredRuns {
   /** The time zone that the schedules used when the file was written. */
   readonly zone: string;
   readonly runs: ReadonlyMap<string, EntryRuns>;
@@ -39,13 +39,13 @@ export class RunsFile {
    *
    * @throws ConfigError if the file cannot be read or belongs to another program, such as Python's beat.
    */
-  read(): KeptRuns | null {
+  read(): StoredRuns | null {
     let bytes: Buffer;
     try {
       bytes = readFileSync(this.#path);
     } catch (cause) {
       if ((cause as NodeJS.ErrnoException).code === 'ENOENT') {
-        this.#tellOfPythons();
+        this.#warnOfPythonFile();
         return null;
       }
       throw new ConfigError(`beat: cannot read ${this.#path}: ${(cause as Error).message}`, { cause });
@@ -55,15 +55,15 @@ export class RunsFile {
       this.#logger.warn(`beat: ${this.#path} is empty; all schedules start over`);
       return null;
     }
-    if (isPythons(bytes)) {
+    if (isPythonDbm(bytes)) {
       throw new ConfigError(
         `beat: ${this.#path} is the schedule of Python's beat, which celeriac does not read: stop that beat and remove` +
           ' the file, or name another one (-s, beat_schedule_filename)',
       );
     }
     const text = decodeText(bytes);
-    const kept = typeof text === 'string' ? parse(text) : null;
-    if (kept !== null) return kept;
+    const stored = typeof text === 'string' ? parse(text) : null;
+    if (stored !== null) return stored;
     // A file that contains only zero bytes can result from a power failure, so it counts as damaged rather than
     // foreign.
     if (!bytes.includes(FORMAT) && bytes.some((byte) => byte !== 0)) {
@@ -72,14 +72,14 @@ export class RunsFile {
           ' (-s, beat_schedule_filename)',
       );
     }
-    this.#putAside();
+    this.#renameDamaged();
     return null;
   }
 
   /** Writes the file for the first time. @throws ConfigError if it is not writable, so that beat fails at startup. */
-  create(kept: KeptRuns): void {
+  create(stored: StoredRuns): void {
     try {
-      this.#write(kept);
+      this.#write(stored);
     } catch (cause) {
       throw new ConfigError(
         `beat: cannot write ${this.#path} (-s, beat_schedule_filename): ${(cause as Error).message}`,
@@ -92,9 +92,9 @@ export class RunsFile {
    * Writes the file. Returns false on failure, so that the caller can retry later. Never throws, because a full disk
    * must not stop tasks from being sent.
    */
-  keep(kept: KeptRuns): boolean {
+  save(stored: StoredRuns): boolean {
     try {
-      this.#write(kept);
+      this.#write(stored);
       this.#hasFailed = false;
       return true;
     } catch (error) {
@@ -104,10 +104,10 @@ export class RunsFile {
     }
   }
 
-  #write({ zone, runs }: KeptRuns): void {
+  #write({ zone, runs }: StoredRuns): void {
     const text = JSON.stringify({ format: FORMAT, version: 1, zone, entries: Object.fromEntries(runs) });
     if (text === this.#written) return;
-    this.#tellOfOthers();
+    this.#warnIfShared();
     replaceFile(this.#path, text);
     this.#written = text;
   }
@@ -116,7 +116,7 @@ export class RunsFile {
    * Logs an error if another process has written to the file. Two beats that were started by mistake would otherwise
    * both look healthy.
    */
-  #tellOfOthers(): void {
+  #warnIfShared(): void {
     if (this.#written === '' || this.#isShared || !existsSync(this.#path) || isSpecial(this.#path)) return;
     this.#isShared = readFileSync(this.#path, 'utf8') !== this.#written;
     if (!this.#isShared) return;
@@ -127,26 +127,26 @@ export class RunsFile {
    * Warns if a schedule file of Python's beat exists next to ours. Python's dbm module may add an extension to the file
    * name, so both files can coexist.
    */
-  #tellOfPythons(): void {
-    const pythons = ['.db', '.dat'].map((ending) => `${this.#path}${ending}`).find((path) => existsSync(path));
-    if (pythons === undefined) return;
+  #warnOfPythonFile(): void {
+    const pythonFile = ['.db', '.dat'].map((extension) => `${this.#path}${extension}`).find((path) => existsSync(path));
+    if (pythonFile === undefined) return;
     this.#logger.warn(
-      `beat: ${pythons} is the schedule of Python's beat, which celeriac does not read: all schedules start over. If that` +
+      `beat: ${pythonFile} is the schedule of Python's beat, which celeriac does not read: all schedules start over. If that` +
         ' beat still runs, everything is sent twice',
     );
   }
 
-  #putAside(): void {
-    let aside = `${this.#path}.damaged`;
-    for (let number = 1; existsSync(aside); number++) aside = `${this.#path}.damaged-${number}`;
+  #renameDamaged(): void {
+    let backupPath = `${this.#path}.damaged`;
+    for (let number = 1; existsSync(backupPath); number++) backupPath = `${this.#path}.damaged-${number}`;
     try {
-      renameSync(this.#path, aside);
+      renameSync(this.#path, backupPath);
     } catch (cause) {
       throw new ConfigError(`beat: ${this.#path} is damaged, and cannot be moved: ${(cause as Error).message}`, {
         cause,
       });
     }
-    this.#logger.error(`beat: ${this.#path} is damaged and was moved to ${aside}; all schedules start over`);
+    this.#logger.error(`beat: ${this.#path} is damaged and was moved to ${backupPath}; all schedules start over`);
   }
 }
 
@@ -154,7 +154,7 @@ export class RunsFile {
  * Returns true if the file was written by Python's dbm.sqlite3 or dbm.gnu. Files of dbm.gnu start with one of several
  * magic numbers.
  */
-function isPythons(bytes: Buffer): boolean {
+function isPythonDbm(bytes: Buffer): boolean {
   if (bytes.length < 4) return false;
   const isGnu = [bytes.readUInt32LE(), bytes.readUInt32BE()].some(
     (first) => first >= 0x13579acd && first <= 0x13579ad1,
@@ -166,7 +166,7 @@ function isPythons(bytes: Buffer): boolean {
  * Reads the stored runs from outside the beat process. Returns null if the file cannot be read, for example because
  * beat runs on another machine.
  */
-export function peekRuns(path: string): KeptRuns['runs'] | null {
+export function peekRuns(path: string): StoredRuns['runs'] | null {
   try {
     return parse(readFileSync(path, 'utf8'))?.runs ?? null;
   } catch {
@@ -174,7 +174,7 @@ export function peekRuns(path: string): KeptRuns['runs'] | null {
   }
 }
 
-function parse(text: string): KeptRuns | null {
+function parse(text: string): StoredRuns | null {
   let data: unknown;
   try {
     data = JSON.parse(text);

@@ -2,11 +2,11 @@
 import type { Celeriac } from '../client/app.ts';
 import { zoneOf } from '../client/zone.ts';
 import { sentences } from '../log.ts';
-import { isOutage, textOf } from '../redis/base/classify-error.ts';
+import { isOutage, errorMessage } from '../redis/base/classify-error.ts';
 import { toWireOptions } from '../tasks/options/send-options.ts';
 import type { DueEntry, Headers } from '../tasks/tracing/instrument.ts';
 import { instrumentDue } from '../tasks/tracing/instruments.ts';
-import { LastingTrouble } from '../util/async/outage-log.ts';
+import { OutageLog } from '../util/async/outage-log.ts';
 import type { EntryDefinition } from './entry.ts';
 
 /** Delay before a scheduler retries a failed send. */
@@ -14,11 +14,11 @@ export const RETRY_SECONDS = 1;
 
 export class EntrySender {
   readonly #app: Celeriac;
-  readonly #outage: LastingTrouble;
+  readonly #outage: OutageLog;
 
   constructor(app: Celeriac) {
     this.#app = app;
-    this.#outage = new LastingTrouble(app.logger);
+    this.#outage = new OutageLog(app.logger);
   }
 
   /**
@@ -33,17 +33,17 @@ export class EntrySender {
    */
   async send(entry: EntryDefinition): Promise<boolean> {
     const { logger } = this.#app;
-    if (!this.#outage.isOn) logger.info(sentences.dueTask(entry.name, entry.task));
+    if (!this.#outage.isActive) logger.info(sentences.dueTask(entry.name, entry.task));
     try {
       const id = await instrumentDue(this.#dueOf(entry), (headers) => publishEntry(this.#app, entry, headers));
-      this.#outage.over((seconds) => `beat: The broker is back after ${seconds} seconds`);
+      this.#outage.recovered((seconds) => `beat: The broker is back after ${seconds} seconds`);
       logger.debug(sentences.dueTaskSent(entry.task, id));
     } catch (error) {
       if (isOutage(error)) {
-        this.#outage.met(textOf(error), sentences.beatDisconnected(textOf(error), RETRY_SECONDS));
+        this.#outage.failed(errorMessage(error), sentences.beatDisconnected(errorMessage(error), RETRY_SECONDS));
         return false;
       }
-      logger.error(sentences.dueTaskFailed(entry.name, textOf(error)), { error });
+      logger.error(sentences.dueTaskFailed(entry.name, errorMessage(error)), { error });
     }
     return true;
   }

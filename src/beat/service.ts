@@ -8,7 +8,7 @@ import type { Celeriac } from '../client/app.ts';
 import { sentences } from '../log.ts';
 import { signals } from '../signals/signals.ts';
 import { sleep } from '../util/async/sleep.ts';
-import { BeatRemoteControl, type BeatPulse } from './remote-control.ts';
+import { BeatRemoteControl, type BeatHealth } from './remote-control.ts';
 import type { Scheduler } from './scheduler.ts';
 import { setTimeout } from '../util/async/timers.ts';
 
@@ -18,7 +18,7 @@ export interface BeatOptions {
   /** The node name under which beat replies to `celery inspect ping`. @defaultValue none, so beat does not reply */
   readonly nodename?: string | undefined;
   /** How long `stop()` waits for a pending send while the broker is unavailable. @defaultValue 5,000 */
-  readonly stopPatienceMs?: number;
+  readonly stopTimeoutMs?: number;
 }
 
 export class Beat {
@@ -29,7 +29,7 @@ export class Beat {
   readonly #options: BeatOptions;
   readonly #stopping = new AbortController();
   #running: Promise<void> | undefined;
-  #holding: NodeJS.Timeout | undefined;
+  #keepAlive: NodeJS.Timeout | undefined;
   #remoteControl: BeatRemoteControl | undefined;
   /** Time of the last tick, from the monotonic clock (`performance.now()`). */
   #tickedAt = 0;
@@ -55,12 +55,12 @@ export class Beat {
    * Idempotent.
    */
   async stop(): Promise<void> {
-    const { stopPatienceMs = 5_000 } = this.#options;
+    const { stopTimeoutMs = 5_000 } = this.#options;
     if (this.#running !== undefined && !this.#stopping.signal.aborted) this.#app.logger.info(sentences.beatStopping());
     this.#stopping.abort();
     // Ignore errors here, because the caller of `run()` receives them.
-    await Promise.race([this.#running?.catch(() => undefined), sleep(stopPatienceMs)]);
-    clearTimeout(this.#holding);
+    await Promise.race([this.#running?.catch(() => undefined), sleep(stopTimeoutMs)]);
+    clearTimeout(this.#keepAlive);
     this.#remoteControl?.stop();
     await this.#scheduler.close();
   }
@@ -71,10 +71,10 @@ export class Beat {
     const { logger } = this.#app;
     const { signal } = this.#stopping;
     // Keep the process alive with a timer: `sleep()` is unref'd, and there may be no open connection yet.
-    this.#holding = setTimeout(() => undefined, Infinity);
+    this.#keepAlive = setTimeout(() => undefined, Infinity);
     logger.info(sentences.beatStarting());
     logger.debug(sentences.beatTicking(this.#scheduler.maxIntervalSeconds));
-    await this.#announce();
+    await this.#emitInitSignals();
     // Start the tick timer now, so that the health check also detects a beat that hangs before its first tick.
     this.#tickedAt = performance.now();
     this.#openRemoteControl();
@@ -91,18 +91,18 @@ export class Beat {
   #openRemoteControl(): void {
     const { nodename } = this.#options;
     if (nodename === undefined) return;
-    const pulse = (): BeatPulse => ({
+    const health = (): BeatHealth => ({
       tickAgeSeconds: (performance.now() - this.#tickedAt) / 1000,
       maxIntervalSeconds: this.#scheduler.maxIntervalSeconds,
     });
-    this.#remoteControl = new BeatRemoteControl(this.#app, nodename, pulse);
+    this.#remoteControl = new BeatRemoteControl(this.#app, nodename, health);
     // Only log a failure, because beat can send tasks without remote control.
     this.#remoteControl.start().catch((error: unknown) => {
       if (!this.#stopping.signal.aborted) this.#app.logger.error('beat: remote control is not available', { error });
     });
   }
 
-  async #announce(): Promise<void> {
+  async #emitInitSignals(): Promise<void> {
     const payload = { sender: 'beat', instance: this } as const;
     await signals.beatInit.send(payload, this.#app.logger);
     if (this.#options.isEmbedded === true) await signals.beatEmbeddedInit.send(payload, this.#app.logger);

@@ -5,15 +5,15 @@ import { RedisReplyError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { DEFAULT_BACKOFF } from '../redis/base/options.ts';
-import { heals } from '../redis/base/classify-error.ts';
+import { isTransientReply } from '../redis/base/classify-error.ts';
 import { backoffMs } from '../util/async/backoff.ts';
-import { LastingTrouble } from '../util/async/outage-log.ts';
+import { OutageLog } from '../util/async/outage-log.ts';
 import { periodic } from '../util/async/periodic.ts';
 import { sleep } from '../util/async/sleep.ts';
 import type { BrokerKeys } from './base/keys.ts';
 import { explainWithKey } from './base/error-hints.ts';
 
-export interface ChoresOptions {
+export interface BackgroundRunnerOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
   readonly logger: Logger;
@@ -22,59 +22,60 @@ export interface ChoresOptions {
 }
 
 /** Lower bound for the interval of a periodic task. A configured interval of 0 would keep Redis busy. */
-const LEAST_SECONDS = 0.1;
+const MIN_INTERVAL_SECONDS = 0.1;
 
-export class Chores {
-  readonly #options: ChoresOptions;
+export class BackgroundRunner {
+  readonly #options: BackgroundRunnerOptions;
 
-  constructor(options: ChoresOptions) {
+  constructor(options: BackgroundRunnerOptions) {
     this.#options = options;
   }
 
   /** Runs a task once. A failure is logged, not thrown. */
-  async once(what: string, run: () => Promise<unknown>): Promise<void> {
+  async once(label: string, run: () => Promise<unknown>): Promise<void> {
     const { logger, keys, redis } = this.#options;
     try {
       await run();
     } catch (error) {
-      logger.error(`${what} failed: ${await explainWithKey(error, keys, redis)}`);
+      logger.error(`${label} failed: ${await explainWithKey(error, keys, redis)}`);
     }
   }
 
   /** Runs a task immediately and then every `seconds`, until the signal is aborted. Never rejects. */
-  async regularly(what: string, seconds: number, run: () => Promise<unknown>): Promise<void> {
+  async runPeriodically(label: string, seconds: number, run: () => Promise<unknown>): Promise<void> {
     const { logger, keys, redis, signal } = this.#options;
-    const trouble = new LastingTrouble(logger);
+    const outageLog = new OutageLog(logger);
     const report = async (error: unknown): Promise<void> => {
       const reason = await explainWithKey(error, keys, redis);
-      trouble.met(reason, `${what} failed: ${reason}`);
+      outageLog.failed(reason, `${label} failed: ${reason}`);
     };
     const attempt = async (): Promise<void> => {
       await run();
-      trouble.over((lasted) => `${what} works again, after ${lasted} s`);
+      outageLog.recovered((elapsed) => `${label} works again, after ${elapsed} s`);
     };
     await attempt().catch(report);
-    await periodic(Math.max(seconds, LEAST_SECONDS), signal, attempt, (error) => void report(error));
+    await periodic(Math.max(seconds, MIN_INTERVAL_SECONDS), signal, attempt, (error) => void report(error));
   }
 
   /**
    * Runs a task, and retries with backoff while Redis temporarily rejects it. A permanent error is thrown with an
    * explanation.
    */
-  async patiently(what: string, run: () => Promise<unknown>): Promise<void> {
+  async runWithRetry(label: string, run: () => Promise<unknown>): Promise<void> {
     const { logger, keys, redis, signal } = this.#options;
-    const trouble = new LastingTrouble(logger);
+    const outageLog = new OutageLog(logger);
     for (let attempt = 1; ; attempt += 1) {
       try {
         await run();
-        trouble.over((lasted) => `${what} works now, after ${lasted} s`);
+        outageLog.recovered((elapsed) => `${label} works now, after ${elapsed} s`);
         return;
       } catch (error) {
         if (!(error instanceof RedisReplyError)) throw error;
         const reason = await explainWithKey(error, keys, redis);
-        if (!heals(error.reply) || signal.aborted) throw new RedisReplyError(error.reply, reason, { cause: error });
+        if (!isTransientReply(error.reply) || signal.aborted)
+          throw new RedisReplyError(error.reply, reason, { cause: error });
         const pauseMs = backoffMs(DEFAULT_BACKOFF, attempt);
-        trouble.met(reason, `${what} failed: ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`);
+        outageLog.failed(reason, `${label} failed: ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`);
         await sleep(pauseMs, signal);
       }
     }

@@ -8,7 +8,7 @@ import type { BrokerKeys } from './base/keys.ts';
 import type { QueueOrderStrategy } from './base/sources.ts';
 import type { Demand } from './fetching/demand.ts';
 import type { Delivery } from './holding/delivery.ts';
-import type { LeaseDeputy } from './leases/lease-manager.ts';
+import type { FallbackResponderSpec } from './leases/lease-manager.ts';
 import type { MemberBinding } from './leases/scripts.ts';
 import type { QueueDeclaration } from './routing/queue.ts';
 
@@ -39,11 +39,11 @@ export interface ChannelOptions {
   readonly unackedRestoreIntervalSeconds: number;
   readonly loopBlockLimitSeconds: number;
   /** The thread that responds to remote control while the event loop is blocked. */
-  readonly deputy?: LeaseDeputy | undefined;
+  readonly fallbackResponder?: FallbackResponderSpec | undefined;
   readonly maxMessageBytes: number;
   readonly quarantineMaxLength: number;
   /** If true, recovering a dead worker's messages records the crash in each of them. @defaultValue false */
-  readonly tellsCrashes?: boolean;
+  readonly recordsCrashes?: boolean;
   /** Called when Redis is connected, before the first message is taken. */
   readonly prepare?: () => Promise<void>;
   readonly demand: () => Demand;

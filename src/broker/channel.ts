@@ -6,32 +6,32 @@
  */
 import { ConfigError } from '../errors.ts';
 import { openRedis } from '../redis/connection/connection.ts';
-import { untiring } from '../redis/base/options.ts';
+import { withUnlimitedRetries } from '../redis/base/options.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { evictionWarning, requireServer } from '../redis/connection/server-info.ts';
 import { openSubscriber } from '../redis/connection/subscriber.ts';
-import type { Waiting } from './base/waiting.ts';
+import type { WaitListSource } from './base/waiting.ts';
 import type { ChannelOptions } from './channel-options.ts';
-import { Chores } from './background-runner.ts';
+import { BackgroundRunner } from './background-runner.ts';
 import { logConnection } from './connection-log.ts';
 import { ConsumedQueues } from './consumed-queues.ts';
-import { longestPopMs } from './fetching/blocking-waits.ts';
+import { maxPopMs } from './fetching/blocking-waits.ts';
 import { NO_DEMAND } from './fetching/demand.ts';
 import { FanoutConsumer, isBroadcastQueue } from './fetching/fanout-consumer.ts';
 import { Fetcher } from './fetching/fetcher.ts';
-import { PassedBy } from './fetching/skipped-tasks.ts';
+import { SkippedTasks } from './fetching/skipped-tasks.ts';
 import { ThrottledTasks } from './fetching/throttled-tasks.ts';
 import type { Delivery } from './holding/delivery.ts';
 import { EntryReader } from './holding/entries.ts';
-import { Holds, type Acknowledging } from './holds.ts';
-import type { Trial } from './leases/crash-suspects.ts';
+import { Holds, type PendingAck } from './holds.ts';
+import type { IsolationRun } from './leases/crash-suspects.ts';
 import { Membership } from './leases/membership.ts';
 import { OutageClock } from './leases/outage-clock.ts';
 import type { DeferredMessage } from './places/place.ts';
 import { Places } from './places/places.ts';
 import { Bindings } from './routing/bindings.ts';
 import type { QueueDeclaration } from './routing/queue.ts';
-import { Upkeep } from './maintenance.ts';
+import { Maintenance } from './maintenance.ts';
 
 /**
  * Fetching pauses while this many ETA messages are being parked in Redis. They use no slot, so concurrency does not
@@ -42,28 +42,28 @@ const MAX_PARKING = 1000;
 export class Channel {
   readonly redis: RedisPort;
   readonly bindings: Bindings;
-  readonly passedBy = new PassedBy();
+  readonly skippedTasks = new SkippedTasks();
   readonly throttled = new ThrottledTasks({
-    passedBy: this.passedBy,
+    skippedTasks: this.skippedTasks,
     isBroadcast: (delivery) => this.isBroadcast(delivery),
-    giveBack: (deliveries, end) => this.leaveToOthers(deliveries, end),
-    look: () => this.look(),
+    requeue: (deliveries, end) => this.requeueUnmarked(deliveries, end),
+    wake: () => this.poll(),
   });
   /** Access to the messages that wait for a limit. The worker sets this when it first needs limits. */
-  waiting: Waiting | undefined;
+  waiting: WaitListSource | undefined;
   readonly #options: ChannelOptions;
-  readonly #ending = new AbortController();
+  readonly #stopping = new AbortController();
   readonly #closed = new AbortController();
-  readonly #chores: Chores;
+  readonly #background: BackgroundRunner;
   readonly #outage: OutageClock;
   readonly #holds: Holds;
   readonly #membership: Membership;
   readonly #queues: ConsumedQueues;
-  readonly #upkeep: Upkeep;
+  readonly #maintenance: Maintenance;
   /** Undefined unless a broadcast queue is consumed. */
   readonly #fanout: FanoutConsumer | undefined;
   #fetcher: Fetcher | undefined;
-  #upkeepDone: Promise<void> | undefined;
+  #maintenanceDone: Promise<void> | undefined;
   #warning: string | undefined;
   #reconnects = 0;
 
@@ -73,7 +73,12 @@ export class Channel {
     const redis = (this.redis = openRedis(target, connection));
     logConnection(redis, logger, connection.maxRetries ?? null);
     const outage = (this.#outage = new OutageClock(redis, options.leaseSeconds));
-    const chores = (this.#chores = new Chores({ redis, keys, logger, signal: this.#ending.signal }));
+    const background = (this.#background = new BackgroundRunner({
+      redis,
+      keys,
+      logger,
+      signal: this.#stopping.signal,
+    }));
     const bindings = (this.bindings = new Bindings(redis, keys, options.exchangeTypes, () => this.declarations));
     const entries = new EntryReader(redis, keys, bindings, options.prioritySteps, options.deadletterQueue);
     const membership = (this.#membership = this.#createMembership());
@@ -86,28 +91,28 @@ export class Channel {
       membership.instance,
     );
     this.#queues = new ConsumedQueues(options, { ...shared, fetcher });
-    this.#upkeep = new Upkeep(options, {
+    this.#maintenance = new Maintenance(options, {
       ...shared,
-      chores,
+      background,
       entries,
       outage,
       queues: this.#queues,
-      onRestored: () => this.look(),
-      afterRecovery: (hasWaiting) => this.#tidyLines(hasWaiting),
+      onRestored: () => this.poll(),
+      afterRecovery: (hasWaiting) => this.#maintainWaitLists(hasWaiting),
     });
     this.#fanout = this.#createFanout();
   }
 
   /** Whether messages can be taken now. */
   get isConsuming(): boolean {
-    return this.redis.isReady && this.#membership.isSure && !this.#ending.signal.aborted;
+    return this.redis.isReady && this.#membership.hasValidLease && !this.#stopping.signal.aborted;
   }
 
   /**
    * True if an expired lease can be trusted to mean that its worker is dead. False shortly after a Redis outage, when
    * even live workers have not renewed their leases yet.
    */
-  get isSureOfOthers(): boolean {
+  get canTrustLeases(): boolean {
     return this.#outage.hasPassed(1);
   }
 
@@ -150,8 +155,8 @@ export class Channel {
     return this.#queues.setPaused(queues);
   }
 
-  notePauses(ids: readonly string[]): Promise<void> {
-    return this.#membership.notePauses(ids);
+  confirmPauses(ids: readonly string[]): Promise<void> {
+    return this.#membership.confirmPauses(ids);
   }
 
   /**
@@ -165,46 +170,46 @@ export class Channel {
     await this.redis.connect();
     this.#warning = evictionWarning(await requireServer(this.redis));
     if (this.#warning !== undefined) logger.warn(this.#warning);
-    await this.patiently('Joining', () => this.#membership.join(sources.consumed, sources.lists));
-    await this.patiently('Declaring queues', () => Promise.all(queues.map((queue) => this.bindings.declare(queue))));
+    await this.runWithRetry('Joining', () => this.#membership.join(sources.consumed, sources.lists));
+    await this.runWithRetry('Declaring queues', () => Promise.all(queues.map((queue) => this.bindings.declare(queue))));
     await prepare?.();
     await this.#fanout?.start();
     this.redis.on('ready', () => this.#afterOutage());
     if (onGaveUp !== undefined) this.redis.on('gaveUp', onGaveUp);
     this.#fetcher = this.#createFetcher();
     this.#fetcher.start();
-    this.#upkeepDone = this.#upkeep.run();
+    this.#maintenanceDone = this.#maintenance.run();
   }
 
   /** Runs a startup step, and retries until Redis accepts writes. @throws RedisReplyError if the error is permanent */
-  patiently(what: string, run: () => Promise<unknown>): Promise<void> {
-    return this.#chores.patiently(what, run);
+  runWithRetry(label: string, run: () => Promise<unknown>): Promise<void> {
+    return this.#background.runWithRetry(label, run);
   }
 
   /** Notifies the fetcher that the number of messages the worker can accept may have changed. */
-  changed(): void {
-    this.#fetcher?.changed();
+  demandChanged(): void {
+    this.#fetcher?.demandChanged();
   }
 
   /** Wakes the fetcher, because the queues may contain a message that no blocking pop would return. */
-  look(): void {
-    this.#fetcher?.look();
+  poll(): void {
+    this.#fetcher?.wake();
   }
 
-  noteParked(etaSeconds: number): void {
-    this.#fetcher?.noteParked(etaSeconds);
+  wakeAt(etaSeconds: number): void {
+    this.#fetcher?.wakeAt(etaSeconds);
   }
 
-  noteStop(): Promise<void> {
-    return this.#membership.noteStop();
+  recordStop(): Promise<void> {
+    return this.#membership.recordStop();
   }
 
-  noteTrial(trial: Trial | null): Promise<void> {
-    return this.#membership.noteTrial(trial);
+  recordIsolationRun(isolationRun: IsolationRun | null): Promise<void> {
+    return this.#membership.recordIsolationRun(isolationRun);
   }
 
-  outlived(instances: readonly string[]): Promise<string[]> {
-    return this.#membership.outlived(instances);
+  falselyDeclaredDead(instances: readonly string[]): Promise<string[]> {
+    return this.#membership.falselyDeclaredDead(instances);
   }
 
   /** Whether the delivery is this worker's copy of a broadcast. */
@@ -215,23 +220,23 @@ export class Channel {
   /**
    * Requeues deliveries at the front of their queues, in order. Broadcasts are dropped. Returns the number requeued.
    */
-  async putBack(deliveries: readonly Delivery[]): Promise<number> {
+  async requeue(deliveries: readonly Delivery[]): Promise<number> {
     this.#fanout?.drop(deliveries.filter((delivery) => this.isBroadcast(delivery)));
-    return this.#holds.giveBack(deliveries, (unacked, fields) => unacked.putBack(fields));
+    return this.#holds.requeue(deliveries, (unacked, fields) => unacked.requeueFront(fields));
   }
 
   /**
    * Requeues messages that were acknowledged early but whose tasks will not start after all. Returns the number
    * requeued.
    */
-  takeBack(acknowledging: readonly Acknowledging[]): Promise<number> {
-    return this.#holds.takeBack(acknowledging.filter(({ delivery }) => !this.isBroadcast(delivery)));
+  undoAcks(acknowledging: readonly PendingAck[]): Promise<number> {
+    return this.#holds.undoAcks(acknowledging.filter(({ delivery }) => !this.isBroadcast(delivery)));
   }
 
   /** Requeues deliveries in order, without marking them as redelivered. */
-  async leaveToOthers(deliveries: readonly Delivery[], end: 'front' | 'back' = 'front'): Promise<void> {
-    await this.#holds.giveBack<unknown>(deliveries, (unacked, fields) =>
-      end === 'front' ? unacked.putBack(fields, false) : unacked.putLast(fields),
+  async requeueUnmarked(deliveries: readonly Delivery[], end: 'front' | 'back' = 'front'): Promise<void> {
+    await this.#holds.requeue<unknown>(deliveries, (unacked, fields) =>
+      end === 'front' ? unacked.requeueFront(fields, false) : unacked.requeueBack(fields),
     );
   }
 
@@ -239,7 +244,7 @@ export class Channel {
    * Stops tracking a delivery that this worker no longer owns, because another script moved the message or the lease
    * was lost.
    */
-  passedOn(delivery: Delivery): void {
+  forget(delivery: Delivery): void {
     const field = delivery.release();
     this.#fetcher?.forget(field, delivery.instance);
   }
@@ -261,10 +266,10 @@ export class Channel {
 
   /** Stops fetching. No more messages are delivered once the promise resolves. */
   async stopTaking(): Promise<void> {
-    this.#ending.abort();
+    this.#stopping.abort();
     await this.#fanout?.stop();
     await this.#fetcher?.stop();
-    await this.#upkeepDone;
+    await this.#maintenanceDone;
   }
 
   /** Waits for pending acknowledgments, deregisters the worker and disconnects. */
@@ -286,7 +291,7 @@ export class Channel {
 
   /** Disconnects immediately. Other workers recover the unacknowledged messages. */
   destroy(): void {
-    this.#ending.abort();
+    this.#stopping.abort();
     this.#fetcher?.destroy();
     this.#membership.abandon();
     this.#fanout?.destroy();
@@ -304,7 +309,7 @@ export class Channel {
     if (stored.length > 0) this.#deliver(stored);
     if (fanout === undefined) return;
     for (const copy of deliveries.filter(({ queue }) => fanout.has(queue))) {
-      void this.#chores.once('Receiving a broadcast from its queue', async () => {
+      void this.#background.once('Receiving a broadcast from its queue', async () => {
         if (await copy.ack()) fanout.adopt(copy.queue, copy.raw);
       });
     }
@@ -316,15 +321,15 @@ export class Channel {
     this.#options.deliver(deliveries);
   }
 
-  async #tidyLines(hasWaiting: boolean): Promise<void> {
-    if (this.waiting !== undefined) await this.waiting.tidy();
+  async #maintainWaitLists(hasWaiting: boolean): Promise<void> {
+    if (this.waiting !== undefined) await this.waiting.maintain();
     else if (hasWaiting) await this.#options.onWaiting?.();
   }
 
   #afterOutage(): void {
     this.#reconnects += 1;
     for (const queue of this.declarations)
-      void this.#chores.once('Declaring queues', () => this.bindings.declare(queue));
+      void this.#background.once('Declaring queues', () => this.bindings.declare(queue));
   }
 
   #rejoined(): void {
@@ -333,7 +338,7 @@ export class Channel {
     this.#options.onTakenOver?.((delivery) => delivery.instance !== instance && !this.isBroadcast(delivery));
     this.#options.onRejoined?.();
     // If Redis lost its data, the limit definitions are gone too and must be rewritten.
-    void this.#chores.once('Restoring limits', async () => this.waiting?.tidy());
+    void this.#background.once('Restoring limits', async () => this.waiting?.maintain());
   }
 
   #createMembership(): Membership {
@@ -345,7 +350,7 @@ export class Channel {
       connection: { target, options: connection },
       onRejoined: () => this.#rejoined(),
       // Blocking pops stop while the lease appears expired, and an idle fetcher would not restart them by itself.
-      onSure: () => this.#fetcher?.recheck(),
+      onRenewedLate: () => this.#fetcher?.recheck(),
       onRenewal: (isFailing) => this.#outage.renewed(isFailing),
       onLost: (fields) => this.#holds.lost(fields),
     });
@@ -358,7 +363,7 @@ export class Channel {
     return new FanoutConsumer({
       ...this.#options,
       queues,
-      subscriber: openSubscriber(target, untiring(connection)),
+      subscriber: openSubscriber(target, withUnlimitedRetries(connection)),
       redis: this.redis,
       channels: fanout,
       deliver: (deliveries) => this.#deliver(deliveries),
@@ -367,20 +372,20 @@ export class Channel {
 
   #createFetcher(): Fetcher {
     const { target, connection, demand, leaseSeconds } = this.#options;
-    const mayTake = (): boolean => this.#membership.isSure && this.#holds.unacked.parking < MAX_PARKING;
+    const mayTake = (): boolean => this.#membership.hasValidLease && this.#holds.unacked.parking < MAX_PARKING;
     return new Fetcher(
       {
         ...this.#options,
         redis: this.redis,
         openBlocking: () =>
-          openRedis(target, { ...untiring(connection), resend: false, longestBlockMs: longestPopMs(leaseSeconds) }),
+          openRedis(target, { ...withUnlimitedRetries(connection), resend: false, maxBlockMs: maxPopMs(leaseSeconds) }),
         sources: this.#queues.sources,
-        passedBy: this.passedBy,
+        skippedTasks: this.skippedTasks,
         throttled: this.throttled,
         demand: () => (mayTake() ? demand() : NO_DEMAND),
         waiting: () => (mayTake() ? this.waiting : undefined),
         deliver: (deliveries) => this.#deliverFromLists(deliveries),
-        onBuried: (instance) => this.#membership.buried(instance),
+        onMembershipLost: (instance) => this.#membership.onMembershipLost(instance),
         onLost: (fields) => this.#holds.lost(fields),
       },
       this.#holds.unacked,

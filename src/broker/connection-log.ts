@@ -11,7 +11,7 @@ import { setTimeout } from '../util/async/timers.ts';
  * A connection counts as stable after this time. Without the delay, a read-only replica would flood the log, because
  * each connection to it succeeds and then fails immediately.
  */
-const HOLDS_AFTER_MS = 2500;
+const STABLE_AFTER_MS = 2500;
 
 export function logConnection(
   redis: Pick<RedisPort, 'on' | 'displayUrl'>,
@@ -25,9 +25,9 @@ export function logConnection(
   let wasConnected = false;
   /** True right after a disconnect. The first reconnect attempt is immediate, so it is not logged separately. */
   let isJustLost = false;
-  let holds: NodeJS.Timeout | undefined;
+  let stableTimer: NodeJS.Timeout | undefined;
 
-  const isNews = (error: Error | null): boolean => {
+  const recordReason = (error: Error | null): boolean => {
     const next = error?.message ?? 'the server closed the connection';
     const isNew = next !== reason;
     if (reason === null) since = performance.now();
@@ -36,16 +36,16 @@ export function logConnection(
   };
 
   redis.on('lost', (error) => {
-    clearTimeout(holds);
+    clearTimeout(stableTimer);
     isJustLost = true;
-    if (isNews(error)) logger.warn(`${sentences.connectionLost()} The reason: ${reason}`);
+    if (recordReason(error)) logger.warn(`${sentences.connectionLost()} The reason: ${reason}`);
   });
   redis.on('retrying', (delayMs, attempt, error) => {
     if (isJustLost) {
       isJustLost = false;
       return;
     }
-    const isNew = isNews(error);
+    const isNew = recordReason(error);
     const next = sentences.tryingAgain(delayMs / 1000, attempt, maxRetries);
     const line = sentences.cannotConnect(displayUrl, String(reason), next).trimEnd();
     if (isNew) logger.error(line);
@@ -56,12 +56,12 @@ export function logConnection(
     if (!wasConnected) logger.info(sentences.connected(displayUrl));
     wasConnected = true;
     if (reason === null) return;
-    clearTimeout(holds);
-    holds = setTimeout(() => {
-      const seconds = ((performance.now() - since - HOLDS_AFTER_MS) / 1000).toFixed(1);
+    clearTimeout(stableTimer);
+    stableTimer = setTimeout(() => {
+      const seconds = ((performance.now() - since - STABLE_AFTER_MS) / 1000).toFixed(1);
       logger.info(`${sentences.connected(displayUrl)} again, after ${seconds} s`);
       reason = null;
-    }, HOLDS_AFTER_MS);
-    holds.unref();
+    }, STABLE_AFTER_MS);
+    stableTimer.unref();
   });
 }

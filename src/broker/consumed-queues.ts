@@ -10,7 +10,7 @@ import type { Membership } from './leases/membership.ts';
 import type { Bindings } from './routing/bindings.ts';
 import type { QueueDeclaration } from './routing/queue.ts';
 
-export interface ConsumedQueuesParts {
+export interface ConsumedQueuesDeps {
   readonly redis: RedisPort;
   readonly bindings: Bindings;
   readonly membership: Membership;
@@ -22,12 +22,12 @@ export interface ConsumedQueuesParts {
 export class ConsumedQueues {
   readonly sources: Sources;
   readonly #options: ChannelOptions;
-  readonly #parts: ConsumedQueuesParts;
+  readonly #parts: ConsumedQueuesDeps;
   #declarations: readonly QueueDeclaration[];
   /** Promise chain that serializes changes to the set of queues. */
   #changing: Promise<unknown> = Promise.resolve();
 
-  constructor(options: ChannelOptions, parts: ConsumedQueuesParts) {
+  constructor(options: ChannelOptions, parts: ConsumedQueuesDeps) {
     const { keys, prioritySteps, queueOrderStrategy, queues } = options;
     const names = queues.map((queue) => queue.name);
     this.sources = new Sources(keys, prioritySteps, queueOrderStrategy, names);
@@ -58,7 +58,7 @@ export class ConsumedQueues {
       await membership.setQueues(names, this.sources.listsOf(names));
       this.#declarations = [...this.#declarations, queue];
       this.sources.set(names);
-      fetcher()?.look();
+      fetcher()?.wake();
     });
   }
 
@@ -77,8 +77,8 @@ export class ConsumedQueues {
       this.sources.set(names);
       await fetcher()?.drop(this.sources.listsOf([name]));
       await membership.setQueues(names, this.sources.listsOf(names));
-      await places.giveBack('parked', name, membership.instance);
-      fetcher()?.look();
+      await places.requeue('parked', name, membership.instance);
+      fetcher()?.wake();
     });
   }
 
@@ -92,8 +92,8 @@ export class ConsumedQueues {
       this.sources.pause(queues);
       await fetcher()?.drop(this.sources.listsOf(this.sources.consumed.filter((queue) => queues.has(queue))));
       // Parked messages of a resumed queue may be due.
-      fetcher()?.noteParked(0);
-      fetcher()?.look();
+      fetcher()?.wakeAt(0);
+      fetcher()?.wake();
     });
   }
 
@@ -105,7 +105,7 @@ export class ConsumedQueues {
     const { queues, keys, prioritySteps, logger } = this.#options;
     const { redis, bindings, places } = this.#parts;
     for (const queue of this.sources.consumed) {
-      const count = await places.giveBack('parked', queue, instance);
+      const count = await places.requeue('parked', queue, instance);
       if (count > 0)
         logger.info(`Handed ${count} parked message(s) back to queue "${queue}": no other celeriac worker consumes it`);
     }

@@ -13,7 +13,7 @@ import { LeaseLosses } from './leases/lease-losses.ts';
 import type { DeferredMessage } from './places/place.ts';
 import type { Places } from './places/places.ts';
 
-export interface HoldsParts {
+export interface HoldsDeps {
   readonly redis: RedisPort;
   readonly entries: EntryReader;
   readonly places: Places;
@@ -24,7 +24,7 @@ export interface HoldsParts {
 }
 
 /** A message whose early ack is in flight, and whose task has not started yet. */
-export interface Acknowledging {
+export interface PendingAck {
   readonly delivery: Delivery;
   /** The `priority` property of the message's envelope. */
   readonly priority: unknown;
@@ -35,10 +35,10 @@ export interface Acknowledging {
 export class Holds {
   readonly losses: LeaseLosses;
   readonly #options: ChannelOptions;
-  readonly #parts: HoldsParts;
+  readonly #parts: HoldsDeps;
   #unacked: Unacked;
 
-  constructor(options: ChannelOptions, parts: HoldsParts, instance: string) {
+  constructor(options: ChannelOptions, parts: HoldsDeps, instance: string) {
     this.#options = options;
     this.#parts = parts;
     this.losses = new LeaseLosses(options.logger);
@@ -62,12 +62,12 @@ export class Holds {
   /** Reports that other workers have requeued these messages, so this worker no longer owns them. */
   lost(fields: readonly string[]): void {
     const lost = new Set(fields);
-    this.losses.found(lost);
+    this.losses.record(lost);
     this.#options.onTakenOver?.((delivery) => lost.has(delivery.field));
   }
 
   /** Requeues deliveries by calling `put` with their fields. Deliveries of a previous instance id are ignored. */
-  async giveBack<T>(
+  async requeue<T>(
     deliveries: readonly Delivery[],
     put: (unacked: Unacked, fields: readonly string[]) => Promise<T>,
   ): Promise<T> {
@@ -83,19 +83,19 @@ export class Holds {
   }
 
   /** Undoes early acks by requeuing the messages at the front of their lists. @returns the number requeued */
-  async takeBack(acknowledging: readonly Acknowledging[]): Promise<number> {
+  async undoAcks(pendingAcks: readonly PendingAck[]): Promise<number> {
     const { keys, prioritySteps } = this.#options;
     const unacked = this.#unacked;
-    for (const { delivery } of acknowledging) delivery.undoAck();
+    for (const { delivery } of pendingAcks) delivery.undoAck();
     // If an ack failed, the message may still be in `unacked`. Skip it, because pushing a copy would run the task
     // twice.
-    const wereOurs = await Promise.all(acknowledging.map(({ answer }) => answer.catch(() => false)));
-    const ours = acknowledging.filter((_, i) => wereOurs[i]);
+    const wereOurs = await Promise.all(pendingAcks.map(({ answer }) => answer.catch(() => false)));
+    const ours = pendingAcks.filter((_, i) => wereOurs[i]);
     await Promise.all(
       ours
         .toReversed()
         .map(({ delivery: { queue, raw }, priority }) =>
-          unacked.takeBack(keys.list(queue, priorityStep(priority, prioritySteps)), raw),
+          unacked.undoAck(keys.list(queue, priorityStep(priority, prioritySteps)), raw),
         ),
     );
     return ours.length;
@@ -117,10 +117,10 @@ export class Holds {
       closed,
       onEnded: (field, wasOurs) => {
         fetcher()?.forget(field, instance);
-        fetcher()?.changed();
+        fetcher()?.demandChanged();
         this.losses.ended(field, wasOurs);
       },
-      onParked: () => fetcher()?.changed(),
+      onParked: () => fetcher()?.demandChanged(),
     });
   }
 }

@@ -4,14 +4,14 @@
  */
 import type { RedisPort } from '../redis/base/port.ts';
 import type { ChannelOptions } from './channel-options.ts';
-import type { Chores } from './background-runner.ts';
+import type { BackgroundRunner } from './background-runner.ts';
 import type { ConsumedQueues } from './consumed-queues.ts';
 import type { EntryReader } from './holding/entries.ts';
 import type { Places } from './places/places.ts';
 import type { Membership } from './leases/membership.ts';
 import type { OutageClock } from './leases/outage-clock.ts';
 import { Recovery } from './leases/recovery.ts';
-import { EXPIRE, SURVEY } from './leases/scripts.ts';
+import { EXPIRE, CHECK_MAINTENANCE } from './leases/scripts.ts';
 import { VisibilitySweep } from './leases/visibility-sweep.ts';
 import type { Bindings } from './routing/bindings.ts';
 
@@ -22,9 +22,9 @@ import type { Bindings } from './routing/bindings.ts';
 const REFRESH_BINDINGS_SECONDS = 10;
 const EXPIRE_SECONDS = 60;
 
-export interface UpkeepParts {
+export interface MaintenanceDeps {
   readonly redis: RedisPort;
-  readonly chores: Chores;
+  readonly background: BackgroundRunner;
   readonly bindings: Bindings;
   readonly entries: EntryReader;
   readonly membership: Membership;
@@ -40,13 +40,13 @@ export interface UpkeepParts {
   readonly afterRecovery: (hasWaiting: boolean) => Promise<void>;
 }
 
-export class Upkeep {
+export class Maintenance {
   readonly #options: ChannelOptions;
-  readonly #parts: UpkeepParts;
+  readonly #parts: MaintenanceDeps;
   /** True if any queue was paused at the last maintenance check. */
   #hasPaused = false;
 
-  constructor(options: ChannelOptions, parts: UpkeepParts) {
+  constructor(options: ChannelOptions, parts: MaintenanceDeps) {
     this.#options = options;
     this.#parts = parts;
   }
@@ -54,19 +54,23 @@ export class Upkeep {
   /** Runs all periodic tasks. Resolves when they have stopped after the channel's abort signal. Never rejects. */
   async run(): Promise<void> {
     const { recoveryIntervalSeconds, unackedRestoreIntervalSeconds } = this.#options;
-    const { chores } = this.#parts;
+    const { background } = this.#parts;
     await Promise.all([
-      chores.regularly('Recovery', recoveryIntervalSeconds, () => this.#recover()),
-      chores.regularly('Reading the paused queues', recoveryIntervalSeconds, () => this.#readPauses()),
-      chores.regularly('Visibility sweep', unackedRestoreIntervalSeconds, () => this.#sweep()),
-      chores.regularly('Refreshing bindings', REFRESH_BINDINGS_SECONDS, () => this.#refreshBindings()),
-      chores.regularly('Deleting expired keys', EXPIRE_SECONDS, () => this.#expire()),
+      background.runPeriodically('Recovery', recoveryIntervalSeconds, () => this.#recover()),
+      background.runPeriodically('Reading the paused queues', recoveryIntervalSeconds, () => this.#readPauses()),
+      background.runPeriodically('Visibility sweep', unackedRestoreIntervalSeconds, () => this.#sweep()),
+      background.runPeriodically('Refreshing bindings', REFRESH_BINDINGS_SECONDS, () => this.#refreshBindings()),
+      background.runPeriodically('Deleting expired keys', EXPIRE_SECONDS, () => this.#expire()),
     ]);
   }
 
   async #recover(): Promise<void> {
     const { redis, entries, membership, outage, queues, places, onRestored, afterRecovery } = this.#parts;
-    const { hasDead, hasPaused, hasWaiting } = await SURVEY.run(redis, this.#options.keys, queues.sources.consumed);
+    const { hasDead, hasPaused, hasWaiting } = await CHECK_MAINTENANCE.run(
+      redis,
+      this.#options.keys,
+      queues.sources.consumed,
+    );
     this.#hasPaused = hasPaused;
     if (!outage.hasPassed(1)) return;
     const recovery = new Recovery({
@@ -74,8 +78,8 @@ export class Upkeep {
       redis,
       entries,
       instance: membership.instance,
-      isSureOfOthers: () => outage.hasPassed(1),
-      handBackParked: (queue) => places.giveBack('parked', queue),
+      canTrustLeases: () => outage.hasPassed(1),
+      requeueParked: (queue) => places.requeue('parked', queue),
     });
     if (hasDead && (await recovery.run(outage.hasPassed(2))) > 0) onRestored();
     await afterRecovery(hasWaiting);
@@ -95,7 +99,7 @@ export class Upkeep {
       entries,
       mutexExpireSeconds: unackedMutexExpireSeconds,
       limit: unackedRestoreLimit,
-      isSureOfOthers: () => outage.hasPassed(1),
+      canTrustLeases: () => outage.hasPassed(1),
     });
     const restored = await sweep.run();
     if (restored === 0) return;

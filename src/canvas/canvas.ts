@@ -27,7 +27,7 @@ import {
 import type {
   AcceptedByAll,
   FirstOf,
-  Given,
+  SignatureOrTask,
   IsSignature,
   LastOf,
   Linked,
@@ -93,9 +93,9 @@ export function chain<const Tasks extends readonly AnySignature[]>(
   ...tasks: Linked<Tasks>
 ): EndingAs<LastOf<Tasks>, AcceptsOf<FirstOf<Tasks>>>;
 export function chain<Each extends AnySignature>(tasks: Iterable<Each>): EndingAs<Each, AcceptsOf<Each>>;
-export function chain<const Tasks extends readonly Given[]>(...tasks: LinkedSignatures<Tasks>): never;
+export function chain<const Tasks extends readonly SignatureOrTask[]>(...tasks: LinkedSignatures<Tasks>): never;
 export function chain(...tasks: readonly unknown[]): unknown {
-  const list = listed(tasks);
+  const list = toSignatureList(tasks);
   const [only] = list;
   // As in Celery, `chain(a)` wraps `a` unchanged, while `chain([a])` applies the rules of `pipe`.
   if (tasks.length === 1 && only !== undefined && tasks[0] === only) return new Chain([only]);
@@ -107,9 +107,9 @@ export function group<const Tasks extends readonly AnySignature[]>(
   ...tasks: Tasks
 ): Group<AcceptedByAll<Tasks>, ResultsOf<Tasks>>;
 export function group<Each extends AnySignature>(tasks: Iterable<Each>): Group<AcceptsOf<Each>, ResultOf<Each>[]>;
-export function group<const Tasks extends readonly Given[]>(...tasks: Signatures<Tasks>): never;
+export function group<const Tasks extends readonly SignatureOrTask[]>(...tasks: Signatures<Tasks>): never;
 export function group(...tasks: readonly unknown[]): Group {
-  const list = listed(tasks);
+  const list = toSignatureList(tasks);
   const [only] = list;
   if (tasks.length !== 1 || only === undefined || tasks[0] !== only) return new Group(list);
   return new Group(only instanceof Group ? (only as Group).tasks : [only.clone()]);
@@ -124,7 +124,7 @@ export function chord<Each extends AnySignature, Body extends AnySignature>(
   header: Each | Iterable<Each>,
   body: Body & TakesResult<ResultOf<Each>[], Body>,
 ): EndingAs<Body, AcceptsOf<Each>> & Chord<AcceptsOf<Each>, ResultOf<Body>>;
-export function chord<Each extends AnySignature, Body extends Given>(
+export function chord<Each extends AnySignature, Body extends SignatureOrTask>(
   header: Each | Iterable<Each>,
   body: Body & IsSignature<Body> & TakesResult<ResultOf<Each>[], Body>,
 ): never;
@@ -156,7 +156,7 @@ export function chunks<Of extends AnySignature>(
   return new Chunks(task, [...items], size);
 }
 
-function listed(tasks: readonly unknown[]): Signature[] {
+function toSignatureList(tasks: readonly unknown[]): Signature[] {
   const [only] = tasks;
   const list = tasks.length === 1 && isList(only) ? [...only] : tasks;
   return list.map((task) => asSignature(task));

@@ -6,7 +6,7 @@ import { BackendError } from '../errors.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
 import type { CanvasApp } from './canvas-app.ts';
-import { Chord, firstOf } from './chord.ts';
+import { Chord, earliestResult } from './chord.ts';
 import { withCallbacks } from './chord-options.ts';
 import { Group, isEmptyGroup, unrollSingle } from './group.ts';
 import { nested } from './nesting.ts';
@@ -33,7 +33,7 @@ interface PrepareOptions extends FreezeOptions {
 }
 
 /** Options that apply to the chain itself. All other options are passed to its first task. */
-const OF_A_CHAIN: ReadonlySet<string> = new Set([
+const CHAIN_OPTIONS: ReadonlySet<string> = new Set([
   'chord',
   'group_id',
   'group_index',
@@ -161,7 +161,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
       for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
         const task = next instanceof Chain ? next.clone() : next;
         if (task instanceof Chain) task.splitBodies();
-        const tail = task instanceof Chord ? withTail(task as Chord) : null;
+        const tail = task instanceof Chord ? unrollChordBody(task as Chord) : null;
         if (tail === null) tasks.push(task as Signature);
         else pending.push(...tail.reverse());
       }
@@ -219,16 +219,16 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
   #prepare(given: PrepareOptions): Steps {
     return nested(() => {
       const { args, kwargs, linkError, clone, ...ids } = given;
-      const steps = leadByTask(this.tasks, clone);
+      const steps = normalizeLeadingSteps(this.tasks, clone);
       const tasks: Signature[] = [];
       const results: ResultBase[] = [];
-      let next: Next | null = null;
+      let next: NextStep | null = null;
       for (let step = steps.pop(); step !== undefined; step = steps.pop()) {
         const isFirst = steps.length === 0;
         let task = unrollSingle(step);
         if (isEmptyGroup(task) && !(isFirst && next === null)) continue;
         // `freeze()` (`clone` is false) assigns ids to the original tasks, so it must not restructure the chord.
-        const tail = clone && task instanceof Chord ? withTail(task as Chord) : null;
+        const tail = clone && task instanceof Chord ? unrollChordBody(task as Chord) : null;
         if (tail !== null) {
           steps.push(...tail);
           continue;
@@ -256,7 +256,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
         }
         tasks.push(task);
         results.push(result);
-        next = { task, result: task instanceof Chord ? firstOf(result) : result };
+        next = { task, result: task instanceof Chord ? earliestResult(result) : result };
       }
       this.options['task_id'] = results[0]?.id ?? ids.taskId ?? null;
       if (clone) for (const task of tasks) task.slim();
@@ -266,7 +266,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
 }
 
 /** The step that runs after the current one, and the result whose parent is the current step's result. */
-interface Next {
+interface NextStep {
   readonly task: Signature;
   readonly result: ResultBase;
 }
@@ -277,7 +277,7 @@ function nextAfter(
   result: ResultBase | undefined,
   bodyResult: ResultBase,
   known: ResultBase,
-): Next | null {
+): NextStep | null {
   if (task === undefined) return null;
   let node: ResultBase | null = result ?? null;
   while (node !== null && node.parent !== bodyResult) node = node.parent;
@@ -290,7 +290,7 @@ function nextAfter(
  * Returns the steps with leading nested chains flattened and leading empty groups removed. The first step receives the
  * chain's arguments, so it must be a step that runs. An empty group stays only if there is no other step.
  */
-function leadByTask(tasks: readonly Signature[], clone: boolean): Signature[] {
+function normalizeLeadingSteps(tasks: readonly Signature[], clone: boolean): Signature[] {
   const steps = [...tasks];
   let empty: Signature | undefined;
   for (let head = steps[0]; head !== undefined; head = steps[0]) {
@@ -312,12 +312,12 @@ function leadByTask(tasks: readonly Signature[], clone: boolean): Signature[] {
  * Returns null if the body is not a chain, or if it starts with a group, which would run the remaining steps once per
  * member. Celery: _unroll_body.
  */
-function withTail(chord: Chord): Signature[] | null {
+function unrollChordBody(chord: Chord): Signature[] | null {
   const { body } = chord;
   if (!(body instanceof Chain) || body.tasks.length === 0 || body.tasks[0] instanceof Group) return null;
   const copy = chord.clone();
   const [first, ...rest] = (body as Chain).unchained();
-  const options = Object.entries(body.options).filter(([name]) => !OF_A_CHAIN.has(name));
+  const options = Object.entries(body.options).filter(([name]) => !CHAIN_OPTIONS.has(name));
   copy.body = (first as Signature).clone([], {}, Object.fromEntries(options));
   return [copy, ...rest];
 }

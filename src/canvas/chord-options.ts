@@ -8,7 +8,7 @@ import { nested } from './nesting.ts';
 import { asSignature, type Signature, type SignatureLike } from './signature.ts';
 import { listOf } from '../util/values/objects.ts';
 
-interface Sorted {
+interface SplitOptions {
   /** `countdown` and `eta`, which apply to the header. */
   readonly delay: WireOptions;
   /** `link` and `link_error`, which apply to the body. */
@@ -16,15 +16,15 @@ interface Sorted {
   readonly options: WireOptions;
 }
 
-export function sorted(given: WireOptions): Sorted {
-  const sorted = { delay: {} as WireOptions, callbacks: {} as WireOptions, options: {} as WireOptions };
+export function splitOptions(given: WireOptions): SplitOptions {
+  const splitOptions = { delay: {} as WireOptions, callbacks: {} as WireOptions, options: {} as WireOptions };
   for (const [name, value] of Object.entries(given)) {
     if (name === 'countdown' || name === 'eta') {
-      if (value !== null && value !== undefined) sorted.delay[name] = value;
-    } else if (name === 'link' || name === 'link_error') sorted.callbacks[name] = value;
-    else sorted.options[name] = value;
+      if (value !== null && value !== undefined) splitOptions.delay[name] = value;
+    } else if (name === 'link' || name === 'link_error') splitOptions.callbacks[name] = value;
+    else splitOptions.options[name] = value;
   }
-  return sorted;
+  return splitOptions;
 }
 
 /**
@@ -43,7 +43,7 @@ export function withCallbacks(body: Signature, { link, link_error: linkError }: 
   const copy = copyWithMembers(body);
   for (const callback of callbacks) copy.link(copyWithMembers(asSignature(callback, body.app)));
   for (const errback of errbacks) {
-    if (copy instanceof Group) linkErrorWithin(copy as Signature, asSignature(errback, body.app), true);
+    if (copy instanceof Group) linkErrorRecursively(copy as Signature, asSignature(errback, body.app), true);
     else copy.addOption('link_error', errback as SignatureLike);
   }
   return copy;
@@ -63,14 +63,14 @@ function copyWithMembers(signature: Signature): Signature {
  * Attaches an errback to each final task of a chord's body, so that each failure is reported separately. If a group has
  * its own errbacks, they override those of its members when it runs, so the errback is added to the group instead.
  */
-function linkErrorWithin(signature: Signature, errback: Signature, runsAsGroup: boolean): void {
+function linkErrorRecursively(signature: Signature, errback: Signature, runsAsGroup: boolean): void {
   nested(() => {
     const body = bodyOf(signature);
     if (signature instanceof Group) {
       if (runsAsGroup && (signature.options['link_error'] ?? null) !== null) {
         signature.addOption('link_error', errback.clone());
-      } else for (const task of (signature as Group).tasks) linkErrorWithin(task, errback, false);
-    } else if (body !== null) linkErrorWithin(body, errback, true);
+      } else for (const task of (signature as Group).tasks) linkErrorRecursively(task, errback, false);
+    } else if (body !== null) linkErrorRecursively(body, errback, true);
     else signature.linkError(errback.clone());
   });
 }

@@ -7,7 +7,7 @@ import { InvalidSignatureError } from '../errors.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
 import { isCanvasApp, type CanvasApp } from './canvas-app.ts';
-import { bodyOptions, sorted, withCallbacks } from './chord-options.ts';
+import { bodyOptions, splitOptions, withCallbacks } from './chord-options.ts';
 import { Group, isEmptyGroup } from './group.ts';
 import { nested } from './nesting.ts';
 import {
@@ -30,7 +30,7 @@ type Kwargs = Readonly<Record<string, unknown>>;
 const RUN_PARAMETERS: ReadonlySet<string> = new Set(['app', 'interval', 'max_retries', 'eager', 'task_id']);
 
 /** The arguments and options for sending a chord. */
-interface Run {
+interface RunOptions {
   readonly args: Args;
   readonly kwargs: Kwargs;
   /** The task id of the chord's body. */
@@ -89,7 +89,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
   /** @internal */
   override async dispatch(args: Args, kwargs: Kwargs, given: WireOptions): Promise<ResultBase> {
     const { task_id: givenId = null, ...rest } = given;
-    const { delay, callbacks, options } = sorted(rest);
+    const { delay, callbacks, options } = splitOptions(rest);
     const { body: givenBody, ...otherKwargs } = kwargs;
     const ownArgs = args.length > 0 && !this.immutable ? [...args, ...this.args] : this.args;
     const body = (givenBody instanceof Signature ? givenBody : this.#bodyOrThrow()).clone([], {}, bodyOptions(options));
@@ -128,11 +128,11 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
       const { header } = this;
       const group = header instanceof Group ? header : new Group(header, {}, this.app);
       this.kwargs['header'] = group;
-      const headerResult = group.freeze({ parentId, rootId, chord: awaiting(body) });
+      const headerResult = group.freeze({ parentId, rootId, chord: chordOption(body) });
       this.options['task_id'] = group.id;
       if (body === null) return headerResult;
       const bodyResult = body.freeze({ taskId, rootId, chord, groupId, groupIndex });
-      firstOf(bodyResult).parent = headerResult;
+      earliestResult(bodyResult).parent = headerResult;
       return bodyResult;
     });
   }
@@ -212,10 +212,10 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     this.#bodyOrThrow().linkError(errback);
   }
 
-  async #run(header: Group, given: Signature, { args, kwargs, taskId, ...run }: Run): Promise<ResultBase> {
+  async #run(header: Group, given: Signature, { args, kwargs, taskId, ...run }: RunOptions): Promise<ResultBase> {
     const groupId = header.id ?? randomUUID();
     const rootId = textOrNull(given.options['root_id']);
-    const own = sorted(this.options);
+    const own = splitOptions(this.options);
     const options: WireOptions = { ...own.options, ...own.callbacks };
     for (const [name, value] of Object.entries(run.options)) if (!RUN_PARAMETERS.has(name)) options[name] = value;
     delete options['task_id'];
@@ -231,7 +231,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     delete headerOptions['chain'];
     delete headerOptions['chord'];
     header.options['task_id'] = groupId;
-    const headerResult = header.freeze({ groupId, chord: awaiting(body), rootId });
+    const headerResult = header.freeze({ groupId, chord: chordOption(body), rootId });
     if (header.tasks.length === 0) {
       await body.dispatch([[]], {}, {});
       bodyResult.parent = headerResult;
@@ -300,12 +300,12 @@ function headerTasks(header: unknown, app: CanvasApp | undefined): Signature[] {
  * Returns the value of the header tasks' `chord` option: the body, or null if the body is an empty group and the header
  * need not be counted.
  */
-function awaiting(body: Signature | null): Signature | null {
+function chordOption(body: Signature | null): Signature | null {
   return body === null || isEmptyGroup(body) ? null : body;
 }
 
 /** Follows the `parent` links and returns the earliest result. */
-export function firstOf(result: ResultBase): ResultBase {
+export function earliestResult(result: ResultBase): ResultBase {
   const seen = new Set<ResultBase>();
   let node = result;
   while (node.parent !== null) {

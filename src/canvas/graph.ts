@@ -31,25 +31,25 @@ export function canvasGraph(signature: AnySignature): Graph {
       return span;
     });
   const addParts = (given: Signature): Span => {
-    if (given instanceof Chain) return inLine((given as Chain).tasks.map(add));
-    if (given instanceof Group) return sideBySide((given as Group).tasks.map(add));
+    if (given instanceof Chain) return inSequence((given as Chain).tasks.map(add));
+    if (given instanceof Group) return inParallel((given as Group).tasks.map(add));
     if (given instanceof Chord) {
       const { tasks, body } = given as Chord;
-      const header = sideBySide(tasks.map(add));
-      return body === null ? header : inLine([header, add(body)]);
+      const header = inParallel(tasks.map(add));
+      return body === null ? header : inSequence([header, add(body)]);
     }
     count += 1;
     const id = given.id ?? `task ${count}`;
     graph.addNode(id, { label: given.toString() });
     return { first: [id], last: [id] };
   };
-  const inLine = (spans: readonly Span[]): Span => {
+  const inSequence = (spans: readonly Span[]): Span => {
     // Skip empty groups, which have no nodes to connect.
     const full = spans.filter(({ first }) => first.length > 0);
     for (const [index, span] of full.entries()) join(full[index - 1]?.last ?? [], span.first);
     return { first: full[0]?.first ?? [], last: full.at(-1)?.last ?? [] };
   };
-  const sideBySide = (spans: readonly Span[]): Span => ({
+  const inParallel = (spans: readonly Span[]): Span => ({
     first: spans.flatMap(({ first }) => first),
     last: spans.flatMap(({ last }) => last),
   });

@@ -28,7 +28,7 @@ type Kwargs = Readonly<Record<string, unknown>>;
  * Number of tasks published concurrently. Larger batches are slower, because V8's garbage collector has to copy the
  * pending messages.
  */
-const BATCH = 200;
+const BATCH_SIZE = 200;
 
 interface Prepared {
   readonly signature: Signature;
@@ -75,7 +75,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     }
     if (this.tasks.length === 0) return this.freeze();
     if (this.isEager()) return this.runEagerly(args, kwargs, rest);
-    const { options, groupId } = this.#settleId(rest);
+    const { options, groupId } = this.#assignGroupId(rest);
     const joined = this.joined(options);
     if (joined !== (this as unknown as Signature)) {
       const { group_id: _, group_index: __, ...others } = options;
@@ -95,7 +95,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   /** @internal */
   override async runEagerly(args: Args, kwargs: Kwargs, given: WireOptions): Promise<ResultBase> {
     if (this.tasks.length === 0) return this.freeze();
-    const { options, groupId } = this.#settleId(given);
+    const { options, groupId } = this.#assignGroupId(given);
     const results: ResultBase[] = [];
     for (const { signature } of prepare(this.tasks, groupId, textOrNull(options['root_id']))) {
       results.push(await signature.runEagerly(args, kwargs, options));
@@ -200,7 +200,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   }
 
   /** Uses the `task_id` option as the group id, because the members have their own task ids. Celery: _freeze_gid. */
-  #settleId(given: WireOptions): { options: WireOptions; groupId: string } {
+  #assignGroupId(given: WireOptions): { options: WireOptions; groupId: string } {
     const options: WireOptions = { ...this.options };
     for (const [name, value] of Object.entries(given)) {
       if ((name !== 'group_id' && name !== 'stamped_headers') || !(name in this.options)) options[name] = value;
@@ -221,13 +221,13 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     const { chord = null, group_index: _, ...options } = given;
     const body = chord ?? prepared.at(-1)?.signature.options['chord'] ?? null;
     // Store the chord size before sending the first task. Celery stores the same number, but only before the last task.
-    if (body !== null && !this.#endsChainOfHeader()) {
+    if (body !== null && !this.#endsHeaderChain()) {
       const size = prepared.reduce((sum, { signature }) => sum + signature.chordSize(), 0);
       const backend = await this.port().results.backend();
       await backend.chords.setSize(groupId, size);
     }
-    for (let start = 0; start < prepared.length; start += BATCH) {
-      const batch = prepared.slice(start, start + BATCH);
+    for (let start = 0; start < prepared.length; start += BATCH_SIZE) {
+      const batch = prepared.slice(start, start + BATCH_SIZE);
       await Promise.all(
         batch.map(({ signature }) =>
           signature.dispatch(args, kwargs, {
@@ -245,7 +245,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
    * the chord size under the same id. Celery overwrites it with this group's size, so the chord completes too early or
    * never.
    */
-  #endsChainOfHeader(): boolean {
+  #endsHeaderChain(): boolean {
     const { task_id: id, group_id: groupId, group_index: index = null } = this.options;
     return index !== null && id === groupId;
   }

@@ -44,7 +44,7 @@ function pipeChord(left: Chord, right: Signature): Signature {
   const next = unrollSingle(right);
   if (next instanceof Chain || next instanceof Group) return pipeTask(left, next);
   const chord = left.clone();
-  return intoBody(chord, next);
+  return appendToBody(chord, next);
 }
 
 function pipeChain(left: Chain, right: Signature): Signature {
@@ -57,7 +57,7 @@ function pipeChain(left: Chain, right: Signature): Signature {
     const last = tasks.at(-1);
     if (last === undefined) return next as Signature;
     if (!(last instanceof Chord)) return chainOf([...tasks, next as Signature], left);
-    intoBody(last as Chord, next as Signature);
+    appendToBody(last as Chord, next as Signature);
     return chainOf(tasks, left);
   }
   const last = left.tasks.at(-1);
@@ -67,20 +67,20 @@ function pipeChain(left: Chain, right: Signature): Signature {
     const chord = new Chord(tasks.pop(), next, {}, left.app);
     const before = tasks.at(-1);
     // With two consecutive chords, the second is appended to the body of the first.
-    if (before instanceof Chord) intoBody(before as Chord, chord);
+    if (before instanceof Chord) appendToBody(before as Chord, chord);
     else tasks.push(chord);
     return copy;
   }
   if (last instanceof Chord && !(next instanceof Chord)) {
     const copy = left.clone();
-    intoBody(copy.tasks.at(-1) as unknown as Chord, next);
+    appendToBody(copy.tasks.at(-1) as unknown as Chord, next);
     return copy;
   }
   return chainOf([...left.unchained(), next], left);
 }
 
 /** Appends a signature to the chord's body and returns the chord. */
-function intoBody(chord: Chord, next: Signature): Signature {
+function appendToBody(chord: Chord, next: Signature): Signature {
   chord.body = chord.body === null ? next : pipe(chord.body, next);
   return chord;
 }

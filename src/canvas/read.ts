@@ -11,7 +11,7 @@ import { Chain } from './chain.ts';
 import { Chord } from './chord.ts';
 import { Group } from './group.ts';
 import { Chunks, ItemMap } from './maps.ts';
-import { refuseMistaken } from './signature-errors.ts';
+import { rejectCommonMistakes } from './signature-errors.ts';
 import { nested } from './nesting.ts';
 import { Signature } from './signature.ts';
 
@@ -29,7 +29,7 @@ const KINDS: Readonly<Record<string, Read>> = {
 
 /** @param where - names the value in error messages. @throws InvalidSignatureError */
 export function readSignature(data: unknown, given?: CanvasApp, where?: string): Signature {
-  refuseMistaken(data, where);
+  rejectCommonMistakes(data, where);
   // A signature from another installed copy of celeriac fails `instanceof`, but its app can still be used.
   const app = given ?? (isSignatureOfAnyCopy(data) ? data.app : undefined);
   return nested(() => {
@@ -56,14 +56,14 @@ function isSignatureOfAnyCopy(data: unknown): data is Pick<Signature, 'app'> {
 
 function readTasks(parts: SignatureParts, app: CanvasApp | undefined): Signature[] {
   const { tasks = null } = parts.kwargs;
-  if (!Array.isArray(tasks)) throw wrong(parts, 'tasks', 'an array of signatures', tasks);
-  return tasks.map((task: unknown, index) => lift(task, app, `task ${index} of ${String(parts.subtaskType)}`));
+  if (!Array.isArray(tasks)) throw invalidField(parts, 'tasks', 'an array of signatures', tasks);
+  return tasks.map((task: unknown, index) => toSignature(task, app, `task ${index} of ${String(parts.subtaskType)}`));
 }
 
 function readChord(parts: SignatureParts, options: WireOptions, app: CanvasApp | undefined): Signature {
   const { header, body, ...rest } = parts.kwargs;
   const { task, args, immutable } = parts;
-  const readBody = body === undefined || body === null ? null : lift(body, app, 'body of chord');
+  const readBody = body === undefined || body === null ? null : toSignature(body, app, 'body of chord');
   return new Chord(readHeader(parts, header, app), readBody, options, app, {
     task,
     args,
@@ -73,9 +73,9 @@ function readChord(parts: SignatureParts, options: WireOptions, app: CanvasApp |
 }
 
 function readHeader(parts: SignatureParts, header: unknown, app: CanvasApp | undefined): Signature | Signature[] {
-  if (header instanceof Signature || isPlainObject(header)) return lift(header, app, 'header of chord');
-  if (!Array.isArray(header)) throw wrong(parts, 'header', 'a group or an array of signatures', header);
-  return header.map((task: unknown, index) => lift(task, app, `header task ${index} of chord`));
+  if (header instanceof Signature || isPlainObject(header)) return toSignature(header, app, 'header of chord');
+  if (!Array.isArray(header)) throw invalidField(parts, 'header', 'a group or an array of signatures', header);
+  return header.map((task: unknown, index) => toSignature(task, app, `header task ${index} of chord`));
 }
 
 function readMap(
@@ -88,19 +88,19 @@ function readMap(
 }
 
 function readTask(parts: SignatureParts, app: CanvasApp | undefined): Signature {
-  return lift(parts.kwargs['task'], app, `task of ${String(parts.subtaskType)}`);
+  return toSignature(parts.kwargs['task'], app, `task of ${String(parts.subtaskType)}`);
 }
 
 function readItems(parts: SignatureParts): readonly unknown[] {
   const { it } = parts.kwargs;
   if (Array.isArray(it)) return it as unknown[];
-  throw wrong(parts, 'it', 'an array', it);
+  throw invalidField(parts, 'it', 'an array', it);
 }
 
-function lift(value: unknown, app: CanvasApp | undefined, where: string): Signature {
+function toSignature(value: unknown, app: CanvasApp | undefined, where: string): Signature {
   return value instanceof Signature ? value : readSignature(value, app, where);
 }
 
-function wrong({ task }: SignatureParts, name: string, expected: string, value: unknown): InvalidSignatureError {
+function invalidField({ task }: SignatureParts, name: string, expected: string, value: unknown): InvalidSignatureError {
   return new InvalidSignatureError(`signature of "${task}": ${name} must be ${expected}, found ${nameOf(value)}`);
 }

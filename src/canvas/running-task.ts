@@ -32,7 +32,7 @@ export function taskCanvas(ports: RunningTaskPorts): TaskCanvas {
 async function replace(context: TaskContext, given: unknown, { app, hooksOf }: RunningTaskPorts): Promise<Ignore> {
   const { request } = context;
   // Copy the signature, because the same one may replace many tasks.
-  const replacement = inPlaceOf(request, asSignature(given, app).copy(), app);
+  const replacement = prepareReplacement(request, asSignature(given, app).copy(), app);
   await hooksOf(context.name)?.onReplace?.(context, replacement);
   if (request.isEager) {
     const result = await runAsCurrent(context, () => replacement.runEagerly([], {}, {}));
@@ -47,15 +47,16 @@ async function replace(context: TaskContext, given: unknown, { app, hooksOf }: R
  * Prepares a signature to replace the request. It inherits the request's id, callbacks and position in a chain, group
  * or chord.
  */
-function inPlaceOf(request: TaskRequest, given: Signature, app: CanvasApp): Signature {
-  if ('chord' in given.options) throw improper('A signature replacing a task must not be part of a chord');
-  if (given instanceof Chain && given.tasks.length === 0) throw improper('Cannot replace with an empty chain');
-  let replacement = asOne(given, app);
+function prepareReplacement(request: TaskRequest, given: Signature, app: CanvasApp): Signature {
+  if ('chord' in given.options) throw improperlyConfigured('A signature replacing a task must not be part of a chord');
+  if (given instanceof Chain && given.tasks.length === 0)
+    throw improperlyConfigured('Cannot replace with an empty chain');
+  let replacement = groupToChord(given, app);
   // Convert a trailing group to a chord so that the chain has one final task. Otherwise callbacks could not be linked,
   // and an enclosing chord would wait for every member.
   if (replacement instanceof Chain) {
     const { tasks } = replacement as Chain;
-    replacement.kwargs['tasks'] = [...tasks.slice(0, -1), asOne(tasks.at(-1) as Signature, app)];
+    replacement.kwargs['tasks'] = [...tasks.slice(0, -1), groupToChord(tasks.at(-1) as Signature, app)];
   }
   for (const callback of request.callbacks ?? []) replacement.link(callback);
   for (const errback of request.errbacks ?? []) replacement.linkError(errback);
@@ -91,7 +92,7 @@ function inPlaceOf(request: TaskRequest, given: Signature, app: CanvasApp): Sign
  * Converts a group to a chord, whose body can take a task id and callbacks, and counts as one part of an enclosing
  * chord.
  */
-function asOne(given: Signature, app: CanvasApp): Signature {
+function groupToChord(given: Signature, app: CanvasApp): Signature {
   if (!(given instanceof Group)) return given;
   const accumulate = new Signature({ task: 'celery.accumulate', args: [], kwargs: { index: 0 }, options: {} }, app);
   return pipe(given as Signature, accumulate);
@@ -110,7 +111,7 @@ async function addToChord(
   const signature = asSignature(given, app);
   // Copy the signature, because it may be added many times. With `lazy`, modify the original as Celery does, because
   // the caller may send that object later.
-  const added = asOne(lazy ? signature : signature.copy(), app);
+  const added = groupToChord(lazy ? signature : signature.copy(), app);
   Object.assign(added.options, { group_id: group, group_index: groupIndex, chord, root_id: rootId });
   added.freeze();
   // Increase the chord size before sending, so that the chord cannot complete without the new task.
@@ -119,6 +120,6 @@ async function addToChord(
 }
 
 /** Creates Celery's ImproperlyConfigured error. */
-function improper(message: string): PythonError {
+function improperlyConfigured(message: string): PythonError {
   return new PythonError('ImproperlyConfigured', [message], { module: 'celery.exceptions' });
 }

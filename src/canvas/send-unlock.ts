@@ -20,13 +20,13 @@ export async function sendUnlock(
   port: CanvasPort,
 ): Promise<void> {
   const { interval = null, max_retries: maxRetries = null, countdown = null } = given;
-  const ofBody = Object.entries({ ...port.ownOptionsOf?.(body.task), ...body.options });
+  const bodyOptions = Object.entries({ ...port.ownOptionsOf?.(body.task), ...body.options });
   await port.send({
     task: 'celery.chord_unlock',
     args: [groupId, body.toJSON()],
     kwargs: { interval, max_retries: maxRetries, result: header.results.map((result) => result.asTuple()) },
     options: {
-      ...Object.fromEntries(ofBody.filter(([name, value]) => ROUTING.includes(name) && value !== null)),
+      ...Object.fromEntries(bodyOptions.filter(([name, value]) => ROUTING.includes(name) && value !== null)),
       route_name: body.task,
       countdown: countdown ?? 1,
     },

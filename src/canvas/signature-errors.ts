@@ -4,7 +4,7 @@ import { IS_SIGNATURE, nameOf, readSignatureParts, signatureNamed } from '../pro
 import { listOf } from '../util/values/objects.ts';
 
 /** @throws InvalidSignatureError if the value is a task, a promise or a task result instead of a signature. */
-export function refuseMistaken(value: unknown, where = 'signature'): void {
+export function rejectCommonMistakes(value: unknown, where = 'signature'): void {
   if (typeof value !== 'object' || value === null) return;
   const has = (method: string): boolean => typeof Reflect.get(value, method) === 'function';
   if (has('si') && has('delay')) {
@@ -26,7 +26,7 @@ export function refuseMistaken(value: unknown, where = 'signature'): void {
  */
 export function readLink(value: unknown, option: 'link' | 'linkError'): unknown {
   if (typeof value === 'string' && value !== '') return signatureNamed(value);
-  refuseMistaken(value, option);
+  rejectCommonMistakes(value, option);
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     throw new InvalidSignatureError(`${option} must be a signature, such as add.s(2), found ${nameOf(value)}`);
   }

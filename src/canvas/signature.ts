@@ -438,7 +438,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
 
   /** @internal */
   protected stampLinks(visitor: StampingVisitor | null, stamps: Stamps, append: boolean): void {
-    for (const [name, say] of [
+    for (const [name, hook] of [
       ['link', 'onCallback'],
       ['link_error', 'onErrback'],
     ] as const) {
@@ -446,8 +446,8 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
       const links = listOf(this.options[name]).map((link) => asSignature(link, this.app));
       let own = copyStamps(stamps);
       for (const link of links) {
-        const said = visitor === null ? null : (visitor[say]?.(link, { ...own }) ?? {});
-        own = mergedStamps(own, said, append);
+        const visitorStamps = visitor === null ? null : (visitor[hook]?.(link, { ...own }) ?? {});
+        own = mergedStamps(own, visitorStamps, append);
         link.stampWith(visitor, own, append);
       }
       this.options[name] = links;
@@ -455,8 +455,8 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   }
 
   /** Merges the visitor's stamps, the caller's stamps and the signature's existing stamps. @internal */
-  protected collectStamps(said: Stamps | null, append: boolean, given: Stamps): Stamps {
-    return withOwnStamps(this.options, mergedStamps(given, said, append), append);
+  protected collectStamps(visitorStamps: Stamps | null, append: boolean, given: Stamps): Stamps {
+    return withOwnStamps(this.options, mergedStamps(given, visitorStamps, append), append);
   }
 }
 

@@ -16,11 +16,17 @@ export type Stamps = Record<string, unknown>;
 /**
  * Merges the caller's stamps with those that a visitor returned. The second argument is null if there is no visitor.
  */
-export function mergedStamps(given: Stamps, said: Stamps | null, append: boolean): Stamps {
+export function mergedStamps(given: Stamps, visitorStamps: Stamps | null, append: boolean): Stamps {
   const stamps: Stamps = { ...given };
   if (!('stamped_headers' in stamps)) stamps['stamped_headers'] = Object.keys(stamps);
-  if (said === null) return stamps;
-  mergeStamps(stamps, 'stamped_headers' in said ? said : { ...said, stamped_headers: Object.keys(said) }, append);
+  if (visitorStamps === null) return stamps;
+  mergeStamps(
+    stamps,
+    'stamped_headers' in visitorStamps
+      ? visitorStamps
+      : { ...visitorStamps, stamped_headers: Object.keys(visitorStamps) },
+    append,
+  );
   stamps['stamped_headers'] = unique(stamps['stamped_headers']);
   return stamps;
 }

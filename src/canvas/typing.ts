@@ -11,31 +11,31 @@ type Args = readonly unknown[];
  * They exist because TypeScript reports the last overload's error, which gives a helpful message for a task passed
  * without `.s()`.
  */
-export type Given = AnySignature | TaskItself;
+export type SignatureOrTask = AnySignature | BareTask;
 
-interface TaskItself {
+interface BareTask {
   readonly definition: unknown;
   si(...args: never[]): unknown;
 }
 
-export type IsSignature<Of> = Of extends TaskItself
+export type IsSignature<Of> = Of extends BareTask
   ? { readonly 'a task itself is no signature: write .s(), as in add.s(2, 2)': true }
   : unknown;
 
-export type Signatures<Tasks extends readonly Given[]> = {
+export type Signatures<Tasks extends readonly SignatureOrTask[]> = {
   readonly [Index in keyof Tasks]: Tasks[Index] & IsSignature<Tasks[Index]>;
 };
 
 /** The tasks of a chain, with a type error on each task that does not accept the previous task's result. */
 export type Linked<Tasks extends readonly unknown[]> = {
-  readonly [Index in keyof Tasks]: Tasks[Index] & TakesBefore<Tasks, Index>;
+  readonly [Index in keyof Tasks]: Tasks[Index] & TakesPreviousResult<Tasks, Index>;
 };
 
-export type LinkedSignatures<Tasks extends readonly Given[]> = {
-  readonly [Index in keyof Tasks]: Tasks[Index] & IsSignature<Tasks[Index]> & TakesBefore<Tasks, Index>;
+export type LinkedSignatures<Tasks extends readonly SignatureOrTask[]> = {
+  readonly [Index in keyof Tasks]: Tasks[Index] & IsSignature<Tasks[Index]> & TakesPreviousResult<Tasks, Index>;
 };
 
-type TakesBefore<Tasks extends readonly unknown[], Index> =
+type TakesPreviousResult<Tasks extends readonly unknown[], Index> =
   Before<Tasks, Index> extends infer Found
     ? [Found] extends [never]
       ? unknown

@@ -54,7 +54,7 @@ interface Connection {
 }
 
 /** ioredis options that are accepted but ignored, because celeriac manages its connections itself. */
-const TUNING: ReadonlySet<string> = new Set([
+const IGNORED_OPTIONS: ReadonlySet<string> = new Set([
   'autoResendUnfulfilledCommands',
   'autoResubscribe',
   'connectTimeout',
@@ -76,8 +76,8 @@ function readConnection(name: string, address: string, options: object): Connect
   let ssl: Connection['ssl'] = null;
   const rest: Record<string, unknown> = {};
   for (const [option, value] of Object.entries(options) as [string, unknown][]) {
-    if (value === undefined || value === null || TUNING.has(option)) continue;
-    if (option === 'keyPrefix') keyPrefix = text(name, option, value);
+    if (value === undefined || value === null || IGNORED_OPTIONS.has(option)) continue;
+    if (option === 'keyPrefix') keyPrefix = readString(name, option, value);
     else if (option === 'tls') ssl = readTls(name, value);
     else if (['password', 'username', 'db'].includes(option)) rest[option] = value;
     else {
@@ -99,9 +99,9 @@ function withOptions(name: string, address: string, rest: Readonly<Record<string
     throw new ConfigError(`conf.${name} is not a URL; its options cannot be added to it`);
   }
   const { username, password, db } = rest;
-  if (url.username === '' && username !== undefined) url.username = text(name, 'username', username);
-  if (url.password === '' && password !== undefined) url.password = text(name, 'password', password);
-  if (['', '/'].includes(url.pathname) && db !== undefined) url.pathname = `/${text(name, 'db', db)}`;
+  if (url.username === '' && username !== undefined) url.username = readString(name, 'username', username);
+  if (url.password === '' && password !== undefined) url.password = readString(name, 'password', password);
+  if (['', '/'].includes(url.pathname) && db !== undefined) url.pathname = `/${readString(name, 'db', db)}`;
   const written = url.toString();
   return isTls ? written.replace(/^redis:/u, 'rediss:') : written;
 }
@@ -123,7 +123,7 @@ function readTls(name: string, value: unknown): Readonly<Record<string, string>>
   return ssl;
 }
 
-function text(name: string, option: string, value: unknown): string {
+function readString(name: string, option: string, value: unknown): string {
   if (typeof value === 'string' || typeof value === 'number') return String(value);
   throw new ConfigError(`conf.${name}_OPTIONS: ${option} must be a string, not ${typeof value}`);
 }

@@ -17,7 +17,7 @@ export type Handler = (...args: any[]) => unknown;
 
 /** Default number of concurrent tasks; `workerConcurrency` overrides it. celery-node has no such limit. */
 const CONCURRENCY = 100;
-const LOOK_EVERY_MS = 5;
+const POLL_INTERVAL_MS = 5;
 
 let started = 0;
 
@@ -56,7 +56,7 @@ export class Worker extends Base {
     const active = this.#engine?.state.active;
     if (active === undefined) return;
     const current = [...active];
-    while (current.some((request) => active.has(request))) await sleep(LOOK_EVERY_MS);
+    while (current.some((request) => active.has(request))) await sleep(POLL_INTERVAL_MS);
   }
 
   /** Stops consuming, waits for running tasks, requeues prefetched tasks, and disconnects. Idempotent. */

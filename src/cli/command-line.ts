@@ -1,24 +1,24 @@
 /** Parses and runs a command line, prints any error, and exits the process. */
 import { CeleriacError } from '../errors.ts';
 import { printableLines } from '../log/celery-log-lines.ts';
-import { errorOfModule } from '../tasks/loader.ts';
+import { moduleLoadError } from '../tasks/loader.ts';
 import { flushTelemetry } from '../tasks/tracing/flush.ts';
 import { CommandError, EX_FAILURE } from './base/exit-codes.ts';
-import { failAsNodeDoes, placesIn } from './module-errors.ts';
+import { rethrowUncaught, userStackFrames } from './module-errors.ts';
 import { createProgram } from './program.ts';
 
-export async function runCommandLine(words: readonly string[]): Promise<void> {
+export async function runCommandLine(args: readonly string[]): Promise<void> {
   try {
-    const program = await createProgram(words);
-    await program.parseAsync(words.map(withoutEquals), { from: 'user' });
+    const program = await createProgram(args);
+    await program.parseAsync(args.map(withoutEquals), { from: 'user' });
   } catch (error) {
     await fail(error);
   }
-  await end();
+  await flushAndExit();
 }
 
 /** Flushes the output and exits. The exit is explicit because the app's module may have left sockets or timers open. */
-async function end(): Promise<never> {
+async function flushAndExit(): Promise<never> {
   await flushTelemetry();
   for (const stream of [process.stdout, process.stderr]) {
     await new Promise((resolve) => stream.write('', resolve));
@@ -27,8 +27,8 @@ async function end(): Promise<never> {
 }
 
 /** Rewrites `-Q=mails` to `-Qmails`. Otherwise commander would parse the value as `=mails`. */
-function withoutEquals(word: string): string {
-  return word.replace(/^(-[a-z])=/iu, '$1');
+function withoutEquals(arg: string): string {
+  return arg.replace(/^(-[a-z])=/iu, '$1');
 }
 
 async function fail(error: unknown): Promise<never> {
@@ -44,9 +44,9 @@ async function fail(error: unknown): Promise<never> {
             ? (error.stack ?? error.message)
             : String(error);
   const exitCode = error instanceof CommandError ? error.exitCode : EX_FAILURE;
-  const thrown = errorOfModule(error);
-  const places = thrown === undefined ? '' : placesIn(thrown);
-  process.stderr.write(`${printableLines(text)}${printableLines(places)}\n`);
-  if (thrown instanceof SyntaxError && places === '') await failAsNodeDoes(thrown, exitCode);
+  const thrown = moduleLoadError(error);
+  const locations = thrown === undefined ? '' : userStackFrames(thrown);
+  process.stderr.write(`${printableLines(text)}${printableLines(locations)}\n`);
+  if (thrown instanceof SyntaxError && locations === '') await rethrowUncaught(thrown, exitCode);
   process.exit(exitCode);
 }

@@ -4,14 +4,14 @@
  * because that import takes most of the startup time.
  */
 import * as nodeModule from 'node:module';
-import { endWithReader } from './process/closed-pipes.ts';
-import { endOnTerm, isService } from './process/early-stop.ts';
-import { dieBeforeWorkers } from './process/oom-score.ts';
+import { handleClosedPipes } from './process/closed-pipes.ts';
+import { installEarlyStop, isService } from './process/early-stop.ts';
+import { raiseOomScore } from './process/oom-score.ts';
 
 const isServing = isService(process.argv);
-endWithReader(isServing);
-if (isServing) endOnTerm();
-else dieBeforeWorkers();
+handleClosedPipes(isServing);
+if (isServing) installEarlyStop();
+else raiseOomScore();
 // On Node.js 22 and later, cache compiled modules in the temporary directory to speed up later starts.
 (nodeModule as { enableCompileCache?: () => unknown }).enableCompileCache?.();
 const { runCommandLine } = await import('./command-line.ts');

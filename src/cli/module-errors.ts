@@ -1,27 +1,27 @@
 /** Reports errors in the user's modules the way Node.js does, with the file, line and stack trace. */
 import { fileURLToPath } from 'node:url';
 
-const ours = fileURLToPath(new URL('..', import.meta.url));
+const packageDir = fileURLToPath(new URL('..', import.meta.url));
 
 /**
  * Returns the stack frames that are in the user's code, innermost first and one per line. Returns an empty string if
  * there are none.
  */
-export function placesIn({ stack = '' }: Error): string {
+export function userStackFrames({ stack = '' }: Error): string {
   const lines = stack.split('\n');
   // Stop at the first celeriac frame. The frames from there on only loaded the user's module.
-  const end = lines.findIndex((line) => line.includes(ours));
-  const places = lines
+  const end = lines.findIndex((line) => line.includes(packageDir));
+  const frames = lines
     .slice(0, end === -1 ? undefined : end)
     .filter((line) => /^\s+at (?!.*(?:\bnode:|<anonymous>))/u.test(line));
-  return places.map((line) => `\n${line}`).join('');
+  return frames.map((line) => `\n${line}`).join('');
 }
 
 /**
  * Terminates the process by rethrowing the error as an uncaught exception. This is needed for a syntax error in an ES
  * module, because Node.js prints its file and line only if the error is uncaught.
  */
-export async function failAsNodeDoes(error: Error, exitCode: number): Promise<never> {
+export async function rethrowUncaught(error: Error, exitCode: number): Promise<never> {
   process.on('exit', () => {
     process.exitCode = exitCode;
   });

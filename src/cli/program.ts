@@ -6,7 +6,7 @@ import { Command } from 'commander';
 import type { GlobalOptions } from './base/app-option.ts';
 import { CommandError, EX_OK, EX_USAGE } from './base/exit-codes.ts';
 import { hintFor } from './base/hints.ts';
-import { startedTo } from './process/respawn.ts';
+import { respawnReason } from './process/respawn.ts';
 import { readVariables } from './base/variables.ts';
 import { loadEnvFile } from '../config/env-file.ts';
 import { packageVersion } from '../util/system/package-version.ts';
@@ -16,7 +16,7 @@ import { workerCommand } from './commands/worker.ts';
  * @param args - the command-line arguments, which determine the subcommands to load. @defaultValue none, which loads
  * all subcommands
  */
-export async function createProgram(words: readonly string[] = []): Promise<Command> {
+export async function createProgram(args: readonly string[] = []): Promise<Command> {
   const program = new Command('celeriac')
     .description('Celery tasks in Node.js: worker, client and tools that share a Redis with Python.')
     .option(
@@ -43,16 +43,16 @@ export async function createProgram(words: readonly string[] = []): Promise<Comm
       const { envFile } = global.opts<GlobalOptions>();
       if (envFile) loadEnvFile(envFile, process.env);
       readVariables(global);
-      changeTo(global.opts<GlobalOptions>().workdir);
-      command.processedArgs = command.processedArgs.map(withoutBlanks);
+      changeDirectory(global.opts<GlobalOptions>().workdir);
+      command.processedArgs = command.processedArgs.map(trimArgument);
       for (let at: Command | null = command; at !== null && at !== global; at = at.parent) readVariables(at);
     });
-  endWithCelerysCodes(program, words);
-  const isWorker = program.parseOptions([...words]).operands[0] === 'worker';
+  useCeleryExitCodes(program, args);
+  const isWorker = program.parseOptions([...args]).operands[0] === 'worker';
   const others = isWorker ? [] : (await import('./commands/others.ts')).otherCommands();
   for (const command of [workerCommand(), ...others]) {
     program.addCommand(command);
-    endWithCelerysCodes(command, words);
+    useCeleryExitCodes(command, args);
   }
   return program;
 }
@@ -61,8 +61,8 @@ export async function createProgram(words: readonly string[] = []): Promise<Comm
  * Applies `--workdir`. A process respawned by `--detach` or `--reload` skips this: it already starts in that directory,
  * and a relative path would be applied twice.
  */
-function changeTo(folder: string | undefined): void {
-  if (folder === undefined || startedTo !== undefined) return;
+function changeDirectory(folder: string | undefined): void {
+  if (folder === undefined || respawnReason !== undefined) return;
   try {
     process.chdir(folder);
   } catch (cause) {
@@ -73,25 +73,25 @@ function changeTo(folder: string | undefined): void {
 }
 
 /** Trims arguments, because names and ids are often pasted with surrounding whitespace. */
-function withoutBlanks(argument: unknown): unknown {
-  if (Array.isArray(argument)) return argument.map(withoutBlanks);
+function trimArgument(argument: unknown): unknown {
+  if (Array.isArray(argument)) return argument.map(trimArgument);
   return typeof argument === 'string' ? argument.trim() : argument;
 }
 
-function endWithCelerysCodes(command: Command, words: readonly string[]): void {
+function useCeleryExitCodes(command: Command, args: readonly string[]): void {
   // As in Celery, running the CLI without a subcommand prints the help and is not an error.
-  const isQuestion = command.parent === null;
+  const isRoot = command.parent === null;
   command.configureOutput({
-    writeErr: (text) => (isQuestion && text.startsWith('Usage:') ? process.stdout : process.stderr).write(text),
+    writeErr: (text) => (isRoot && text.startsWith('Usage:') ? process.stdout : process.stderr).write(text),
   });
   command.exitOverride((error) => {
     if (/'(-A|--app)'/u.test(error.message)) {
       process.stderr.write(`-A is a global option: celeriac -A <module> ${command.name()} ...\n`);
     }
-    const hint = hintFor(error.message, command, words);
+    const hint = hintFor(error.message, command, args);
     if (hint !== undefined) process.stderr.write(`${hint}\n`);
-    const isDone = error.exitCode === 0 || (isQuestion && error.code === 'commander.help');
+    const isDone = error.exitCode === 0 || (isRoot && error.code === 'commander.help');
     process.exit(isDone ? EX_OK : EX_USAGE);
   });
-  for (const child of command.commands) endWithCelerysCodes(child, words);
+  for (const child of command.commands) useCeleryExitCodes(child, args);
 }

@@ -30,7 +30,7 @@ export interface SourcedApp {
 /** Loads the app without applying command line settings. @throws ConfigError */
 export async function openApp({ spec, cwd }: AppSource): Promise<SourcedApp> {
   if (spec === null) return { app: new Celeriac('default'), file: null };
-  const { app, file } = await advised(loadApp(spec, cwd), cwd);
+  const { app, file } = await withLoaderHint(loadApp(spec, cwd), cwd);
   // loadApp has checked the marker symbol, so this is a Celeriac, though possibly from another copy of this package.
   return { app: app as unknown as Celeriac, file };
 }
@@ -43,12 +43,12 @@ export function configureFrom(app: Celeriac, { config, cli }: AppSource): void {
 
 /** Loads the task modules from the `imports` and `include` settings, autodiscovery and `-I`. @throws ConfigError */
 export async function loadTaskModules(app: Celeriac, { cwd, include = [] }: AppSource): Promise<void> {
-  await advised(app.loadTasks(), cwd);
-  for (const module of include) await advised(loadModule(module, cwd, '-I'), cwd);
+  await withLoaderHint(app.loadTasks(), cwd);
+  for (const module of include) await withLoaderHint(loadModule(module, cwd, '-I'), cwd);
 }
 
 /** Awaits a module load. If it fails in a way that a TypeScript loader would fix, adds that hint to the error. */
-async function advised<T>(loading: Promise<T>, cwd: string): Promise<T> {
+async function withLoaderHint<T>(loading: Promise<T>, cwd: string): Promise<T> {
   try {
     return await loading;
   } catch (error) {

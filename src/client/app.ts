@@ -14,7 +14,7 @@ import type { PeriodicSchedule } from '../config/entries.ts';
 import { resolveConfig, type Config, type Settings } from '../config/config.ts';
 import { loadSettings, type LoadOptions } from '../config/load.ts';
 import type { PinoLogger } from '../log/pino.ts';
-import { adoptLogger, type UsersLogger } from '../log/custom-logger.ts';
+import { adaptLogger, type CustomLogger } from '../log/custom-logger.ts';
 import type { WinstonLogger } from '../log/winston.ts';
 import { createLogger, type Logger } from '../log.ts';
 import { shareErrorClass } from '../protocol/values/error-identity.ts';
@@ -91,7 +91,7 @@ export class Celeriac {
   #logger: Logger | undefined;
   #broker: Connection | undefined;
   /** True if sends wait indefinitely for an unreachable broker. See {@link outlastOutages}. */
-  #isPatient = false;
+  #retriesForever = false;
   #control: Control | undefined;
   /** Receives worker and task events. Celery: app.events. */
   readonly events = new AppEvents({
@@ -140,7 +140,7 @@ export class Celeriac {
       const result = await (definition === undefined
         ? this.#send(name, options)
         : this.#taskOf(definition).applyAsync(options));
-      this.#unserved.followedUp(result);
+      this.#unserved.onFollowUp(result);
       return result;
     },
     applyEagerly: (name, options) => this.#taskOf(this.registry.get(name)).apply(options),
@@ -156,7 +156,7 @@ export class Celeriac {
   readonly #unserved = new UnservedQueues({
     queues: () => this.queues,
     control: () => this.control,
-    isFilled: async (queue) => {
+    hasMessages: async (queue) => {
       const { redis, settings } = this.#connection();
       const lists = settings.prioritySteps.map((step) => settings.keys.list(queue, step));
       return (await redis.command('EXISTS', ...lists)) !== 0;
@@ -299,7 +299,7 @@ export class Celeriac {
 
   async #send<Result>(name: string, options: SendOptions): Promise<AsyncResult<Result>> {
     const result = this.asyncResult<Result>(await this.#sender.send(name, options));
-    this.#unserved.note(result, name, options);
+    this.#unserved.record(result, name, options);
     return result;
   }
 
@@ -396,7 +396,7 @@ export class Celeriac {
    */
   configFromObject(source: object | string | URL, options: LoadOptions = {}): void {
     this.#moduleSettings = loadSettings(source, options);
-    this.#forgetConfig();
+    this.#resetConfig();
   }
 
   /** Overrides settings, for programs that embed a worker. Call it before the settings are first used. */
@@ -407,12 +407,12 @@ export class Celeriac {
   configure(overrides: {
     readonly cli?: Settings;
     readonly env?: NodeJS.ProcessEnv;
-    readonly logger?: UsersLogger;
+    readonly logger?: CustomLogger;
   }): void {
     const { logger, ...rest } = overrides;
-    if (logger !== undefined) this.#logger = adoptLogger(logger);
+    if (logger !== undefined) this.#logger = adaptLogger(logger);
     this.#overrides = { ...this.#overrides, ...rest };
-    this.#forgetConfig();
+    this.#resetConfig();
   }
 
   /**
@@ -426,11 +426,11 @@ export class Celeriac {
     setupSecurity(this.config, options);
   }
 
-  #forgetConfig(): void {
+  #resetConfig(): void {
     this.#config = undefined;
     this.#queues = undefined;
     this.#routes = undefined;
-    this.#configured.forget();
+    this.#configured.clear();
   }
 
   /**
@@ -491,7 +491,7 @@ export class Celeriac {
    * @internal
    */
   outlastOutages(): void {
-    this.#isPatient = true;
+    this.#retriesForever = true;
     // An existing connection still has the client's retry limit, so stop using it. `close()` closes it later.
     this.#broker = undefined;
   }
@@ -513,7 +513,7 @@ export class Celeriac {
 
   /** Turns the app back into a plain client with its own connections. Called if a worker fails to start. @internal */
   outliveWorker(): void {
-    this.#isPatient = false;
+    this.#retriesForever = false;
     this.#broker = undefined;
     this.#backend = undefined;
   }
@@ -580,7 +580,13 @@ export class Celeriac {
   #connection(): Connection {
     if (this.#broker === undefined) {
       const { config, clock, logger } = this;
-      const broker = new Connection({ config, queues: () => this.queues, clock, logger, isPatient: this.#isPatient });
+      const broker = new Connection({
+        config,
+        queues: () => this.queues,
+        clock,
+        logger,
+        retriesForever: this.#retriesForever,
+      });
       this.#broker = broker;
       this.#closers.push(() => broker.redis.close());
     }

@@ -10,7 +10,7 @@ import type { Celeriac } from './app.ts';
  * The Celery version that celeriac follows. It is listed first, because it is what readers compare across workers'
  * reports.
  */
-const CELERY = '5.7';
+const CELERY_VERSION = '5.7';
 
 /** Returns the bug report as formatted text. */
 export function bugReport(app: Celeriac): string {
@@ -32,7 +32,7 @@ export function bugReportFacts(app: Celeriac): Facts {
   const { config } = app;
   return {
     software: {
-      celery: CELERY,
+      celery: CELERY_VERSION,
       celeriac: packageVersion(),
       node: process.versions.node,
       openssl: process.versions.openssl,
@@ -59,13 +59,13 @@ function asText({ software, platform: system, app, transport, results, tasks, se
     `app      -> ${app} (${tasks.length} tasks)`,
     `settings -> transport:${transport} results:${results}`,
     '',
-    ...Object.entries(settings).map(([name, value]) => `${name}: ${shown(value)}`),
+    ...Object.entries(settings).map(([name, value]) => `${name}: ${formatValue(value)}`),
     ...warnings.map((warning) => `warning: ${warning}`),
     '',
   ].join('\n');
 }
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value === 'function') return `<function ${value.name}>`;
   return JSON.stringify(value, (_key, item: unknown) => {
     if (typeof item === 'function') return `<function ${item.name}>`;

@@ -16,14 +16,14 @@ import { createRequest } from '../tasks/outcome/request.ts';
 import { defineTask } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import { unlockChord } from './chord-unlock.ts';
-import { cleanupCompletedJobs, healthCheck, type UpkeepApp } from './job-maintenance.ts';
+import { cleanupCompletedJobs, healthCheck, type MaintenanceApp } from './job-maintenance.ts';
 import { localRuntime, type RuntimeApp } from './local-runtime.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 
 type Parameters = readonly unknown[];
 
 /** The parts of the app that the built-in tasks use. */
-export interface BuiltinsApp extends FollowUpApp, RuntimeApp, UpkeepApp {
+export interface BuiltinsApp extends FollowUpApp, RuntimeApp, MaintenanceApp {
   readonly config: Config;
   readonly registry: TaskRegistry;
 }
@@ -51,11 +51,11 @@ export function registerBuiltins(app: BuiltinsApp): void {
     callEach(
       app,
       task,
-      listed(it).map((item) => [item]),
+      asList(it).map((item) => [item]),
     ));
-  define('celery.starmap', ['task', 'it'], (task: unknown, it: unknown) => callEach(app, task, listed(it).map(listed)));
+  define('celery.starmap', ['task', 'it'], (task: unknown, it: unknown) => callEach(app, task, asList(it).map(asList)));
   define('celery.chunks', ['task', 'it', 'n'], async (task: unknown, it: unknown, n: number) =>
-    (await new Chunks(asSignature(task, app), listed(it), n, {}, app).delay()).asTuple());
+    (await new Chunks(asSignature(task, app), asList(it), n, {}, app).delay()).asTuple());
   define('celery.chain', ['*args', '**kwargs'], () => {
     throw new PythonError('NotImplementedError', ['chain is not a real task']);
   });
@@ -71,8 +71,8 @@ export function registerBuiltins(app: BuiltinsApp): void {
       partialArgs: unknown,
       addToParent = true,
     ) => {
-      for (const member of listed(tasks)) {
-        await asSignature(member, app).dispatch(listed(partialArgs), {}, { group_id: groupId, add_to_parent: false });
+      for (const member of asList(tasks)) {
+        await asSignature(member, app).dispatch(asList(partialArgs), {}, { group_id: groupId, add_to_parent: false });
       }
       if (addToParent) task.addTrail(result as never);
       return result;
@@ -84,9 +84,9 @@ export function registerBuiltins(app: BuiltinsApp): void {
     async (_task: TaskContext, header: unknown, body: unknown, partialArgs: unknown = []) => {
       const { kwargs } = isPlainObject(header) ? header : {};
       const tasks = isPlainObject(kwargs) ? kwargs['tasks'] : header;
-      const members = listed(tasks).map((member) => asSignature(member, app));
+      const members = asList(tasks).map((member) => asSignature(member, app));
       const chord = new Chord(members, asSignature(body, app), {}, app);
-      return (await chord.dispatch(listed(partialArgs), {}, {})).asTuple();
+      return (await chord.dispatch(asList(partialArgs), {}, {})).asTuple();
     },
   );
   defineBound(
@@ -103,7 +103,7 @@ export function registerBuiltins(app: BuiltinsApp): void {
       const { config, logger } = app;
       const ports = { app, backend: await app.backend(), runtime: localRuntime(app), logger };
       const seconds = interval ?? config.resultChordRetryInterval;
-      await unlockChord(task, { groupId, callback, interval: seconds, maxRetries, results: listed(results) }, ports);
+      await unlockChord(task, { groupId, callback, interval: seconds, maxRetries, results: asList(results) }, ports);
     },
     // Ack late. Differs from Celery, whose early ack loses the chord's body if the worker dies while sending it.
     { maxRetries: null, ignoreResult: true, acksLate: true },
@@ -132,7 +132,7 @@ async function callEach(
   return results;
 }
 
-function listed(value: unknown): readonly unknown[] {
+function asList(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value as unknown[];
   throw new PythonError('TypeError', [`${value === null ? 'null' : typeof value} is not a list`]);
 }

@@ -2,20 +2,20 @@
  * Adds hints about TypeScript and the `bind` option to the Python-style error for a task call with missing arguments.
  */
 import type { TaskDefinition } from '../tasks/task.ts';
-import { reword } from './replace-message.ts';
+import { replaceMessage } from './replace-message.ts';
 
 interface Call {
   readonly args?: readonly unknown[] | null;
   readonly kwargs?: Readonly<Record<string, unknown>> | null;
 }
 
-const USUAL_NAMES_OF_THE_CONTEXT = /^(?:task|self|ctx|context)$/u;
+const CONTEXT_PARAM_NAMES = /^(?:task|self|ctx|context)$/u;
 
 /**
  * Calls `use` with the call's arguments. If it throws a TypeError and required arguments are missing, appends the
  * likely cause to the message.
  */
-export async function withAdvice<T>(
+export async function withCallHints<T>(
   { parameters, options }: TaskDefinition,
   call: Call,
   use: (args: readonly unknown[], kwargs: Readonly<Record<string, unknown>>) => T | Promise<T>,
@@ -29,11 +29,11 @@ export async function withAdvice<T>(
     const [first] = parameters;
     const needed = parameters.filter(({ required }) => required).length;
     if (!(error instanceof TypeError) || args.length + Object.keys(kwargs).length >= needed) throw error;
-    const takesContext = !options.bind && first !== undefined && USUAL_NAMES_OF_THE_CONTEXT.test(first.name);
+    const takesContext = !options.bind && first !== undefined && CONTEXT_PARAM_NAMES.test(first.name);
     const advice = takesContext
       ? `only with the option bind: true is "${first.name}" the running task`
       : `if it is optional, give it a default, at least "= undefined": TypeScript's "?" is gone at run time`;
-    reword(error, `${error.message} (${advice})`);
+    replaceMessage(error, `${error.message} (${advice})`);
     throw error;
   }
 }

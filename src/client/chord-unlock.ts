@@ -32,20 +32,20 @@ export interface ChordToUnlock {
 export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports: FollowUpPorts): Promise<void> {
   const { groupId, callback, interval, maxRetries, results } = chord;
   const { app } = ports;
-  const known = app.canvas.results;
+  const resultPorts = app.canvas.results;
   const header = new GroupResult(
     groupId,
-    results.map((tuple) => resultFromTuple(tuple, known)),
-    known,
+    results.map((tuple) => resultFromTuple(tuple, resultPorts)),
+    resultPorts,
   );
-  const again = { countdown: interval, ...(maxRetries === null ? {} : { maxRetries }) };
+  const retryOptions = { countdown: interval, ...(maxRetries === null ? {} : { maxRetries }) };
   let isReady: boolean;
   try {
     isReady = await header.ready();
   } catch (exc) {
-    throw task.retry({ exc, ...again });
+    throw task.retry({ exc, ...retryOptions });
   }
-  if (!isReady) throw task.retry(again);
+  if (!isReady) throw task.retry(retryOptions);
   let values: unknown;
   try {
     values = await header.get({ timeout: app.config.resultChordJoinTimeout });
@@ -53,8 +53,8 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
     const cause = toWireException(error);
     const culprit = await firstFailed(header.results).catch(() => null);
     // If all tasks are ready and none has failed, the error came from a backend outage, so retry.
-    const isAway = culprit === null && (error instanceof TimeoutError || error instanceof BackendError);
-    if (isAway) throw task.retry({ exc: error, ...again });
+    const isOutage = culprit === null && (error instanceof TimeoutError || error instanceof BackendError);
+    if (isOutage) throw task.retry({ exc: error, ...retryOptions });
     const text = exceptionRepr(cause);
     return failChord(
       callback,

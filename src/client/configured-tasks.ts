@@ -1,7 +1,7 @@
 /** Applies the app's settings to its task definitions, and caches the results. */
 import type { Config } from '../config/config.ts';
 import { annotated } from '../tasks/annotations.ts';
-import { SENT_WITH } from '../tasks/python-tasks.ts';
+import { TASK_SEND_OPTIONS } from '../tasks/python-tasks.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 import type { SendOptions } from './send.ts';
@@ -31,7 +31,7 @@ export class ConfiguredTasks {
     if (found === undefined) {
       const { options } = this.annotate(definition);
       const { taskIgnoreResult } = this.#config();
-      const own = Object.fromEntries(SENT_WITH.map((name) => [name, options[name]]));
+      const own = Object.fromEntries(TASK_SEND_OPTIONS.map((name) => [name, options[name]]));
       // Always set ignoreResult for a task that this app defines. If it is unset, as when a task is sent by name, the
       // worker decides.
       found = definedOnly({ ...own, ignoreResult: options.ignoreResult ?? taskIgnoreResult });
@@ -41,7 +41,7 @@ export class ConfiguredTasks {
   }
 
   /** Clears the caches. Called when the settings change. */
-  forget(): void {
+  clear(): void {
     this.#annotated.clear();
     this.#sendOptions.clear();
   }

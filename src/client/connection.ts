@@ -23,7 +23,7 @@ export interface ConnectionOptions {
   readonly clock: LamportClock;
   readonly logger: Logger;
   /** If true, sends wait indefinitely for an unreachable broker. Otherwise `task_publish_retry_policy` applies. */
-  readonly isPatient: boolean;
+  readonly retriesForever: boolean;
 }
 
 /** The broker connection and its publishers. It connects to Redis on the first command. */
@@ -36,17 +36,17 @@ export class Connection {
   readonly uniqueSends: UniqueSends;
   readonly events: EventDispatcher;
 
-  constructor({ config, queues, clock, logger, isPatient }: ConnectionOptions) {
+  constructor({ config, queues, clock, logger, retriesForever }: ConnectionOptions) {
     this.settings = brokerSettings(config, 'write');
     const { target, connection, keys, fanout, prioritySteps, deadletterQueue } = this.settings;
-    const patience = isPatient ? {} : { ...publishRetry(config), holdsProcess: false };
-    const redis = openRedis(target, { ...connection, ...patience });
+    const retryOptions = retriesForever ? {} : { ...publishRetry(config), holdsProcess: false };
+    const redis = openRedis(target, { ...connection, ...retryOptions });
     this.redis = redis;
     this.bindings = new Bindings(redis, keys, queues().exchangeTypes, () => queues().all);
     const sends = waitingForReplicas(redis, {
       replicas: config.celeriacWaitForReplicas,
       timeoutMs: config.celeriacWaitForReplicasTimeout * 1000,
-      isPatient,
+      keepsWaiting: retriesForever,
     });
     this.producer = new Producer({
       redis: sends,

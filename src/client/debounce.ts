@@ -3,7 +3,7 @@
  * with no new calls. The calls share one task id, so they all get the last call's result.
  */
 import { randomUUID } from 'node:crypto';
-import type { DebouncePlace, WaitingCall } from '../broker/debounce/debounced.ts';
+import type { DebounceRequest, PendingCall } from '../broker/debounce/debounced.ts';
 import { ConfigError } from '../errors.ts';
 import type { SendOptions } from '../tasks/options/send-options.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
@@ -11,17 +11,17 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 type Debounce = NonNullable<SendOptions['debounce']>;
 
 /** Options that conflict with `debounce`, because it sets the task's time and id itself. */
-const DECIDED = ['countdown', 'eta', 'taskId'] as const satisfies readonly (keyof SendOptions)[];
+const CONFLICTING_OPTIONS = ['countdown', 'eta', 'taskId'] as const satisfies readonly (keyof SendOptions)[];
 
-const LONGEST_KEY = 256;
+const MAX_KEY_LENGTH = 256;
 
 export interface DebouncePorts {
   /** Returns the pending call stored under this debounce name, or null. */
-  readonly find: (name: string) => Promise<WaitingCall | null>;
+  readonly find: (name: string) => Promise<PendingCall | null>;
   /** True if this process revoked the task, even if the workers have not received the revoke yet. */
   readonly isRevoked: (id: string) => boolean;
   /** Sends the call. Returns false without sending if the pending call has changed since `find`. */
-  readonly send: (options: SendOptions, place: DebouncePlace) => Promise<boolean>;
+  readonly send: (options: SendOptions, place: DebounceRequest) => Promise<boolean>;
 }
 
 /**
@@ -30,7 +30,7 @@ export interface DebouncePorts {
  */
 export async function sendDebounced(taskName: string, options: SendOptions, ports: DebouncePorts): Promise<string> {
   const { debounce, ...call } = options;
-  const { key, wait, maxWait } = checked(taskName, debounce as Debounce, call);
+  const { key, wait, maxWait } = validateDebounce(taskName, debounce as Debounce, call);
   const name = `${taskName}:${key}`;
   for (;;) {
     const waiting = await ports.find(name);
@@ -40,20 +40,20 @@ export async function sendDebounced(taskName: string, options: SendOptions, port
   }
 }
 
-function checked(taskName: string, debounce: Debounce, call: SendOptions): Debounce {
-  const refuse = (why: string): never => {
+function validateDebounce(taskName: string, debounce: Debounce, call: SendOptions): Debounce {
+  const fail = (why: string): never => {
     throw new ConfigError(`task "${taskName}": debounce${why}`);
   };
-  if (!isObjectNotArray(debounce)) refuse(" must be an object such as { key: 'note 7', wait: 5 }");
+  if (!isObjectNotArray(debounce)) fail(" must be an object such as { key: 'note 7', wait: 5 }");
   const { key, wait, maxWait, ...others } = debounce;
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined) refuse(` has no option "${unknown}" (known are key, wait, maxWait)`);
-  const isKey = typeof key === 'string' ? key !== '' && key.length <= LONGEST_KEY : Number.isFinite(key);
-  if (!isKey) refuse(`.key must be a number or a string of 1 to ${LONGEST_KEY} characters`);
-  if (!(Number.isFinite(wait) && wait > 0)) refuse('.wait must be a number of seconds above 0');
+  if (unknown !== undefined) fail(` has no option "${unknown}" (known are key, wait, maxWait)`);
+  const isKey = typeof key === 'string' ? key !== '' && key.length <= MAX_KEY_LENGTH : Number.isFinite(key);
+  if (!isKey) fail(`.key must be a number or a string of 1 to ${MAX_KEY_LENGTH} characters`);
+  if (!(Number.isFinite(wait) && wait > 0)) fail('.wait must be a number of seconds above 0');
   if (maxWait !== undefined && !(Number.isFinite(maxWait) && maxWait >= wait))
-    refuse(`.maxWait must be a number of seconds, and not below wait (${wait})`);
-  const decided = DECIDED.find((name) => call[name] !== undefined);
-  if (decided !== undefined) refuse(` and ${decided} exclude each other: debounce sets the task's time and id`);
+    fail(`.maxWait must be a number of seconds, and not below wait (${wait})`);
+  const conflicting = CONFLICTING_OPTIONS.find((name) => call[name] !== undefined);
+  if (conflicting !== undefined) fail(` and ${conflicting} exclude each other: debounce sets the task's time and id`);
   return debounce;
 }

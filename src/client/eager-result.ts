@@ -18,19 +18,19 @@ export interface EagerEnding {
   readonly traceback: string | null;
 }
 
-const ASKS_NOBODY = noPorts(() => new IllegalStateError('an eager result has no result backend'));
+const NO_BACKEND = noPorts(() => new IllegalStateError('an eager result has no result backend'));
 
 export class EagerResult<Result = unknown> extends AsyncResult<Result> {
-  readonly #ending: EagerEnding;
+  readonly #outcome: EagerEnding;
 
   constructor(ending: EagerEnding) {
-    super(ending.id, ASKS_NOBODY);
-    this.#ending = ending;
+    super(ending.id, NO_BACKEND);
+    this.#outcome = ending;
   }
 
   /** The task's name. */
   get name(): string {
-    return this.#ending.name;
+    return this.#outcome.name;
   }
 
   /**
@@ -38,7 +38,7 @@ export class EagerResult<Result = unknown> extends AsyncResult<Result> {
    * is false.
    */
   override async get({ propagate = true }: GetOptions = {}): Promise<Result> {
-    const { state, value } = this.#ending;
+    const { state, value } = this.#outcome;
     if (PROPAGATE_STATES.has(state) && propagate) throw value as Error;
     return (state === SUCCESS || PROPAGATE_STATES.has(state) ? value : null) as Result;
   }
@@ -48,11 +48,11 @@ export class EagerResult<Result = unknown> extends AsyncResult<Result> {
   }
 
   override async info(): Promise<unknown> {
-    return this.#ending.value;
+    return this.#outcome.value;
   }
 
   override async meta(): Promise<TaskMeta> {
-    const { id, name, state, value, exception, traceback } = this.#ending;
+    const { id, name, state, value, exception, traceback } = this.#outcome;
     return {
       taskId: id,
       status: state,

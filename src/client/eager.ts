@@ -21,7 +21,7 @@ import { toWireException } from '../protocol/exceptions.ts';
 import { acceptSet, decodePayload, encodePayload } from '../protocol/serializers/serializers.ts';
 import { findCurrentTask, runAsCurrent, TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
 import { describeError, tracebackOf } from '../tasks/outcome/failure.ts';
-import { hasEnd, lastThrown, runEndHooks, type Ending } from '../tasks/hooks.ts';
+import { needsEndCallbacks, lastThrown, runEndHooks, type Ending } from '../tasks/hooks.ts';
 import type { RunOutcome } from '../tasks/outcome/outcome.ts';
 import { replacementOf } from '../tasks/outcome/predicates.ts';
 import { createRequest, type TaskRequest } from '../tasks/outcome/request.ts';
@@ -128,10 +128,10 @@ class EagerRun {
     }
   }
 
-  async #succeed(value: unknown, isFollowed = true): Promise<EagerResult> {
+  async #succeed(value: unknown, runsCallbacks = true): Promise<EagerResult> {
     const { id, rootId, callbacks } = this.#request;
     try {
-      if (isFollowed && callbacks !== null) {
+      if (runsCallbacks && callbacks !== null) {
         const embed = { callbacks, chain: null };
         await runAsCurrent(this.#context, () => sendFollowers({ id, rootId, embed }, value, this.#ports.app));
       }
@@ -159,7 +159,7 @@ class EagerRun {
 
   /** Runs the task's hooks. As in Celery, a hook's error fails the eager call, since there is no worker to log it. */
   async #callHooks(ending: Ending): Promise<void> {
-    if (!hasEnd(this.#definition)) return;
+    if (!needsEndCallbacks(this.#definition)) return;
     const failure = await runEndHooks(this.#definition, this.#context, ending);
     if (failure !== null) throw lastThrown(this.#context) as Error;
   }
@@ -224,16 +224,16 @@ function eagerRequest(definition: TaskDefinition, options: EagerOptions, config:
  * Serializes and deserializes the arguments, so that an eager task gets the same values, and the same errors, as one
  * sent to a worker. @throws EncodeError
  */
-export function throughSerializer(
+export function roundTripArguments(
   args: readonly unknown[],
   kwargs: Readonly<Record<string, unknown>>,
   serializer: string,
 ): { args: readonly unknown[]; kwargs: Readonly<Record<string, unknown>> } {
   const { data, contentType, contentEncoding } = encodePayload([args, kwargs], serializer);
   const bytes = typeof data === 'string' ? Buffer.from(data) : data;
-  const back = decodePayload(bytes, contentType, contentEncoding, acceptSet([serializer])) as [
+  const decoded = decodePayload(bytes, contentType, contentEncoding, acceptSet([serializer])) as [
     readonly unknown[],
     Readonly<Record<string, unknown>>,
   ];
-  return { args: back[0], kwargs: back[1] };
+  return { args: decoded[0], kwargs: decoded[1] };
 }

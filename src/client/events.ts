@@ -8,7 +8,7 @@ import { EventReceiver, type EventHandler, type ReceivedEvent } from '../events/
 import { ClusterState, type ClusterStateOptions } from '../events/state.ts';
 import type { Logger } from '../log.ts';
 import { acceptSet } from '../protocol/serializers/serializers.ts';
-import { untiring } from '../redis/base/options.ts';
+import { withUnlimitedRetries } from '../redis/base/options.ts';
 import { openSubscriber } from '../redis/connection/subscriber.ts';
 import type { LamportClock } from '../util/values/lamport-clock.ts';
 
@@ -89,7 +89,7 @@ export class AppEvents {
       // Reconnects are unlimited, but the first connection follows the retry settings, so that a wrong address is
       // reported.
       subscriber: openSubscriber(target, {
-        ...untiring(connection),
+        ...withUnlimitedRetries(connection),
         retryOnConnect: connection.retryOnConnect ?? true,
       }),
       channels: fanout,

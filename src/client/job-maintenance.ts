@@ -9,11 +9,11 @@ import { forgetOldJobs } from '../jobs/forget.ts';
 import { jobKeysAt } from '../jobs/keys.ts';
 import { pruneIndex } from '../jobs/pruning.ts';
 import { FINAL_STATUSES, readStatus, type JobStatus } from '../jobs/status.ts';
-import { JobStore, nowText } from '../jobs/store.ts';
+import { JobStore, nowIso } from '../jobs/store.ts';
 
 const DAY_MS = 86_400_000;
 
-export interface UpkeepApp {
+export interface MaintenanceApp {
   readonly config: Config;
   backend(): Promise<Backend>;
   readonly control: { inspect(): { active(): Promise<unknown> } };
@@ -21,7 +21,7 @@ export interface UpkeepApp {
 
 /** Deletes the jobs with these statuses that finished more than `days` days ago, and returns their number. */
 export async function cleanupCompletedJobs(
-  app: UpkeepApp,
+  app: MaintenanceApp,
   days: unknown = 7,
   statuses: unknown = ['completed'],
 ): Promise<{ readonly cleaned: number }> {
@@ -45,6 +45,6 @@ export async function cleanupCompletedJobs(
  * Returns the same reply as the Python task `celery.health_check`. The fact that it ran shows that the broker and a
  * worker are working.
  */
-export async function healthCheck(app: UpkeepApp): Promise<object> {
-  return { status: 'healthy', timestamp: nowText(), workers: await app.control.inspect().active() };
+export async function healthCheck(app: MaintenanceApp): Promise<object> {
+  return { status: 'healthy', timestamp: nowIso(), workers: await app.control.inspect().active() };
 }

@@ -17,7 +17,7 @@ export interface PeriodicOptions extends SendOptions {
 export type PeriodicCall = AnySignature | { signature(): AnySignature };
 
 /** Workflow signatures, which cannot be scheduled directly because a schedule entry sends exactly one task. */
-const COMPOSED: readonly string[] = ['celery.chain', 'celery.group', 'celery.chord'];
+const WORKFLOW_TASKS: readonly string[] = ['celery.chain', 'celery.group', 'celery.chord'];
 
 export class PeriodicTasks {
   /** The entries by name, in the format of `beat_schedule`. */
@@ -28,7 +28,7 @@ export class PeriodicTasks {
   add(schedule: PeriodicSchedule, call: PeriodicCall, given: PeriodicOptions): string {
     const { name, args, kwargs, ...options } = given;
     const signature = ('signature' in call ? call.signature() : call).clone(args, kwargs, toWireOptions(options));
-    if (COMPOSED.includes(signature.task)) {
+    if (WORKFLOW_TASKS.includes(signature.task)) {
       throw new InvalidSignatureError(
         `a periodic task must be a single task: schedule a task that sends the ${signature.task.slice(7)}`,
       );

@@ -7,7 +7,7 @@
  */
 import type { Route, Router } from '../config/entries.ts';
 import { camelCase } from '../config/table.ts';
-import { numberIn } from '../config/env-values.ts';
+import { parseNumber } from '../config/env-values.ts';
 import { ConfigError } from '../errors.ts';
 import { globToRegExp } from '../util/values/glob.ts';
 import { nearestName } from '../util/values/nearest.ts';
@@ -23,7 +23,7 @@ type ByName = (name: string) => Route | undefined;
 type Entry = { readonly byName: ByName } | { readonly router: Router };
 
 /** Maximum number of task names in the route cache, so that dynamically generated names cannot exhaust memory. */
-const REMEMBERED = 10_000;
+const MAX_CACHED_NAMES = 10_000;
 
 const KINDS: Readonly<Record<keyof Route, 'text' | 'number' | 'deliveryMode'>> = {
   queue: 'text',
@@ -69,13 +69,13 @@ export class Routes {
   #lookUp(name: string, options: Call): Route | undefined {
     for (const step of this.#stepsOf(name)) {
       if (typeof step !== 'function') return step;
-      const answer: unknown = step(
+      const result: unknown = step(
         name,
         options.args ?? [],
         options.kwargs ?? {},
         options as Readonly<Record<string, unknown>>,
       );
-      if (answer !== null && answer !== undefined) return readRoute(answer, `the router for task "${name}"`);
+      if (result !== null && result !== undefined) return readRoute(result, `the router for task "${name}"`);
     }
     return undefined;
   }
@@ -94,7 +94,7 @@ export class Routes {
       steps.push(route);
       break;
     }
-    if (this.#steps.size >= REMEMBERED) this.#steps.clear();
+    if (this.#steps.size >= MAX_CACHED_NAMES) this.#steps.clear();
     this.#steps.set(name, steps);
     return steps;
   }
@@ -113,7 +113,7 @@ function readRoutes(setting: unknown): Entry[] {
     }
     if (typeof entry !== 'object' || entry === null) {
       throw new ConfigError(
-        `task_routes must be a dict of task names or patterns, a function, or a list of those, not ${shown(entry)}`,
+        `task_routes must be a dict of task names or patterns, a function, or a list of those, not ${formatValue(entry)}`,
       );
     }
     const pairs: unknown[] = Array.isArray(entry) ? entry : [...(entry instanceof Map ? entry : Object.entries(entry))];
@@ -129,7 +129,8 @@ function mapRoute(pairs: readonly unknown[]): ByName {
   const exact = new Map<string, Route>();
   const patterns: { readonly pattern: RegExp; readonly route: Route }[] = [];
   for (const pair of pairs) {
-    if (!isPair(pair)) throw new ConfigError(`task_routes: ${shown(pair)} is not a pair of a task name and a route`);
+    if (!isPair(pair))
+      throw new ConfigError(`task_routes: ${formatValue(pair)} is not a pair of a task name and a route`);
     const [key, value] = pair;
     const route = readRoute(value, `task_routes, ${key instanceof RegExp ? String(key) : JSON.stringify(key)}`);
     if (key instanceof RegExp) {
@@ -150,7 +151,7 @@ function readRoute(value: unknown, where: string): Route {
   if (typeof value === 'string') return { queue: value.trim() };
   if (!isObjectNotArray(value)) {
     throw new ConfigError(
-      `${where}: a route is a queue's name or a dict with queue, routing_key ..., not ${shown(value)}`,
+      `${where}: a route is a queue's name or a dict with queue, routing_key ..., not ${formatValue(value)}`,
     );
   }
   const route: Record<string, unknown> = {};
@@ -164,7 +165,7 @@ function readRoute(value: unknown, where: string): Route {
       );
     }
     const kind = KINDS[name as keyof Route];
-    const given = typeof written !== 'string' ? written : kind === 'text' ? written.trim() : numberIn(written);
+    const given = typeof written !== 'string' ? written : kind === 'text' ? written.trim() : parseNumber(written);
     const fits =
       kind === 'text'
         ? typeof given === 'string'
@@ -173,14 +174,14 @@ function readRoute(value: unknown, where: string): Route {
           : given === 1 || given === 2 || given === 'transient' || given === 'persistent';
     if (!fits) {
       const expected = { text: 'a string', number: 'a whole number', deliveryMode: '1, 2, transient or persistent' };
-      throw new ConfigError(`${where}: ${key} must be ${expected[kind]}, not ${shown(given)}`);
+      throw new ConfigError(`${where}: ${key} must be ${expected[kind]}, not ${formatValue(given)}`);
     }
     route[name] = given;
   }
   return Object.freeze(route);
 }
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`;
   try {
     const text = JSON.stringify(value) as string | undefined;

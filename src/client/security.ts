@@ -7,7 +7,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Config } from '../config/config.ts';
 import { ConfigError } from '../errors.ts';
-import { keepSerializer } from '../protocol/serializers/own-serializers.ts';
+import { addSerializer } from '../protocol/serializers/own-serializers.ts';
 import { signingSerializer } from '../protocol/serializers/signed.ts';
 import { globToRegExp } from '../util/values/glob.ts';
 
@@ -46,7 +46,7 @@ export function setupSecurity(config: Config, options: SecurityOptions): void {
     digest: options.digest ?? config.securityDigest,
     serializer: options.serializer ?? 'json',
   });
-  keepSerializer('auth', serializer);
+  addSerializer('auth', serializer);
 }
 
 function read<Value>(file: string, setting: string, parse: (pem: Buffer) => Value): Value {

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { newDeliveryTag } from '../broker/base/delivery-tag.ts';
 import { hostname } from 'node:os';
-import type { Debounced, DebouncePlace } from '../broker/debounce/debounced.ts';
+import type { Debounced, DebounceRequest } from '../broker/debounce/debounced.ts';
 import type { Producer } from '../broker/routing/producer.ts';
 import type { Bindings } from '../broker/routing/bindings.ts';
 import type { Queues } from '../broker/routing/queues.ts';
@@ -25,14 +25,14 @@ import { buildTaskMessage, type TaskMessage } from '../protocol/task-publish.ts'
 import { signals } from '../signals/signals.ts';
 import { findCurrentTask } from '../tasks/context/context.ts';
 import { REPLY_TO } from '../tasks/outcome/reply-to.ts';
-import { refuseUnknownOptions, type SendOptions } from '../tasks/options/send-options.ts';
+import { rejectUnknownOptions, type SendOptions } from '../tasks/options/send-options.ts';
 import { instrumentSend, isInstrumented } from '../tasks/tracing/instruments.ts';
 import { pythonTasks } from '../tasks/python-tasks.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 import { sendDebounced } from './debounce.ts';
 import { destinationOf, type Destination } from './destination.ts';
 import { withPassedHeaders } from './passed-headers.ts';
-import { reword } from './replace-message.ts';
+import { replaceMessage } from './replace-message.ts';
 import type { Routes } from './routes.ts';
 import type { FindUnique } from './unique-sending.ts';
 
@@ -61,7 +61,7 @@ export type PublishOptions = Pick<SendOptions, 'queue' | 'exchange' | 'routingKe
   readonly serializer: string;
   readonly compression?: string | undefined;
   /** Set for a debounced call, which replaces the pending call with the same debounce name. */
-  readonly place?: DebouncePlace;
+  readonly place?: DebounceRequest;
 };
 
 const ORIGIN = anonNodename(process.pid, hostname());
@@ -82,7 +82,7 @@ export class Sender {
    * @throws TypeError, ConfigError or EncodeError before anything is sent.
    */
   async send(taskName: string, given: SendOptions = {}): Promise<string> {
-    refuseUnknownOptions(given);
+    rejectUnknownOptions(given);
     const options = this.#withDecorator(taskName, given);
     if (options.debounce !== undefined) return this.#debounce(taskName, options);
     return (await this.#send(taskName, options)) as string;
@@ -113,7 +113,7 @@ export class Sender {
    * Builds and publishes the message. Returns the task id, or null if a debounced call lost a race with another call
    * and was not sent.
    */
-  async #send(taskName: string, given: SendOptions, place?: DebouncePlace): Promise<string | null> {
+  async #send(taskName: string, given: SendOptions, place?: DebounceRequest): Promise<string | null> {
     const config = this.#ports.config();
     const { routeName, addToParent = true, ...call } = given;
     const routed = checkedOptions(this.#ports.routes().apply(routeName ?? taskName, call));
@@ -188,7 +188,9 @@ export class Sender {
     const { headers, body } = message;
     const { task, id } = headers;
     const { beforeTaskPublish, afterTaskPublish } = signals;
-    const announced = beforeTaskPublish.isListened ? await this.#announce(message, destination, options) : options;
+    const announced = beforeTaskPublish.isListened
+      ? await this.#emitBeforePublish(message, destination, options)
+      : options;
     // Encode first, so that a serialization error is thrown before any Redis command is sent.
     const envelope = await this.#envelope(message, destination, announced);
     // Do not declare a broadcast queue. It is specific to this process, which does not consume it, so its binding would
@@ -207,7 +209,7 @@ export class Sender {
     if (afterTaskPublish.isListened) {
       await afterTaskPublish.send({ sender: String(task), body, headers, exchange, routingKey }, logger());
     }
-    if (config().taskSendSentEvent) this.#tellSent(message, destination);
+    if (config().taskSendSentEvent) this.#emitSentEvent(message, destination);
     if (!isQueued)
       logger().warn(
         `Task ${String(task)}[${String(id)}] is dropped: no queue is bound to exchange "${exchange}" for the routing key "${routingKey}"`,
@@ -216,7 +218,7 @@ export class Sender {
   }
 
   /** Emits the `task-sent` event. Celery: AMQP.send_task_message, 5.6.3. */
-  #tellSent({ headers }: TaskMessage, { exchange, routingKey, queue }: Destination): void {
+  #emitSentEvent({ headers }: TaskMessage, { exchange, routingKey, queue }: Destination): void {
     this.#ports.events().send('task-sent', {
       uuid: headers['id'],
       root_id: headers['root_id'],
@@ -237,7 +239,7 @@ export class Sender {
    * Emits the `beforeTaskPublish` signal. Its handlers can modify the message, including the priority in its
    * properties.
    */
-  async #announce(
+  async #emitBeforePublish(
     message: TaskMessage,
     { exchange, routingKey }: Destination,
     options: PublishOptions,
@@ -295,7 +297,7 @@ function encodeBody(body: TaskMessage['body'], serializer: string | null): Retur
     return encodePayload(body, serializer);
   } catch (error) {
     if (error instanceof EncodeError)
-      reword(
+      replaceMessage(
         error,
         error.message.replace(/\bvalue\[([012])\]/u, (_, index) => PARTS[Number(index)] ?? ''),
       );

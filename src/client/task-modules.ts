@@ -8,7 +8,7 @@ import { isAbsentDottedName, loadModule, loadModules } from '../tasks/loader.ts'
 
 export class TaskModules {
   readonly #config: () => Config;
-  readonly #told: { readonly path: string; readonly from: string | undefined }[] = [];
+  readonly #added: { readonly path: string; readonly from: string | undefined }[] = [];
   #loading: Promise<void> | undefined;
 
   constructor(config: () => Config) {
@@ -20,7 +20,7 @@ export class TaskModules {
    * working directory
    */
   add(paths: readonly string[], from: string | URL | undefined): void {
-    for (const path of paths) this.#told.push({ path, from: from === undefined ? undefined : folderOf(from) });
+    for (const path of paths) this.#added.push({ path, from: from === undefined ? undefined : folderOf(from) });
     this.#loading = undefined;
   }
 
@@ -41,7 +41,7 @@ export class TaskModules {
         await loadModule(module, process.cwd(), `${settingWithOrigin(config, setting)}:`);
       }
     }
-    for (const { path, from } of this.#told) await loadModules(path, from ?? process.cwd());
+    for (const { path, from } of this.#added) await loadModules(path, from ?? process.cwd());
   }
 }
 

@@ -10,13 +10,13 @@ import type { Chunks, ItemMap } from '../canvas/maps.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
-import { refuseUnknownOptions } from '../tasks/options/send-options.ts';
+import { rejectUnknownOptions } from '../tasks/options/send-options.ts';
 import { TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import type { Accepts, AnyKwargs, KindArgs, KindKwargs, PartialArgs, TaskKind } from '../tasks/options/typing.ts';
-import { withAdvice } from './call-hints.ts';
-import { throughSerializer, type EagerOptions } from './eager.ts';
+import { withCallHints } from './call-hints.ts';
+import { roundTripArguments, type EagerOptions } from './eager.ts';
 import type { EagerResult } from './eager-result.ts';
 import type { AsyncResult } from '../results/async-result.ts';
 import type { SendOptions } from './send.ts';
@@ -97,16 +97,16 @@ export class Task<
    */
   async applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
     // Reject an array of arguments, a common mistake when porting Python's `apply_async((2, 2))`.
-    if (Array.isArray(options)) refuseUnknownOptions(options);
+    if (Array.isArray(options)) rejectUnknownOptions(options);
     const { definition } = this;
     // Like Celery (Task.typing, __header__), validate the arguments before sending.
     if (definition.options.typing && definition.kind === 'function') {
-      await withAdvice(definition, options, (args, kwargs) => definition.bind(args, kwargs));
+      await withCallHints(definition, options, (args, kwargs) => definition.bind(args, kwargs));
     }
     const { taskAlwaysEager, taskSerializer } = this.#ports.config();
     if (!taskAlwaysEager) return (await this.#ports.send(definition, options)) as AsyncResult<Result>;
     const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
-    const sent = throughSerializer((options.args ?? []) as unknown[], options.kwargs ?? {}, serializer);
+    const sent = roundTripArguments((options.args ?? []) as unknown[], options.kwargs ?? {}, serializer);
     return (await this.#ports.applyEagerly(definition, { ...options, ...sent })) as EagerResult<Result>;
   }
 
@@ -163,7 +163,9 @@ export class Task<
     const { definition } = this;
     const request = createRequest({ id: randomUUID(), task: definition.name, args: [...args], calledDirectly: true });
     const context = new TaskContext(definition, request, this.#ports.runtime);
-    return withAdvice(definition, { args }, (list) => callDirectly(definition, context, [...list])) as Promise<Result>;
+    return withCallHints(definition, { args }, (list) =>
+      callDirectly(definition, context, [...list]),
+    ) as Promise<Result>;
   }
 }
 

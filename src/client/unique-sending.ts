@@ -45,7 +45,7 @@ export type FindUnique = (headers: Headers) => UniqueSending | undefined;
 const HEADERS = '"headers": {';
 
 /** Redis's maximum string size. */
-const LONGEST_STRING = 512 * 1024 * 1024;
+const MAX_STRING_BYTES = 512 * 1024 * 1024;
 
 export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendingPorts): FindUnique {
   const known = new WeakMap<TaskDefinition, UniqueSending>();
@@ -64,18 +64,18 @@ export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendin
         return false;
       }
       const [id, tag] = [String(headers['id']), String(properties['delivery_tag'])];
-      await sends().add({ key, id, tag, ...place, text: textOf(envelope), expiresAtMs: momentOf(headers['expires']) });
+      await sends().add({ key, id, tag, ...place, text: textOf(envelope), expiresAtMs: epochMsOf(headers['expires']) });
       return true;
     };
   return (headers) => {
     const definition = registry.find(String(headers['task']));
     if (definition === undefined) return undefined;
-    const wanted = annotate(definition);
-    if (wanted.options.unique === undefined) return undefined;
-    let sending = known.get(wanted);
+    const annotated = annotate(definition);
+    if (annotated.options.unique === undefined) return undefined;
+    let sending = known.get(annotated);
     if (sending === undefined) {
-      sending = { push: pushWith(uniqueReader(wanted)), stamp };
-      known.set(wanted, sending);
+      sending = { push: pushWith(uniqueReader(annotated)), stamp };
+      known.set(annotated, sending);
     }
     return sending;
   };
@@ -102,7 +102,7 @@ function textOf(envelope: Envelope): readonly [head: string, tail?: string] {
 async function keyOf(envelope: Envelope, read: KeyReader): Promise<string | null> {
   const accept = new Set([String(envelope.contentType)]);
   try {
-    const { args, kwargs } = readTaskBody(await readBody(envelope, { accept, maxBytes: LONGEST_STRING }));
+    const { args, kwargs } = readTaskBody(await readBody(envelope, { accept, maxBytes: MAX_STRING_BYTES }));
     const key = read(args, kwargs);
     return typeof key === 'string' ? key : null;
   } catch {
@@ -110,6 +110,6 @@ async function keyOf(envelope: Envelope, read: KeyReader): Promise<string | null
   }
 }
 
-function momentOf(expires: unknown): number | null {
+function epochMsOf(expires: unknown): number | null {
   return typeof expires === 'string' ? (parseIso8601(expires)?.epochMs ?? null) : null;
 }

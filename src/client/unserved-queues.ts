@@ -9,7 +9,7 @@ export interface UnservedQueuesPorts {
   readonly queues: () => Queues;
   readonly control: () => Control;
   /** Resolves to true if the queue contains messages. */
-  readonly isFilled: (queue: string) => Promise<boolean>;
+  readonly hasMessages: (queue: string) => Promise<boolean>;
   /** Applies the task's routes to its routing options. */
   readonly routed: (task: string, route: Route) => Route;
 }
@@ -20,22 +20,22 @@ interface Sent {
 }
 
 /** Timeout for the workers' replies to `active_queues`. */
-const ANSWER_SECONDS = 1;
+const REPLY_TIMEOUT_SECONDS = 1;
 
 /**
  * Delay before checking a queue. An idle worker has emptied the queue by then, so most checks need not query the
  * workers.
  */
-const LOOK_AFTER_MS = 2_000;
+const CHECK_DELAY_MS = 2_000;
 
 /** Maximum number of tracked queues, so that dynamically generated queue names cannot exhaust memory. */
-const MOST_WATCHED = 1_000;
+const MAX_WATCHED = 1_000;
 
 export class UnservedQueues {
   readonly #ports: UnservedQueuesPorts;
   readonly #sent = new WeakMap<object, Sent>();
   /** The `active_queues` request in flight, shared by concurrent callers. */
-  #asking: Promise<ReadonlySet<string> | null> | undefined;
+  #pendingQuery: Promise<ReadonlySet<string> | null> | undefined;
   /**
    * The queues that this worker has sent follow-up tasks to, so that each is checked only once. Undefined outside a
    * worker.
@@ -47,7 +47,7 @@ export class UnservedQueues {
   }
 
   /** Records a sent task's name and route. The entry is garbage collected with the task's result object. */
-  note(result: object, task: string, { queue, exchange, routingKey }: Route): void {
+  record(result: object, task: string, { queue, exchange, routingKey }: Route): void {
     this.#sent.set(result, { task, route: { queue, exchange, routingKey } });
   }
 
@@ -60,10 +60,10 @@ export class UnservedQueues {
     if (sent === undefined) return undefined;
     const queue = this.#destinationOf(sent).queue?.name;
     if (queue === undefined) return undefined;
-    const served = await (this.#asking ??= this.#ask());
+    const served = await (this.#pendingQuery ??= this.#queryConsumedQueues());
     if (served?.has(queue) === true) return undefined;
     // If the queue is empty, a worker took the task and is too busy to reply, as with Python's solo pool.
-    if (!(await this.#ports.isFilled(queue))) return undefined;
+    if (!(await this.#ports.hasMessages(queue))) return undefined;
     return `it waits in queue ${queue}, which no worker that answers takes from`;
   }
 
@@ -83,19 +83,19 @@ export class UnservedQueues {
    * Called after a signature was sent, such as the next task of a chain. Schedules a check that its queue has a
    * consumer.
    */
-  followedUp(result: object): void {
+  onFollowUp(result: object): void {
     const [watch, sent] = [this.#watch, this.#sent.get(result)];
     if (watch === undefined || sent === undefined) return;
     // Only check tasks sent directly to a queue. With a named exchange, the target queues depend on the bindings.
     const { exchange, routingKey } = this.#destinationOf(sent);
     const queue = exchange === '' ? routingKey : undefined;
-    if (queue === undefined || watch.queues.has(queue) || watch.queues.size >= MOST_WATCHED) return;
+    if (queue === undefined || watch.queues.has(queue) || watch.queues.size >= MAX_WATCHED) return;
     watch.queues.add(queue);
     // If the check fails because Redis is unreachable, forget the queue so that the next task sent to it triggers a new
     // check.
-    const look = (): void =>
+    const check = (): void =>
       void this.#warnIfUnserved(sent.task, queue, watch.logger).catch(() => watch.queues.delete(queue));
-    setTimeout(look, LOOK_AFTER_MS).unref();
+    setTimeout(check, CHECK_DELAY_MS).unref();
   }
 
   /**
@@ -103,10 +103,10 @@ export class UnservedQueues {
    * would reopen its connections.
    */
   async #warnIfUnserved(task: string, queue: string, logger: Logger): Promise<void> {
-    const isWaiting = async (): Promise<boolean> => this.#watch !== undefined && this.#ports.isFilled(queue);
+    const isWaiting = async (): Promise<boolean> => this.#watch !== undefined && this.#ports.hasMessages(queue);
     if (!(await isWaiting()) || this.#watch === undefined) return;
     // If no worker replies, not even this one, remote control is disabled and the consumers are unknown.
-    const served = await (this.#asking ??= this.#ask());
+    const served = await (this.#pendingQuery ??= this.#queryConsumedQueues());
     if (served === null || served.has(queue) || !(await isWaiting())) return;
     logger.warn(
       `Task ${task} was sent to queue "${queue}", which no worker that answers consumes. Start a worker with -Q ${queue}. ` +
@@ -118,12 +118,12 @@ export class UnservedQueues {
     return destinationOf(this.#ports.queues(), this.#ports.routed(task, route));
   }
 
-  async #ask(): Promise<ReadonlySet<string> | null> {
+  async #queryConsumedQueues(): Promise<ReadonlySet<string> | null> {
     try {
-      const answers = await this.#ports.control().inspect({ timeout: ANSWER_SECONDS }).activeQueues();
-      return answers && new Set(Object.values(answers).flatMap((queues) => queues.map(({ name }) => name)));
+      const replies = await this.#ports.control().inspect({ timeout: REPLY_TIMEOUT_SECONDS }).activeQueues();
+      return replies && new Set(Object.values(replies).flatMap((queues) => queues.map(({ name }) => name)));
     } finally {
-      this.#asking = undefined;
+      this.#pendingQuery = undefined;
     }
   }
 }

@@ -5,10 +5,10 @@ import { isSecretName, maskSecrets } from '../util/values/masked-url.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { snakeCase } from '../util/values/snake-case.ts';
-import { amount, readAs, readWritten, type Kind } from './kinds.ts';
+import { amount, readAs, readLenient, type Kind } from './kinds.ts';
 import type { OptionKinds } from './row.ts';
 import { SETTINGS, type Row, type SettingName } from './table.ts';
-import { adviceOn, adviceOnJson } from './env-values.ts';
+import { valueHint, jsonHint } from './env-values.ts';
 
 export type Values = Map<SettingName, unknown>;
 
@@ -18,9 +18,11 @@ export type Values = Map<SettingName, unknown>;
  * falsy.
  */
 export function isDefault(name: SettingName, value: unknown): boolean {
-  const { kind, default: preset }: Row<unknown> = SETTINGS[name];
-  if (!isNone(value) || preset === null) return false;
-  return name === 'broker_url' || typeof preset === 'object' || (!preset && readAs(kind, null) === undefined);
+  const { kind, default: defaultValue }: Row<unknown> = SETTINGS[name];
+  if (!isNone(value) || defaultValue === null) return false;
+  return (
+    name === 'broker_url' || typeof defaultValue === 'object' || (!defaultValue && readAs(kind, null) === undefined)
+  );
 }
 
 /**
@@ -39,8 +41,8 @@ function isNone(value: unknown): boolean {
  */
 export function checkSetting(name: SettingName, value: unknown, origin: string, warnings: string[]): unknown {
   const { kind, unit, options }: Row<unknown> = SETTINGS[name];
-  const checked = readWritten(kind, isNone(value) ? null : value, unit);
-  if (checked === undefined) throw new ConfigError(misfit(name, kind, value, origin, unit));
+  const checked = readLenient(kind, isNone(value) ? null : value, unit);
+  if (checked === undefined) throw new ConfigError(invalidValueMessage(name, kind, value, origin, unit));
   return options !== undefined && isPlainObject(checked) ? readOptions(checked, options, origin, warnings) : checked;
 }
 
@@ -69,26 +71,32 @@ function readOptions(
     if (!kind || value === undefined) return [name, value];
     // Every option of kind `amount` is a duration in seconds.
     const unit = kind === amount ? 'seconds' : undefined;
-    const checked = readWritten(kind, value, unit);
-    if (checked === undefined) warnings.push(misfit(name, kind, value, `${origin}: ${key}`, unit));
+    const checked = readLenient(kind, value, unit);
+    if (checked === undefined) warnings.push(invalidValueMessage(name, kind, value, `${origin}: ${key}`, unit));
     return [name, checked ?? value];
   });
   return Object.fromEntries(read);
 }
 
-function misfit(name: string, { expected, nearest }: Kind<unknown>, value: unknown, origin: string, unit?: string) {
+function invalidValueMessage(
+  name: string,
+  { expected, nearest }: Kind<unknown>,
+  value: unknown,
+  origin: string,
+  unit?: string,
+) {
   return `${origin} must be ${expected}, not ${describe(name, value)}${advice()}`;
 
   function advice(): string {
     if (isNone(value)) return '; leave it out for the default';
     if (typeof value !== 'string') return '';
     // For a secret, give only hints that do not reveal any part of the value.
-    if (isSecretName(name)) return adviceOnJson(value);
+    if (isSecretName(name)) return jsonHint(value);
     if (/number/u.test(expected) && /^\s*-?\d+(?:,\d+)+(?:\.\d+)?\s*$/u.test(value)) {
       return '; write a point before fractions, and nothing between thousands';
     }
-    const meant = nearest?.(value) ?? null;
-    return meant === null ? adviceOn(value, unit) : `; did you mean "${meant}"?`;
+    const suggestion = nearest?.(value) ?? null;
+    return suggestion === null ? valueHint(value, unit) : `; did you mean "${suggestion}"?`;
   }
 }
 

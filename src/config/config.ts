@@ -11,7 +11,7 @@ import { ConfigError } from '../errors.ts';
 import { cutText } from '../util/values/cut-text.ts';
 import { isSecretName, maskSecrets } from '../util/values/masked-url.ts';
 import { checkSetting, isDefault, type Values } from './check.ts';
-import { readEnvironment, withBareNames } from './environment.ts';
+import { readEnvironment, withTrimmedNames } from './environment.ts';
 import { fallbackBackend, fallbackBroker } from './fallbacks.ts';
 import type { ValueOf } from './kinds.ts';
 import { isFromNamespace, sourceOf } from './load.ts';
@@ -46,10 +46,10 @@ export interface ConfigSources {
  * Fallback names, used only if a setting is not given under its current name: the names from before Celery 4, and
  * Django's `TIME_ZONE`.
  */
-const BY_WEAKER_NAME: ReadonlyMap<string, SettingName> = new Map([...BY_OLD_NAME, ['TIME_ZONE', 'timezone']]);
+const BY_FALLBACK_NAME: ReadonlyMap<string, SettingName> = new Map([...BY_OLD_NAME, ['TIME_ZONE', 'timezone']]);
 
 /** For each Config object, the settings that were set explicitly and the source of each. */
-const given = new WeakMap<object, ReadonlyMap<SettingName, string>>();
+const origins = new WeakMap<object, ReadonlyMap<SettingName, string>>();
 
 /**
  * Merges and validates the settings from all sources.
@@ -59,12 +59,12 @@ const given = new WeakMap<object, ReadonlyMap<SettingName, string>>();
  */
 export function resolveConfig(sources: ConfigSources = {}): Config {
   const warnings: string[] = [];
-  const env = withBareNames(sources.env ?? {});
+  const env = withTrimmedNames(sources.env ?? {});
   const cli = readSettings(sources.cli, 'the command line', warnings);
   const variables = readEnvironment(env, warnings);
   const explicit = readSettings(sources.explicit, 'the app', warnings);
-  const { name: moduleName = 'the settings module', warnings: ofModule = [] } = sourceOf(sources.module) ?? {};
-  warnings.push(...ofModule.map((warning) => `${moduleName}, ${warning}`));
+  const { name: moduleName = 'the settings module', warnings: moduleWarnings = [] } = sourceOf(sources.module) ?? {};
+  warnings.push(...moduleWarnings.map((warning) => `${moduleName}, ${warning}`));
   const module = readSettings(sources.module, moduleName, warnings, true);
 
   const chosen: Values = new Map([...module, ...explicit, ...variables, ...cli]);
@@ -101,7 +101,7 @@ export function resolveConfig(sources: ConfigSources = {}): Config {
           : module.has(name)
             ? moduleName
             : 'REDIS_URL, REDIS_HOST or their like';
-  given.set(config, new Map([...chosen.keys()].map((name) => [name, originOfChosen(name)])));
+  origins.set(config, new Map([...chosen.keys()].map((name) => [name, originOfChosen(name)])));
   return config;
 }
 
@@ -110,7 +110,7 @@ export function resolveConfig(sources: ConfigSources = {}): Config {
  * their default are included only if `all` is true.
  */
 export function censor(config: Config, all = false): Record<string, unknown> {
-  const shown = given.get(config);
+  const shown = origins.get(config);
   const values = config as unknown as Readonly<Record<string, unknown>>;
   return Object.fromEntries(
     SETTING_NAMES.filter((name) => all || (shown?.has(name) ?? true)).map((name) => [
@@ -122,12 +122,12 @@ export function censor(config: Config, all = false): Record<string, unknown> {
 
 /** Returns true if the setting was set by any source, rather than left at its default. */
 export function isGiven(config: Config, name: SettingName): boolean {
-  return given.get(config)?.has(name) ?? false;
+  return origins.get(config)?.has(name) ?? false;
 }
 
 /** Formats a setting's name and source for error messages, such as `broker_url (CELERY_BROKER_URL)`. */
 export function settingWithOrigin(config: object, name: SettingName): string {
-  const origin = given.get(config)?.get(name);
+  const origin = origins.get(config)?.get(name);
   return origin === undefined ? name : `${name} (${origin})`;
 }
 
@@ -142,28 +142,28 @@ function readSettings(source: unknown, origin: string, warnings: string[], isSha
   if (typeof source !== 'object' || Array.isArray(source))
     throw new ConfigError(`${origin}: settings must be an object`);
 
-  const [weaker, unknown]: [[string, SettingName, unknown][], [string, unknown][]] = [[], []];
+  const [fallbacks, unknown]: [[string, SettingName, unknown][], [string, unknown][]] = [[], []];
   for (const [key, value] of Object.entries(source)) {
     if (value === undefined) continue;
     const name = BY_ANY_NAME.get(key.trim());
-    const weakerName = BY_WEAKER_NAME.get(key.trim());
+    const fallbackName = BY_FALLBACK_NAME.get(key.trim());
     if (name !== undefined) read(key, name, value);
-    else if (weakerName === undefined) unknown.push([key, value]);
-    else weaker.push([key, weakerName, value]);
+    else if (fallbackName === undefined) unknown.push([key, value]);
+    else fallbacks.push([key, fallbackName, value]);
   }
   // As in Celery, an old (pre-4.0) name is used only if the new name is not set.
-  const old = weaker.filter(([key]) => BY_OLD_NAME.has(key.trim()));
+  const old = fallbacks.filter(([key]) => BY_OLD_NAME.has(key.trim()));
   if (old.length > 0) {
     const renamed = old.map(([key, name]) => `"${key}" (now "${name}")`);
     warnings.push(`${origin}: old names of settings: ${renamed.join(', ')}`);
   }
-  const isDjangos =
+  const isDjangoStyle =
     isFromNamespace(source) || [...keys.values()].some((key) => key.startsWith('CELERY_') && !BY_OLD_NAME.has(key));
-  const disputed = isDjangos ? old.filter(([, name]) => !keys.has(name)) : [];
-  for (const [key, name, value] of weaker) if (!keys.has(name)) read(key, name, value);
+  const versionDependent = isDjangoStyle ? old.filter(([, name]) => !keys.has(name)) : [];
+  for (const [key, name, value] of fallbacks) if (!keys.has(name)) read(key, name, value);
   warnings.push(
-    ...twoReadings(
-      disputed.map(([key, name]) => [key, name, values.get(name)]),
+    ...versionMismatchWarnings(
+      versionDependent.map(([key, name]) => [key, name, values.get(name)]),
       origin,
     ),
   );
@@ -186,19 +186,22 @@ function readSettings(source: unknown, origin: string, warnings: string[], isSha
  * Returns a warning about old setting names used with Django's `CELERY` namespace, which Celery 5.7 applies but Celery
  * 5.6 ignores. Values that equal the default need no warning.
  */
-function twoReadings(settings: readonly (readonly [string, SettingName, unknown])[], origin: string): string[] {
-  const readings = settings.flatMap(([key, name, value]) => {
-    const preset: unknown = SETTINGS[name].default;
-    if (value === undefined || isDeepStrictEqual(value, preset)) return [];
-    const [own, older] = [value, preset].map((each) =>
+function versionMismatchWarnings(
+  settings: readonly (readonly [string, SettingName, unknown])[],
+  origin: string,
+): string[] {
+  const differences = settings.flatMap(([key, name, value]) => {
+    const defaultValue: unknown = SETTINGS[name].default;
+    if (value === undefined || isDeepStrictEqual(value, defaultValue)) return [];
+    const [own, older] = [value, defaultValue].map((each) =>
       cutText(inspect(maskSecrets(each, name), { breakLength: Infinity }), 80),
     );
     return [`${key} is ${own} here and in Celery 5.7, but Celery 5.6 and older use the default ${older}`];
   });
-  if (readings.length === 0) return [];
+  if (differences.length === 0) return [];
   const advice =
     'If the Python side is older than 5.7, remove these names from the file; celeriac adopt writes what it really uses';
-  return [`${origin}: with Django's namespace, ${readings.join('; ')}. ${advice}`];
+  return [`${origin}: with Django's namespace, ${differences.join('; ')}. ${advice}`];
 }
 
 /** Masks secrets in a value. Like Celery, this also shows asterisks for a secret Celery setting that is null. */

@@ -31,11 +31,11 @@ export type Router = (
   options: Readonly<Record<string, unknown>>,
 ) => string | Route | null | undefined;
 
-type WrittenRoute = string | EitherCase<Route>;
+type RouteInput = string | EitherCase<Route>;
 type RouteTable =
-  | Readonly<Record<string, WrittenRoute>>
-  | ReadonlyMap<string | RegExp, WrittenRoute>
-  | readonly (readonly [name: string | RegExp, route: WrittenRoute])[];
+  | Readonly<Record<string, RouteInput>>
+  | ReadonlyMap<string | RegExp, RouteInput>
+  | readonly (readonly [name: string | RegExp, route: RouteInput])[];
 
 /**
  * The value of `task_routes`: a map from task names or patterns (`feeds.*`) to queues or routes, a routing function, or
@@ -110,14 +110,14 @@ export type BeatSchedule = Readonly<Record<string, BeatEntry>>;
  * them.
  */
 // oxlint-disable-next-line typescript/no-empty-object-type -- all but null and undefined
-type Whatever = {} | null | undefined;
+type AnyValue = {} | null | undefined;
 
 /**
  * The types of the structured settings. Any other value is accepted too, because applications often pass loosely typed
  * data that they have read elsewhere. Use `satisfies TaskRoutes` for a strict check.
  */
 export interface EntrySettings {
-  readonly task_routes: TaskRoutes | Whatever;
-  readonly task_queues: TaskQueues | Whatever;
-  readonly beat_schedule: Readonly<Record<string, BeatEntry | Whatever>>;
+  readonly task_routes: TaskRoutes | AnyValue;
+  readonly task_queues: TaskQueues | AnyValue;
+  readonly beat_schedule: Readonly<Record<string, BeatEntry | AnyValue>>;
 }

@@ -6,25 +6,25 @@ import type { Environment } from './environment.ts';
 import { readText } from './read-text.ts';
 
 /** Matches the names of the environment variables that celeriac reads. */
-const OURS = /^(?:CELERY_|CELERIAC_|REDIS_(?:URL|BACKEND_URL|HOST)$|BROKER_URL$|RESULT_BACKEND$)/u;
+const CELERIAC_VARIABLE = /^(?:CELERY_|CELERIAC_|REDIS_(?:URL|BACKEND_URL|HOST)$|BROKER_URL$|RESULT_BACKEND$)/u;
 
 /**
  * Copies the file's variables into `env`. As in Node.js, variables that are already set take precedence. @throws
  * ConfigError if the file cannot be read.
  */
 export function loadEnvFile(file: string, env: Record<string, string | undefined>): void {
-  for (const [name, value] of variablesIn(file)) env[name] ??= value;
+  for (const [name, value] of readEnvFile(file)) env[name] ??= value;
 }
 
 /**
  * Returns a warning if the folder's `.env` file defines celeriac variables that are not set in `env`. The warning lists
  * their names, never their values.
  */
-export function unreadEnvFile(folder: string, env: Environment): string[] {
+export function unloadedEnvFileWarnings(folder: string, env: Environment): string[] {
   let unset: string[];
   try {
-    unset = variablesIn(join(folder, '.env')).flatMap(([name]) =>
-      OURS.test(name) && env[name] === undefined ? [name] : [],
+    unset = readEnvFile(join(folder, '.env')).flatMap(([name]) =>
+      CELERIAC_VARIABLE.test(name) && env[name] === undefined ? [name] : [],
     );
   } catch {
     // Most projects have no `.env` file, and an unreadable one is not meant for this process.
@@ -33,7 +33,7 @@ export function unreadEnvFile(folder: string, env: Environment): string[] {
   return unset.length === 0 ? [] : [`.env sets ${unset.join(', ')}, but was not read; to use it, add --env-file .env`];
 }
 
-function variablesIn(file: string): [string, string][] {
+function readEnvFile(file: string): [string, string][] {
   try {
     return Object.entries(parseEnv(readText(file)) as Record<string, string>);
   } catch (cause) {

@@ -4,7 +4,7 @@
  */
 
 /** Strips surrounding whitespace, line breaks and quotes, all of which `docker run --env-file` leaves in a value. */
-export function bareText(text: string): string {
+export function unquote(text: string): string {
   const trimmed = text.trim();
   return /^(["'])((?:(?!\1).)*)\1$/su.exec(trimmed)?.[2] ?? trimmed;
 }
@@ -16,16 +16,16 @@ export function bareText(text: string): string {
  * @param mayHaveHash - true if a `#` after whitespace may be part of the value. Defaults to true for lists and dicts,
  * whose parser handles comments itself.
  */
-export function variableText(text: string, mayHaveHash = /^\s*[[{(]/u.test(text)): string {
+export function cleanEnvValue(text: string, mayHaveHash = /^\s*[[{(]/u.test(text)): string {
   const quoted = /^(["'])((?:(?!\1).)*)\1\s*(?:#.*)?$/su.exec(text.trim())?.[2];
-  return quoted ?? bareText(mayHaveHash ? text : text.replace(/(?:^|\s+)#.*$/gmu, ''));
+  return quoted ?? unquote(mayHaveHash ? text : text.replace(/(?:^|\s+)#.*$/gmu, ''));
 }
 
 /**
  * Parses a number, allowing underscores between digits as in Python and YAML. Returns the string unchanged if it is not
  * a number.
  */
-export function numberIn(text: string): number | string {
+export function parseNumber(text: string): number | string {
   const value = text.trim() === '' ? NaN : Number(text.replace(/(?<=\d)_(?=\d)/g, ''));
   return Number.isNaN(value) ? text : value;
 }
@@ -34,13 +34,13 @@ export function numberIn(text: string): number | string {
  * Parses a quantity such as `10m` or `200 MB`, or a product such as `60 * 60`, into a number in `unit`. Returns
  * undefined for any other string.
  */
-export function quantityIn(text: string, unit?: string): number | undefined {
+export function parseQuantity(text: string, unit?: string): number | undefined {
   if (/^\s*\d[\d_]*(?:\s*\*\s*\d[\d_]*)+\s*$/u.test(text)) {
     return text.split('*').reduce((product, factor) => product * Number(factor.replaceAll('_', '')), 1);
   }
-  if (unit === 'seconds') return secondsIn(text);
+  if (unit === 'seconds') return parseDuration(text);
   // Only convert sizes with a suffix, because a plain number is already in `unit`.
-  return (unit === 'bytes' || unit === 'KiB') && /[a-z]/iu.test(text) ? sizeIn(text, unit) : undefined;
+  return (unit === 'bytes' || unit === 'KiB') && /[a-z]/iu.test(text) ? parseByteSize(text, unit) : undefined;
 }
 
 const UNITS: readonly (readonly [name: RegExp, seconds: number])[] = [
@@ -55,11 +55,11 @@ const UNITS: readonly (readonly [name: RegExp, seconds: number])[] = [
  * Converts a duration such as `10m`, `1h30`, `2 hours`, `500 ms`, `1:30:00` or Python's `timedelta(hours=1)` to
  * seconds.
  */
-export function secondsIn(text: string): number | undefined {
+export function parseDuration(text: string): number | undefined {
   const [, parts] = /^\s*(?:datetime\.)?timedelta\(([^()]*)\)\s*$/u.exec(text) ?? [];
-  if (parts !== undefined) return secondsIn(parts.replace(/([a-z]+)\s*=\s*([\d.]+)\s*,?/gu, '$2 $1 '));
-  const [, thousandths] = /^\s*(\d+(?:\.\d+)?)\s*(?:ms|milliseconds?)\s*$/iu.exec(text) ?? [];
-  if (thousandths !== undefined) return Number(thousandths) / 1000;
+  if (parts !== undefined) return parseDuration(parts.replace(/([a-z]+)\s*=\s*([\d.]+)\s*,?/gu, '$2 $1 '));
+  const [, milliseconds] = /^\s*(\d+(?:\.\d+)?)\s*(?:ms|milliseconds?)\s*$/iu.exec(text) ?? [];
+  if (milliseconds !== undefined) return Number(milliseconds) / 1000;
   // Match `H:MM:SS` with optional days, which is how Python prints a timedelta: `4 days, 0:00:00`.
   const clock = /^\s*(?:(\d+) days?, )?(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)\s*$/u.exec(text);
   if (clock !== null) {
@@ -82,7 +82,7 @@ export function secondsIn(text: string): number | undefined {
 const RATE_UNITS: Readonly<Record<number, string>> = { 3600: 'h', 60: 'm', 1: 's' };
 
 /** Converts a rate such as `10/min` or `10 per hour` to Celery's format (`10/m`, `10/h`). Also used for error hints. */
-export function rateIn(text: string): string | undefined {
+export function normalizeRate(text: string): string | undefined {
   const [, count, unit = ''] = /^\s*(\d+(?:\.\d+)?)\s*(?:\/|per\b|an?\b)\s*([a-z]+)\s*$/iu.exec(text) ?? [];
   const letter = RATE_UNITS[UNITS.find(([known]) => known.test(unit))?.[1] ?? 0];
   return letter && `${count}/${letter}`;
@@ -91,7 +91,7 @@ export function rateIn(text: string): string | undefined {
 const BYTES: Readonly<Record<string, number>> = { '': 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
 
 /** Converts a size such as `200MB`, `200Mi` or `1.5 GiB` to bytes or KiB. */
-export function sizeIn(text: string, unit: 'bytes' | 'KiB'): number | undefined {
+export function parseByteSize(text: string, unit: 'bytes' | 'KiB'): number | undefined {
   const [, amount, prefix = ''] = /^\s*(\d+(?:\.\d+)?)\s*([kmg]?)(?:i?b?|bytes)\s*$/iu.exec(text) ?? [];
   if (amount === undefined) return undefined;
   return Math.ceil((Number(amount) * (BYTES[prefix.toLowerCase()] ?? 1)) / (unit === 'KiB' ? 1024 : 1));
@@ -101,27 +101,27 @@ export function sizeIn(text: string, unit: 'bytes' | 'KiB'): number | undefined 
  * Returns a hint on how to fix an invalid value, to append to an error message. Returns an empty string if there is no
  * hint.
  */
-export function adviceOn(value: unknown, unit?: string): string {
+export function valueHint(value: unknown, unit?: string): string {
   if (typeof value !== 'string') return '';
-  const quantity = quantityIn(value, unit);
+  const quantity = parseQuantity(value, unit);
   if (quantity !== undefined) return `; write ${quantity}${unit === undefined ? '' : `, in ${unit}`}`;
   if (/\s#/u.test(value)) return '; put the comment on a line of its own';
   const [variable] = /\$(?:\{[^}]*\}|\([^)]*\))/u.exec(value) ?? [];
   if (variable !== undefined) return `; ${variable} was not expanded, as it would be by a shell`;
-  return /^\s*[[{(]/u.test(value) || /[“”„‘’«»]/u.test(value) ? adviceOnJson(value) : '';
+  return /^\s*[[{(]/u.test(value) || /[“”„‘’«»]/u.test(value) ? jsonHint(value) : '';
 }
 
 /**
  * Returns an error hint if the string contains a common JSON mistake, such as Python or JavaScript syntax or curly
  * quotes.
  */
-export function adviceOnJson(text: string): string {
+export function jsonHint(text: string): string {
   const bare = text.replace(/"(?:[^"\\]|\\.)*"/gsu, '""');
-  const found = JSON_ADVICE.find(([wrong]) => wrong.test(bare));
+  const found = JSON_HINTS.find(([wrong]) => wrong.test(bare));
   return found === undefined ? '' : `; ${found[1]}`;
 }
 
-const JSON_ADVICE: readonly (readonly [wrong: RegExp, advice: string])[] = [
+const JSON_HINTS: readonly (readonly [wrong: RegExp, advice: string])[] = [
   [/[“”„‘’«»]/u, 'use straight quotes'],
   [/'/u, 'JSON has double quotes'],
   [/\b(?:True|False|None)\b/u, 'JSON has true, false and null'],

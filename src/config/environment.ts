@@ -8,8 +8,8 @@ import { checkSetting, isDefault, type Values } from './check.ts';
 import { BY_OLD_NAME } from './old-names.ts';
 import { isServiceLink } from './service-links.ts';
 import { environmentVariable, SETTING_NAMES, SETTINGS, type Row, type SettingName } from './table.ts';
-import { variableText } from './env-values.ts';
-import { FOREIGN, nearestSetting } from './unknown-names.ts';
+import { cleanEnvValue } from './env-values.ts';
+import { UNSUPPORTED_SETTING, nearestSetting } from './unknown-names.ts';
 
 /** CELERY_* variables that are not settings and need no warning. Celery's own commands and init scripts use them. */
 const OTHER_VARIABLES = new Set(
@@ -59,12 +59,12 @@ const BY_VARIABLE: ReadonlyMap<string, SettingName> = new Map(
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Trims the names of the variables. Node.js and Docker leave the byte order mark of an env file in the first name. */
-export function withBareNames(env: Environment): Environment {
+export function withTrimmedNames(env: Environment): Environment {
   if (Object.keys(env).every((name) => name === name.trim())) return env;
-  const bare: Record<string, string | undefined> = {};
-  for (const [name, value] of Object.entries(env)) if (name !== name.trim()) bare[name.trim()] = value;
-  for (const [name, value] of Object.entries(env)) if (name === name.trim()) bare[name] = value;
-  return bare;
+  const trimmed: Record<string, string | undefined> = {};
+  for (const [name, value] of Object.entries(env)) if (name !== name.trim()) trimmed[name.trim()] = value;
+  for (const [name, value] of Object.entries(env)) if (name === name.trim()) trimmed[name] = value;
+  return trimmed;
 }
 
 /**
@@ -85,11 +85,11 @@ export function readEnvironment(env: Environment, warnings: string[]): Values {
     if (given === undefined || !/^(?:CELERY|CELERIAC|CELERYD|CELERYBEAT)_/iu.test(variable)) continue;
     if (isServiceLink(variable, given)) continue;
     const name = BY_VARIABLE.get(variable);
-    const text = name !== undefined && mayHaveHash(name) ? variableText(given, true) : variableText(given);
+    const text = name !== undefined && mayHaveHash(name) ? cleanEnvValue(given, true) : cleanEnvValue(given);
     // Treat an empty variable as unset, as Celery does.
     if (text === '') continue;
     if (name === undefined) {
-      const warning = strayVariable(variable);
+      const warning = unknownVariableWarning(variable);
       if (warning !== undefined) warnings.push(warning);
       continue;
     }
@@ -110,28 +110,31 @@ export function readEnvironment(env: Environment, warnings: string[]): Values {
  * Converts a variable name to the style of a setting name: CELERIAC_LEASE_SECOND becomes celeriac_lease_second, and
  * CELERY_ACKS_LATE becomes acks_late.
  */
-function nameIn(variable: string): string {
+function toSettingName(variable: string): string {
   return variable.toLowerCase().replace(/^celery_/u, '');
 }
 
-function strayVariable(variable: string): string | undefined {
+function unknownVariableWarning(variable: string): string | undefined {
   const old = BY_OLD_NAME.get(variable);
   // Do not warn about the variables of Celery's init scripts, such as CELERYD_OPTS and CELERYBEAT_PID_FILE.
   if (old === undefined && /^CELERY(?:D|BEAT)_/iu.test(variable)) return undefined;
   if (OTHER_VARIABLES.has(variable) || OPTION_VARIABLES.test(variable)) return undefined;
-  if (FOREIGN.test(nameIn(variable))) {
+  if (UNSUPPORTED_SETTING.test(toSettingName(variable))) {
     return `the variable ${variable} has no effect: celeriac connects using CELERY_BROKER_URL and CELERY_RESULT_BACKEND`;
   }
   // Detect a `_LOG_LEVEL` or `_LOG_FILE` suffix where Celery's option is one word (`--loglevel`).
   const joined = variable.replace(/_(?=(?:LEVEL|FILE)$)/u, '');
   if (OPTION_VARIABLES.test(joined)) return `the variable ${variable} is ignored; did you mean ${joined}?`;
   // Detect a CELERIAC_ prefix on one of Celery's settings, which keep their CELERY_ prefix in celeriac.
-  const ofCelery = variable.toUpperCase().replace(/^CELERIAC_/u, 'CELERY_');
-  if (/^CELERY_(?:WORKER|BEAT)_/u.test(ofCelery) && OPTION_VARIABLES.test(ofCelery)) {
-    return `the variable ${variable} is ignored; did you mean ${ofCelery}?`;
+  const celeryVariable = variable.toUpperCase().replace(/^CELERIAC_/u, 'CELERY_');
+  if (/^CELERY_(?:WORKER|BEAT)_/u.test(celeryVariable) && OPTION_VARIABLES.test(celeryVariable)) {
+    return `the variable ${variable} is ignored; did you mean ${celeryVariable}?`;
   }
-  const meant =
-    old ?? BY_VARIABLE.get(variable.toUpperCase()) ?? BY_VARIABLE.get(ofCelery) ?? nearestSetting(nameIn(variable));
-  const hint = meant === undefined ? '' : `; did you mean ${environmentVariable(meant)}?`;
+  const suggestion =
+    old ??
+    BY_VARIABLE.get(variable.toUpperCase()) ??
+    BY_VARIABLE.get(celeryVariable) ??
+    nearestSetting(toSettingName(variable));
+  const hint = suggestion === undefined ? '' : `; did you mean ${environmentVariable(suggestion)}?`;
   return `the variable ${variable} is not a setting and is ignored${hint}`;
 }

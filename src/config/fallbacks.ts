@@ -4,7 +4,7 @@
  */
 
 import { ConfigError } from '../errors.ts';
-import { bareText, variableText } from './env-values.ts';
+import { unquote, cleanEnvValue } from './env-values.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -32,7 +32,7 @@ export function fallbackBackend(env: Env, broker: string | null): string | null 
 }
 
 function read(env: Env, name: string): string {
-  return (name === 'REDIS_PASSWORD' ? bareText : variableText)(env[name] ?? '');
+  return (name === 'REDIS_PASSWORD' ? unquote : cleanEnvValue)(env[name] ?? '');
 }
 
 function redisFromParts(env: Env): string | null {

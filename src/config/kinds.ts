@@ -8,8 +8,8 @@ import type { z } from 'zod';
 import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { zod } from '../util/packages.cjs';
-import { bareText, numberIn, quantityIn } from './env-values.ts';
-import { readWrittenData } from './lenient-json.ts';
+import { unquote, parseNumber, parseQuantity } from './env-values.ts';
+import { parseLenientJson } from './lenient-json.ts';
 
 export interface Kind<T> {
   /** The same validation as a zod schema, created on demand. */
@@ -32,20 +32,20 @@ export function readAs<T>(kind: Kind<T>, value: unknown): T | undefined {
 }
 
 /** Like `readAs`, but also parses strings such as `"8"`, `"true"` or `"10m"` (which is converted to `unit`). */
-export function readWritten<T>(kind: Kind<T>, value: unknown, unit?: string): T | undefined {
+export function readLenient<T>(kind: Kind<T>, value: unknown, unit?: string): T | undefined {
   const found = readAs(kind, value);
   if (found !== undefined || typeof value !== 'string') return found;
-  return readAs(kind, kind.fromText(value)) ?? readAs(kind, quantityIn(value, unit));
+  return readAs(kind, kind.fromText(value)) ?? readAs(kind, parseQuantity(value, unit));
 }
 
-function kindOf<T>({ check, ...told }: Omit<Kind<T>, 'schema'> & { readonly check: Check<T> }): Kind<T> {
+function kindOf<T>({ check, ...description }: Omit<Kind<T>, 'schema'> & { readonly check: Check<T> }): Kind<T> {
   const kind: Kind<T> = {
-    ...told,
+    ...description,
     get schema() {
       const { unknown } = zod();
       const schema = unknown().transform((value, context) => {
         const found = check(value);
-        if (found === undefined) context.addIssue({ code: 'custom', message: `must be ${told.expected}` });
+        if (found === undefined) context.addIssue({ code: 'custom', message: `must be ${description.expected}` });
         return found;
       });
       return schema as unknown as z.ZodType<T>;
@@ -88,7 +88,7 @@ export const name = kindOf<string>({
 });
 
 /** A name or a number, stored as a string. Used for users, groups and umasks. */
-export const idText = kindOf<string>({
+export const nameOrId = kindOf<string>({
   check: (value) => readAs(text, typeof value === 'number' ? String(value) : value),
   expected: 'a name or a number',
   fromText: (given) => given,
@@ -103,20 +103,20 @@ export function choice<const T extends string>(...values: readonly T[]): Kind<T>
   });
 }
 
-function isWhole(value: unknown): value is number {
+function isInteger(value: unknown): value is number {
   return Number.isSafeInteger(value);
 }
 
-function isListOfTexts(value: unknown): value is readonly string[] {
+function isStringArray(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((item) => typeof item === 'string');
 }
 
 /** An integer between `min` and `max`, inclusive. */
 export function count(min = 0, max = Infinity): Kind<number> {
   return kindOf({
-    check: (value) => (isWhole(value) && value >= min && value <= max ? value : undefined),
+    check: (value) => (isInteger(value) && value >= min && value <= max ? value : undefined),
     expected: `a whole number from ${min}${max === Infinity ? '' : ` to ${max}`}`,
-    fromText: numberIn,
+    fromText: parseNumber,
   });
 }
 
@@ -124,17 +124,17 @@ export function count(min = 0, max = Infinity): Kind<number> {
 export const port = count(0, 65_535);
 
 /** Any integer, including negative ones. */
-export const whole = kindOf<number>({
-  check: (value) => (isWhole(value) ? value : undefined),
+export const integer = kindOf<number>({
+  check: (value) => (isInteger(value) ? value : undefined),
   expected: 'a whole number',
-  fromText: numberIn,
+  fromText: parseNumber,
 });
 
 /** A finite, non-negative number. Fractions are allowed. */
 export const amount = kindOf<number>({
   check: (value) => (typeof value === 'number' && value >= 0 && value < Infinity ? value : undefined),
   expected: 'a number from 0',
-  fromText: numberIn,
+  fromText: parseNumber,
 });
 
 const AUTO = /^\s*auto\s*$/i;
@@ -146,26 +146,26 @@ const AUTO = /^\s*auto\s*$/i;
 export const concurrency = kindOf<number | null>({
   check: (value) => {
     if (value === null || value === 0 || (typeof value === 'string' && AUTO.test(value))) return null;
-    return isWhole(value) && value >= 1 ? value : undefined;
+    return isInteger(value) && value >= 1 ? value : undefined;
   },
   expected: 'a whole number from 1, or null, or "auto"',
-  fromText: (given) => (AUTO.test(given) || /^(none|null)?$/i.test(given.trim()) ? null : numberIn(given)),
+  fromText: (given) => (AUTO.test(given) || /^(none|null)?$/i.test(given.trim()) ? null : parseNumber(given)),
 });
 
 /** A non-negative number or Infinity, which Celery uses for "no limit". */
-export const endless = kindOf<number>({
+export const amountOrInfinity = kindOf<number>({
   check: (value) => (value === Infinity ? value : readAs(amount, value)),
   expected: 'a number from 0 (Infinity: for ever)',
-  fromText: (given) => (/^\+?inf(inity)?$/i.test(given) ? Infinity : numberIn(given)),
+  fromText: (given) => (/^\+?inf(inity)?$/i.test(given) ? Infinity : parseNumber(given)),
 });
 
 /** Parses `a, b` or a list literal into an array. A malformed list literal is returned unchanged. */
-function itemsOf(given: string, between = /[,\n]/u): unknown {
+function itemsOf(given: string, separator = /[,\n]/u): unknown {
   const value = isJsonLike(given) ? parsed(given) : given;
   if (typeof value !== 'string' || isJsonLike(value)) return value;
   return value
-    .split(between)
-    .map(bareText)
+    .split(separator)
+    .map(unquote)
     .filter((item) => item !== '');
 }
 
@@ -178,19 +178,19 @@ function wordsOf(given: string): unknown {
 }
 
 /** A list of strings. Also accepts a comma-separated string or JSON. */
-export const texts = kindOf<readonly string[]>({
+export const strings = kindOf<readonly string[]>({
   check: (value) => {
     const items = typeof value === 'string' ? wordsOf(value) : value;
-    return isListOfTexts(items) ? (trimmed(items) as readonly string[]) : undefined;
+    return isStringArray(items) ? (trimmed(items) as readonly string[]) : undefined;
   },
   expected: 'a list of strings',
   fromText: wordsOf,
 });
 
 /** A non-empty list of integers. */
-export const wholes = kindOf<readonly number[]>({
+export const integers = kindOf<readonly number[]>({
   check: (value) => {
-    const items = Array.isArray(value) ? value.map((item) => readWritten(whole, item)) : [];
+    const items = Array.isArray(value) ? value.map((item) => readLenient(integer, item)) : [];
     return items.length > 0 && items.every((item) => item !== undefined) ? items : undefined;
   },
   expected: 'a list of whole numbers',
@@ -201,7 +201,7 @@ export const wholes = kindOf<readonly number[]>({
 export const urls = kindOf<string | readonly string[]>({
   check: (value) => {
     const found = typeof value === 'string' && isJsonLike(value) ? parsed(value) : value;
-    return typeof found === 'string' || (isListOfTexts(found) && found.length > 0) ? found : undefined;
+    return typeof found === 'string' || (isStringArray(found) && found.length > 0) ? found : undefined;
   },
   expected: 'a URL or a list of URLs',
   fromText: (given) => given.trim(),
@@ -216,7 +216,7 @@ function parsed(given: string): unknown {
   try {
     return JSON.parse(given) as unknown;
   } catch {
-    return readWrittenData(given) ?? given;
+    return parseLenientJson(given) ?? given;
   }
 }
 
@@ -318,8 +318,8 @@ function serializerName(given: string): string {
 
 /** A list of serializers or content types. */
 export const serializers = kindOf<readonly string[]>({
-  check: (value) => readAs(texts, value)?.map(serializerName),
-  expected: texts.expected,
+  check: (value) => readAs(strings, value)?.map(serializerName),
+  expected: strings.expected,
   fromText: wordsOf,
 });
 

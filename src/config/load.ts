@@ -13,8 +13,8 @@ import { yaml } from '../util/packages.cjs';
 import { prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
 import { readText } from './read-text.ts';
 import { camelCase, SETTING_NAMES } from './table.ts';
-import { adviceOnJson } from './env-values.ts';
-import { readWrittenData } from './lenient-json.ts';
+import { jsonHint } from './env-values.ts';
+import { parseLenientJson } from './lenient-json.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
 export interface LoadOptions {
@@ -91,7 +91,7 @@ function isSetting([name, value]: readonly [string, unknown]): boolean {
  * Names that Celery also reads outside its `CELERY` namespace: the old CELERYD_ and CELERYBEAT_ names, and Django's
  * time zone.
  */
-const BESIDE_CELERY = /^(?:CELERYD_|CELERYBEAT_|TIME_ZONE$)/u;
+const OUTSIDE_NAMESPACE = /^(?:CELERYD_|CELERYBEAT_|TIME_ZONE$)/u;
 
 /**
  * Selects the names in the namespace and strips its prefix. An uppercase name keeps the prefix if the rest is not a
@@ -101,7 +101,7 @@ function inNamespace(settings: readonly (readonly [string, unknown])[], namespac
   const prefix = `${namespace}_`;
   const isUpper = namespace === namespace.toUpperCase();
   return settings.flatMap(([name, value]): [string, unknown][] => {
-    if (!name.startsWith(prefix)) return namespace === 'CELERY' && BESIDE_CELERY.test(name) ? [[name, value]] : [];
+    if (!name.startsWith(prefix)) return namespace === 'CELERY' && OUTSIDE_NAMESPACE.test(name) ? [[name, value]] : [];
     const rest = name.slice(prefix.length);
     const bare = isUpper ? rest.toLowerCase() : rest;
     return [[isUpper && !KNOWN.has(bare) ? name : bare, value]];
@@ -155,7 +155,7 @@ function requireFrom(directory: string): NodeJS.Require {
 }
 
 /** Error messages for common settings file types that this loader does not support, by extension. */
-const REFUSED: Readonly<Record<string, string>> = {
+const UNSUPPORTED_FILES: Readonly<Record<string, string>> = {
   '.py': 'is Python, which celeriac does not run; write the settings as JSON, YAML or a module',
   '.toml': 'is TOML, which celeriac does not read; write the settings as JSON, YAML or a module',
   '.ini': 'is not a settings file for celeriac; write the settings as JSON, YAML or a module',
@@ -165,10 +165,10 @@ const REFUSED: Readonly<Record<string, string>> = {
 function read(file: string, warnings: string[]): unknown {
   // `extname('.env')` is empty, so match that file name separately.
   const extension = (extname(file) || /\.env$/iu.exec(file)?.[0] || '').toLowerCase();
-  if (Object.hasOwn(REFUSED, extension)) throw new ConfigError(`${file} ${REFUSED[extension]}`);
+  if (Object.hasOwn(UNSUPPORTED_FILES, extension)) throw new ConfigError(`${file} ${UNSUPPORTED_FILES[extension]}`);
   try {
     if (['.json', '.yaml', '.yml'].includes(extension)) {
-      const text = withoutFence(readText(file));
+      const text = stripCodeFence(readText(file));
       if (text.trim() === '') throw new ConfigError(`the settings file ${file} is empty`);
       return extension === '.json' ? parseJson(text, warnings) : parseYaml(text);
     }
@@ -178,12 +178,12 @@ function read(file: string, warnings: string[]): unknown {
     return flatten(requireModule(file));
   } catch (cause) {
     if (cause instanceof ConfigError) throw cause;
-    throw new ConfigError(`cannot read the settings in ${file}: ${whyNot(cause)}`, { cause });
+    throw new ConfigError(`cannot read the settings in ${file}: ${describeLoadError(cause)}`, { cause });
   }
 }
 
 /** Removes a Markdown code fence that was copied along with the content. */
-function withoutFence(text: string): string {
+function stripCodeFence(text: string): string {
   return /^\s*```\w*\n(.*)\n```\s*$/su.exec(text)?.[1] ?? text;
 }
 
@@ -196,7 +196,7 @@ function parseJson(text: string, warnings: string[]): unknown {
   try {
     value = JSON.parse(text);
   } catch (cause) {
-    const written = readWrittenData(text);
+    const written = parseLenientJson(text);
     if (written !== undefined) return written;
     const { message } = cause as SyntaxError;
     const [, excerpt = ''] = /"(.*)"(?:\.{3})? is not valid JSON$/su.exec(message) ?? [];
@@ -208,9 +208,9 @@ function parseJson(text: string, warnings: string[]): unknown {
       .split('\n')
       .slice(Math.max(0, line - 2), line)
       .join('\n');
-    throw new SyntaxError(`line ${line}: ${what}${adviceOnJson(near)}`, { cause });
+    throw new SyntaxError(`line ${line}: ${what}${jsonHint(near)}`, { cause });
   }
-  warnings.push(...repeatedNames(text));
+  warnings.push(...duplicateKeyWarnings(text));
   return value;
 }
 
@@ -219,7 +219,7 @@ function lineAt(text: string, at: number): number {
 }
 
 /** Returns a warning for each duplicate key in a JSON object, because `JSON.parse` silently keeps the last value. */
-function repeatedNames(json: string): string[] {
+function duplicateKeyWarnings(json: string): string[] {
   const repeated: string[] = [];
   const open: (Set<string> | null)[] = [];
   for (const { 0: token, 1: colon, index } of json.matchAll(/"(?:[^"\\]|\\.)*"(\s*:)?|[{}[\]]/gsu)) {
@@ -240,13 +240,13 @@ function parseYaml(given: string): unknown {
   // YAML does not treat non-breaking spaces (copied from web pages) as whitespace, and does not allow tabs for
   // indentation, so replace both. Tabs are replaced only if no line is indented with spaces, because their width is
   // ambiguous otherwise.
-  const isByTabs = !/^ +[^\s#]/mu.test(given);
+  const isTabIndented = !/^ +[^\s#]/mu.test(given);
   const text = given
     .replaceAll('\u00A0', ' ')
-    .replace(/^\t+/gmu, (tabs) => (isByTabs ? '  '.repeat(tabs.length) : tabs));
+    .replace(/^\t+/gmu, (tabs) => (isTabIndented ? '  '.repeat(tabs.length) : tabs));
   try {
     const value: unknown = yaml().parse(text, {
-      customTags: asPython,
+      customTags: withPythonTags,
       merge: true,
       logLevel: 'error',
     });
@@ -280,7 +280,7 @@ const OCTAL: ScalarTag = {
   resolve: (text) => parseInt(text, 8),
 };
 
-function asPython(tags: Tags): Tags {
+function withPythonTags(tags: Tags): Tags {
   return [ON_AND_OFF, OCTAL, ...tags];
 }
 
@@ -289,7 +289,7 @@ function requireModule(file: string): unknown {
   return requireFrom(process.cwd())(file) as unknown;
 }
 
-function whyNot(cause: unknown): string {
+function describeLoadError(cause: unknown): string {
   if (property(cause, 'code') === 'ERR_REQUIRE_ASYNC_MODULE') {
     return 'it (or what it imports) has a top-level await, but settings are loaded synchronously';
   }

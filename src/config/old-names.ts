@@ -13,7 +13,7 @@ const PREFIXES: readonly (readonly [now: RegExp, then: string])[] = [
   [/^(?=broker_|control_|enable_utc|result_accept)/, ''],
 ];
 
-const OTHERS: Partial<Readonly<Record<SettingName, string>>> = {
+const IRREGULAR_NAMES: Partial<Readonly<Record<SettingName, string>>> = {
   result_cache_max: 'CELERY_MAX_CACHED_RESULTS',
   result_expires: 'CELERY_TASK_RESULT_EXPIRES',
   task_compression: 'CELERY_MESSAGE_COMPRESSION',
@@ -36,7 +36,7 @@ const OTHERS: Partial<Readonly<Record<SettingName, string>>> = {
 
 function oldName(name: SettingName): string | undefined {
   const [prefix, then] = PREFIXES.find(([now]) => now.test(name)) ?? [];
-  return OTHERS[name] ?? (prefix && `${then}${name.replace(prefix, '').toUpperCase()}`);
+  return IRREGULAR_NAMES[name] ?? (prefix && `${then}${name.replace(prefix, '').toUpperCase()}`);
 }
 
 export const BY_OLD_NAME: ReadonlyMap<string, SettingName> = new Map(

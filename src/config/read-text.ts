@@ -9,11 +9,11 @@ import { ConfigError } from '../errors.ts';
 export function readText(file: string): string {
   const text = decodeText(readFileSync(file));
   if (typeof text === 'string') return text;
-  throw new ConfigError(`${file}, line ${text.wrongLine}: this is not valid UTF-8; save the file as UTF-8`);
+  throw new ConfigError(`${file}, line ${text.invalidLine}: this is not valid UTF-8; save the file as UTF-8`);
 }
 
 /** Returns the decoded string, or the number of the first line that cannot be decoded. */
-export function decodeText(bytes: Buffer): string | { readonly wrongLine: number } {
+export function decodeText(bytes: Buffer): string | { readonly invalidLine: number } {
   const encoding =
     bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : bytes[0] === 0xfe && bytes[1] === 0xff ? 'utf-16be' : 'utf-8';
   let text: string;
@@ -21,11 +21,11 @@ export function decodeText(bytes: Buffer): string | { readonly wrongLine: number
     // TextDecoder strips the byte order mark.
     text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
-    return { wrongLine: lineOf(bytes.toString('latin1'), firstWrong(bytes)) };
+    return { invalidLine: lineOf(bytes.toString('latin1'), firstInvalidByte(bytes)) };
   }
   // UTF-16 without a byte order mark also decodes as valid UTF-8, so detect it by its NUL characters.
   const zero = text.indexOf('\0');
-  return zero === -1 ? text.replace(/\r\n?/gu, '\n') : { wrongLine: lineOf(text, zero) };
+  return zero === -1 ? text.replace(/\r\n?/gu, '\n') : { invalidLine: lineOf(text, zero) };
 }
 
 function lineOf(text: string, at: number): number {
@@ -36,7 +36,7 @@ function lineOf(text: string, at: number): number {
  * Returns the offset of the first invalid UTF-8 byte: the first position that changes when the bytes are decoded and
  * encoded again.
  */
-function firstWrong(bytes: Buffer): number {
+function firstInvalidByte(bytes: Buffer): number {
   const again = Buffer.from(bytes.toString('utf8'));
   const at = bytes.findIndex((byte, index) => byte !== again[index]);
   return at === -1 ? bytes.length : at;

@@ -32,4 +32,4 @@ export function row<T>(kind: Kind<T>, value: NoInfer<T>, doc: string, extras: Ex
 
 export const SECONDS = { unit: 'seconds' } as const;
 export const INERT = { isInert: true } as const;
-export const NOTHING: Options = {};
+export const EMPTY_DICT: Options = {};

@@ -18,7 +18,7 @@ export const BY_ANY_NAME: ReadonlyMap<string, SettingName> = new Map(
 );
 
 /** Matches settings for Celery's other brokers and backends, which are recognized but have no effect in celeriac. */
-export const FOREIGN =
+export const UNSUPPORTED_SETTING =
   /^(cache|cassandra|s3|azureblockblob|gcs|couchbase|couchdb|arangodb|mongodb|cosmosdbsql|elasticsearch|database|riak|filesystem|dynamodb|consul|sqlalchemy)_|^broker_(transport|host|port|user|password|vhost)$|^result_(db|engine)/;
 
 /**
@@ -34,7 +34,7 @@ export function nearestSetting(name: string): SettingName | undefined {
 }
 
 /** Maximum number of ignored names listed in a warning. The source may contain all settings of a Django project. */
-const SHOWN = 10;
+const MAX_LISTED_NAMES = 10;
 
 /**
  * Reports unknown names. Like Celery, this ignores uppercase names, and lists them in a single warning. If the source
@@ -49,13 +49,13 @@ export function reportUnknown(
   isShared: boolean,
 ): void {
   const ignored: string[] = [];
-  const refused: string[] = [];
+  const rejected: string[] = [];
   for (const [key, value] of unknown) {
     const isUpper = key === key.toUpperCase() && /[A-Z]/u.test(key);
     const plain = isUpper ? key.toLowerCase().replace(/^celeryd?_/, '') : snakeCase(key);
     if (isGroupOfSettings(value)) {
-      refused.push(`unknown setting "${key}"; put the settings in it at the top level`);
-    } else if (FOREIGN.test(plain)) {
+      rejected.push(`unknown setting "${key}"; put the settings in it at the top level`);
+    } else if (UNSUPPORTED_SETTING.test(plain)) {
       warnings.push(
         `${origin}: the setting "${key}" has no effect: celeriac connects using broker_url and result_backend`,
       );
@@ -69,16 +69,16 @@ export function reportUnknown(
     } else if (isShared && !isTypoOf(plain, SETTING_NAMES) && !isTypoOf(key, SETTING_NAMES.map(camelCase))) {
       ignored.push(withHint(key, nearestSetting(plain)));
     } else {
-      refused.push(refusalOf(key, plain, origin));
+      rejected.push(unknownSettingMessage(key, plain, origin));
     }
   }
   if (ignored.length > 0) {
-    const rest = ignored.length > SHOWN ? ` and ${ignored.length - SHOWN} more` : '';
+    const rest = ignored.length > MAX_LISTED_NAMES ? ` and ${ignored.length - MAX_LISTED_NAMES} more` : '';
     warnings.push(
-      `${origin}: ignoring names that are not Celery settings: ${ignored.slice(0, SHOWN).join(', ')}${rest}`,
+      `${origin}: ignoring names that are not Celery settings: ${ignored.slice(0, MAX_LISTED_NAMES).join(', ')}${rest}`,
     );
   }
-  if (refused.length > 0) throw new ConfigError(`${origin}: ${refused.join('; ')}`);
+  if (rejected.length > 0) throw new ConfigError(`${origin}: ${rejected.join('; ')}`);
 }
 
 /**
@@ -90,11 +90,11 @@ function isGroupOfSettings(value: unknown): boolean {
   return names.filter((name) => BY_ANY_NAME.has(name)).length * 2 > names.length;
 }
 
-function withHint(key: string, meant: string | undefined): string {
-  return meant === undefined ? `"${key}"` : `"${key}" (did you mean "${meant}"?)`;
+function withHint(key: string, suggestion: string | undefined): string {
+  return suggestion === undefined ? `"${key}"` : `"${key}" (did you mean "${suggestion}"?)`;
 }
 
-function refusalOf(key: string, plain: string, origin: string): string {
+function unknownSettingMessage(key: string, plain: string, origin: string): string {
   const isCamel = /^[a-z]+[A-Z]/.test(key) || (origin === 'the app' && !key.includes('_'));
   const nearest = BY_ANY_NAME.get(plain) ?? nearestSetting(plain);
   const hint =

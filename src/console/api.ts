@@ -5,7 +5,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { Store } from './store.ts';
 
 /** Name under which the API key is kept in `sessionStorage`, so the browser deletes it when the tab closes. */
-const KEY = `celeriac.key:${location.pathname}`;
+const STORAGE_KEY = `celeriac.key:${location.pathname}`;
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 2000;
 
@@ -27,12 +27,12 @@ export const outage = new Store<'manager' | 'redis' | null>(null);
 export const revision = new Store(0);
 
 export function setKey(key: string | null): void {
-  if (key === null) sessionStorage.removeItem(KEY);
-  else sessionStorage.setItem(KEY, key);
+  if (key === null) sessionStorage.removeItem(STORAGE_KEY);
+  else sessionStorage.setItem(STORAGE_KEY, key);
   revision.set(revision.value + 1);
 }
 
-export const hasKey = (): boolean => sessionStorage.getItem(KEY) !== null;
+export const hasKey = (): boolean => sessionStorage.getItem(STORAGE_KEY) !== null;
 
 /** Template tag that URL-encodes the interpolated ids, as in path`jobs/${id}/pause`. */
 export function path(parts: TemplateStringsArray, ...ids: string[]): string {
@@ -52,7 +52,7 @@ export function query(values: Readonly<Record<string, string | undefined>>): str
  * @param body - already serialized JSON, so that large numbers typed by the user keep all their digits.
  */
 async function request<T>(method: string, route: string, body?: string): Promise<T> {
-  const key = sessionStorage.getItem(KEY);
+  const key = sessionStorage.getItem(STORAGE_KEY);
   const headers = {
     ...(key !== null && { 'X-API-Key': key }),
     ...(body !== undefined && { 'Content-Type': 'application/json' }),
@@ -63,15 +63,15 @@ async function request<T>(method: string, route: string, body?: string): Promise
     body: body ?? null,
     signal: AbortSignal.timeout(TIMEOUT_MS),
   }).catch(() => null);
-  const answer: unknown = await response?.json().catch(() => undefined);
+  const payload: unknown = await response?.json().catch(() => undefined);
   // If the manager is down, a reverse proxy may still respond, but its error page is not JSON.
-  if (response === null || answer === undefined) {
+  if (response === null || payload === undefined) {
     outage.set('manager');
     throw new ApiError(0, 'The manager is not responding.');
   }
   if (route !== 'me' || outage.value === 'manager') outage.set(response.status === 503 ? 'redis' : null);
-  if (response.ok) return answer as T;
-  const { detail, title } = answer as { detail?: string; title?: string };
+  if (response.ok) return payload as T;
+  const { detail, title } = payload as { detail?: string; title?: string };
   throw new ApiError(response.status, detail ?? title ?? `Error ${response.status}`);
 }
 
@@ -94,7 +94,7 @@ export interface Resource<T> {
  * while the tab is visible. Pass null as the route to fetch nothing.
  */
 export function useApi<T>(route: string | null, everyMs = 3000): Resource<T> {
-  const [known, setKnown] = useState<Resource<T> & { route: string | null }>({
+  const [resource, setResource] = useState<Resource<T> & { route: string | null }>({
     route,
     data: undefined,
     error: undefined,
@@ -104,28 +104,32 @@ export function useApi<T>(route: string | null, everyMs = 3000): Resource<T> {
     if (route === null) return undefined;
     let isCurrent = true;
     let timer: number | undefined;
-    const ask = async (): Promise<void> => {
+    const load = async (): Promise<void> => {
       let pauseMs = everyMs;
       try {
         const data = await request<T>('GET', route);
-        if (isCurrent) setKnown({ route, data, error: undefined });
+        if (isCurrent) setResource({ route, data, error: undefined });
       } catch (thrown) {
         const error = thrown as ApiError;
         const isOutage = error.status === 0 || error.status === 503;
         if (isOutage) pauseMs = RETRY_MS;
         if (isCurrent)
-          setKnown((before) => ({ route, data: isOutage && before.route === route ? before.data : undefined, error }));
+          setResource((previous) => ({
+            route,
+            data: isOutage && previous.route === route ? previous.data : undefined,
+            error,
+          }));
       }
-      askIn(pauseMs);
+      scheduleLoad(pauseMs);
     };
-    const askIn = (ms: number): void => {
-      if (isCurrent) timer = setTimeout(() => (document.hidden ? askIn(500) : void ask()), ms);
+    const scheduleLoad = (ms: number): void => {
+      if (isCurrent) timer = setTimeout(() => (document.hidden ? scheduleLoad(500) : void load()), ms);
     };
-    void ask();
+    void load();
     return () => {
       isCurrent = false;
       clearTimeout(timer);
     };
   }, [route, everyMs, changes]);
-  return known.route === route ? known : { data: undefined, error: undefined };
+  return resource.route === route ? resource : { data: undefined, error: undefined };
 }

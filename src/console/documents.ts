@@ -8,7 +8,7 @@ export interface Me {
   role: 'admin' | 'viewer' | 'user';
 }
 
-export interface Done {
+export interface ActionResult {
   message: string;
   sent?: { id: string; notes: string[] }[];
   refused?: { id: string; reason: string }[];
@@ -21,14 +21,14 @@ export interface Step {
   exception: string | null;
 }
 
-export interface Relative {
+export interface RelatedTask {
   id: string;
   name: string | null;
   state: string;
   parent_id: string | null;
 }
 
-export interface Task extends Relative {
+export interface Task extends RelatedTask {
   time: string;
   queue: string | null;
   worker: string | null;

@@ -2,7 +2,7 @@
 
 export const count = (value: number): string => value.toLocaleString('en');
 
-export const counted = (value: number, noun: string): string => `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
+export const pluralize = (value: number, noun: string): string => `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
 
 export function duration(seconds: number | null): string {
   if (seconds === null) return '–';
@@ -23,18 +23,18 @@ export const absolute = (time: string): string => new Date(time).toLocaleString(
 /** Shortens a UUID to its first 8 characters for use in tables. Other ids are returned unchanged. */
 export const shortId = (id: string): string => (/^[\da-f]{8}-[\da-f-]{27}$/u.test(id) ? id.slice(0, 8) : id);
 
-const MOST_SHOWN = 1000;
+const MAX_VALUE_LENGTH = 1000;
 
 /** Formats a value as JSON for display. Each key of an object gets its own line, and long values are truncated. */
-export function asText(value: unknown): string {
-  const cut = (item: unknown): string => {
+export function formatValue(value: unknown): string {
+  const truncate = (item: unknown): string => {
     const text = JSON.stringify(item);
-    return text.length > MOST_SHOWN ? `${text.slice(0, MOST_SHOWN)}…` : text;
+    return text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH)}…` : text;
   };
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return cut(value);
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return truncate(value);
   return (
     Object.entries(value)
-      .map(([key, item]) => `${key}: ${cut(item)}`)
+      .map(([key, item]) => `${key}: ${truncate(item)}`)
       .join('\n') || '{}'
   );
 }

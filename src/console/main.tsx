@@ -6,7 +6,7 @@ import { render, type ComponentType } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { hasKey, outage, setKey, useApi, type ApiError } from './api.ts';
 import type { Me } from './documents.ts';
-import { Caller, Notices, Questions } from './parts/action.tsx';
+import { Caller, Notices, ConfirmDialog } from './parts/action.tsx';
 import { link, route, type Route } from './route.ts';
 import { DeadLetters } from './views/dead-letters.tsx';
 import { Jobs, JobView } from './views/jobs.tsx';
@@ -42,13 +42,13 @@ const OUTAGES = {
 
 function Console() {
   const { data: me, error } = useApi<Me>('me', 30_000);
-  const away = outage.use();
-  const here = route.use();
+  const currentOutage = outage.use();
+  const currentRoute = route.use();
   const views = me === undefined ? [] : me.role === 'user' ? [JOBS] : VIEWS;
-  const view = views.find(({ name }) => name === here.view) ?? views[0];
-  const isItem = view?.name === here.view && here.id !== '';
-  const Shown = (isItem ? view.item : undefined) ?? view?.list;
-  useAnnouncement(view?.title ?? 'Log in', here);
+  const view = views.find(({ name }) => name === currentRoute.view) ?? views[0];
+  const isItem = view?.name === currentRoute.view && currentRoute.id !== '';
+  const ViewComponent = (isItem ? view.item : undefined) ?? view?.list;
+  useAnnouncement(view?.title ?? 'Log in', currentRoute);
   return (
     <>
       <header>
@@ -69,16 +69,16 @@ function Console() {
         )}
       </header>
       <main>
-        <div role="alert">{away !== null && <p class="hint bad">{OUTAGES[away]}</p>}</div>
-        {me !== undefined && Shown !== undefined ? (
+        <div role="alert">{currentOutage !== null && <p class="hint bad">{OUTAGES[currentOutage]}</p>}</div>
+        {me !== undefined && ViewComponent !== undefined ? (
           <Caller.Provider value={me}>
-            <Shown key={here.id} {...here} />
+            <ViewComponent key={currentRoute.id} {...currentRoute} />
           </Caller.Provider>
         ) : (
-          error !== undefined && error.status !== 0 && <Login refusal={error} />
+          error !== undefined && error.status !== 0 && <Login authError={error} />
         )}
         <Notices />
-        <Questions />
+        <ConfirmDialog />
       </main>
     </>
   );
@@ -99,7 +99,7 @@ function useAnnouncement(title: string, { view, id }: Route): void {
   }, [view, id]);
 }
 
-function Login({ refusal }: { refusal: ApiError }) {
+function Login({ authError }: { authError: ApiError }) {
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     setKey((new FormData(event.currentTarget as HTMLFormElement).get('key') as string).trim());
@@ -112,7 +112,7 @@ function Login({ refusal }: { refusal: ApiError }) {
         <input name="key" type="password" autocomplete="current-password" required pattern="[ -~]+" />
       </label>
       <p role="alert" class="bad">
-        {hasKey() && `Refused: ${refusal.message}.`}
+        {hasKey() && `Refused: ${authError.message}.`}
       </p>
       <button type="submit" class="primary">
         Log in

@@ -14,10 +14,10 @@ export interface Route {
 
 function read(): Route {
   const [, view = '', id = '', search = ''] = /^#\/([^/?]*)\/?([^?]*)(.*)$/u.exec(location.hash) ?? [];
-  return { view, id: decoded(id), params: Object.fromEntries(new URLSearchParams(search)) };
+  return { view, id: safeDecode(id), params: Object.fromEntries(new URLSearchParams(search)) };
 }
 
-function decoded(text: string): string {
+function safeDecode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {

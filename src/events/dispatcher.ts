@@ -27,7 +27,7 @@ export interface EventSink {
    * True if the sink accepts pre-serialized JSON. Batched events are then serialized immediately, which takes half the
    * time of serializing them at the flush.
    */
-  readonly takesJson?: boolean;
+  readonly acceptsJson?: boolean;
   publish(payload: Event | readonly Event[] | JsonEvents, routingKey: string): void;
   idle(): Promise<void>;
 }
@@ -42,7 +42,7 @@ export interface EventDispatcherOptions {
   /** The event groups to send, such as `task` or `worker`. Null enables all groups permanently. @defaultValue null */
   readonly groups?: readonly string[] | null;
   /** The event groups that are sent in batches. @defaultValue none */
-  readonly gathered?: readonly string[];
+  readonly batched?: readonly string[];
 }
 
 /**
@@ -51,18 +51,18 @@ export interface EventDispatcherOptions {
  * Measured CPU time to send one task's events: 6 us with batches of 50, 3 us with 200, and 8 us with 300. Bigger
  * batches are slower because V8 treats strings over 128 KiB as large objects, and base64 adds a third to the size.
  */
-const MOST_AT_ONCE = 200;
-const MOST_CHARACTERS = 70_000;
+const MAX_BATCH_SIZE = 200;
+const MAX_BATCH_CHARS = 70_000;
 /**
  * Maximum time an event waits in a batch. Celery flushes on every loop iteration, but a Node.js iteration is much
  * shorter and was measured to produce only one or two events.
  */
-const GATHERED_MS = 10;
+const BATCH_DELAY_MS = 10;
 /** How long the UTC offset is cached. The offset changes only twice a year. */
-const OFFSET_LASTS_MS = 60_000;
+const OFFSET_CACHE_MS = 60_000;
 
 /** A pending batch of one group's events. Stored in `json` if the sink accepts JSON, otherwise in `events`. */
-interface Gathered {
+interface EventBatch {
   readonly events: Event[];
   json: string;
   count: number;
@@ -74,23 +74,23 @@ export class EventDispatcher {
   readonly #sink: EventSink;
   readonly #clock: LamportClock;
   readonly #groups: Set<string> | null;
-  readonly #gathered: ReadonlyMap<string, Gathered>;
+  readonly #batches: ReadonlyMap<string, EventBatch>;
   #sendsTasks: boolean;
-  #isFlushing = false;
+  #isFlushScheduled = false;
   #utcoffset = 0;
   #utcoffsetUntilMs = 0;
   /** Cached JSON prefix shared by all events, up to the value of `clock`. */
-  #head = '';
+  #jsonPrefix = '';
   #lastMs = 0;
   #lastSeconds = '';
 
-  constructor({ sink, hostname, clock, isEnabled = true, groups = null, gathered = [] }: EventDispatcherOptions) {
+  constructor({ sink, hostname, clock, isEnabled = true, groups = null, batched = [] }: EventDispatcherOptions) {
     this.hostname = hostname;
     this.isEnabled = isEnabled;
     this.#sink = sink;
     this.#clock = clock;
     this.#groups = groups === null ? null : new Set(groups);
-    this.#gathered = new Map(gathered.map((group) => [group, { events: [], json: '', count: 0 }]));
+    this.#batches = new Map(batched.map((group) => [group, { events: [], json: '', count: 0 }]));
     this.#sendsTasks = this.#sends('task');
   }
 
@@ -108,16 +108,16 @@ export class EventDispatcher {
   send(type: string, fields: EventFields = {}): void {
     const group = eventGroup(type);
     if (!this.#sends(group)) return;
-    const gathered = this.#gathered.get(group);
-    if (gathered === undefined) {
+    const batched = this.#batches.get(group);
+    if (batched === undefined) {
       this.#sink.publish(this.#event(type, fields), eventRoutingKey(type));
       return;
     }
-    if (this.#sink.takesJson === true) gathered.json += this.#text(type, fields);
-    else gathered.events.push(this.#event(type, fields));
-    gathered.count += 1;
-    const isFull = gathered.count >= MOST_AT_ONCE || gathered.json.length >= MOST_CHARACTERS;
-    if (isFull) this.#flushGroup(group, gathered);
+    if (this.#sink.acceptsJson === true) batched.json += this.#serialize(type, fields);
+    else batched.events.push(this.#event(type, fields));
+    batched.count += 1;
+    const isFull = batched.count >= MAX_BATCH_SIZE || batched.json.length >= MAX_BATCH_CHARS;
+    if (isFull) this.#flushGroup(group, batched);
     else this.#flushSoon();
   }
 
@@ -146,7 +146,7 @@ export class EventDispatcher {
 
   /** Sends all pending batches. */
   flush(): void {
-    for (const [group, gathered] of this.#gathered) if (gathered.count > 0) this.#flushGroup(group, gathered);
+    for (const [group, batched] of this.#batches) if (batched.count > 0) this.#flushGroup(group, batched);
   }
 
   /** Flushes pending batches and resolves when every event that Redis can currently accept has been sent. */
@@ -162,18 +162,18 @@ export class EventDispatcher {
   #offset(nowMs: number): number {
     if (nowMs >= this.#utcoffsetUntilMs) {
       this.#utcoffset = utcoffset();
-      this.#utcoffsetUntilMs = nowMs + OFFSET_LASTS_MS;
+      this.#utcoffsetUntilMs = nowMs + OFFSET_CACHE_MS;
       const head = dumps({ hostname: this.hostname, utcoffset: this.#utcoffset, pid: process.pid });
-      this.#head = `, ${head.slice(0, -1)}, "clock": `;
+      this.#jsonPrefix = `, ${head.slice(0, -1)}, "clock": `;
     }
     return this.#utcoffset;
   }
 
   /** Serializes an event as `dumps` would, with a leading comma so that it can be appended to a batch. */
-  #text(type: string, fields: EventFields): string {
+  #serialize(type: string, fields: EventFields): string {
     const now = Date.now();
     this.#offset(now);
-    let text = `${this.#head}${this.#clock.forward()}`;
+    let text = `${this.#jsonPrefix}${this.#clock.forward()}`;
     for (const name in fields) text += keyText(name) + jsonOf(fields[name]);
     return `${text}, "timestamp": ${this.#secondsOf(now)}, "type": "${type}"}`;
   }
@@ -205,19 +205,19 @@ export class EventDispatcher {
   }
 
   #flushSoon(): void {
-    if (this.#isFlushing) return;
-    this.#isFlushing = true;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     setTimeout(() => {
-      this.#isFlushing = false;
+      this.#isFlushScheduled = false;
       this.flush();
-    }, GATHERED_MS);
+    }, BATCH_DELAY_MS);
   }
 
-  #flushGroup(group: string, gathered: Gathered): void {
-    const { json, count } = gathered;
-    const events = gathered.events.splice(0);
-    gathered.json = '';
-    gathered.count = 0;
+  #flushGroup(group: string, batched: EventBatch): void {
+    const { json, count } = batched;
+    const events = batched.events.splice(0);
+    batched.json = '';
+    batched.count = 0;
     this.#sink.publish(json === '' ? events : { json: `[${json.slice(2)}]`, count }, multiRoutingKey(group));
   }
 }

@@ -56,6 +56,6 @@ export function utcoffset(now: Date = new Date()): number {
  * Returns the difference in hours between the sender's time zone and ours, by which Celery shifts event timestamps.
  * Celery before 5.7 rounds its offset down, so an offset equal to ours rounded down counts as the same zone.
  */
-export function hoursAway(offset: number, own: number = utcoffset()): number {
+export function zoneDifferenceHours(offset: number, own: number = utcoffset()): number {
   return offset === Math.floor(own) ? 0 : offset - own;
 }

@@ -1,5 +1,5 @@
 /** The state of a task, reconstructed from its events. Counterpart: celery/events/state.py Task, 5.6.3. */
-import { idText } from '../protocol/typed-ids.ts';
+import { idString } from '../protocol/typed-ids.ts';
 import { precedence, READY_STATES } from '../protocol/states.ts';
 import type { ReceivedEvent } from './receiver.ts';
 import type { MonitoredWorker } from './monitored-worker.ts';
@@ -54,11 +54,11 @@ export class MonitoredTask {
   }
 
   get name(): string | null {
-    return textOf(this.get('name'));
+    return stringOrNull(this.get('name'));
   }
 
   get parentId(): string | null {
-    return textOf(idText(this.get('parent_id')));
+    return stringOrNull(idString(this.get('parent_id')));
   }
 
   get isReady(): boolean {
@@ -98,6 +98,6 @@ export class MonitoredTask {
   }
 }
 
-function textOf(value: unknown): string | null {
+function stringOrNull(value: unknown): string | null {
   return typeof value === 'string' ? value : null;
 }

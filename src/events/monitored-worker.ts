@@ -2,7 +2,7 @@
 import type { ReceivedEvent } from './receiver.ts';
 
 /** Number of recent heartbeats to keep. */
-const HEARTBEATS = 4;
+const MAX_HEARTBEATS = 4;
 /** A worker is considered offline after this many heartbeat intervals without an event. */
 const EXPIRE_WINDOW = 2;
 /** Heartbeat interval in seconds that is assumed for a worker known only from task events. */
@@ -36,16 +36,16 @@ export class MonitoredWorker {
     this.active = numberOr(active, this.active);
     this.processed = numberOr(processed, this.processed);
     if (Array.isArray(loadavg)) this.loadavg = loadavg.filter((load) => typeof load === 'number');
-    this.swIdent = textOr(sw_ident, this.swIdent);
-    this.swVer = textOr(sw_ver, this.swVer);
-    this.swSys = textOr(sw_sys, this.swSys);
+    this.swIdent = stringOr(sw_ident, this.swIdent);
+    this.swVer = stringOr(sw_ver, this.swVer);
+    this.swSys = stringOr(sw_sys, this.swSys);
     if (subject === 'offline') this.heartbeats.length = 0;
     else this.heard(event.local_received);
   }
 
   /** Records that the worker was alive at the given time. Task events count as heartbeats too. */
   heard(at: number): void {
-    if (this.heartbeats.length >= HEARTBEATS) this.heartbeats.shift();
+    if (this.heartbeats.length >= MAX_HEARTBEATS) this.heartbeats.shift();
     this.heartbeats.push(at);
   }
 
@@ -56,10 +56,10 @@ export class MonitoredWorker {
   }
 }
 
-function numberOr<Else>(value: unknown, otherwise: Else): number | Else {
-  return typeof value === 'number' ? value : otherwise;
+function numberOr<Else>(value: unknown, fallback: Else): number | Else {
+  return typeof value === 'number' ? value : fallback;
 }
 
-function textOr<Else>(value: unknown, otherwise: Else): string | Else {
-  return typeof value === 'string' ? value : otherwise;
+function stringOr<Else>(value: unknown, fallback: Else): string | Else {
+  return typeof value === 'string' ? value : fallback;
 }

@@ -10,7 +10,7 @@ import type { Logger } from '../log.ts';
 import { encodeEnvelope } from '../protocol/envelope.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import type { RedisCommand, RedisPort } from '../redis/base/port.ts';
-import { LastingTrouble } from '../util/async/outage-log.ts';
+import { OutageLog } from '../util/async/outage-log.ts';
 import type { Event, JsonEvents } from './event.ts';
 
 export interface EventPublisherOptions {
@@ -30,15 +30,15 @@ type Payload = Event | readonly Event[] | JsonEvents;
 /** A serialized message envelope, split where the body and the delivery tag are inserted. */
 type Frame = readonly [head: string, middle: string, tail: string];
 
-interface Kept {
+interface BufferedEvent {
   readonly payload: Payload;
   readonly routingKey: string;
 }
 
 /** Maximum number of events buffered while they cannot be sent. The oldest are dropped first. */
-const MAX_KEPT = 10_000;
+const MAX_BUFFERED = 10_000;
 /** Maximum number of PUBLISH commands awaiting a reply. Further events are buffered. */
-const MAX_UNANSWERED = 200;
+const MAX_IN_FLIGHT = 200;
 /**
  * Maximum number of cached envelope templates. There are few built-in event types, but tasks can send any number of
  * custom types.
@@ -47,41 +47,41 @@ const MAX_FRAMES = 100;
 
 export class EventPublisher {
   readonly #options: EventPublisherOptions;
-  readonly #trouble: LastingTrouble;
+  readonly #outageLog: OutageLog;
   /** Cached envelope templates by routing key, one per event type. */
   readonly #frames = new Map<string, Frame>();
-  readonly takesJson: boolean;
+  readonly acceptsJson: boolean;
   /**
    * Commands queued during the current event loop iteration. They are sent in one write, because socket writes are the
    * main cost under load.
    */
-  #turn: RedisCommand[] = [];
-  #kept: Kept[] = [];
-  #keptEvents = 0;
+  #pendingCommands: RedisCommand[] = [];
+  #buffer: BufferedEvent[] = [];
+  #bufferedCount = 0;
   #lost = 0;
-  #unanswered = 0;
-  #idle: (() => void)[] = [];
+  #inFlight = 0;
+  #idleWaiters: (() => void)[] = [];
 
   constructor(options: EventPublisherOptions) {
     this.#options = options;
-    this.#trouble = new LastingTrouble(options.logger);
-    this.takesJson = options.serializer === 'json';
-    options.redis.on('ready', () => this.#sendKept());
+    this.#outageLog = new OutageLog(options.logger);
+    this.acceptsJson = options.serializer === 'json';
+    options.redis.on('ready', () => this.#flushBuffer());
   }
 
   /** Publishes one event or a batch, or buffers it if it cannot be sent now. */
   publish(payload: Payload, routingKey: string): void {
-    if (this.#kept.length > 0 || !this.#canSend()) this.#keep(payload, routingKey);
+    if (this.#buffer.length > 0 || !this.#canSend()) this.#addToBuffer(payload, routingKey);
     else this.#send(payload, routingKey);
   }
 
   /** Resolves when Redis has replied to every event that can currently be sent. */
   async idle(): Promise<void> {
-    if (this.#unanswered > 0) await new Promise<void>((resolve) => this.#idle.push(resolve));
+    if (this.#inFlight > 0) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
   }
 
   #canSend(): boolean {
-    return this.#options.redis.isReady && this.#unanswered < MAX_UNANSWERED;
+    return this.#options.redis.isReady && this.#inFlight < MAX_IN_FLIGHT;
   }
 
   #send(payload: Payload, routingKey: string): void {
@@ -93,17 +93,17 @@ export class EventPublisher {
       this.#options.logger.error(`An event could not be serialized: ${messageOf(error)}`);
       return;
     }
-    this.#unanswered += 1;
-    if (this.#turn.push(['PUBLISH', channels.channel(exchange, routingKey), text]) > 1) return;
+    this.#inFlight += 1;
+    if (this.#pendingCommands.push(['PUBLISH', channels.channel(exchange, routingKey), text]) > 1) return;
     setImmediate(() => this.#write());
   }
 
   #write(): void {
-    const commands = this.#turn;
-    this.#turn = [];
+    const commands = this.#pendingCommands;
+    this.#pendingCommands = [];
     this.#options.redis.pipeline(commands).then(
-      (replies) => this.#answered(replies.find((reply) => reply instanceof Error) ?? null, commands.length),
-      (error: unknown) => this.#answered(error, commands.length),
+      (replies) => this.#onReplies(replies.find((reply) => reply instanceof Error) ?? null, commands.length),
+      (error: unknown) => this.#onReplies(error, commands.length),
     );
   }
 
@@ -126,9 +126,9 @@ export class EventPublisher {
 
   #frame(routingKey: string, contentType: string | null, contentEncoding: string | null): Frame {
     const { exchange, hostname } = this.#options;
-    const place = randomUUID();
+    const placeholder = randomUUID();
     const text = encodeEnvelope({
-      body: place,
+      body: placeholder,
       contentType,
       contentEncoding,
       headers: { hostname },
@@ -137,48 +137,48 @@ export class EventPublisher {
         delivery_info: { exchange, routing_key: routingKey },
         priority: 0,
         body_encoding: 'base64',
-        delivery_tag: place,
+        delivery_tag: placeholder,
       },
     });
-    return text.split(place) as unknown as Frame;
+    return text.split(placeholder) as unknown as Frame;
   }
 
-  #answered(error: unknown, count: number): void {
-    this.#unanswered -= count;
+  #onReplies(error: unknown, count: number): void {
+    this.#inFlight -= count;
     // On an error (no permission to publish, or a closed connection) the events are lost. They are not retried.
-    if (error === null) this.#trouble.over((seconds) => `Events can be sent again, after ${seconds} s`);
-    else this.#trouble.met(messageOf(error), `Events cannot be sent: ${messageOf(error)}`);
-    this.#sendKept();
-    if (this.#unanswered > 0) return;
-    const waiting = this.#idle;
-    this.#idle = [];
+    if (error === null) this.#outageLog.recovered((seconds) => `Events can be sent again, after ${seconds} s`);
+    else this.#outageLog.failed(messageOf(error), `Events cannot be sent: ${messageOf(error)}`);
+    this.#flushBuffer();
+    if (this.#inFlight > 0) return;
+    const waiting = this.#idleWaiters;
+    this.#idleWaiters = [];
     for (const resolve of waiting) resolve();
   }
 
-  #keep(payload: Payload, routingKey: string): void {
-    this.#kept.push({ payload, routingKey });
-    this.#keptEvents += countOf(payload);
-    while (this.#keptEvents > MAX_KEPT) {
-      const oldest = countOf((this.#kept.shift() as Kept).payload);
-      this.#keptEvents -= oldest;
+  #addToBuffer(payload: Payload, routingKey: string): void {
+    this.#buffer.push({ payload, routingKey });
+    this.#bufferedCount += countOf(payload);
+    while (this.#bufferedCount > MAX_BUFFERED) {
+      const oldest = countOf((this.#buffer.shift() as BufferedEvent).payload);
+      this.#bufferedCount -= oldest;
       this.#lost += oldest;
     }
   }
 
-  #sendKept(): void {
-    if (this.#kept.length === 0 || !this.#canSend()) return;
+  #flushBuffer(): void {
+    if (this.#buffer.length === 0 || !this.#canSend()) return;
     if (this.#lost > 0) {
       this.#options.logger.warn(`${this.#lost} event(s) were dropped while Redis could not take them`);
       this.#lost = 0;
     }
     let sent = 0;
-    for (const { payload, routingKey } of this.#kept) {
+    for (const { payload, routingKey } of this.#buffer) {
       if (!this.#canSend()) break;
       this.#send(payload, routingKey);
-      this.#keptEvents -= countOf(payload);
+      this.#bufferedCount -= countOf(payload);
       sent += 1;
     }
-    this.#kept.splice(0, sent);
+    this.#buffer.splice(0, sent);
   }
 }
 

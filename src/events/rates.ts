@@ -8,7 +8,7 @@ export class EventRates {
   readonly #seconds = new Map<number, Map<string, number>>();
   #startedAt: number | undefined;
 
-  note(type: string, now: number = Date.now() / 1000): void {
+  record(type: string, now: number = Date.now() / 1000): void {
     const second = Math.floor(now);
     this.#startedAt ??= now;
     let counts = this.#seconds.get(second);

@@ -9,7 +9,7 @@ import type { Logger } from '../log.ts';
 import { decodeEnvelope, readBody } from '../protocol/envelope.ts';
 import type { SubscriberPort } from '../redis/base/port.ts';
 import { LamportClock } from '../util/values/lamport-clock.ts';
-import { hoursAway, type Event } from './event.ts';
+import { zoneDifferenceHours, type Event } from './event.ts';
 import { UnreadableEvents } from './unreadable.ts';
 
 export interface ReceivedEvent extends Event {
@@ -75,17 +75,17 @@ export class EventReceiver {
       const body = readBody(decodeEnvelope(payload.toString()), { accept, maxBytes });
       if (body instanceof Promise) {
         body.then(
-          (value: unknown) => this.#hear(value),
+          (value: unknown) => this.#handleBody(value),
           (error: unknown) => this.#unreadable.drop(error),
         );
-      } else this.#hear(body);
+      } else this.#handleBody(body);
     } catch (error) {
       this.#unreadable.drop(error);
     }
   }
 
   /** Handles a decoded message body, which is one event or an array of events. */
-  #hear(body: unknown): void {
+  #handleBody(body: unknown): void {
     for (const event of Array.isArray(body) ? (body as unknown[]) : [body]) {
       const received = this.#read(event);
       if (received === null) this.#unreadable.drop(new TypeError('it has no type, or no node name'));
@@ -98,14 +98,14 @@ export class EventReceiver {
     const { type, hostname, clock, timestamp, utcoffset: offset } = event as Record<string, unknown>;
     if (typeof type !== 'string' || typeof hostname !== 'string') return null;
     const now = Date.now() / 1000;
-    const isDated = typeof timestamp === 'number' && Number.isFinite(timestamp);
-    const shift = typeof offset === 'number' && Number.isFinite(offset) ? hoursAway(offset) * 3600 : 0;
+    const hasTimestamp = typeof timestamp === 'number' && Number.isFinite(timestamp);
+    const shift = typeof offset === 'number' && Number.isFinite(offset) ? zoneDifferenceHours(offset) * 3600 : 0;
     return {
       ...event,
       type,
       hostname,
       clock: this.#timeOf(type, clock),
-      timestamp: isDated ? timestamp - shift : now,
+      timestamp: hasTimestamp ? timestamp - shift : now,
       local_received: now,
     } as ReceivedEvent;
   }

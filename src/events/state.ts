@@ -3,7 +3,7 @@
  *
  * Memory use is bounded: above `maxTasks` or `maxWorkers`, the oldest entries are evicted.
  */
-import { idText } from '../protocol/typed-ids.ts';
+import { idString } from '../protocol/typed-ids.ts';
 import { eventGroup } from './event.ts';
 import { MonitoredTask } from './monitored-task.ts';
 import { MonitoredWorker } from './monitored-worker.ts';
@@ -47,7 +47,7 @@ export class ClusterState {
     const subject = event.type.slice(group.length + 1);
     if (group === 'worker') this.#workerEvent(subject, event);
     else if (group === 'task') {
-      const id = idText(event['uuid']);
+      const id = idString(event['uuid']);
       if (typeof id === 'string') this.#taskEvent(subject, id, event);
     }
   };
@@ -143,9 +143,9 @@ export class ClusterState {
   }
 }
 
-function dropOldest<Key>(map: Map<Key, unknown>, most: number): void {
+function dropOldest<Key>(map: Map<Key, unknown>, maxSize: number): void {
   for (const key of map.keys()) {
-    if (map.size <= most) return;
+    if (map.size <= maxSize) return;
     map.delete(key);
   }
 }

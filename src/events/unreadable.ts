@@ -4,7 +4,7 @@
  */
 import type { Logger } from '../log.ts';
 
-const TELL_ONE_IN = 1000;
+const LOG_EVERY = 1000;
 
 export class UnreadableEvents {
   readonly #logger: Logger;
@@ -16,7 +16,7 @@ export class UnreadableEvents {
 
   drop(error: unknown): void {
     this.#count += 1;
-    if (this.#count % TELL_ONE_IN !== 1) return;
+    if (this.#count % LOG_EVERY !== 1) return;
     const reason = error instanceof Error ? error.message : String(error);
     this.#logger.warn(`An event can't be read and is dropped (${this.#count} so far): ${reason}`);
   }

@@ -29,7 +29,7 @@ export async function mountManager(app: Celeriac): Promise<MountedManager> {
   return {
     handler: api.app,
     async close() {
-      api.hangUp();
+      api.closeStreams();
       await api.stop();
     },
   };

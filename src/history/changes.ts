@@ -3,7 +3,7 @@
  * validated.
  */
 import type { ReceivedEvent } from '../events/receiver.ts';
-import { idText } from '../protocol/typed-ids.ts';
+import { idString } from '../protocol/typed-ids.ts';
 import { cutText } from '../util/values/cut-text.ts';
 import { maskedText } from './masking.ts';
 import type { Change, HistoryState, TaskFacts } from './record.ts';
@@ -20,38 +20,38 @@ const STATES: ReadonlyMap<string, HistoryState> = new Map([
   ['task-cancelled', 'REJECTED'],
 ]);
 
-const MOST_NAME = 255;
+const MAX_NAME_LENGTH = 255;
 /** Maximum length of stored arguments, results and exceptions. Matches Celery's limit for the `repr` of arguments. */
-export const MOST_TEXT = 1024;
-const MOST_TRACEBACK = 4096;
+export const MAX_TEXT_LENGTH = 1024;
+const MAX_TRACEBACK_LENGTH = 4096;
 /**
  * Maximum time that an event's timestamp may be in the future. Without this cap, a sender with a fast clock would keep
  * its tasks at the top of every list.
  */
-const MOST_SKEW_SECONDS = 60;
+const MAX_SKEW_SECONDS = 60;
 
 const NAMES = { name: 'name', queue: 'queue', eta: 'eta', root_id: 'rootId', parent_id: 'parentId' } as const;
 
 /** Converts an event to a state change. Returns null if the event does not change a task's state. */
 export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change | null {
   const state = STATES.get(event.type);
-  const id = idText(event['uuid']);
-  if (state === undefined || typeof id !== 'string' || id === '' || id.length > MOST_NAME) return null;
-  const seconds = Math.max(0, Math.min(event.timestamp, event.local_received + MOST_SKEW_SECONDS));
-  const change = [id, state, Math.round(seconds * 1000), cutText(event.hostname, MOST_NAME)] as const;
+  const id = idString(event['uuid']);
+  if (state === undefined || typeof id !== 'string' || id === '' || id.length > MAX_NAME_LENGTH) return null;
+  const seconds = Math.max(0, Math.min(event.timestamp, event.local_received + MAX_SKEW_SECONDS));
+  const change = [id, state, Math.round(seconds * 1000), cutText(event.hostname, MAX_NAME_LENGTH)] as const;
   if (state === 'STARTED') return change;
 
   const facts: TaskFacts = {};
   for (const [field, fact] of Object.entries(NAMES)) {
-    const value = idText(event[field]);
-    if (typeof value === 'string' && value !== '') facts[fact] = cutText(value, MOST_NAME);
+    const value = idString(event[field]);
+    if (typeof value === 'string' && value !== '') facts[fact] = cutText(value, MAX_NAME_LENGTH);
   }
   if (facts.rootId === id) delete facts.rootId;
   for (const field of hidesArguments
     ? (['exception'] as const)
     : (['args', 'kwargs', 'result', 'exception'] as const)) {
     const value = event[field];
-    if (typeof value === 'string') facts[field] = maskedText(value, MOST_TEXT);
+    if (typeof value === 'string') facts[field] = maskedText(value, MAX_TEXT_LENGTH);
   }
   const { traceback, runtime, retries } = event;
   if (typeof traceback === 'string' && traceback !== '') facts.traceback = maskedTraceback(traceback);
@@ -65,8 +65,8 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change 
  * JavaScript prints it first.
  */
 export function maskedTraceback(text: string): string {
-  const half = MOST_TRACEBACK / 2;
-  if (text.length <= MOST_TRACEBACK) return maskedText(text, MOST_TRACEBACK);
+  const half = MAX_TRACEBACK_LENGTH / 2;
+  if (text.length <= MAX_TRACEBACK_LENGTH) return maskedText(text, MAX_TRACEBACK_LENGTH);
   // Start the second half at a line break. A secret that is separated from its name would not be masked.
   const end = text.slice(-half);
   return `${maskedText(text, half)}\n...${maskedText(end.slice(Math.max(0, end.indexOf('\n'))), half)}`;

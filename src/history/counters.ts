@@ -9,7 +9,7 @@ import type { Increment } from './scripts.ts';
 
 const MINUTE_MS = 60_000;
 /** Maximum number of not yet started tasks for which the recorder tracks the waiting time. */
-const MOST_WAITING = 200_000;
+const MAX_WAITING = 200_000;
 
 export interface MinuteCounts {
   /** Start of the minute, in Unix milliseconds. */
@@ -58,7 +58,7 @@ export class Tally {
       }
     }
     for (const id of this.#waitingSince.keys()) {
-      if (this.#waitingSince.size <= MOST_WAITING) break;
+      if (this.#waitingSince.size <= MAX_WAITING) break;
       this.#waitingSince.delete(id);
     }
     return [...sums.values()];

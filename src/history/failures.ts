@@ -25,7 +25,7 @@ export interface Failure extends FailureFacts {
  * Maximum fraction of the byte limit that a single message may use, so that one large message cannot evict all other
  * failures.
  */
-const LARGEST_SHARE = 1 / 4;
+const MAX_MESSAGE_SHARE = 1 / 4;
 const PAGE = 1000;
 
 /**
@@ -41,13 +41,13 @@ export function failureBounds(config: Config): Bounds | null {
   };
 }
 
-export function keepFailure(
+export function storeFailure(
   redis: RedisPort,
   keys: HistoryKeys,
   bounds: Bounds,
   { id, facts, message }: { readonly id: string; readonly facts: FailureFacts; readonly message: string },
 ): Promise<void> {
-  const isTooLarge = Buffer.byteLength(message) > bounds.bytes * LARGEST_SHARE;
+  const isTooLarge = Buffer.byteLength(message) > bounds.bytes * MAX_MESSAGE_SHARE;
   const kept: FailureFacts = isTooLarge ? { withoutMessage: 'too-large', ...facts } : facts;
   return KEEP_FAILURE.run(
     redis,
@@ -93,8 +93,8 @@ export class Failures {
         | string
         | null
       )[];
-      for (const [place, entry] of page.entries()) {
-        const text = texts[place];
+      for (const [position, entry] of page.entries()) {
+        const text = texts[position];
         if (typeof text === 'string') known.set(entry.id, { ...(JSON.parse(text) as FailureFacts), ...entry });
       }
     }

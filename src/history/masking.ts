@@ -26,8 +26,11 @@ const URL_PASSWORD = /(:\/\/[^\s:/@'"]*:)[^\s/'"]+@/gu;
 /**
  * Truncates a string to `maxLength` characters, and masks passwords in URLs and values whose names look like secrets.
  */
-export function maskedText(whole: string, most: number): string {
-  const text = cutText(whole.includes('://') ? whole.slice(0, 2 * most).replace(URL_PASSWORD, '$1**@') : whole, most);
+export function maskedText(input: string, maxLength: number): string {
+  const text = cutText(
+    input.includes('://') ? input.slice(0, 2 * maxLength).replace(URL_PASSWORD, '$1**@') : input,
+    maxLength,
+  );
   if (!text.includes(':') && !text.includes('=')) return text;
   let masked = '';
   let done = 0;

@@ -37,7 +37,7 @@ const SYNONYMS: Readonly<Record<string, HistoryState>> = {
 };
 
 /** Parses a state name or one of its synonyms, ignoring case. @throws InputError if the state is unknown */
-export function stateNamed(text: string): HistoryState {
+export function parseState(text: string): HistoryState {
   const name = text.trim().toUpperCase();
   const state = Object.hasOwn(SYNONYMS, name) ? SYNONYMS[name] : HISTORY_STATES.find((known) => known === name);
   if (state !== undefined) return state;
@@ -48,7 +48,7 @@ export function stateNamed(text: string): HistoryState {
 /** Returns a predicate that tests a task against the filter. @throws InputError if the state is unknown */
 export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
   const { queue, worker, error } = filter;
-  const state = filter.state === undefined ? undefined : stateNamed(filter.state);
+  const state = filter.state === undefined ? undefined : parseState(filter.state);
   const name = filter.name === undefined ? undefined : globToRegExp(filter.name);
   const [fromMs, toMs] = [filter.since?.getTime() ?? -Infinity, filter.until?.getTime() ?? Infinity];
   const search = filter.search ? new RegExp(filter.search.replace(/[$()*+.?[\\\]^{|}]/gu, '\\$&'), 'iu') : undefined;

@@ -62,7 +62,7 @@ export interface TaskRecord extends TaskFacts {
 export type Change = readonly [id: string, state: HistoryState, atMs: number, worker: string, facts?: TaskFacts];
 
 /** Maximum number of steps per task. If a task keeps retrying, its first step and its most recent steps are kept. */
-const MOST_STEPS = 60;
+const MAX_STEPS = 60;
 
 /**
  * Applies a change to a task's record. Events from different senders can arrive in any order, so the event with the
@@ -83,6 +83,6 @@ export function applyChange(known: TaskRecord | undefined, [id, state, atMs, wor
   const step =
     facts?.exception === undefined ? { state, atMs, worker } : { state, atMs, worker, exception: facts.exception };
   steps.splice(steps.findLastIndex((earlier) => earlier.atMs <= atMs) + 1, 0, step);
-  if (steps.length > MOST_STEPS) steps.splice(1, 1);
+  if (steps.length > MAX_STEPS) steps.splice(1, 1);
   return record;
 }

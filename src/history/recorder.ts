@@ -34,7 +34,7 @@ const LEASE_MS = 10_000;
 const IDLE_MS = 3000;
 const BATCH_CHANGES = 3000;
 /** Maximum number of buffered events. If Redis does not accept writes fast enough, further events are dropped. */
-const MOST_PENDING = 100_000;
+const MAX_PENDING = 100_000;
 /** Maximum fraction of Redis' `maxmemory` that the history may use. */
 const MEMORY_SHARE = 0.1;
 const WARN_EVERY_MS = 60_000;
@@ -92,16 +92,16 @@ export class Recorder {
     [this.#pending, this.#gaps, this.#droppingSince] = [[], [], null];
     // The first events of a new subscription can arrive just before `onListening` is called, and must not shorten the
     // gap. A gap therefore starts at the last event received before the previous iteration of the loop below.
-    let [heardAt, lastEventAt] = [recordedUntil, 0];
+    let [listenedUntil, lastEventAt] = [recordedUntil, 0];
     let reason: Gap['reason'] = 'no-recorder';
     const receiver = open(
       (event) => {
         lastEventAt = Date.now();
-        this.#hear(event);
+        this.#onEvent(event);
       },
       () => {
-        if (heardAt > 0) this.#gaps.push({ fromMs: heardAt, toMs: Date.now(), reason });
-        [heardAt, reason] = [Date.now(), 'disconnected'];
+        if (listenedUntil > 0) this.#gaps.push({ fromMs: listenedUntil, toMs: Date.now(), reason });
+        [listenedUntil, reason] = [Date.now(), 'disconnected'];
       },
     );
     // Unsubscribe as soon as the recorder is stopped. If Redis is unreachable, a pending write may block the loop
@@ -112,7 +112,7 @@ export class Recorder {
       if (!this.#isStopping()) await receiver.start();
       for (let number = 1, writtenAt = -Infinity; ;) {
         if (this.#pending.length < BATCH_CHANGES) await sleep(WRITE_EVERY_MS, this.#stopping.signal);
-        heardAt = Math.max(heardAt, lastEventAt);
+        listenedUntil = Math.max(listenedUntil, lastEventAt);
         const isLast = this.#isStopping() && this.#pending.length <= BATCH_CHANGES;
         const isIdle = this.#pending.length + this.#gaps.length === 0;
         if (isIdle && !isLast && performance.now() - writtenAt < IDLE_MS) continue;
@@ -126,8 +126,8 @@ export class Recorder {
     }
   }
 
-  #hear(event: ReceivedEvent): void {
-    if (this.#pending.length >= MOST_PENDING) {
+  #onEvent(event: ReceivedEvent): void {
+    if (this.#pending.length >= MAX_PENDING) {
       this.#droppingSince ??= Date.now();
       this.#warn(
         'The task history has fallen behind and is dropping events. The affected periods are recorded as gaps',
@@ -147,7 +147,7 @@ export class Recorder {
     return {
       untilMs: Math.min(Date.now(), this.#pending[0]?.[2] ?? Infinity),
       batch: changes.length + gaps.length === 0 ? null : encodeBatch({ changes, gaps }),
-      endedTasks: changes.filter(([, state]) => state === 'SUCCESS' || state === 'FAILURE' || state === 'REVOKED')
+      finishedTasks: changes.filter(([, state]) => state === 'SUCCESS' || state === 'FAILURE' || state === 'REVOKED')
         .length,
       increments: tally.count(changes),
     };

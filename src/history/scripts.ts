@@ -23,7 +23,7 @@ export interface Recording {
   readonly leaseMs: number;
   readonly untilMs: number;
   readonly batch: Buffer | null;
-  readonly endedTasks: number;
+  readonly finishedTasks: number;
   readonly increments: readonly Increment[];
 }
 
@@ -65,12 +65,12 @@ export const RECORD = defineScript({
   file: 'history/lua/record.lua',
   call: (
     keys: HistoryKeys,
-    { token, number, leaseMs, untilMs, batch, endedTasks, increments }: Recording,
+    { token, number, leaseMs, untilMs, batch, finishedTasks, increments }: Recording,
     bounds: Bounds,
   ) => ({
     keys: [keys.recorder, keys.events, ...increments.map(({ atMs }) => keys.counters(atMs))],
     args: [
-      ...[token, number, leaseMs, untilMs, batch ?? '', endedTasks, ...boundsOf(bounds), COUNTERS_MS],
+      ...[token, number, leaseMs, untilMs, batch ?? '', finishedTasks, ...boundsOf(bounds), COUNTERS_MS],
       ...increments.flatMap(({ field, by }) => [field, by]),
     ],
   }),

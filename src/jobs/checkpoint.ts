@@ -19,11 +19,11 @@ export function writeCheckpoint(taskName: string, data: unknown): string {
  * @throws DecodeError if the value is not a valid checkpoint. Silently starting over would repeat completed work.
  */
 export function readCheckpoint(key: string, text: string): unknown {
-  const fields = fieldsIn(key, text);
+  const fields = parseFields(key, text);
   if (hasPassed(fields['expires_at'])) return null;
   if (Object.hasOwn(fields, 'data')) return fields['data'];
   if (Object.hasOwn(fields, 'checkpoint_data')) return fields['checkpoint_data'];
-  throw unreadable(key, 'it has neither "data" nor "checkpoint_data"');
+  throw invalidCheckpoint(key, 'it has neither "data" nor "checkpoint_data"');
 }
 
 /**
@@ -32,17 +32,17 @@ export function readCheckpoint(key: string, text: string): unknown {
  * @throws DecodeError if the value is not a JSON object
  */
 export function savedAtOf(key: string, text: string): string | null {
-  const { timestamp, created_at: createdAt } = fieldsIn(key, text);
+  const { timestamp, created_at: createdAt } = parseFields(key, text);
   const savedMs = epochMsOf(timestamp ?? createdAt);
-  return savedMs === null || !(savedMs > 0 && savedMs < LATEST_MS) ? null : isoformat(savedMs);
+  return savedMs === null || !(savedMs > 0 && savedMs < MAX_TIMESTAMP_MS) ? null : isoformat(savedMs);
 }
 
 /** Upper bound of Python's `datetime`, which ends with the year 9999. */
-const LATEST_MS = Date.UTC(10_000, 0);
+const MAX_TIMESTAMP_MS = Date.UTC(10_000, 0);
 
-function fieldsIn(key: string, text: string): Readonly<Record<string, unknown>> {
+function parseFields(key: string, text: string): Readonly<Record<string, unknown>> {
   const stored = parse(key, text);
-  if (!isObjectNotArray(stored)) throw unreadable(key, 'it is not an object');
+  if (!isObjectNotArray(stored)) throw invalidCheckpoint(key, 'it is not an object');
   return stored;
 }
 
@@ -50,20 +50,20 @@ function parse(key: string, text: string): unknown {
   try {
     return loads(text);
   } catch (error) {
-    throw unreadable(key, 'it is not valid JSON', error);
+    throw invalidCheckpoint(key, 'it is not valid JSON', error);
   }
 }
 
-function unreadable(key: string, why: string, cause?: unknown): DecodeError {
+function invalidCheckpoint(key: string, why: string, cause?: unknown): DecodeError {
   return new DecodeError(`${key} holds no checkpoint: ${why}; delete the key to start over`, { cause });
 }
 
-function hasPassed(moment: unknown): boolean {
-  return (epochMsOf(moment) ?? Infinity) < Date.now();
+function hasPassed(time: unknown): boolean {
+  return (epochMsOf(time) ?? Infinity) < Date.now();
 }
 
 /** Converts Unix seconds or an ISO 8601 string to Unix milliseconds. Returns null for any other value. */
-function epochMsOf(moment: unknown): number | null {
-  if (typeof moment === 'number') return moment * 1000;
-  return typeof moment === 'string' ? (parseIso8601(moment)?.epochMs ?? null) : null;
+function epochMsOf(time: unknown): number | null {
+  if (typeof time === 'number') return time * 1000;
+  return typeof time === 'string' ? (parseIso8601(time)?.epochMs ?? null) : null;
 }

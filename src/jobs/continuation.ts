@@ -82,9 +82,9 @@ export async function continuedJobs(
     const { meta, record } = old;
     // Accept a job whose keys have expired. It may have been paused long ago, while a caller is still waiting for its
     // result.
-    const isForgotten = meta === null && record === null;
-    const wentOnAs = record?.resumedAs ?? textOrNull(meta?.resumed_as) ?? '';
-    if (isForgotten || (chain.includes(wentOnAs) && mayContinue(owner, old))) chain.push(old.id);
+    const isExpired = meta === null && record === null;
+    const successorId = record?.resumedAs ?? textOrNull(meta?.resumed_as) ?? '';
+    if (isExpired || (chain.includes(successorId) && mayContinue(owner, old))) chain.push(old.id);
   }
   return chain.slice(1);
 }
@@ -125,19 +125,19 @@ interface Arguments {
  *
  * @param names - the names of the task's positional parameters
  */
-export function filledArguments(own: Arguments, first: Arguments, names: readonly string[]): Arguments {
+export function mergeArguments(own: Arguments, first: Arguments, names: readonly string[]): Arguments {
   // Compare names in snake_case, because either message may spell the parameter `versionId` as `version_id`.
   const taken = new Set([...names.slice(0, own.args.length), ...Object.keys(own.kwargs)].map(snakeCase));
-  const isOpen = (name = ''): boolean => !taken.has(snakeCase(name));
-  const given = Object.entries(withoutJobKeywords(first.kwargs)).filter(([name]) => isOpen(name));
-  if (own.args.length === 0 && first.args.every((_, i) => isOpen(names[i])))
+  const isUnset = (name = ''): boolean => !taken.has(snakeCase(name));
+  const given = Object.entries(withoutJobKeywords(first.kwargs)).filter(([name]) => isUnset(name));
+  if (own.args.length === 0 && first.args.every((_, i) => isUnset(names[i])))
     return { args: first.args, kwargs: { ...Object.fromEntries(given), ...own.kwargs } };
   // The new message supplies some of the positional parameters, so pass the remaining old values as keyword arguments.
-  const placed = first.args.flatMap((value, i): [string, unknown][] => {
+  const byName = first.args.flatMap((value, i): [string, unknown][] => {
     const name = names[i];
-    return name !== undefined && isOpen(name) ? [[name, value]] : [];
+    return name !== undefined && isUnset(name) ? [[name, value]] : [];
   });
-  return { args: own.args, kwargs: { ...Object.fromEntries([...given, ...placed]), ...own.kwargs } };
+  return { args: own.args, kwargs: { ...Object.fromEntries([...given, ...byName]), ...own.kwargs } };
 }
 
 function withoutJobKeywords(kwargs: Fields): Fields {

@@ -6,7 +6,7 @@ import { FAILURE, IGNORED, REJECTED, REVOKED, SUCCESS } from '../protocol/states
 import { continuedJobs, ownerOf } from './continuation.ts';
 import { userOf, type JobMeta } from './meta.ts';
 import type { MessageRecord } from './record.ts';
-import { momentOf, nowText, type JobStore } from './store.ts';
+import { parseTimestamp, nowIso, type JobStore } from './store.ts';
 import type { IndexEntry } from './job-index.ts';
 import type { JobStatus } from './status.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
@@ -30,7 +30,7 @@ export interface JobEnding {
 /** Records that a job has finished, and deletes the data that is needed only to resume it. */
 export async function closeJob(store: JobStore, id: string, ending: JobEnding): Promise<void> {
   const { status, startedAt, completedAt } = ending;
-  const described = await store.changeMeta(id, (meta) => ({
+  const updatedMeta = await store.changeMeta(id, (meta) => ({
     ...meta,
     // Fill in a missing start time. For a fast job, a manager may have written the meta after the job started.
     started_at: meta.started_at ?? startedAt,
@@ -39,34 +39,34 @@ export async function closeJob(store: JobStore, id: string, ending: JobEnding): 
     ...(meta.paused === true ? { paused: false } : {}),
   }));
   await store.release(id, ending);
-  if (described?.forgotten === true) {
+  if (updatedMeta?.forgotten === true) {
     await store.delete(store.keys.record(id), store.keys.checkpoint(id), store.keys.results(id));
     return;
   }
   // Keep the checkpoint of a failed job, because it can still be resumed.
   if (status !== 'failed') await store.forgetProgress(id);
-  await store.index.put([indexEntry(id, described ?? {}, status)]);
+  await store.index.put([indexEntry(id, updatedMeta ?? {}, status)]);
 }
 
 /** The final state of a job that no worker is running, because it was canceled or its worker died. */
-export interface StandingEnd {
+export interface IdleJobOutcome {
   readonly state: typeof REVOKED | typeof FAILURE;
   readonly exception: WireException;
 }
 
-export const CANCELLED: StandingEnd = {
+export const CANCELLED: IdleJobOutcome = {
   state: REVOKED,
   exception: toWireException(new TaskRevokedError('revoked')),
 };
 
-export interface StandingPorts {
+export interface IdleJobPorts {
   readonly store: JobStore;
   readonly backend: Backend;
   /** Reports the final state to the job's chord and to the rest of its chain. Safe to call more than once. */
   readonly follow: (
     task: MessageRecord & { readonly id: string },
     exception: WireException,
-    state: StandingEnd['state'],
+    state: IdleJobOutcome['state'],
   ) => Promise<void>;
 }
 
@@ -77,25 +77,25 @@ export interface StandingPorts {
  *
  * @param message - the job's message, or null if it is unknown. In that case, the chord and chain are not notified.
  */
-export async function endStanding(
-  { store, backend, follow }: StandingPorts,
+export async function finishIdleJob(
+  { store, backend, follow }: IdleJobPorts,
   id: string,
   message: MessageRecord | null,
-  { state, exception }: StandingEnd,
+  { state, exception }: IdleJobOutcome,
 ): Promise<void> {
   if (message !== null) await follow({ id, ...message }, exception, state);
   const status = state === REVOKED ? 'cancelled' : 'failed';
   const continued = await continuedJobs(store, id, message?.headers ?? {}, ownerOf(await store.readOne(id)));
   for (const one of [...continued, id]) {
     await backend.store({ taskId: one, state, result: exception, traceback: null, children: [] });
-    await closeJob(store, one, { status, startedAt: null, completedAt: nowText() });
+    await closeJob(store, one, { status, startedAt: null, completedAt: nowIso() });
   }
 }
 
 export function indexEntry(id: string, meta: JobMeta, status: JobStatus): IndexEntry {
   return {
     id,
-    createdMs: momentOf(meta.created_at) ?? Date.now(),
+    createdMs: parseTimestamp(meta.created_at) ?? Date.now(),
     status,
     jobType: textOrNull(meta.job_type ?? meta.metadata?.['job_type']),
     userId: userOf(meta.user_id ?? meta.metadata?.['user_id']),

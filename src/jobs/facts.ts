@@ -5,16 +5,20 @@ import type { StoredJob } from './store.ts';
 
 /**
  * @param task - the stored state of the job's task, or an Error if it cannot be read
- * @param living - the instance ids of the live workers, or null if they are unknown
+ * @param liveInstances - the instance ids of the live workers, or null if they are unknown
  */
-export function factsOf(stored: StoredJob, task: TaskMeta | Error, living: ReadonlySet<string> | null): JobFacts {
+export function factsOf(
+  stored: StoredJob,
+  task: TaskMeta | Error,
+  liveInstances: ReadonlySet<string> | null,
+): JobFacts {
   const { meta, record } = stored;
   const state = stateOf(task);
-  const isRunnerDead = record?.instance != null && living !== null && !living.has(record.instance);
+  const isRunnerDead = record?.instance != null && liveInstances !== null && !liveInstances.has(record.instance);
   // A record alone does not mean that the job exists. A Python manager's cleanup deletes the meta and the result, but
   // leaves the record.
-  const isDescribed = meta !== null || record?.shelvedAt != null;
-  const isStored = isDescribed || state !== null || task instanceof Error || stored.problems.length > 0;
+  const hasJobData = meta !== null || record?.shelvedAt != null;
+  const isStored = hasJobData || state !== null || task instanceof Error || stored.problems.length > 0;
   return {
     isKnown: isStored && meta?.forgotten !== true,
     state,

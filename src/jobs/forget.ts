@@ -2,7 +2,7 @@
 import type { Backend } from '../backend/backend.ts';
 import { indexEntry } from './ending.ts';
 import { readStatus, type JobStatus } from './status.ts';
-import { momentOf, type JobStore, type StoredJob } from './store.ts';
+import { parseTimestamp, type JobStore, type StoredJob } from './store.ts';
 
 /** Number of jobs to read per batch. */
 const PAGE = 200;
@@ -28,7 +28,7 @@ export async function forgetJob(store: JobStore, backend: Backend, { id, meta, r
     keys.log(id),
   ];
   // The message of a canceled job may still be queued. Leave a tombstone so that no worker runs it.
-  if (readStatus(meta?.status) === 'cancelled') await store.bury(id, record?.etaMs ?? null);
+  if (readStatus(meta?.status) === 'cancelled') await store.writeTombstone(id, record?.etaMs ?? null);
   else others.push(keys.meta(id));
   await store.delete(...others);
   await backend.forget(id);
@@ -47,7 +47,7 @@ export async function forgetOldJobs(store: JobStore, backend: Backend, old: OldJ
       if (ids.length === 0) break;
       const jobs = await store.read(ids);
       const ended = jobs.filter(({ meta, record }) => {
-        const endedMs = momentOf(record?.endedAt ?? meta?.completed_at);
+        const endedMs = parseTimestamp(record?.endedAt ?? meta?.completed_at);
         const endedAs = record?.endedAs ?? readStatus(meta?.status);
         return endedAs === status && endedMs !== null && endedMs < old.endedBeforeMs;
       });

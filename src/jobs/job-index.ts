@@ -4,18 +4,18 @@
  */
 import type { RedisPort } from '../redis/base/port.ts';
 import type { JobKeys } from './keys.ts';
-import { FORGET, INDEX, PAGE, type IndexEntry, type IndexPlace, type IndexWalk } from './scripts.ts';
+import { FORGET, INDEX, PAGE, type IndexEntry, type IndexCursor, type IndexWalk } from './scripts.ts';
 import { JOB_STATUSES } from './status.ts';
 
-export type { IndexEntry, IndexPlace };
+export type { IndexEntry, IndexCursor as IndexPlace };
 
 /** The cursor for the first page, positioned before the newest job. */
-export const FIRST_PLACE: IndexPlace = { id: '', score: '+inf' };
+export const FIRST_CURSOR: IndexCursor = { id: '', score: '+inf' };
 
 export interface IndexPage {
-  readonly found: readonly IndexPlace[];
+  readonly found: readonly IndexCursor[];
   /** Cursor of the last job examined, or null if the end of the set was reached. */
-  readonly last: IndexPlace | null;
+  readonly last: IndexCursor | null;
 }
 
 export class JobIndex {
@@ -41,11 +41,11 @@ export class JobIndex {
   /**
    * Removes jobs from the index. @param extraSets - the sets by type, user or task from which to remove the ids as well
    */
-  async drop(ids: readonly string[], further: readonly string[] = []): Promise<void> {
+  async drop(ids: readonly string[], extraSets: readonly string[] = []): Promise<void> {
     if (ids.length === 0) return;
     const keys = this.#keys;
     const byStatus = JOB_STATUSES.map((status) => keys.index('status', status));
-    const sets = [keys.index('all'), keys.index('stopping'), ...byStatus, ...further];
+    const sets = [keys.index('all'), keys.index('stopping'), ...byStatus, ...extraSets];
     await FORGET.run(this.#redis, [...new Set(sets)], ids);
   }
 
@@ -55,15 +55,15 @@ export class JobIndex {
   }
 
   /** Returns the keys of the sets that match the filters, or the set of all jobs if no filter is given. */
-  setsOf(asked: {
+  setsOf(filter: {
     readonly [By in 'status' | 'jobType' | 'userId' | 'taskName']?: string | null | undefined;
   }): string[] {
     const keys = this.#keys;
     const sets = [
-      ...(asked.status == null ? [] : [keys.index('status', asked.status)]),
-      ...(asked.jobType == null ? [] : [keys.index('type', asked.jobType)]),
-      ...(asked.userId == null ? [] : [keys.index('user', asked.userId)]),
-      ...(asked.taskName == null ? [] : [keys.index('task', asked.taskName)]),
+      ...(filter.status == null ? [] : [keys.index('status', filter.status)]),
+      ...(filter.jobType == null ? [] : [keys.index('type', filter.jobType)]),
+      ...(filter.userId == null ? [] : [keys.index('user', filter.userId)]),
+      ...(filter.taskName == null ? [] : [keys.index('task', filter.taskName)]),
     ];
     return sets.length === 0 ? [keys.index('all')] : sets;
   }

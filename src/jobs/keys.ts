@@ -14,7 +14,7 @@
  *   celeriac:jobs:*      The index: sorted sets, scored by creation time (manager/list.ts).
  */
 import type { Config } from '../config/config.ts';
-import { inSlotOf } from '../redis/base/hash-tag.ts';
+import { inHashSlotOf } from '../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisPort } from '../redis/base/port.ts';
 
 export interface JobKeySettings {
@@ -55,7 +55,7 @@ export class JobKeys {
     const given = { ...DEFAULTS, ...settings };
     this.settings = {
       ...given,
-      ...Object.fromEntries(PREFIXES.map((name) => [name, inSlotOf(clusterPrefix, given[name])])),
+      ...Object.fromEntries(PREFIXES.map((name) => [name, inHashSlotOf(clusterPrefix, given[name])])),
     };
     this.#ownPrefix = `${clusterPrefix}celeriac:`;
   }

@@ -9,14 +9,14 @@ import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { sleep } from '../util/async/sleep.ts';
 
-const KNOWN_FOR_MS = 500;
+const CACHE_MS = 500;
 /**
  * Maximum wait for a connection, so that an unreachable broker does not block a caller that only wants a job's status.
  */
 const CONNECT_MS = 1000;
-const STILL_MS = 2000;
+const STALL_MS = 2000;
 /** Maximum size of the cache of dead instances. Each entry is a worker that died while it was running a job. */
-const MOST_MISSED = 10_000;
+const MAX_MISSED = 10_000;
 
 export class Members {
   readonly #redis: RedisPort;
@@ -30,7 +30,7 @@ export class Members {
    * Time (`performance.now()`) at which the last known Redis outage ended. Undefined until the server's uptime has been
    * read.
    */
-  #backAt: number | undefined;
+  #recoveredAt: number | undefined;
 
   constructor(redis: RedisPort, keys: BrokerKeys, leaseSeconds: number) {
     this.#redis = redis;
@@ -42,7 +42,7 @@ export class Members {
       this.#known = undefined;
     });
     redis.on('ready', () => {
-      if (isLost) this.#backAt = performance.now();
+      if (isLost) this.#recoveredAt = performance.now();
     });
   }
 
@@ -52,12 +52,12 @@ export class Members {
    * @param instances - the instances that the caller is interested in. If one is missing from the cached list, the list
    * is reloaded, because the worker may have just joined.
    */
-  async living(asked: readonly string[]): Promise<ReadonlySet<string> | null> {
+  async liveInstances(instances: readonly string[]): Promise<ReadonlySet<string> | null> {
     const known = await this.#recent();
-    const missing = known === null ? [] : asked.filter((instance) => !known.has(instance));
+    const missing = known === null ? [] : instances.filter((instance) => !known.has(instance));
     if (missing.every((instance) => this.#missed.has(instance))) return known;
-    const latest = await this.#readAnew();
-    if (this.#missed.size > MOST_MISSED) this.#missed.clear();
+    const latest = await this.#reload();
+    if (this.#missed.size > MAX_MISSED) this.#missed.clear();
     if (latest !== null) for (const instance of missing) if (!latest.has(instance)) this.#missed.add(instance);
     return latest;
   }
@@ -65,13 +65,13 @@ export class Members {
   #recent(): Promise<ReadonlySet<string> | null> {
     const before = this.#known;
     const ageMs = performance.now() - this.#readAt;
-    if (before !== undefined && ageMs <= KNOWN_FOR_MS) return before;
-    const latest = this.#readAnew();
+    if (before !== undefined && ageMs <= CACHE_MS) return before;
+    const latest = this.#reload();
     // If the cached list is only slightly stale, return it while the reload runs in the background.
-    return before !== undefined && ageMs < 2 * KNOWN_FOR_MS ? before : latest;
+    return before !== undefined && ageMs < 2 * CACHE_MS ? before : latest;
   }
 
-  #readAnew(): Promise<ReadonlySet<string> | null> {
+  #reload(): Promise<ReadonlySet<string> | null> {
     this.#readAt = performance.now();
     this.#known = this.#read().catch(() => null);
     return this.#known;
@@ -81,16 +81,18 @@ export class Members {
     const redis = this.#redis;
     if (!redis.isReady) await Promise.race([redis.connect(), sleep(CONNECT_MS)]);
     if (!redis.isReady) return null;
-    this.#backAt ??= performance.now() - (await uptimeMs(redis));
-    const askedAt = performance.now();
+    this.#recoveredAt ??= performance.now() - (await uptimeMs(redis));
+    const sentAt = performance.now();
     const [time, scores] = await redis.pipeline([['TIME'], ['ZRANGE', this.#keys.members, 0, -1, 'WITHSCORES']]);
     // Treat a very slow reply as an outage, because a stalled server did not process lease renewals either.
-    if (performance.now() - askedAt > STILL_MS) this.#backAt = performance.now();
-    if (performance.now() - this.#backAt < this.#leaseMs || !Array.isArray(time) || !Array.isArray(scores)) return null;
+    if (performance.now() - sentAt > STALL_MS) this.#recoveredAt = performance.now();
+    if (performance.now() - this.#recoveredAt < this.#leaseMs || !Array.isArray(time) || !Array.isArray(scores))
+      return null;
     const now = Number(time[0]);
-    const living = new Set<string>();
-    for (let i = 0; i + 1 < scores.length; i += 2) if (Number(scores[i + 1]) > now) living.add(String(scores[i]));
-    return living;
+    const liveInstances = new Set<string>();
+    for (let i = 0; i + 1 < scores.length; i += 2)
+      if (Number(scores[i + 1]) > now) liveInstances.add(String(scores[i]));
+    return liveInstances;
   }
 }
 

@@ -28,7 +28,7 @@ export function isJobMessage(headers: Fields, kwargs: Fields): boolean {
 }
 
 /** The job information that a task message contains. */
-export interface MessageOfJob {
+export interface JobMessageInfo {
   readonly metadata: Fields;
   readonly jobType: string | null;
   readonly originalJobId: string | null;
@@ -36,7 +36,7 @@ export interface MessageOfJob {
   readonly resumes: readonly string[];
 }
 
-export function readJobMessage(headers: Fields, kwargs: Fields): MessageOfJob {
+export function readJobMessage(headers: Fields, kwargs: Fields): JobMessageInfo {
   const header = headers[METADATA_HEADER];
   const keyword = kwargs[METADATA_KEYWORD];
   // Older Python managers nest the metadata: `{ job_type, created_at, metadata }`.
@@ -63,7 +63,7 @@ export function resumedIds(headers: Fields): readonly string[] {
 }
 
 /** Returns the checkpoint data from either checkpoint keyword argument, or undefined if there is none. */
-export function checkpointIn(kwargs: Fields): unknown {
+export function checkpointFromKwargs(kwargs: Fields): unknown {
   for (const name of CHECKPOINT_KEYWORDS) {
     const given = kwargs[name];
     if (given !== undefined && given !== null) return unwrapCheckpoint(given);
@@ -99,7 +99,7 @@ export function argumentsWithoutJob(kwargs: Fields, asks: (name: string) => bool
   const given: Record<string, unknown> = rest;
   if (metadata !== undefined && asks(METADATA_KEYWORD)) given[METADATA_KEYWORD] = metadata;
   if (original !== undefined && asks(ORIGINAL_KEYWORD)) given[ORIGINAL_KEYWORD] = original;
-  const checkpoint = checkpointIn(kwargs);
+  const checkpoint = checkpointFromKwargs(kwargs);
   const wanted = CHECKPOINT_KEYWORDS.filter((name) => asks(name));
   const isJob = isJobMessage(headers, kwargs);
   for (const name of CHECKPOINT_KEYWORDS) {

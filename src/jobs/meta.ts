@@ -67,13 +67,13 @@ export function mergeMeta(meta: JobMeta | null, legacy: JobMeta | null): JobMeta
     textOrNull(metadata['original_job_id']);
   return {
     ...merged,
-    ...inOneForm(merged),
+    ...normalizeTimes(merged),
     metadata,
     user_id: userOf(merged.user_id) ?? userOf(metadata['user_id']),
     job_type: textOrNull(merged.job_type) ?? textOrNull(metadata['job_type']),
     original_job_id: original,
     resumed_from: textOrNull(merged.resumed_from) ?? textOrNull(metadata['resumed_from']),
-    resumed_at: inUtc(textOrNull(merged.resumed_at) ?? textOrNull(metadata['resumed_at'])),
+    resumed_at: toUtc(textOrNull(merged.resumed_at) ?? textOrNull(metadata['resumed_at'])),
   };
 }
 
@@ -82,13 +82,13 @@ const TIMES = ['created_at', 'started_at', 'completed_at', 'paused_at'] as const
 /**
  * Returns the meta's timestamps with an explicit UTC offset. Python job managers write UTC times without a time zone.
  */
-function inOneForm(meta: JobMeta): Partial<Record<(typeof TIMES)[number], string | null>> {
-  return Object.fromEntries(TIMES.flatMap((name) => (meta[name] == null ? [] : [[name, inUtc(meta[name])]])));
+function normalizeTimes(meta: JobMeta): Partial<Record<(typeof TIMES)[number], string | null>> {
+  return Object.fromEntries(TIMES.flatMap((name) => (meta[name] == null ? [] : [[name, toUtc(meta[name])]])));
 }
 
-function inUtc(text: string | null): string | null {
-  const moment = text === null ? null : parseIso8601(text);
-  return moment === null ? text : isoformat(moment.epochMs);
+function toUtc(text: string | null): string | null {
+  const time = text === null ? null : parseIso8601(text);
+  return time === null ? text : isoformat(time.epochMs);
 }
 
 function metadataOf(meta: JobMeta | null): Readonly<Record<string, unknown>> {

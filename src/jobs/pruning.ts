@@ -3,7 +3,7 @@
  * the task `celery.cleanup_completed_jobs`.
  */
 import type { Backend } from '../backend/backend.ts';
-import { globSafe } from '../util/values/glob.ts';
+import { escapeGlob } from '../util/values/glob.ts';
 import type { JobStore } from './store.ts';
 
 /** Number of keys or ids per Redis call. */
@@ -38,7 +38,7 @@ export async function* keysWithPrefix(
 ): AsyncGenerator<string[], void, undefined> {
   let cursor = '0';
   do {
-    const reply = await redis.command('SCAN', cursor, 'MATCH', `${globSafe(prefix)}*`, 'COUNT', PAGE_SIZE);
+    const reply = await redis.command('SCAN', cursor, 'MATCH', `${escapeGlob(prefix)}*`, 'COUNT', PAGE_SIZE);
     const [next, found] = reply as [string, string[]];
     cursor = next;
     yield found;

@@ -77,9 +77,9 @@ export function recordOf(headers: TaskHeaders, body: TaskBody, origin: MessageOr
 }
 
 /** Messages of at least this many characters are compressed. */
-const PACKED_FROM = 2048;
+const MIN_COMPRESSED_LENGTH = 2048;
 /** Maximum size of a decompressed message. Matches Redis' size limit for a single value. */
-const MOST_BYTES = 512 * 1024 * 1024;
+const MAX_MESSAGE_BYTES = 512 * 1024 * 1024;
 
 /**
  * Serializes a message for the job's record, and compresses it if it is large. Returns the hash field and its value.
@@ -87,12 +87,12 @@ const MOST_BYTES = 512 * 1024 * 1024;
  */
 export async function packMessage(record: MessageRecord): Promise<readonly [field: string, value: string | Buffer]> {
   const text = writeMessage(record);
-  return text.length < PACKED_FROM ? [FIELD.message, text] : [FIELD.packedMessage, await compress(text)];
+  return text.length < MIN_COMPRESSED_LENGTH ? [FIELD.message, text] : [FIELD.packedMessage, await compress(text)];
 }
 
 /** Decompresses and parses a stored message. @throws DecodeError if the message is corrupt */
 export async function unpackMessage(key: string, bytes: Buffer): Promise<MessageRecord> {
-  const text = await decompress(bytes, { maxOutputLength: MOST_BYTES }).catch((cause: unknown) => {
+  const text = await decompress(bytes, { maxOutputLength: MAX_MESSAGE_BYTES }).catch((cause: unknown) => {
     throw new DecodeError(`${key} holds no message`, { cause });
   });
   return readMessage(key, text.toString());

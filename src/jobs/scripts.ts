@@ -13,18 +13,18 @@ import { JOB_STATUSES, type JobStatus } from './status.ts';
  * Result of starting a job. `copy` means that the job was already resumed under another id, so this message is
  * obsolete.
  */
-export type Start = 'started' | 'copy' | 'cancelled';
+export type StartResult = 'started' | 'copy' | 'cancelled';
 
 /** Result of shelving a paused job. `runs on` means that the pause request was canceled in the meantime. */
-export type Shelving = 'shelved' | 'copy' | 'runs on' | 'cancelled';
+export type ShelveResult = 'shelved' | 'copy' | 'runs on' | 'cancelled';
 
 /** Size limits for one read, in bytes. 0 means no limit. */
-export interface Room {
+export interface ReadLimits {
   /**
    * Maximum size of the extra value that is read with each job. If the value is larger, only its first bytes are
    * returned.
    */
-  readonly longest: number;
+  readonly maxExtraBytes: number;
   readonly total: number;
 }
 
@@ -32,9 +32,9 @@ const optionalBytes = reply.optional(reply.bytes);
 
 export const READ = defineScript({
   file: 'jobs/lua/job-read.lua',
-  call: (keys: JobKeys, ids: readonly string[], furtherKey: (id: string) => string, room: Room) => ({
-    keys: ids.flatMap((id) => [keys.meta(id), keys.legacyMeta(id), keys.pause(id), keys.record(id), furtherKey(id)]),
-    args: [room.longest, room.total, ...RECORD_FIELDS],
+  call: (keys: JobKeys, ids: readonly string[], extraKey: (id: string) => string, limits: ReadLimits) => ({
+    keys: ids.flatMap((id) => [keys.meta(id), keys.legacyMeta(id), keys.pause(id), keys.record(id), extraKey(id)]),
+    args: [limits.maxExtraBytes, limits.total, ...RECORD_FIELDS],
   }),
   binary: true,
   reply: reply.rows({
@@ -70,7 +70,7 @@ export const REPLACE = defineScript({
   reply: reply.flag,
 });
 
-export const NOTE = defineScript({
+export const SET_FIELDS = defineScript({
   file: 'jobs/lua/job-set-fields.lua',
   call: (keys: JobKeys, id: string, fields: readonly string[]) => ({
     keys: [keys.record(id)],
@@ -79,7 +79,7 @@ export const NOTE = defineScript({
   reply: reply.ignored,
 });
 
-export const KEEP = defineScript({
+export const EXTEND_TTL = defineScript({
   file: 'jobs/lua/job-extend-ttl.lua',
   call: (keys: JobKeys, id: string, seconds: number) => ({
     keys: [keys.meta(id), keys.record(id), keys.pause(id), keys.checkpoint(id), keys.results(id)],
@@ -94,7 +94,7 @@ export const START = defineScript({
     keys: [keys.record(id), keys.meta(id)],
     args: [keys.settings.metaSeconds, ...fields],
   }),
-  reply: reply.text as reply.Reader<Start>,
+  reply: reply.text as reply.Reader<StartResult>,
 });
 
 export const SHELVE = defineScript({
@@ -103,7 +103,7 @@ export const SHELVE = defineScript({
     keys: [keys.record(id), keys.pause(id), keys.checkpoint(id), keys.meta(id), keys.results(id)],
     args: [job.time, job.message, job.checkpoint],
   }),
-  reply: reply.text as reply.Reader<Shelving>,
+  reply: reply.text as reply.Reader<ShelveResult>,
 });
 
 /** A new job that the caller proposes as the successor of an old job. */
@@ -189,7 +189,7 @@ export const INDEX = defineScript({
   reply: reply.ignored,
 });
 
-export interface IndexPlace {
+export interface IndexCursor {
   readonly id: string;
   /** The job's creation time in Unix milliseconds, as Redis returned it. */
   readonly score: string;
@@ -197,24 +197,24 @@ export interface IndexPlace {
 
 export interface IndexWalk {
   /** The page starts after this cursor. If the cursor has no id, the page starts below its score. */
-  readonly behind: IndexPlace;
+  readonly after: IndexCursor;
   /** Earliest creation time to include, in Unix milliseconds. @defaultValue no limit */
-  readonly lowest?: number;
+  readonly minScore?: number;
   /** The page size. */
-  readonly wanted: number;
+  readonly pageSize: number;
   /** Maximum number of ids to examine. This bounds the time for which the script blocks other Redis clients. */
-  readonly most: number;
+  readonly maxScanned: number;
 }
 
-const places = reply.rows<IndexPlace>({ id: reply.text, score: reply.text });
+const cursors = reply.rows<IndexCursor>({ id: reply.text, score: reply.text });
 
 export const PAGE = defineScript({
   file: 'jobs/lua/job-page.lua',
-  call: (sets: readonly string[], { behind, lowest, wanted, most }: IndexWalk) => ({
+  call: (sets: readonly string[], { after, minScore, pageSize, maxScanned }: IndexWalk) => ({
     keys: sets,
-    args: [behind.score, behind.id, lowest ?? '-inf', wanted, most],
+    args: [after.score, after.id, minScore ?? '-inf', pageSize, maxScanned],
   }),
-  reply: reply.record({ found: places, last: (last) => places(last)[0] ?? null }),
+  reply: reply.record({ found: cursors, last: (last) => cursors(last)[0] ?? null }),
 });
 
 export const FORGET = defineScript({

@@ -4,25 +4,25 @@ import { readJobMessage } from './message.ts';
 import type { JobMeta } from './meta.ts';
 import type { MessageRecord } from './record.ts';
 import { readStatus, type JobStatus } from './status.ts';
-import { nowText, type JobStore } from './store.ts';
+import { nowIso, type JobStore } from './store.ts';
 
-export interface JobNote {
+export interface StatusUpdate {
   readonly status: JobStatus;
   /** Receives the current meta and returns additional fields to write, or undefined to skip the update. */
   readonly change?: (meta: JobMeta) => Partial<JobMeta> | undefined;
   /** True to store the meta without a TTL, which is needed while the job is paused. */
-  readonly isForEver?: boolean;
+  readonly isPersistent?: boolean;
 }
 
 /** Writes a job's status to its meta and to the index. Does nothing if the job was canceled. */
-export async function noteJob(
+export async function writeJobStatus(
   store: JobStore,
   id: string,
   { task, headers, kwargs }: Pick<MessageRecord, 'task' | 'headers' | 'kwargs'>,
-  { status, change = () => ({}), isForEver = false }: JobNote,
+  { status, change = () => ({}), isPersistent = false }: StatusUpdate,
 ): Promise<void> {
   const { metadata, jobType, originalJobId } = readJobMessage(headers, kwargs);
-  const described = await store.changeMeta(
+  const updatedMeta = await store.changeMeta(
     id,
     (meta) => {
       const changes = change(meta);
@@ -30,7 +30,7 @@ export async function noteJob(
       return {
         ...meta,
         task_name: meta.task_name ?? task,
-        created_at: meta.created_at ?? meta.started_at ?? nowText(),
+        created_at: meta.created_at ?? meta.started_at ?? nowIso(),
         metadata: { ...metadata, ...meta.metadata },
         ...(jobType === null || meta.job_type != null ? {} : { job_type: jobType }),
         ...(originalJobId === null || meta.original_job_id != null ? {} : { original_job_id: originalJobId }),
@@ -38,7 +38,7 @@ export async function noteJob(
         status,
       };
     },
-    { isForEver },
+    { isPersistent },
   );
-  if (described !== null) await store.index.put([indexEntry(id, described, status)]);
+  if (updatedMeta !== null) await store.index.put([indexEntry(id, updatedMeta, status)]);
 }

@@ -10,18 +10,29 @@ import { JobIndex } from './job-index.ts';
 import type { JobKeys } from './keys.ts';
 import { readMeta, writeMeta, type JobMeta } from './meta.ts';
 import { FIELD, packMessage, readMessage, unpackMessage, writeMessage, type MessageRecord } from './record.ts';
-import { CREATE, KEEP, NAME_RERUN, NAME_SUCCESSOR, NOTE, PAUSE, REPLACE, SHELVE, START, UNPAUSE } from './scripts.ts';
-import type { Candidate, Room, Shelving, Start } from './scripts.ts';
+import {
+  CREATE,
+  EXTEND_TTL,
+  NAME_RERUN,
+  NAME_SUCCESSOR,
+  SET_FIELDS,
+  PAUSE,
+  REPLACE,
+  SHELVE,
+  START,
+  UNPAUSE,
+} from './scripts.ts';
+import type { Candidate, ReadLimits, ShelveResult, StartResult } from './scripts.ts';
 import type { JobStatus } from './status.ts';
 import { readJobs, textOf, type SizedJob, type StoredJob } from './stored-job.ts';
 
-export type { Shelving, SizedJob, Start, StoredJob };
+export type { ShelveResult as Shelving, SizedJob, StartResult as Start, StoredJob };
 
 type RecordFields = Readonly<Partial<Record<keyof typeof FIELD, string>>>;
 
 /** Number of jobs to read per round trip. */
 const CHUNK = 200;
-const REPLACE_TRIES = 20;
+const MAX_REPLACE_ATTEMPTS = 20;
 
 export class JobStore {
   readonly keys: JobKeys;
@@ -35,16 +46,16 @@ export class JobStore {
   }
 
   /** Reads several jobs. @param extraKey - returns the name of an additional string key to read with each job */
-  async read(ids: readonly string[], furtherKey?: (id: string) => string): Promise<StoredJob[]> {
+  async read(ids: readonly string[], extraKey?: (id: string) => string): Promise<StoredJob[]> {
     const jobs: StoredJob[] = [];
     for (let from = 0; from < ids.length; from += CHUNK)
-      jobs.push(...(await readJobs(this, ids.slice(from, from + CHUNK), { furtherKey })));
+      jobs.push(...(await readJobs(this, ids.slice(from, from + CHUNK), { extraKey })));
     return jobs;
   }
 
   /** Like `read`, but stops when the size limit is reached. At least one job is always read. */
-  async readFirst(ids: readonly string[], furtherKey: (id: string) => string, room: Room): Promise<SizedJob[]> {
-    return ids.length === 0 ? [] : readJobs(this, ids.slice(0, CHUNK), { furtherKey, room });
+  async readFirst(ids: readonly string[], extraKey: (id: string) => string, limits: ReadLimits): Promise<SizedJob[]> {
+    return ids.length === 0 ? [] : readJobs(this, ids.slice(0, CHUNK), { extraKey, limits });
   }
 
   async readOne(id: string): Promise<StoredJob> {
@@ -55,7 +66,7 @@ export class JobStore {
   async create(id: string, meta: JobMeta, message: MessageRecord, etaMs: number | null): Promise<boolean> {
     const fields: RedisArgument[] = [...(await packMessage(message)), FIELD.isSent, '0'];
     if (etaMs !== null) fields.push(FIELD.eta, String(etaMs));
-    return CREATE.run(this.redis, this.keys, id, writeMeta(meta), this.#secondsBeyond(etaMs), fields);
+    return CREATE.run(this.redis, this.keys, id, writeMeta(meta), this.#ttlAfter(etaMs), fields);
   }
 
   /**
@@ -68,16 +79,16 @@ export class JobStore {
   async changeMeta(
     id: string,
     change: (meta: JobMeta) => JobMeta | undefined,
-    options: { readonly isForEver?: boolean } = {},
+    options: { readonly isPersistent?: boolean } = {},
   ): Promise<JobMeta | null> {
     const key = this.keys.meta(id);
-    const seconds = options.isForEver === true ? 0 : this.keys.settings.metaSeconds;
-    for (let tries = 0; tries < REPLACE_TRIES; tries += 1) {
+    const seconds = options.isPersistent === true ? 0 : this.keys.settings.metaSeconds;
+    for (let attempts = 0; attempts < MAX_REPLACE_ATTEMPTS; attempts += 1) {
       // Read raw bytes, so that the compare-and-set also works for a value that is not valid UTF-8.
       const found = await this.redis.commandBuffers('MGET', key, this.keys.legacyMeta(id));
       const [bytes, legacyBytes] = found as (Buffer | null)[];
-      const current = tolerantly(key, textOf(bytes));
-      const changed = change(current ?? tolerantly(this.keys.legacyMeta(id), textOf(legacyBytes)) ?? {});
+      const current = tryReadMeta(key, textOf(bytes));
+      const changed = change(current ?? tryReadMeta(this.keys.legacyMeta(id), textOf(legacyBytes)) ?? {});
       if (changed === undefined) return null;
       if (await REPLACE.run(this.redis, key, bytes ?? null, writeMeta(changed), seconds)) return changed;
     }
@@ -88,16 +99,16 @@ export class JobStore {
   async setRecord(id: string, fields: RecordFields): Promise<void> {
     const pairs = pairsOf(fields);
     if (pairs.length === 0) return;
-    await NOTE.run(this.redis, this.keys, id, pairs);
+    await SET_FIELDS.run(this.redis, this.keys, id, pairs);
   }
 
   /** Extends the TTL of a waiting job's keys, so that they expire only after the given time (Unix milliseconds). */
-  async keepBeyond(id: string, momentMs: number): Promise<void> {
-    await KEEP.run(this.redis, this.keys, id, this.#secondsBeyond(momentMs));
+  async extendTtl(id: string, timeMs: number): Promise<void> {
+    await EXTEND_TTL.run(this.redis, this.keys, id, this.#ttlAfter(timeMs));
   }
 
   /** Records that no worker is running the job. */
-  async leave(id: string): Promise<void> {
+  async clearWorker(id: string): Promise<void> {
     await this.redis.command('HDEL', this.keys.record(id), FIELD.instance, FIELD.worker);
   }
 
@@ -111,7 +122,7 @@ export class JobStore {
   }
 
   /** Like `message`, but returns null for a corrupt message, so that the caller can still finish the job. */
-  async messageIfSound(id: string): Promise<MessageRecord | null> {
+  async messageIfValid(id: string): Promise<MessageRecord | null> {
     try {
       return await this.message(id);
     } catch (error) {
@@ -122,7 +133,7 @@ export class JobStore {
   }
 
   /** Stores a job's message, unless one is already stored. */
-  async keepMessage(id: string, message: MessageRecord): Promise<void> {
+  async storeMessage(id: string, message: MessageRecord): Promise<void> {
     const key = this.keys.record(id);
     // The message is usually stored already, so check first to avoid serializing and sending it again.
     const kept = await this.redis.pipeline([
@@ -138,7 +149,7 @@ export class JobStore {
   }
 
   /** Records which worker is running a job, unless the job was canceled or already resumed under another id. */
-  start(id: string, fields: RecordFields): Promise<Start> {
+  start(id: string, fields: RecordFields): Promise<StartResult> {
     return START.run(this.redis, this.keys, id, pairsOf(fields));
   }
 
@@ -147,9 +158,9 @@ export class JobStore {
    *
    * @param given - the checkpoint that was passed in the message, or null if there was none
    */
-  shelve(id: string, message: MessageRecord, given: unknown): Promise<Shelving> {
+  shelve(id: string, message: MessageRecord, given: unknown): Promise<ShelveResult> {
     const checkpoint = writeCheckpoint(message.task, given);
-    return SHELVE.run(this.redis, this.keys, id, { time: nowText(), message: writeMessage(message), checkpoint });
+    return SHELVE.run(this.redis, this.keys, id, { time: nowIso(), message: writeMessage(message), checkpoint });
   }
 
   /**
@@ -196,9 +207,9 @@ export class JobStore {
    * Replaces a job's meta with a tombstone that keeps the job from starting. The tombstone lives as long as the job's
    * message may still be queued.
    */
-  async bury(id: string, etaMs: number | null): Promise<void> {
+  async writeTombstone(id: string, etaMs: number | null): Promise<void> {
     const meta = writeMeta({ status: 'cancelled', forgotten: true });
-    await this.redis.command('SET', this.keys.meta(id), meta, 'EX', this.#secondsBeyond(etaMs));
+    await this.redis.command('SET', this.keys.meta(id), meta, 'EX', this.#ttlAfter(etaMs));
   }
 
   /** Deletes the checkpoint and the item results. */
@@ -226,8 +237,8 @@ export class JobStore {
     ]);
   }
 
-  #secondsBeyond(momentMs: number | null): number {
-    const restMs = Math.max(0, (momentMs ?? 0) - Date.now());
+  #ttlAfter(timeMs: number | null): number {
+    const restMs = Math.max(0, (timeMs ?? 0) - Date.now());
     return this.keys.settings.metaSeconds + Math.ceil(restMs / 1000);
   }
 }
@@ -236,7 +247,7 @@ function pairsOf(fields: RecordFields): string[] {
   return Object.entries(fields).flatMap(([name, value]) => [FIELD[name as keyof typeof FIELD], value]);
 }
 
-function tolerantly(key: string, text: string | null): JobMeta | null {
+function tryReadMeta(key: string, text: string | null): JobMeta | null {
   try {
     return readMeta(key, text);
   } catch {
@@ -245,11 +256,11 @@ function tolerantly(key: string, text: string | null): JobMeta | null {
 }
 
 /** Returns the current time in the format of Python's `datetime.now(timezone.utc).isoformat()`. */
-export function nowText(): string {
+export function nowIso(): string {
   return isoformat(Date.now());
 }
 
 /** Parses a timestamp from a job's meta to Unix milliseconds. A timestamp without an offset is read as UTC. */
-export function momentOf(text: unknown): number | null {
+export function parseTimestamp(text: unknown): number | null {
   return typeof text === 'string' ? (parseIso8601(text)?.epochMs ?? null) : null;
 }

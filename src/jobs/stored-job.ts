@@ -6,7 +6,7 @@ import type { RedisPort } from '../redis/base/port.ts';
 import type { JobKeys } from './keys.ts';
 import { mergeMeta, readMeta, type JobMeta } from './meta.ts';
 import { readRecord, type JobRecord } from './record.ts';
-import { READ, type Room } from './scripts.ts';
+import { READ, type ReadLimits } from './scripts.ts';
 
 /** The stored data of one job, not including the state of its task. */
 export interface StoredJob {
@@ -31,9 +31,9 @@ export interface SizedJob extends StoredJob {
 
 export interface ReadOptions {
   /** Returns the name of an additional string key to read with each job. */
-  readonly furtherKey?: ((id: string) => string) | undefined;
+  readonly extraKey?: ((id: string) => string) | undefined;
   /** Size limits. Reading stops when the total is reached, but at least one job is always read. */
-  readonly room?: Room;
+  readonly limits?: ReadLimits;
 }
 
 type Row = Awaited<ReturnType<typeof READ.run>>[number];
@@ -41,13 +41,13 @@ type Row = Awaited<ReturnType<typeof READ.run>>[number];
 export async function readJobs(
   { redis, keys }: { readonly redis: RedisPort; readonly keys: JobKeys },
   ids: readonly string[],
-  { furtherKey = (id) => keys.pause(id), room = { longest: 0, total: 0 } }: ReadOptions = {},
+  { extraKey = (id) => keys.pause(id), limits = { maxExtraBytes: 0, total: 0 } }: ReadOptions = {},
 ): Promise<SizedJob[]> {
-  const rows = await READ.run(redis, keys, ids, furtherKey, room);
-  return rows.map((row, i) => jobIn(keys, ids[i] as string, row));
+  const rows = await READ.run(redis, keys, ids, extraKey, limits);
+  return rows.map((row, i) => parseJob(keys, ids[i] as string, row));
 }
 
-function jobIn(keys: JobKeys, id: string, { strings, record }: Row): SizedJob {
+function parseJob(keys: JobKeys, id: string, { strings, record }: Row): SizedJob {
   const { meta, legacyMeta: legacy, flag, further, furtherBytes } = strings;
   const problems: { key: string; message: string }[] = [];
   const read = (key: string, text: Buffer | null): JobMeta | null => {

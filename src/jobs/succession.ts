@@ -6,7 +6,7 @@
 import { readCheckpoint } from './checkpoint.ts';
 import { continuedJobs, ownerOf, withoutContinuation } from './continuation.ts';
 import { CHECKPOINT_KEYWORDS } from './message.ts';
-import { noteJob } from './status-writer.ts';
+import { writeJobStatus } from './status-writer.ts';
 import type { MessageRecord } from './record.ts';
 import type { Candidate } from './scripts.ts';
 import type { JobStore, StoredJob } from './store.ts';
@@ -63,9 +63,9 @@ export function inheritedMessage(message: MessageRecord, hasEnded: boolean): Mes
 }
 
 /** Sets the old job's status to `resumed`. Call this after the successor's message has been sent. */
-export async function noteResumed(store: JobStore, old: Predecessor, task: string, successorId: string): Promise<void> {
+export async function markResumed(store: JobStore, old: Predecessor, task: string, successorId: string): Promise<void> {
   if (old.hasEnded) return;
-  await noteJob(store, old.stored.id, old.message ?? { task, headers: {}, kwargs: {} }, {
+  await writeJobStatus(store, old.stored.id, old.message ?? { task, headers: {}, kwargs: {} }, {
     status: 'resumed',
     // Skip the update if a fast successor has already finished, because that also finished the old job.
     change: (meta) => (meta.completed_at == null ? { resumed_as: successorId, paused: false } : undefined),

@@ -6,10 +6,10 @@
 import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { isPlainObject } from '../util/values/objects.ts';
-import { DECLARE_LIMITS, LOOK_AT_LIMITS, OPEN_AGAIN } from './scripts.ts';
+import { DECLARE_LIMITS, INSPECT_LIMITS, REOPEN_WAIT_LISTS } from './scripts.ts';
 
 /** The config of one limit. Durations are in seconds. */
-export interface Allowance {
+export interface LimitConfig {
   /** Maximum number of tasks that may run at the same time. */
   readonly concurrency?: number;
   /** The rate as the user specified it, for display only. */
@@ -30,23 +30,23 @@ export interface Allowance {
 export async function restoreLimits(
   redis: RedisPort,
   keys: BrokerKeys,
-  limits: ReadonlyMap<string, Allowance>,
+  limits: ReadonlyMap<string, LimitConfig>,
 ): Promise<void> {
-  await redis.pipeline([...limits].map(([name, allowance]) => ['HSETNX', keys.limits, name, textOf(allowance)]));
+  await redis.pipeline([...limits].map(([name, config]) => ['HSETNX', keys.limits, name, serialize(config)]));
 }
 
-function textOf(allowance: Allowance): string {
-  return JSON.stringify({ ...allowance, given: JSON.stringify(allowance) });
+function serialize(config: LimitConfig): string {
+  return JSON.stringify({ ...config, given: JSON.stringify(config) });
 }
 
 /** Writes the limit configs from this worker's code to Redis. Returns the names of the existing limits that changed. */
 export async function declareLimits(
   redis: RedisPort,
   keys: BrokerKeys,
-  limits: ReadonlyMap<string, Allowance>,
+  limits: ReadonlyMap<string, LimitConfig>,
 ): Promise<string[]> {
   if (limits.size === 0) return [];
-  const declared = [...limits].map(([name, each]) => ({ name, given: JSON.stringify(each), stored: textOf(each) }));
+  const declared = [...limits].map(([name, each]) => ({ name, given: JSON.stringify(each), stored: serialize(each) }));
   return DECLARE_LIMITS.run(redis, keys, declared);
 }
 
@@ -60,7 +60,7 @@ export async function limitNames(redis: RedisPort, keys: BrokerKeys): Promise<st
  *
  * @param ended - names of the limits that were removed from the code
  */
-export async function reopenLines(
+export async function reopenWaitLists(
   redis: RedisPort,
   keys: BrokerKeys,
   queues: readonly string[],
@@ -72,10 +72,10 @@ export async function reopenLines(
   for (const queue of queues) {
     let cursor = '0';
     do {
-      const reply = await redis.command('ZSCAN', keys.lines(queue), cursor, 'COUNT', 500);
+      const reply = await redis.command('ZSCAN', keys.waitLists(queue), cursor, 'COUNT', 500);
       const [next, found] = reply as [string, string[]];
       const own = found.filter((k, i) => i % 2 === 0 && names.has(nameOf(k)));
-      if (own.length > 0) await OPEN_AGAIN.run(redis, keys, queue, ended, own);
+      if (own.length > 0) await REOPEN_WAIT_LISTS.run(redis, keys, queue, ended, own);
       cursor = next;
     } while (cursor !== '0');
   }
@@ -88,16 +88,20 @@ function nameOf(k: string): string {
 }
 
 /** Returns the current config of a limit, or undefined if no limit has this name. */
-export async function readAllowance(redis: RedisPort, keys: BrokerKeys, name: string): Promise<Allowance | undefined> {
+export async function readLimitConfig(
+  redis: RedisPort,
+  keys: BrokerKeys,
+  name: string,
+): Promise<LimitConfig | undefined> {
   const text = (await redis.command('HGET', keys.limits, name)) as string | null;
   return text === null ? undefined : parse(text);
 }
 
 /** Parses a stored limit config. A corrupt config is treated as unlimited, as in the Lua scripts. */
-function parse(text: string): Allowance & { readonly given?: string } {
+function parse(text: string): LimitConfig & { readonly given?: string } {
   try {
-    const allowance: unknown = JSON.parse(text);
-    return isPlainObject(allowance) ? allowance : {};
+    const config: unknown = JSON.parse(text);
+    return isPlainObject(config) ? config : {};
   } catch {
     return {};
   }
@@ -107,23 +111,23 @@ function parse(text: string): Allowance & { readonly given?: string } {
  * Changes a limit's config for all workers and for messages that are already waiting. A property set to undefined is
  * removed, and a `change` of null restores the config from the code. Returns false if no limit has this name.
  */
-export async function changeAllowance(
+export async function changeLimitConfig(
   redis: RedisPort,
   keys: BrokerKeys,
   queues: readonly string[],
   name: string,
-  change: { readonly [Part in keyof Allowance]: Allowance[Part] | undefined } | null,
+  change: { readonly [Part in keyof LimitConfig]: LimitConfig[Part] | undefined } | null,
 ): Promise<boolean> {
-  const before = (await readAllowance(redis, keys, name)) as (Allowance & { readonly given?: string }) | undefined;
+  const before = (await readLimitConfig(redis, keys, name)) as (LimitConfig & { readonly given?: string }) | undefined;
   if (before === undefined) return false;
   const { given = '{}' } = before;
-  const after = change === null ? (JSON.parse(given) as Allowance) : { ...before, ...change };
+  const after = change === null ? (JSON.parse(given) as LimitConfig) : { ...before, ...change };
   await redis.command('HSET', keys.limits, name, JSON.stringify({ ...after, given }));
-  await reopenLines(redis, keys, queues, [name]);
+  await reopenWaitLists(redis, keys, queues, [name]);
   return true;
 }
 
-export interface LimitFigures {
+export interface LimitStats {
   readonly concurrency: number | null;
   readonly rate: string | null;
   /** Number of running tasks across all workers, by key. The key is `*` if the limit is not partitioned by key. */
@@ -133,9 +137,9 @@ export interface LimitFigures {
 }
 
 /** Maximum number of limit keys that one inspection reports. */
-const MOST_KEYS = 200;
+const MAX_KEYS = 200;
 
-export async function lookAtLimits(
+export async function inspectLimits(
   redis: RedisPort,
   keys: BrokerKeys,
   instance: string,
@@ -144,23 +148,23 @@ export async function lookAtLimits(
    * Returns true if the limit was removed from this worker's code. A removed limit is reported only while tasks still
    * count against it.
    */
-  isEnded: (name: string) => boolean,
-): Promise<Record<string, LimitFigures>> {
+  isStale: (name: string) => boolean,
+): Promise<Record<string, LimitStats>> {
   const [limits, counted] = await Promise.all([
     redis.command('HGETALL', keys.limits) as Promise<string[]>,
-    LOOK_AT_LIMITS.run(redis, keys, instance, queues, MOST_KEYS),
+    INSPECT_LIMITS.run(redis, keys, instance, queues, MAX_KEYS),
   ]);
-  const figures = new Map<string, { running: [string, number][]; waiting: [string, number][] }>();
+  const stats = new Map<string, { running: [string, number][]; waiting: [string, number][] }>();
   const of = (name: string): { running: [string, number][]; waiting: [string, number][] } => {
-    const own = figures.get(name) ?? { running: [], waiting: [] };
-    figures.set(name, own);
+    const own = stats.get(name) ?? { running: [], waiting: [] };
+    stats.set(name, own);
     return own;
   };
-  const allowances = new Map<string, Allowance>();
+  const configs = new Map<string, LimitConfig>();
   for (let i = 0; i < limits.length; i += 2) {
     const name = limits[i] as string;
-    allowances.set(name, parse(limits[i + 1] as string));
-    if (!isEnded(name)) of(name);
+    configs.set(name, parse(limits[i + 1] as string));
+    if (!isStale(name)) of(name);
   }
   for (const { k, running, waiting } of counted) {
     const name = nameOf(k);
@@ -170,10 +174,15 @@ export async function lookAtLimits(
     if (waiting > 0) own.waiting.push([key, waiting]);
   }
   return Object.fromEntries(
-    [...figures].map(([name, { running, waiting }]) => {
-      const { concurrency = null, rate = null } = allowances.get(name) ?? {};
-      const figure = { concurrency, rate, running: Object.fromEntries(running), waiting: Object.fromEntries(waiting) };
-      return [decodeURIComponent(name), figure];
+    [...stats].map(([name, { running, waiting }]) => {
+      const { concurrency = null, rate = null } = configs.get(name) ?? {};
+      const limitStats = {
+        concurrency,
+        rate,
+        running: Object.fromEntries(running),
+        waiting: Object.fromEntries(waiting),
+      };
+      return [decodeURIComponent(name), limitStats];
     }),
   );
 }

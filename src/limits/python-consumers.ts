@@ -3,7 +3,7 @@ import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 
 /** Returns the node names of the known workers that consume the queue and are not celeriac workers. */
-export async function foreignConsumers(redis: RedisPort, keys: BrokerKeys, queue: string): Promise<string[]> {
+export async function pythonConsumers(redis: RedisPort, keys: BrokerKeys, queue: string): Promise<string[]> {
   const [time] = (await redis.command('TIME')) as [string];
   const [workers, instances] = (await redis.pipeline([
     ['ZRANGEBYSCORE', keys.workers(queue), `(${time}`, '+inf'],

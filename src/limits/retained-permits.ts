@@ -5,9 +5,9 @@
 import type { Found, PlaceSettings } from '../broker/places/place.ts';
 import { Places } from '../broker/places/places.ts';
 import type { RedisPort } from '../redis/base/port.ts';
-import { CHECK_KEPT } from './scripts.ts';
+import { CHECK_RETAINED } from './scripts.ts';
 
-export interface KeptPlace {
+export interface RetainedPermit {
   readonly id: string;
   /** Time at which the permit was retained. Distinguishes it from a permit that the same task retains later. */
   readonly since: string;
@@ -18,13 +18,13 @@ export interface KeptPlace {
  *
  * @param consumed - queues to search in addition to those recorded in the permits
  */
-export async function abandonedPlaces(
+export async function abandonedPermits(
   redis: RedisPort,
   settings: PlaceSettings,
   consumed: readonly string[],
-): Promise<KeptPlace[]> {
+): Promise<RetainedPermit[]> {
   const { keys } = settings;
-  let missing = await CHECK_KEPT.run(redis, keys, []);
+  let missing = await CHECK_RETAINED.run(redis, keys, []);
   // Search twice, because a single search can miss a message that is being requeued at that moment.
   for (let search = 0; search < 2 && missing.length > 0; search += 1) {
     const queues = [...new Set([...consumed, ...missing.map(({ lineName }) => decodeURIComponent(lineName))])];
@@ -35,11 +35,11 @@ export async function abandonedPlaces(
       { queues, otherQueues: true, places: ['queued', 'arriving', 'held', 'parked'] },
     );
     const messages = new Map<string | null, Found>(found.map((message) => [message.taskId, message]));
-    const located = missing.flatMap((place) => {
-      const message = messages.get(place.id);
-      return message !== undefined && 'field' in message ? [{ ...place, field: message.field }] : [];
+    const located = missing.flatMap((permit) => {
+      const message = messages.get(permit.id);
+      return message !== undefined && 'field' in message ? [{ ...permit, field: message.field }] : [];
     });
-    if (located.length > 0) await CHECK_KEPT.run(redis, keys, located);
+    if (located.length > 0) await CHECK_RETAINED.run(redis, keys, located);
     missing = missing.filter(({ id }) => !messages.has(id));
   }
   return missing;

@@ -7,11 +7,11 @@ import * as reply from '../redis/scripting/reply.ts';
 import { defineScript } from '../redis/scripting/script.ts';
 
 /** A message that needs permission from its limits to start. */
-export interface Applicant {
+export interface AdmissionRequest {
   readonly task: string;
   readonly id: string;
   /** The limit keys that the message counts against, in this order: `fairBy` key, queue limit, task limit. */
-  readonly ks: readonly string[];
+  readonly limitKeys: readonly string[];
   /** The limit key that has `keepOrder` set, or null if there is none. */
   readonly ordered: string | null;
   readonly expiresAtMs: number | null;
@@ -19,7 +19,7 @@ export interface Applicant {
   readonly isFirst: boolean;
 }
 
-export interface SlotReturn {
+export interface PermitRelease {
   readonly name: string;
   /** True if the task ran. If false, its start is also refunded to the rate limit. */
   readonly hasRun: boolean;
@@ -33,41 +33,43 @@ const bit = (value: boolean): string => (value ? '1' : '');
 const setOf = (names: readonly string[]): string =>
   JSON.stringify(Object.fromEntries(names.map((name) => [name, true])));
 const backlogsOf = (keys: BrokerKeys, queues: readonly string[]): string =>
-  JSON.stringify(Object.fromEntries(queues.map((queue) => [keys.lineName(queue), keys.backlog(queue)])));
+  JSON.stringify(Object.fromEntries(queues.map((queue) => [keys.escapeQueue(queue), keys.backlog(queue)])));
 
 /**
  * The admission result for one message: a permit if it may start, or `open` if it waits although its limits are open
  * (the worker has no free slot). Null means that it waits for a limit, or that this instance no longer holds it.
  */
-export type Verdict = { readonly slot: string } | 'open' | null;
+export type AdmissionResult = { readonly permit: string } | 'open' | null;
 
 export const ADMIT = defineScript({
   file: 'limits/lua/admit.lua',
   call: (
     keys: BrokerKeys,
     worker: { instance: string; free: number; ahead: number; shownQueues: readonly string[] },
-    messages: readonly (Applicant & { field: string; queue: string; slot: string })[],
+    messages: readonly (AdmissionRequest & { field: string; queue: string; permit: string })[],
   ) => ({
-    keys: [keys.unackedIndex, keys.held(worker.instance), keys.slots(worker.instance), keys.slotOwners],
+    keys: [keys.unackedIndex, keys.held(worker.instance), keys.permits(worker.instance), keys.permitOwners],
     args: [
       ...[keys.own, worker.instance, worker.free, worker.ahead, backlogsOf(keys, worker.shownQueues)],
-      ...messages.flatMap(({ field, slot, queue, isFirst, task, expiresAtMs, id, ordered, ks }) => [
-        ...[field, slot, keys.lineName(queue), bit(isFirst), task, expiresAtMs === null ? '' : expiresAtMs / 1000],
-        ...[ordered === null ? '' : id, ordered ?? '', ks.length, ...ks],
+      ...messages.flatMap(({ field, permit, queue, isFirst, task, expiresAtMs, id, ordered, limitKeys }) => [
+        ...[field, permit, keys.escapeQueue(queue), bit(isFirst), task, expiresAtMs === null ? '' : expiresAtMs / 1000],
+        ...[ordered === null ? '' : id, ordered ?? '', limitKeys.length, ...limitKeys],
       ]),
     ],
   }),
-  reply: reply.list<Verdict>((each) => (each === null ? null : each === 0 ? 'open' : { slot: reply.text(each) })),
+  reply: reply.list<AdmissionResult>((each) =>
+    each === null ? null : each === 0 ? 'open' : { permit: reply.text(each) },
+  ),
 });
 
-export const START = defineScript({
+export const START_WAITING = defineScript({
   file: 'limits/lua/start-waiting.lua',
   call: (
     keys: BrokerKeys,
     call: {
       instance: string;
       queues: readonly string[];
-      most: number;
+      maxCount: number;
       maxBytes: number;
       /**
        * Maximum number of messages to take per task name, or false for a task that the worker will reject. Tasks that
@@ -80,11 +82,11 @@ export const START = defineScript({
   ) => ({
     keys: [
       ...[keys.unacked, keys.unackedIndex, keys.held(call.instance), keys.member(call.instance)],
-      ...[keys.slots(call.instance), keys.slotOwners],
+      ...[keys.permits(call.instance), keys.permitOwners],
     ],
     args: [
-      ...[keys.own, call.instance, call.most, call.maxBytes, JSON.stringify(call.wanted), setOf(call.ended)],
-      ...[backlogsOf(keys, call.shownQueues), ...call.queues.map((queue) => keys.lineName(queue))],
+      ...[keys.own, call.instance, call.maxCount, call.maxBytes, JSON.stringify(call.wanted), setOf(call.ended)],
+      ...[backlogsOf(keys, call.shownQueues), ...call.queues.map((queue) => keys.escapeQueue(queue))],
     ],
   }),
   reply: reply.record({
@@ -92,7 +94,7 @@ export const START = defineScript({
     taken: reply.rows({
       number: reply.integer,
       field: reply.text,
-      slot: reply.optional(reply.text),
+      permit: reply.optional(reply.text),
       entry: reply.text,
     }),
     unknown: reply.rows({ number: reply.integer, task: reply.text }),
@@ -100,64 +102,64 @@ export const START = defineScript({
   }),
 });
 
-export const GIVE_BACK_SLOTS = defineScript({
+export const RELEASE_PERMITS = defineScript({
   file: 'limits/lua/release-permits.lua',
-  call: (keys: BrokerKeys, instance: string, slots: readonly SlotReturn[], mustBeDead: boolean) => ({
-    keys: [keys.slots(instance), keys.members, keys.slotOwners],
+  call: (keys: BrokerKeys, instance: string, permits: readonly PermitRelease[], mustBeDead: boolean) => ({
+    keys: [keys.permits(instance), keys.members, keys.permitOwners],
     args: [
       ...[keys.own, mustBeDead ? instance : ''],
-      ...slots.flatMap(({ name, hasRun, comesAgain, queue = '' }) => [
+      ...permits.flatMap(({ name, hasRun, comesAgain, queue = '' }) => [
         name,
         bit(hasRun),
         bit(comesAgain),
-        keys.lineName(queue),
+        keys.escapeQueue(queue),
       ]),
     ],
   }),
   reply: reply.record({ left: reply.integer, opened: reply.list(reply.text) }),
 });
 
-export const FREE_KEPT = defineScript({
+export const RELEASE_RETAINED = defineScript({
   file: 'limits/lua/release-retained.lua',
   call: (keys: BrokerKeys, id: string, since: string | null) => ({
-    keys: [keys.kept],
+    keys: [keys.retained],
     args: [keys.own, id, since ?? ''],
   }),
   reply: reply.list(reply.text),
 });
 
-export const CHECK_KEPT = defineScript({
+export const CHECK_RETAINED = defineScript({
   file: 'limits/lua/check-retained.lua',
   call: (keys: BrokerKeys, found: readonly { id: string; since: string; field: string }[]) => ({
-    keys: [keys.kept, keys.keptChecks, keys.unacked],
+    keys: [keys.retained, keys.retainedChecks, keys.unacked],
     args: [keys.own, ...found.flatMap(({ id, since, field }) => [id, since, field])],
   }),
   reply: reply.rows({ id: reply.text, since: reply.text, lineName: reply.text }),
 });
 
-export const OPEN_AGAIN = defineScript({
+export const REOPEN_WAIT_LISTS = defineScript({
   file: 'limits/lua/reopen-wait-lists.lua',
-  call: (keys: BrokerKeys, queue: string, ended: readonly string[], ks: readonly string[]) => ({
-    keys: [keys.lines(queue)],
-    args: [keys.own, keys.lineName(queue), setOf(ended), ...ks],
+  call: (keys: BrokerKeys, queue: string, ended: readonly string[], limitKeys: readonly string[]) => ({
+    keys: [keys.waitLists(queue)],
+    args: [keys.own, keys.escapeQueue(queue), setOf(ended), ...limitKeys],
   }),
   reply: reply.ignored,
 });
 
-export const MOVE_ON = defineScript({
+export const MAINTAIN_WAIT_LISTS = defineScript({
   file: 'limits/lua/maintain-wait-lists.lua',
   call: (keys: BrokerKeys, queue: string, ended: readonly string[], isShown: boolean) => ({
-    keys: [keys.unackedIndex, keys.waiting(queue), keys.lines(queue), keys.backlog(queue)],
-    args: [keys.own, keys.lineName(queue), setOf(ended), bit(isShown)],
+    keys: [keys.unackedIndex, keys.waiting(queue), keys.waitLists(queue), keys.backlog(queue)],
+    args: [keys.own, keys.escapeQueue(queue), setOf(ended), bit(isShown)],
   }),
   reply: reply.record({ hasMore: reply.flag, hasOpened: reply.flag }),
 });
 
-export const LOOK_AT_LIMITS = defineScript({
+export const INSPECT_LIMITS = defineScript({
   file: 'limits/lua/inspect-limits.lua',
-  call: (keys: BrokerKeys, instance: string, queues: readonly string[], most: number) => ({
-    keys: [keys.slots(instance)],
-    args: [keys.own, most, ...queues.map((queue) => keys.lineName(queue))],
+  call: (keys: BrokerKeys, instance: string, queues: readonly string[], maxCount: number) => ({
+    keys: [keys.permits(instance)],
+    args: [keys.own, maxCount, ...queues.map((queue) => keys.escapeQueue(queue))],
   }),
   reply: reply.rows({ k: reply.text, running: reply.integer, waiting: reply.integer }),
 });

@@ -5,20 +5,20 @@
  * A worker that releases a permit first tries to start the next message itself. If it cannot, it notifies the other
  * workers through pub/sub, so that they do not have to poll.
  */
-import type { StartedEntry, Waiting } from '../broker/base/waiting.ts';
-import { AnsweredCalls } from '../broker/holding/idempotent-calls.ts';
+import type { StartedEntry, WaitListSource } from '../broker/base/waiting.ts';
+import { IdempotentCalls } from '../broker/holding/idempotent-calls.ts';
 import type { Delivery } from '../broker/holding/delivery.ts';
 import type { PlaceSettings } from '../broker/places/place.ts';
 import type { Logger } from '../log.ts';
 import type { RedisPort, SubscriberPort } from '../redis/base/port.ts';
-import { Gathering } from '../util/async/coalescer.ts';
+import { Coalescer } from '../util/async/coalescer.ts';
 import { sleep } from '../util/async/sleep.ts';
-import { restoreLimits, type Allowance } from './limit-config.ts';
-import { foreignConsumers } from './python-consumers.ts';
-import { ADMIT, MOVE_ON, START, type Applicant, type Verdict } from './scripts.ts';
-import { slotOf, Slots, type SlotsOptions } from './permits.ts';
+import { restoreLimits, type LimitConfig } from './limit-config.ts';
+import { pythonConsumers } from './python-consumers.ts';
+import { ADMIT, MAINTAIN_WAIT_LISTS, START_WAITING, type AdmissionRequest, type AdmissionResult } from './scripts.ts';
+import { permitId, Permits, type PermitsOptions } from './permits.ts';
 
-export interface LinesOptions extends Pick<SlotsOptions, 'lost'> {
+export interface WaitListsOptions extends Pick<PermitsOptions, 'lost'> {
   readonly redis: RedisPort;
   readonly subscriber: SubscriberPort;
   readonly settings: PlaceSettings;
@@ -37,11 +37,11 @@ export interface LinesOptions extends Pick<SlotsOptions, 'lost'> {
    * Returns true if no worker at all can run a task that is not registered in this worker. Returns false while task
    * discovery is still in progress.
    */
-  readonly isNobodys: (queue: string, task: string) => boolean;
+  readonly isUnknownEverywhere: (queue: string, task: string) => boolean;
   /** Names of the limits that were removed from this worker's code. */
   readonly ended: readonly string[];
   /** The configs of this worker's task and queue limits, by limit name. */
-  readonly allowances?: ReadonlyMap<string, Allowance>;
+  readonly limitConfigs?: ReadonlyMap<string, LimitConfig>;
   /** The queues that use fair scheduling (`fairBy`). */
   readonly fairQueues: readonly string[];
   /** The queues that have a backlog list, which exposes the number of waiting messages to tools that use LLEN. */
@@ -50,77 +50,77 @@ export interface LinesOptions extends Pick<SlotsOptions, 'lost'> {
   /** Called when a poll of the wait lists did not start any message. */
   readonly declined: () => void;
   /** Called when a waiting message may be able to start in this worker, so that the worker polls the wait lists. */
-  readonly look: () => void;
+  readonly poll: () => void;
 }
 
-export interface Admission extends Applicant {
+export interface Admission extends AdmissionRequest {
   readonly delivery: Delivery;
   /**
    * Called with true if the message starts in this worker now. Called with false if it waits in Redis, or if this
    * worker no longer holds it.
    */
-  readonly answer: (starts: boolean) => void;
+  readonly onResult: (starts: boolean) => void;
 }
 
 const MAX_BATCH = 200;
 /**
  * After a message had to wait for a limit, further messages of the same task are expected to wait too, for this long.
  */
-const REFUSED_MS = 2000;
+const LIMITED_MS = 2000;
 /** After a message had to wait in Redis because the worker had no free slot, prefetching is paused for this long. */
 const FULL_MS = 5000;
 /** Delay before other workers are notified. Wait lists that open during this time share one notification. */
-const TELL_MS = 10;
+const NOTIFY_DELAY_MS = 10;
 /** Minimum interval between polls of rate-limited wait lists. At high rates, each poll starts several messages. */
-const LEAST_PAUSE_MS = 10;
+const MIN_POLL_MS = 10;
 /** Maximum interval between polls of the wait lists, in case the worker has missed a notification. */
-const LONGEST_PAUSE_MS = 5000;
+const MAX_POLL_MS = 5000;
 
-export class Lines implements Waiting {
-  readonly slots: Slots;
-  readonly #options: LinesOptions;
-  readonly #calls: AnsweredCalls;
+export class WaitLists implements WaitListSource {
+  readonly permits: Permits;
+  readonly #options: WaitListsOptions;
+  readonly #calls: IdempotentCalls;
   readonly #closed = new AbortController();
-  readonly #admissions = new Gathering<Admission>(MAX_BATCH, (batch) => this.#admitAll(batch));
+  readonly #admissions = new Coalescer<Admission>(MAX_BATCH, (batch) => this.#admitAll(batch));
   /** Maps the name of each task that recently hit a limit to the time until which its messages are expected to wait. */
-  readonly #refused = new Map<string, number>();
+  readonly #limitedUntil = new Map<string, number>();
   /**
    * Names of waiting tasks that no worker can run. The next poll takes their messages, so that they fail as
    * unregistered.
    */
-  #nobodys: readonly string[] = [];
-  #slotNumber = 0;
+  #unknownTasks: readonly string[] = [];
+  #permitNumber = 0;
   #admitting = 0;
   #sorting = 0;
   #sorted: ReadonlySet<string>;
   #fullUntil = 0;
   #dueAt = 0;
   /** True if this worker has opened a wait list and has not notified the other workers. */
-  #hasUntoldOpening = false;
-  #isTelling = false;
+  #hasUnannouncedOpening = false;
+  #isNotifying = false;
 
-  constructor(options: LinesOptions) {
+  constructor(options: WaitListsOptions) {
     this.#options = options;
     this.#sorted = new Set(options.fairQueues);
     const { redis, settings, logger, instance } = options;
     const closed = this.#closed.signal;
-    this.#calls = new AnsweredCalls({ redis, keys: settings.keys, logger, instance: instance(), closed });
-    this.slots = new Slots({ ...options, calls: this.#calls, opened: (names) => this.#opened(names) });
+    this.#calls = new IdempotentCalls({ redis, keys: settings.keys, logger, instance: instance(), closed });
+    this.permits = new Permits({ ...options, calls: this.#calls, opened: (names) => this.#opened(names) });
   }
 
   get dueAt(): number {
     return this.#dueAt;
   }
 
-  get room(): number {
+  get capacity(): number {
     return this.#options.free() - this.#admitting;
   }
 
-  get sorted(): ReadonlySet<string> {
+  get fairQueues(): ReadonlySet<string> {
     return this.#sorted;
   }
 
-  get sorting(): number {
+  get fairPending(): number {
     return this.#sorting;
   }
 
@@ -139,26 +139,26 @@ export class Lines implements Waiting {
 
   get limited(): string {
     const now = Date.now();
-    for (const [task, until] of this.#refused) if (until < now) this.#refused.delete(task);
-    if (this.#refused.size === 0) return '';
-    return JSON.stringify(Object.fromEntries([...this.#refused.keys()].map((task) => [task, true])));
+    for (const [task, until] of this.#limitedUntil) if (until < now) this.#limitedUntil.delete(task);
+    if (this.#limitedUntil.size === 0) return '';
+    return JSON.stringify(Object.fromEntries([...this.#limitedUntil.keys()].map((task) => [task, true])));
   }
 
-  holdsUp(task: string, queue: string): boolean {
+  mayDelay(task: string, queue: string): boolean {
     return this.#options.isLimited(task, queue);
   }
 
   async start(): Promise<void> {
     const { subscriber, settings } = this.#options;
-    subscriber.onMessage(() => this.look());
+    subscriber.onMessage(() => this.poll());
     // Do not block startup if Redis rejects the subscription. Without notifications, the worker still polls
     // periodically.
-    await Promise.race([subscriber.subscribe(settings.keys.opened), sleep(LONGEST_PAUSE_MS, this.#closed.signal)]);
+    await Promise.race([subscriber.subscribe(settings.keys.opened), sleep(MAX_POLL_MS, this.#closed.signal)]);
   }
 
   /** Requests permission for a message to start. The result is passed to the admission's callback. */
   admit(admission: Admission): void {
-    admission.delivery.isAsking = true;
+    admission.delivery.isCheckingLimit = true;
     if (this.#sorted.has(admission.delivery.queue)) this.#sorting += 1;
     else this.#admitting += 1;
     this.#admissions.add(admission);
@@ -169,54 +169,56 @@ export class Lines implements Waiting {
     return this.#admissions.idle();
   }
 
-  async take(instance: string, queues: readonly string[], most: number, maxBytes: number): Promise<StartedEntry[]> {
-    const { redis, settings, free, isNobodys, ended, shownQueues, declined } = this.#options;
+  async take(instance: string, queues: readonly string[], maxCount: number, maxBytes: number): Promise<StartedEntry[]> {
+    const { redis, settings, free, isUnknownEverywhere, ended, shownQueues, declined } = this.#options;
     const wanted = {
       ...this.#options.wanted(),
-      ...Object.fromEntries(this.#nobodys.map((task) => [task, false as const])),
+      ...Object.fromEntries(this.#unknownTasks.map((task) => [task, false as const])),
     };
-    const hadUntoldOpening = this.#hasUntoldOpening;
-    this.#hasUntoldOpening = false;
+    const hadUnannouncedOpening = this.#hasUnannouncedOpening;
+    this.#hasUnannouncedOpening = false;
     // Set this before the call, so that a notification that arrives during the call resets it to 0 and is not lost.
     this.#dueAt = Infinity;
-    const call = { instance, queues, most, maxBytes, wanted, ended, shownQueues };
-    const { secondsToNext, taken, unknown, hasLeftSome } = await START.run(redis, settings.keys, call).catch(
+    const call = { instance, queues, maxCount, maxBytes, wanted, ended, shownQueues };
+    const { secondsToNext, taken, unknown, hasLeftSome } = await START_WAITING.run(redis, settings.keys, call).catch(
       (error: unknown) => {
-        this.#dueAt = Date.now() + LONGEST_PAUSE_MS;
+        this.#dueAt = Date.now() + MAX_POLL_MS;
         declined();
         throw error;
       },
     );
     const queueOf = (number: number): string => queues[number - 1] as string;
-    this.#nobodys = unknown.filter(({ number, task }) => isNobodys(queueOf(number), task)).map(({ task }) => task);
-    const pauseMs = this.#nobodys.length > 0 ? 0 : secondsToNext === null ? LONGEST_PAUSE_MS : secondsToNext * 1000;
-    if ((pauseMs <= 1 && taken.length >= free()) || (hasLeftSome && hadUntoldOpening)) void this.#tellOthers();
-    this.#dueAt = Math.min(this.#dueAt, Date.now() + Math.min(Math.max(pauseMs, LEAST_PAUSE_MS), LONGEST_PAUSE_MS));
-    if (taken.every(({ slot }) => slot === null)) declined();
-    return taken.map(({ number, field, slot, entry }) => ({
+    this.#unknownTasks = unknown
+      .filter(({ number, task }) => isUnknownEverywhere(queueOf(number), task))
+      .map(({ task }) => task);
+    const pauseMs = this.#unknownTasks.length > 0 ? 0 : secondsToNext === null ? MAX_POLL_MS : secondsToNext * 1000;
+    if ((pauseMs <= 1 && taken.length >= free()) || (hasLeftSome && hadUnannouncedOpening)) void this.#notifyPeers();
+    this.#dueAt = Math.min(this.#dueAt, Date.now() + Math.min(Math.max(pauseMs, MIN_POLL_MS), MAX_POLL_MS));
+    if (taken.every(({ permit }) => permit === null)) declined();
+    return taken.map(({ number, field, permit, entry }) => ({
       ...{ queue: queueOf(number), field, entry },
-      slot: slot === null ? null : slotOf(instance, slot),
+      permit: permit === null ? null : permitId(instance, permit),
     }));
   }
 
   /** Schedules an immediate poll of the wait lists, because a waiting message may now be able to start. */
-  look(): void {
+  poll(): void {
     this.#dueAt = 0;
-    this.#options.look();
+    this.#options.poll();
   }
 
   /**
    * Restores missing limit configs, releases orphaned permits and maintains the wait lists. Called periodically, and
    * when Redis may have lost its data.
    */
-  async tidy(): Promise<void> {
-    const { redis, settings, queues, ended, shownQueues, allowances } = this.#options;
-    if (allowances !== undefined) await restoreLimits(redis, settings.keys, allowances);
-    await this.slots.tidy();
-    await this.#lookForPythonWorkers();
+  async maintain(): Promise<void> {
+    const { redis, settings, queues, ended, shownQueues, limitConfigs } = this.#options;
+    if (limitConfigs !== undefined) await restoreLimits(redis, settings.keys, limitConfigs);
+    await this.permits.maintain();
+    await this.#checkForPythonWorkers();
     for (const queue of queues()) {
       for (let isDone = false; !isDone;) {
-        const { hasMore, hasOpened } = await MOVE_ON.run(
+        const { hasMore, hasOpened } = await MAINTAIN_WAIT_LISTS.run(
           redis,
           settings.keys,
           queue,
@@ -224,7 +226,7 @@ export class Lines implements Waiting {
           shownQueues.includes(queue),
         );
         isDone = !hasMore;
-        if (hasOpened) this.look();
+        if (hasOpened) this.poll();
       }
     }
   }
@@ -232,7 +234,7 @@ export class Lines implements Waiting {
   /** Releases all permits and unsubscribes. Called at shutdown, when no tasks are running anymore. */
   async close(): Promise<void> {
     await this.#admissions.idle();
-    await this.slots.close();
+    await this.permits.close();
     this.#closed.abort();
     await this.#options.subscriber.close();
   }
@@ -244,41 +246,41 @@ export class Lines implements Waiting {
 
   async #admitAll(batch: readonly Admission[]): Promise<void> {
     const instance = this.#options.instance();
-    const verdicts = await this.#ask(batch, instance);
+    const verdicts = await this.#requestAdmission(batch, instance);
     let isWaiting = false;
-    for (const [i, { delivery, task, answer }] of batch.entries()) {
+    for (const [i, { delivery, task, onResult }] of batch.entries()) {
       const verdict = verdicts[i] ?? null;
-      delivery.isAsking = false;
+      delivery.isCheckingLimit = false;
       if (this.#sorting > 0 && this.#sorted.has(delivery.queue)) this.#sorting -= 1;
       else if (this.#admitting > 0) this.#admitting -= 1;
       if (verdict === 'open') this.#fullUntil = Date.now() + FULL_MS;
-      else if (verdict === null) this.#refused.set(task, Date.now() + REFUSED_MS);
+      else if (verdict === null) this.#limitedUntil.set(task, Date.now() + LIMITED_MS);
       else {
-        delivery.slot = slotOf(instance, verdict.slot);
-        this.slots.add(delivery.slot);
+        delivery.permit = permitId(instance, verdict.permit);
+        this.permits.add(delivery.permit);
       }
-      isWaiting ||= delivery.slot === null;
-      answer(delivery.slot !== null);
+      isWaiting ||= delivery.permit === null;
+      onResult(delivery.permit !== null);
     }
-    if (isWaiting) this.look();
+    if (isWaiting) this.poll();
   }
 
-  async #ask(batch: readonly Admission[], instance: string): Promise<readonly Verdict[]> {
+  async #requestAdmission(batch: readonly Admission[], instance: string): Promise<readonly AdmissionResult[]> {
     const { redis, settings, logger, free, ahead, shownQueues } = this.#options;
     const worker = { instance, free: free(), ahead: ahead(), shownQueues };
     const messages = batch.map((admission) => {
       const { field, queue } = admission.delivery;
-      return { ...admission, field, queue, slot: String((this.#slotNumber += 1)) };
+      return { ...admission, field, queue, permit: String((this.#permitNumber += 1)) };
     });
     try {
-      return await this.#calls.persist('admit', () => ADMIT.run(redis, settings.keys, worker, messages));
+      return await this.#calls.retry('admit', () => ADMIT.run(redis, settings.keys, worker, messages));
     } catch (error) {
       // If this worker has shut down, other workers recover its messages. Otherwise, run the tasks without limits,
       // because no other worker would run them.
       if (this.#closed.signal.aborted) return [];
       const tasks = [...new Set(batch.map(({ task }) => task))].join(', ');
       logger.error(`Cannot check limits in Redis, so these tasks run without their limits: ${tasks}`, { error });
-      return batch.map(() => ({ slot: '' }));
+      return batch.map(() => ({ permit: '' }));
     }
   }
 
@@ -286,11 +288,11 @@ export class Lines implements Waiting {
    * Disables fair scheduling for queues that a Python worker also consumes. Fair scheduling moves all messages to wait
    * lists, so the Python worker would always find the queue empty.
    */
-  async #lookForPythonWorkers(): Promise<void> {
+  async #checkForPythonWorkers(): Promise<void> {
     const { redis, settings, logger, fairQueues } = this.#options;
     const sorted = new Set<string>();
     for (const queue of fairQueues) {
-      const others = await foreignConsumers(redis, settings.keys, queue);
+      const others = await pythonConsumers(redis, settings.keys, queue);
       if (others.length === 0) sorted.add(queue);
       else if (this.#sorted.has(queue))
         logger.warn(
@@ -300,20 +302,20 @@ export class Lines implements Waiting {
     this.#sorted = sorted;
   }
 
-  #opened(lineNames: readonly string[]): void {
-    if (lineNames.length === 0) return;
+  #opened(escapedQueues: readonly string[]): void {
+    if (escapedQueues.length === 0) return;
     const { settings, queues, free } = this.#options;
-    const own = queues().map((queue) => settings.keys.lineName(queue));
-    if (free() <= 0 || lineNames.some((name) => !own.includes(name))) void this.#tellOthers();
-    else this.#hasUntoldOpening = true;
-    this.look();
+    const own = queues().map((queue) => settings.keys.escapeQueue(queue));
+    if (free() <= 0 || escapedQueues.some((name) => !own.includes(name))) void this.#notifyPeers();
+    else this.#hasUnannouncedOpening = true;
+    this.poll();
   }
 
-  async #tellOthers(): Promise<void> {
-    if (this.#isTelling) return;
-    this.#isTelling = true;
-    await sleep(TELL_MS, this.#closed.signal);
-    this.#isTelling = false;
+  async #notifyPeers(): Promise<void> {
+    if (this.#isNotifying) return;
+    this.#isNotifying = true;
+    await sleep(NOTIFY_DELAY_MS, this.#closed.signal);
+    this.#isNotifying = false;
     const { redis, settings } = this.#options;
     if (!this.#closed.signal.aborted) await redis.command('PUBLISH', settings.keys.opened, '').catch(() => undefined);
   }

@@ -9,7 +9,7 @@ type Write = (method: LogMethod, message: string, fields: object, error: unknown
  * Creates one log method per level. Each method normalizes its arguments and calls `write` with a string message, the
  * fields, and the error as a separate argument.
  */
-export function methodsOver(write: Write): Pick<Logger, LogMethod> {
+export function createLogMethods(write: Write): Pick<Logger, LogMethod> {
   const methodOf =
     (method: LogMethod) =>
     (message: unknown, fields?: LogFields): void => {

@@ -7,25 +7,25 @@ import { Writable } from 'node:stream';
 import { setTimeout } from '../util/async/timers.ts';
 
 /** Default buffer size, enough for a few minutes of logging under load. */
-const MOST_WAITING_BYTES = 8 * 1024 * 1024;
+const MAX_BUFFERED_BYTES = 8 * 1024 * 1024;
 /** On exit, flushing stops if the reader consumes no line for this long. */
-const STANDSTILL_MS = 3_000;
+const STALL_TIMEOUT_MS = 3_000;
 
 /**
  * Marks a stream that already has an error handler. The symbol is shared by all copies of this module in the process.
  */
 const SILENCED = Symbol.for('celeriac.silenced');
 
-export class PatientOutput extends Writable {
+export class BoundedStderr extends Writable {
   readonly #target: NodeJS.WritableStream;
-  readonly #mostBytes: number;
+  readonly #maxBytes: number;
   #written = 0;
   #isFull = false;
 
-  constructor(target: NodeJS.WritableStream, mostBytes = MOST_WAITING_BYTES) {
+  constructor(target: NodeJS.WritableStream, maxBytes = MAX_BUFFERED_BYTES) {
     super({ decodeStrings: false });
     this.#target = target;
-    this.#mostBytes = mostBytes;
+    this.#maxBytes = maxBytes;
     if (!Reflect.has(target, SILENCED)) {
       Reflect.set(target, SILENCED, true);
       // Ignore errors such as EPIPE: a closed reader must not crash the process.
@@ -38,7 +38,7 @@ export class PatientOutput extends Writable {
    * with one warning.
    */
   get hasRoom(): boolean {
-    this.#isFull = this.writableLength >= (this.#isFull ? this.#mostBytes / 2 : this.#mostBytes);
+    this.#isFull = this.writableLength >= (this.#isFull ? this.#maxBytes / 2 : this.#maxBytes);
     return !this.#isFull;
   }
 
@@ -61,7 +61,7 @@ export class PatientOutput extends Writable {
   }
 
   /** Ends the stream. Resolves when all output is flushed, or when the reader makes no progress within the timeout. */
-  async finish(standstillMs = STANDSTILL_MS): Promise<void> {
+  async finish(stallTimeoutMs = STALL_TIMEOUT_MS): Promise<void> {
     const finished = new Promise<void>((resolve) => {
       this.end(() => resolve());
     });
@@ -69,7 +69,7 @@ export class PatientOutput extends Writable {
     do {
       before = this.#written;
       let timer: NodeJS.Timeout | undefined;
-      await Promise.race([finished, new Promise<void>((resolve) => (timer = setTimeout(resolve, standstillMs)))]);
+      await Promise.race([finished, new Promise<void>((resolve) => (timer = setTimeout(resolve, stallTimeoutMs)))]);
       clearTimeout(timer);
     } while (!this.writableFinished && this.#written > before);
   }

@@ -9,15 +9,15 @@
 import { cutText } from '../util/values/cut-text.ts';
 
 /** Maximum number of characters of a message body to log. Celery: consumer.py dump_body, 1024. */
-const BODY_SHOWN = 1_024;
+const MAX_BODY_CHARS = 1_024;
 
 /** Placeholder logged instead of a message body or result when `celeriac_hide_arguments` is set. */
 export const HIDDEN = '...';
 
 /** Replaces the sentence in which Celery reports that it discarded the message. celeriac keeps such messages. */
-const KEPT = 'The message is kept as a dead letter: celeriac dead-letter list.';
+const DEAD_LETTER_HINT = 'The message is kept as a dead letter: celeriac dead-letter list.';
 
-export const sentences = {
+export const logLines = {
   taskReceived: (name: string, id: string) => `Task ${task(name, id)} received`,
   /** Logged at debug level. */
   taskAccepted: (name: string, id: string, pid: number) => `Task accepted: ${task(name, id)} pid:${pid}`,
@@ -56,24 +56,24 @@ export const sentences = {
     `Couldn't convert ETA ${eta} to timestamp: ${reason}. Task: ${task}`,
 
   /** Logged at error level, for a task that is not registered. */
-  unknownTask: (name: string, body: Shown, headers: string | null = null) =>
-    `Received unregistered task of type '${printable(name)}'.\n${KEPT}\n\nIs the module that defines it loaded (-A, include)?\n\nbody: ${shown(body)}${
+  unknownTask: (name: string, body: MessageBody, headers: string | null = null) =>
+    `Received unregistered task of type '${printable(name)}'.\n${DEAD_LETTER_HINT}\n\nIs the module that defines it loaded (-A, include)?\n\nbody: ${formatBody(body)}${
       headers === null ? '' : `\nheaders: ${headers}`
     }`,
   /** Logged at error level. */
-  invalidTask: (reason: string, body: Shown) =>
-    `Received invalid task message: ${printable(reason)}\n${KEPT}\n\nbody: ${shown(body)}`,
-  contentDisallowed: (reason: string, body: Shown) =>
-    `Received invalid task message: ${printable(reason)}\n${KEPT}\n\nbody: ${shown(body)}`,
+  invalidTask: (reason: string, body: MessageBody) =>
+    `Received invalid task message: ${printable(reason)}\n${DEAD_LETTER_HINT}\n\nbody: ${formatBody(body)}`,
+  contentDisallowed: (reason: string, body: MessageBody) =>
+    `Received invalid task message: ${printable(reason)}\n${DEAD_LETTER_HINT}\n\nbody: ${formatBody(body)}`,
   /**
    * Logged at warning level, for a message that is not a task message. The first line is Celery's wording, because
    * alerts match on it.
    */
-  unknownMessage: (body: Shown) =>
-    `Received and deleted unknown message.  Wrong destination?!?\n${KEPT}\n\nbody: ${shown(body)}`,
+  unknownMessage: (body: MessageBody) =>
+    `Received and deleted unknown message.  Wrong destination?!?\n${DEAD_LETTER_HINT}\n\nbody: ${formatBody(body)}`,
   /** Logged at critical level. */
-  decodeError: (reason: string, body: Shown) =>
-    `Can't decode message body: ${printable(reason)}\n\nbody: ${shown(body)}`,
+  decodeError: (reason: string, body: MessageBody) =>
+    `Can't decode message body: ${printable(reason)}\n\nbody: ${formatBody(body)}`,
   /** Logged at critical level. */
   ackFailed: (tag: string, reason: string) => `Couldn't ack '${tag}', reason:${reason}`,
   rejectFailed: (tag: string, reason: string) => `Couldn't reject '${tag}', reason: ${reason}`,
@@ -139,30 +139,30 @@ export const sentences = {
   dueTaskFailed: (entry: string, reason: string) => `Message Error: Couldn't apply scheduled task ${entry}: ${reason}`,
 } as const;
 
-type Shown = string | Uint8Array;
+type MessageBody = string | Uint8Array;
 
 /** Formats a message body for the log: truncated, and followed by its full size in bytes. */
-function shown(body: Shown): string {
+function formatBody(body: MessageBody): string {
   const bytes = typeof body === 'string' ? Buffer.byteLength(body) : body.byteLength;
   const text =
     typeof body === 'string'
       ? body
-      : Buffer.from(body.buffer, body.byteOffset, Math.min(bytes, BODY_SHOWN * 4)).toString();
-  return `${printable(cutText(text, BODY_SHOWN))}${text.length > BODY_SHOWN ? '...' : ''} (${bytes}b)`;
+      : Buffer.from(body.buffer, body.byteOffset, Math.min(bytes, MAX_BODY_CHARS * 4)).toString();
+  return `${printable(cutText(text, MAX_BODY_CHARS))}${text.length > MAX_BODY_CHARS ? '...' : ''} (${bytes}b)`;
 }
 
 /** Escapes control characters in untrusted input, so that it cannot control a terminal or forge log lines. */
 export function printable(text: string): string {
-  return text.replace(STEERING, escaped);
+  return text.replace(CONTROL_CHARS, escaped);
 }
 
 /** Like `printable`, but keeps newlines and tabs. */
 export function printableLines(text: string): string {
-  return text.replace(STEERING, (char) => (char === '\n' || char === '\t' ? char : escaped(char)));
+  return text.replace(CONTROL_CHARS, (char) => (char === '\n' || char === '\t' ? char : escaped(char)));
 }
 
 /** Matches control characters, all kinds of line breaks, and bidirectional text overrides. */
-const STEERING = /[^ -~\xa0-\u2027\u202f-\u2065\u206a-\uffff]/g;
+const CONTROL_CHARS = /[^ -~\xa0-\u2027\u202f-\u2065\u206a-\uffff]/g;
 
 function escaped(char: string): string {
   const code = char.charCodeAt(0).toString(16);

@@ -3,14 +3,14 @@ import type { Logger } from '../log.ts';
 import { fromPino, isPino, type PinoLogger } from './pino.ts';
 import { fromWinston, isWinston, type WinstonLogger } from './winston.ts';
 
-export type UsersLogger = Logger | WinstonLogger | PinoLogger;
+export type CustomLogger = Logger | WinstonLogger | PinoLogger;
 
-export function adoptLogger(given: UsersLogger): Logger {
-  if (isWinston(given)) return fromWinston(given);
-  return isPino(given) ? fromPino(given) : given;
+export function adaptLogger(logger: CustomLogger): Logger {
+  if (isWinston(logger)) return fromWinston(logger);
+  return isPino(logger) ? fromPino(logger) : logger;
 }
 
-export function isUsersLogger(value: unknown): value is UsersLogger {
+export function isCustomLogger(value: unknown): value is CustomLogger {
   return isWinston(value) || isPino(value) || isLogger(value);
 }
 

@@ -1,8 +1,8 @@
 /** Flushes the buffered lines of a user-supplied logger before the process exits. */
 import { pause } from '../util/async/sleep.ts';
-import { within } from '../util/async/with-timeout.ts';
+import { withTimeout } from '../util/async/with-timeout.ts';
 import { isPino } from './pino.ts';
-import type { UsersLogger } from './custom-logger.ts';
+import type { CustomLogger } from './custom-logger.ts';
 import { isWinston } from './winston.ts';
 
 /** Maximum time to wait for the logger's transports. */
@@ -17,11 +17,11 @@ interface WinstonStream extends NodeJS.WritableStream {
 }
 
 /** Flushes the logger. Resolves within FLUSH_MS and never rejects. A winston logger is also closed. */
-export function flushUsersLogger(logger: UsersLogger): Promise<void> {
-  return within(FLUSH_MS, flush(logger));
+export function flushCustomLogger(logger: CustomLogger): Promise<void> {
+  return withTimeout(FLUSH_MS, flush(logger));
 }
 
-async function flush(logger: UsersLogger): Promise<void> {
+async function flush(logger: CustomLogger): Promise<void> {
   if (isWinston(logger)) await endWinston(logger as unknown as WinstonStream);
   else if (isPino(logger)) await new Promise((resolve) => (logger.flush ? logger.flush(resolve) : resolve(null)));
   else await (logger as { flush?(): unknown }).flush?.();

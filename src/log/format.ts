@@ -50,21 +50,21 @@ export interface Templates {
 
 export interface LineStyle {
   readonly render: Render;
-  readonly isColoured: boolean;
+  readonly isColored: boolean;
 }
 
 /** @throws ConfigError if a template contains a misspelled attribute name. */
-export function lineStyle(templates: Templates, wantsColours: boolean): LineStyle {
-  if (templates.format === 'json') return { render: jsonFormat, isColoured: false };
-  const ofProcess = textFormat(templates.format ?? PROCESS_FORMAT, templates.dateFormat);
-  const ofTask = textFormat(templates.taskFormat ?? TASK_FORMAT, templates.taskDateFormat);
-  return { render: (record) => (record.isTask ? ofTask : ofProcess)(record), isColoured: wantsColours };
+export function lineStyle(templates: Templates, useColors: boolean): LineStyle {
+  if (templates.format === 'json') return { render: jsonFormat, isColored: false };
+  const renderProcess = textFormat(templates.format ?? PROCESS_FORMAT, templates.dateFormat);
+  const renderTask = textFormat(templates.taskFormat ?? TASK_FORMAT, templates.taskDateFormat);
+  return { render: (record) => (record.isTask ? renderTask : renderProcess)(record), isColored: useColors };
 }
 
 /** Creates a winston format that produces Celery's log lines. */
-export function celeryFormat(format: typeof winstonFormat, { render, isColoured }: LineStyle): Logform.Format {
+export function celeryFormat(format: typeof winstonFormat, { render, isColored }: LineStyle): Logform.Format {
   const text = format.printf((info) => render(info as unknown as LogRecord));
-  return isColoured ? format.combine(text, format(colourLine)()) : text;
+  return isColored ? format.combine(text, format(colorLine)()) : text;
 }
 
 const ATTRIBUTES: Readonly<Record<string, (record: LogRecord) => string>> = {
@@ -74,7 +74,7 @@ const ATTRIBUTES: Readonly<Record<string, (record: LogRecord) => string>> = {
   levelname: (record) => LEVEL_NAMES[record.level],
   levelno: (record) => String(SEVERITY[record.level]),
   message: ({ message, fields, isTask }) =>
-    (isTask ? printable(message) : continued(message)) + printable(fieldsToText(fields)),
+    (isTask ? printable(message) : sanitizeMultiline(message)) + printable(fieldsToText(fields)),
   name: () => 'celery',
   process: (record) => String(record.pid),
   processName: (record) => record.processName,
@@ -90,14 +90,14 @@ function fieldText(value: unknown): string {
 
 function attributeNamed(name: string): ((record: LogRecord) => string) | undefined {
   if (Object.hasOwn(ATTRIBUTES, name)) return ATTRIBUTES[name];
-  if (OF_PYTHON.has(name)) return () => '-';
-  const meant = Object.keys(ATTRIBUTES).find((known) => editDistance(name, known) <= 1 + Number(known.length > 6));
-  if (meant === undefined) return undefined;
-  throw new ConfigError(`log format: %(${name}) is not known; did you mean %(${meant})?`);
+  if (PYTHON_ONLY_ATTRIBUTES.has(name)) return () => '-';
+  const suggestion = Object.keys(ATTRIBUTES).find((known) => editDistance(name, known) <= 1 + Number(known.length > 6));
+  if (suggestion === undefined) return undefined;
+  throw new ConfigError(`log format: %(${name}) is not known; did you mean %(${suggestion})?`);
 }
 
 /** Attributes of Python log records that have no equivalent here. They are printed as `-`. */
-const OF_PYTHON = new Set(
+const PYTHON_ONLY_ATTRIBUTES = new Set(
   'exc_info exc_text filename funcName lineno module pathname relativeCreated stack_info taskName thread'.split(' '),
 );
 
@@ -145,7 +145,7 @@ function textFormat(template: string, dateFormat: string | null = null): Render 
   return (record) => {
     let line = '';
     for (const piece of pieces) line += piece(record);
-    return record.fields.error === undefined ? line : line + continued(`\n${errorText(record.fields.error)}`);
+    return record.fields.error === undefined ? line : line + sanitizeMultiline(`\n${errorText(record.fields.error)}`);
   };
 }
 
@@ -153,7 +153,7 @@ function textFormat(template: string, dateFormat: string | null = null): Render 
  * Sanitizes a multi-line message: escapes control characters, and indents continuation lines that could be mistaken for
  * a new log entry.
  */
-function continued(text: string): string {
+function sanitizeMultiline(text: string): string {
   return printableLines(text).replace(/\n(?=[[\d])/g, '\n  ');
 }
 
@@ -174,7 +174,7 @@ const jsonFormat: Render = ({ timeMs, level, message, fields, processName, pid }
 };
 
 /** Celery's ANSI color for each level. It applies to the whole line. */
-const COLOURS: Readonly<Partial<Record<LogMethod, string>>> = {
+const COLORS: Readonly<Partial<Record<LogMethod, string>>> = {
   debug: '\x1b[1;34m',
   warn: '\x1b[1;33m',
   error: '\x1b[1;31m',
@@ -185,14 +185,14 @@ const COLOURS: Readonly<Partial<Record<LogMethod, string>>> = {
  * Colors a line by level. winston's `colorize` is not used because its color table is shared with the application's
  * loggers.
  */
-function colourLine(info: Logform.TransformableInfo): Logform.TransformableInfo {
-  const colour = COLOURS[info.level as LogMethod];
-  if (colour !== undefined) info[LINE] = `${colour}${String(info[LINE])}\x1b[0m`;
+function colorLine(info: Logform.TransformableInfo): Logform.TransformableInfo {
+  const color = COLORS[info.level as LogMethod];
+  if (color !== undefined) info[LINE] = `${color}${String(info[LINE])}\x1b[0m`;
   return info;
 }
 
 /** Returns true if the stream is a terminal and colors are not disabled by NO_COLOR (no-color.org) or TERM=dumb. */
-export function wantsColour(stream: { readonly isTTY?: boolean }, env: NodeJS.ProcessEnv = process.env): boolean {
+export function supportsColor(stream: { readonly isTTY?: boolean }, env: NodeJS.ProcessEnv = process.env): boolean {
   return stream.isTTY === true && !env.NO_COLOR && env.TERM !== 'dumb';
 }
 
@@ -201,13 +201,13 @@ let secondText = '';
 
 /** Formats a timestamp in local time, such as `2026-11-22 01:12:21,123`. */
 export function asctime(timeMs: number): string {
-  const ofSecond = Math.floor(timeMs / 1000);
-  if (ofSecond !== second) {
+  const epochSecond = Math.floor(timeMs / 1000);
+  if (epochSecond !== second) {
     const date = new Date(timeMs);
     const two = (value: number): string => String(value).padStart(2, '0');
     const day = `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`;
     secondText = `${day} ${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}`;
-    second = ofSecond;
+    second = epochSecond;
   }
   return `${secondText},${String(Math.floor(timeMs) % 1000).padStart(3, '0')}`;
 }

@@ -8,18 +8,18 @@ import { cutText } from '../util/values/cut-text.ts';
 type Fields = Readonly<Record<string, unknown>>;
 
 const UNPRINTABLE = '[unprintable]';
-const MOST_CAUSES = 5;
+const MAX_CAUSES = 5;
 /** Maximum length of one field in a plain-text line. It is large enough for an error's stack and its causes. */
-const LONGEST_FIELD = 8_192;
+const MAX_FIELD_LENGTH = 8_192;
 
 /** Fields that are not appended to plain-text lines, because the template prints them elsewhere or omits them. */
-const PLACED: ReadonlySet<string> = new Set(['error', 'task_id', 'task_name', 'correlation_id', 'trace_id']);
+const RESERVED_FIELDS: ReadonlySet<string> = new Set(['error', 'task_id', 'task_name', 'correlation_id', 'trace_id']);
 
 /** Marks a fields object whose content is already in the message. Such fields are written only in JSON output. */
-export const SAID = Symbol('celeriac.said');
+export const JSON_ONLY = Symbol('celeriac.said');
 
 /** Key of a log field that contains an error the message already describes. Only pino receives it, as `err`. */
-export const DESCRIBED = Symbol('celeriac.described');
+export const DESCRIBED_ERROR = Symbol('celeriac.described');
 
 /**
  * Recreates an error from another process. Loggers print the class name, so the error gets a class with the given name.
@@ -31,7 +31,7 @@ export function rebuiltError(name: string, message: string, stack: string | null
 }
 
 /** Returns the name and message of a thrown value, for use with `rebuiltError`. */
-export function errorHead(thrown: unknown): [name: string, message: string] {
+export function errorNameAndMessage(thrown: unknown): [name: string, message: string] {
   try {
     return isError(thrown) ? [readMessage(thrown.name), readMessage(thrown.message)] : ['Error', readMessage(thrown)];
   } catch {
@@ -48,17 +48,17 @@ export function readMessage(message: unknown): string {
 /**
  * Converts the fields argument to an object. It may be an Error, as in `logger.error('x', error)`, or any other value.
  */
-export function readFields(message: unknown, given: unknown): Fields {
-  const fields = namedFields(given);
+export function readFields(message: unknown, rawFields: unknown): Fields {
+  const fields = namedFields(rawFields);
   return isError(message) && fields.error === undefined ? { ...fields, error: message } : fields;
 }
 
 const NONE: Fields = {};
 
-function namedFields(given: unknown): Fields {
-  if (given === undefined || given === null) return NONE;
-  if (isError(given)) return { error: given };
-  return typeof given === 'object' && !Array.isArray(given) ? (given as Fields) : { value: given };
+function namedFields(rawFields: unknown): Fields {
+  if (rawFields === undefined || rawFields === null) return NONE;
+  if (isError(rawFields)) return { error: rawFields };
+  return typeof rawFields === 'object' && !Array.isArray(rawFields) ? (rawFields as Fields) : { value: rawFields };
 }
 
 /**
@@ -67,7 +67,7 @@ function namedFields(given: unknown): Fields {
  */
 export function fieldsToJson(fields: Fields): string {
   try {
-    return JSON.stringify(fields, replaced);
+    return JSON.stringify(fields, jsonReplacer);
   } catch {
     const members = Object.keys(fields).flatMap((name) => {
       const value = fieldToJson(fields, name);
@@ -80,13 +80,13 @@ export function fieldsToJson(fields: Fields): string {
 /** Formats fields as the suffix of a plain-text line, such as ` order=17 customer="Ann Lee"`. */
 export function fieldsToText(fields: Fields): string {
   let text = '';
-  if (SAID in fields) return text;
+  if (JSON_ONLY in fields) return text;
   for (const name of Object.keys(fields)) {
-    if (PLACED.has(name)) continue;
+    if (RESERVED_FIELDS.has(name)) continue;
     const value = fieldToJson(fields, name);
     if (value === undefined) continue;
     const shown = /^"[\w.:/@+-]+"$/u.test(value) ? value.slice(1, -1) : value;
-    text += ` ${name}=${shown.length > LONGEST_FIELD ? `${cutText(shown, LONGEST_FIELD)}...` : shown}`;
+    text += ` ${name}=${shown.length > MAX_FIELD_LENGTH ? `${cutText(shown, MAX_FIELD_LENGTH)}...` : shown}`;
   }
   return text;
 }
@@ -97,7 +97,7 @@ export function errorText(thrown: unknown): string {
   try {
     let text = thrown.stack ?? shortText(thrown);
     let { cause } = thrown;
-    for (let depth = 0; cause !== undefined && cause !== null && depth < MOST_CAUSES; depth++) {
+    for (let depth = 0; cause !== undefined && cause !== null && depth < MAX_CAUSES; depth++) {
       text += `\nCaused by: ${isError(cause) ? (cause.stack ?? shortText(cause)) : readMessage(cause)}`;
       cause = isError(cause) ? cause.cause : undefined;
     }
@@ -118,14 +118,14 @@ function fieldToJson(fields: Fields, name: string): string | undefined {
 /** Serializes a value without throwing. Returns undefined for values that JSON omits, such as functions. */
 function toJson(value: unknown): string | undefined {
   try {
-    return JSON.stringify(value, replaced);
+    return JSON.stringify(value, jsonReplacer);
   } catch {
     return JSON.stringify(UNPRINTABLE);
   }
 }
 
 /** JSON replacer for bigints, which JSON does not support, and for errors, which would become `{}`. */
-function replaced(_name: string, value: unknown): unknown {
+function jsonReplacer(_name: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
   return isError(value) ? errorText(value) : value;
 }

@@ -1,7 +1,7 @@
 /** Adapts a pino logger to celeriac's Logger interface. winston.ts does the same for winston. */
 import type { Logger } from '../log.ts';
-import { methodsOver } from './adapter.ts';
-import { DESCRIBED } from './normalize-args.ts';
+import { createLogMethods } from './adapter.ts';
+import { DESCRIBED_ERROR } from './normalize-args.ts';
 import type { LogMethod } from './levels.ts';
 
 type PinoMethod = (fields: object, message: string) => void;
@@ -29,8 +29,8 @@ export function fromPino(pino: PinoLogger): Logger {
     method === 'critical' ? 'fatal' : method;
   return {
     // pino serializes the `err` field with its type and stack.
-    ...methodsOver((method, message, fields, error) => {
-      const { [DESCRIBED]: described, ...others } = fields as { readonly [DESCRIBED]?: Error };
+    ...createLogMethods((method, message, fields, error) => {
+      const { [DESCRIBED_ERROR]: described, ...others } = fields as { readonly [DESCRIBED_ERROR]?: Error };
       const err = error ?? described;
       pino[levelOf(method)](err === undefined ? others : { ...others, err }, message);
     }),

@@ -16,9 +16,9 @@ export interface Originals {
 }
 
 /** Output without a newline is logged once it exceeds this length. */
-const LONGEST = 64 * 1024;
+const MAX_LINE_LENGTH = 64 * 1024;
 
-export function keepOriginals(): Originals {
+export function saveOriginals(): Originals {
   const { stdout, stderr } = process;
   const write = stderr.write.bind(stderr);
   // Create a view of stderr that keeps the original `write`, which the redirect will replace.
@@ -39,7 +39,7 @@ export function redirectToLog(logger: Logger, level: LogMethod, fields: () => Lo
     stream.write = lineWriter((line) => logger[level](line, fields()));
     return () => (stream.write = before);
   });
-  return () => undo.forEach((take) => take());
+  return () => undo.forEach((restore) => restore());
 }
 
 function lineWriter(log: (line: string) => void): Write {
@@ -50,7 +50,7 @@ function lineWriter(log: (line: string) => void): Write {
     const text = typeof chunk === 'string' ? chunk : decoder.write(Buffer.from(chunk));
     const lines = (rest + text).split('\n');
     rest = lines.pop() ?? '';
-    if (rest.length > LONGEST) {
+    if (rest.length > MAX_LINE_LENGTH) {
       lines.push(rest);
       rest = '';
     }

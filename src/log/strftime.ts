@@ -80,9 +80,9 @@ const DIRECTIVES: Readonly<Record<string, string | ((date: Date) => string)>> = 
 
 /** Formats a date. Unknown directives are left unchanged, as in glibc. */
 export function strftime(format: string, date: Date): string {
-  return format.replace(/%([a-zA-Z%])/g, (given: string, letter: string) => {
+  return format.replace(/%([a-zA-Z%])/g, (match: string, letter: string) => {
     const directive = Object.hasOwn(DIRECTIVES, letter) ? DIRECTIVES[letter] : undefined;
-    if (directive === undefined) return given;
+    if (directive === undefined) return match;
     return typeof directive === 'string' ? strftime(directive, date) : directive(date);
   });
 }

@@ -7,7 +7,7 @@ import { closeSync, existsSync, fstatSync, openSync, renameSync, statSync, write
 import { resolve } from 'node:path';
 import { ConfigError } from '../errors.ts';
 
-const LOOK_EVERY_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 
 export interface Rotation {
   readonly maxBytes?: number;
@@ -15,7 +15,7 @@ export interface Rotation {
 }
 
 /** Writes directly to file descriptor 2, because `process.stderr` may be redirected into this log. */
-function tellOperator(text: string): void {
+function writeToStderr(text: string): void {
   try {
     writeSync(2, `${text}\n`);
   } catch {
@@ -27,9 +27,9 @@ export class WatchedFile {
   readonly #path: string;
   readonly #maxBytes: number;
   readonly #backupCount: number;
-  readonly #tell: (text: string) => void;
+  readonly #report: (text: string) => void;
   #descriptor: number;
-  #lookedAt = 0;
+  #checkedAt = 0;
   /** The file size at the last check, plus the bytes that this process has written since. */
   #bytes = 0;
   /** Lines lost since the file became unwritable. */
@@ -40,10 +40,10 @@ export class WatchedFile {
   readonly hasRoom = true;
 
   /** @throws ConfigError when the file cannot be opened for appending. */
-  constructor(path: string, { maxBytes = 0, backupCount = 5 }: Rotation = {}, tell = tellOperator) {
+  constructor(path: string, { maxBytes = 0, backupCount = 5 }: Rotation = {}, report = writeToStderr) {
     this.#maxBytes = maxBytes > 0 ? maxBytes : Infinity;
     this.#backupCount = Math.max(1, backupCount);
-    this.#tell = tell;
+    this.#report = report;
     // Resolve the path now, because a task may change the working directory.
     this.#path = resolve(path);
     try {
@@ -56,15 +56,17 @@ export class WatchedFile {
   /** Writes synchronously, so that the last lines before a crash are not lost. */
   write(text: string): void {
     try {
-      if (Date.now() - this.#lookedAt >= LOOK_EVERY_MS) this.#look();
-      if (this.#maxBytes !== Infinity) this.#makeRoom(Buffer.byteLength(text));
+      if (Date.now() - this.#checkedAt >= CHECK_INTERVAL_MS) this.#checkFile();
+      if (this.#maxBytes !== Infinity) this.#rotateIfFull(Buffer.byteLength(text));
       this.#bytes += writeSync(this.#descriptor, text);
-      if (this.#lost > 0) this.#tell(`The log file ${this.#path} can be written again; ${this.#lost} lines are lost`);
+      if (this.#lost > 0) this.#report(`The log file ${this.#path} can be written again; ${this.#lost} lines are lost`);
       this.#lost = 0;
     } catch (error) {
       // A full disk must not stop the worker; the line is lost.
       if (this.#lost === 0) {
-        this.#tell(`The log file ${this.#path} cannot be written, so its lines are lost: ${(error as Error).message}`);
+        this.#report(
+          `The log file ${this.#path} cannot be written, so its lines are lost: ${(error as Error).message}`,
+        );
       }
       this.#lost += 1;
     }
@@ -75,8 +77,8 @@ export class WatchedFile {
   }
 
   /** Reopens the path if it now refers to a different file, and updates the size. Devices and pipes count as empty. */
-  #look(): void {
-    this.#lookedAt = Date.now();
+  #checkFile(): void {
+    this.#checkedAt = Date.now();
     let open = fstatSync(this.#descriptor);
     const named = statSync(this.#path, { throwIfNoEntry: false });
     if (named?.ino !== open.ino || named.dev !== open.dev) {
@@ -88,22 +90,22 @@ export class WatchedFile {
     this.#bytes = open.isFile() ? open.size : 0;
   }
 
-  #makeRoom(bytes: number): void {
+  #rotateIfFull(bytes: number): void {
     const isFull = (): boolean => this.#bytes > 0 && this.#bytes + bytes > this.#maxBytes;
     if (!isFull()) return;
     // Another process that shares the file may have rotated it already.
-    this.#look();
+    this.#checkFile();
     if (!isFull()) return;
     try {
       this.#rotate();
       this.#cannotRotate = false;
     } catch (error) {
       if (!this.#cannotRotate) {
-        this.#tell(`The log file ${this.#path} cannot be rotated, so it grows: ${(error as Error).message}`);
+        this.#report(`The log file ${this.#path} cannot be rotated, so it grows: ${(error as Error).message}`);
       }
       this.#cannotRotate = true;
     }
-    this.#look();
+    this.#checkFile();
   }
 
   /**

@@ -3,7 +3,7 @@
  * detected by its methods, so this file never imports winston.
  */
 import type { Logger } from '../log.ts';
-import { methodsOver } from './adapter.ts';
+import { createLogMethods } from './adapter.ts';
 import type { LogMethod } from './levels.ts';
 
 export interface WinstonLogger {
@@ -35,7 +35,7 @@ export function fromWinston(winston: WinstonLogger): Logger {
   const levelOf = (method: LogMethod): string =>
     NAMES[method].find((name) => Object.hasOwn(winston.levels, name)) ?? method;
   return {
-    ...methodsOver((method, message, fields, error) => {
+    ...createLogMethods((method, message, fields, error) => {
       // winston formats print a `stack` field, but would print an Error field as `{}`.
       const thrown = error instanceof Error ? { stack: error.stack } : error === undefined ? {} : { error };
       // Pass a single object. With separate arguments, winston would append a field named `message` to the log message.

@@ -14,7 +14,7 @@ import { savedAtOf } from '../jobs/checkpoint.ts';
 import { readMeta } from '../jobs/meta.ts';
 import { FIELD, readMessage, unpackMessage } from '../jobs/record.ts';
 import { READ_VALUES, WRITE_VALUES } from '../jobs/scripts.ts';
-import { FIRST_PLACE, type IndexPlace } from '../jobs/job-index.ts';
+import { FIRST_CURSOR, type IndexPlace } from '../jobs/job-index.ts';
 import type { JobStore } from '../jobs/store.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { isJobId, indexEntryOf } from './job.ts';
@@ -22,7 +22,7 @@ import type { JobReader } from './reader.ts';
 import type { Repair } from './repair.ts';
 
 /** Identifies the last job written by an interrupted export, so that the export can continue after it. */
-export interface ArchivePlace {
+export interface ArchivePosition {
   readonly id: string;
   /** Creation time of the job, in Unix milliseconds. */
   readonly created: number;
@@ -46,7 +46,7 @@ interface Value {
   readonly expires_at: number | null;
 }
 
-interface Line extends ArchivePlace {
+interface Line extends ArchivePosition {
   readonly values: Readonly<Record<string, Value>>;
 }
 
@@ -55,7 +55,7 @@ const KINDS: Readonly<Record<string, Kind>> = { log: 'list', record: 'hash', res
 
 /** Maximum number of jobs returned by one scan of the job index and, below, of ids examined in that scan. */
 const PAGE_JOBS = 100;
-const LOOK = 2000;
+const MAX_SCANNED_IDS = 2000;
 
 export class JobArchive {
   readonly #ports: ArchivePorts;
@@ -65,7 +65,7 @@ export class JobArchive {
   }
 
   /** Returns the number of jobs to export, either in total or when continuing from `after`. */
-  async count(after?: ArchivePlace): Promise<number> {
+  async count(after?: ArchivePosition): Promise<number> {
     const { redis, keys } = this.#ports.store;
     return Number(await redis.command('ZCOUNT', keys.index('all'), '-inf', after?.created ?? '+inf'));
   }
@@ -74,19 +74,23 @@ export class JobArchive {
    * Yields one JSON line per job, newest first. A new export first updates the index, to include jobs created by Python
    * managers.
    */
-  async *lines(after?: ArchivePlace): AsyncGenerator<string, void, undefined> {
+  async *lines(after?: ArchivePosition): AsyncGenerator<string, void, undefined> {
     const { store, repair } = this.#ports;
     if (after === undefined) await repair.walk();
-    let behind: IndexPlace = after === undefined ? FIRST_PLACE : { id: after.id, score: String(after.created) };
+    let cursor: IndexPlace = after === undefined ? FIRST_CURSOR : { id: after.id, score: String(after.created) };
     for (;;) {
       const all = store.index.setsOf({});
-      const { found, last } = await store.index.walk(all, { behind, wanted: PAGE_JOBS, most: LOOK });
+      const { found, last } = await store.index.walk(all, {
+        after: cursor,
+        pageSize: PAGE_JOBS,
+        maxScanned: MAX_SCANNED_IDS,
+      });
       for (const { id, score } of found) {
         const line = await this.#read({ id, created: Number(score) });
         if (line !== null) yield line;
       }
       if (last === null) return;
-      behind = last;
+      cursor = last;
     }
   }
 
@@ -100,7 +104,7 @@ export class JobArchive {
     const keys = this.#keysOf(id);
     const imported = [];
     for (const [name, { kind, items: given, expires_at: expiresAtMs }] of Object.entries(values)) {
-      if (!Object.hasOwn(keys, name)) throw notALine(`job ${id} has a value "${name}", which is not known here`);
+      if (!Object.hasOwn(keys, name)) throw invalidLine(`job ${id} has a value "${name}", which is not known here`);
       const items = given.map((item) => (typeof item === 'string' ? item : Buffer.from(item.base64, 'base64')));
       await this.#check(id, name, kind, items);
       imported.push({ key: keys[name] as string, kind, expiresAtMs, items });
@@ -119,7 +123,7 @@ export class JobArchive {
   async #check(id: string, name: string, kind: Kind, items: readonly (string | Buffer)[]): Promise<void> {
     const where = `the value "${name}" of job ${id}`;
     const expected = KINDS[name] ?? 'string';
-    if (kind !== expected) throw notALine(`${where} is a ${kind}, not a ${expected}`);
+    if (kind !== expected) throw invalidLine(`${where} is a ${kind}, not a ${expected}`);
     const [first = ''] = items;
     try {
       if (name === 'meta' || name === 'legacy_meta') readMeta(where, first.toString());
@@ -131,12 +135,12 @@ export class JobArchive {
         if (field === FIELD.packedMessage) await unpackMessage(where, Buffer.from(value));
       }
     } catch (error) {
-      if (error instanceof DecodeError) throw notALine(`${where} is damaged: ${error.message.replace(where, 'it')}`);
+      if (error instanceof DecodeError) throw invalidLine(`${where} is damaged: ${error.message.replace(where, 'it')}`);
       throw error;
     }
   }
 
-  async #read({ id, created }: ArchivePlace): Promise<string | null> {
+  async #read({ id, created }: ArchivePosition): Promise<string | null> {
     const keys = this.#keysOf(id);
     const found = await READ_VALUES.run(this.#ports.store.redis, Object.values(keys));
     const now = Date.now();
@@ -174,7 +178,7 @@ export class JobArchive {
  * Returns the job id and creation time of an export line, from which the export can be continued.
  * @throws InputError if the line is invalid.
  */
-export function placeOf(text: string): ArchivePlace {
+export function positionOf(text: string): ArchivePosition {
   const { id, created } = readLine(text);
   return { id, created };
 }
@@ -184,15 +188,15 @@ function readLine(text: string): Line {
   try {
     line = JSON.parse(text);
   } catch {
-    throw notALine('it is not JSON');
+    throw invalidLine('it is not JSON');
   }
-  if (!isObjectNotArray(line)) throw notALine('it is not an object');
+  if (!isObjectNotArray(line)) throw invalidLine('it is not an object');
   const { job_id: id, created, values } = line;
-  if (!isJobId(id)) throw notALine('it has no job_id');
-  if (typeof created !== 'number') throw notALine(`job ${id} has no creation time`);
-  if (!isObjectNotArray(values)) throw notALine(`job ${id} has no values`);
+  if (!isJobId(id)) throw invalidLine('it has no job_id');
+  if (typeof created !== 'number') throw invalidLine(`job ${id} has no creation time`);
+  if (!isObjectNotArray(values)) throw invalidLine(`job ${id} has no values`);
   for (const [name, value] of Object.entries(values)) {
-    if (!isValue(value)) throw notALine(`the value "${name}" of job ${id} is damaged`);
+    if (!isValue(value)) throw invalidLine(`the value "${name}" of job ${id} is damaged`);
   }
   return { id, created, values: values as Readonly<Record<string, Value>> };
 }
@@ -200,9 +204,9 @@ function readLine(text: string): Line {
 function isValue(value: unknown): value is Value {
   if (!isObjectNotArray(value) || !isKind(value['kind']) || !Array.isArray(value['items'])) return false;
   const { kind, items, expires_at: expires } = value;
-  const isWhole =
+  const hasValidLength =
     kind === 'string' ? items.length === 1 : items.length > 0 && (kind === 'list' || items.length % 2 === 0);
-  return isWhole && (items as unknown[]).every(isItem) && (expires === null || Number.isSafeInteger(expires));
+  return hasValidLength && (items as unknown[]).every(isItem) && (expires === null || Number.isSafeInteger(expires));
 }
 
 function isItem(item: unknown): item is Item {
@@ -218,6 +222,6 @@ function itemOf(bytes: Buffer): Item {
   return Buffer.from(text).equals(bytes) ? text : { base64: bytes.toString('base64') };
 }
 
-function notALine(why: string): InputError {
-  return new InputError(`not a line of an export: ${why}`);
+function invalidLine(reason: string): InputError {
+  return new InputError(`not a line of an export: ${reason}`);
 }

@@ -9,7 +9,7 @@ import { InputError, JobConflictError } from '../errors.ts';
 import { indexEntry } from '../jobs/ending.ts';
 import { METADATA_HEADER } from '../jobs/message.ts';
 import { userOf, type JobMeta } from '../jobs/meta.ts';
-import { nowText, type JobStore } from '../jobs/store.ts';
+import { nowIso, type JobStore } from '../jobs/store.ts';
 import { parseIso8601 } from '../protocol/values/iso8601.ts';
 import type { JobSender } from './job-sender.ts';
 import { isJobId } from './job.ts';
@@ -51,18 +51,18 @@ export async function createJob(
   const definition = app.registry.find(taskName);
   await checkArguments(definition, given.args ?? [], given.kwargs ?? {});
   const priority = given.priority ?? priorityIn(metadata);
-  const sent: SendOptions = {
+  const sendOptions: SendOptions = {
     ...optionsOfTask(app, definition),
     ...given,
     ...(priority === undefined ? {} : { priority }),
     headers: { ...given.headers, [METADATA_HEADER]: metadata },
     taskId: id,
   };
-  const etaMs = momentToStart(given);
+  const etaMs = startTimeOf(given);
   const status = etaMs === null ? 'pending' : 'scheduled';
   const meta: JobMeta = {
     task_name: taskName,
-    created_at: nowText(),
+    created_at: nowIso(),
     started_at: null,
     completed_at: null,
     metadata,
@@ -70,13 +70,13 @@ export async function createJob(
     job_type: jobType ?? null,
     user_id: userOf(userId ?? metadata['user_id']),
   };
-  if (!(await store.create(id, meta, messageOf(taskName, sent), etaMs))) {
+  if (!(await store.create(id, meta, messageOf(taskName, sendOptions), etaMs))) {
     throw new JobConflictError(`job ${id} already exists`, 'pending');
   }
   const entry = indexEntry(id, meta, status);
   await store.index.put([entry]);
   try {
-    await sender.send(id, () => app.sendTask(taskName, sent));
+    await sender.send(id, () => app.sendTask(taskName, sendOptions));
   } catch (error) {
     await store.delete(store.keys.meta(id), store.keys.record(id));
     await store.index.dropEntry(entry);
@@ -91,7 +91,7 @@ function priorityIn({ priority }: Readonly<Record<string, unknown>>): number | u
 }
 
 /** Returns the earliest start time of a job in Unix milliseconds, or null if it can start immediately. */
-function momentToStart({ countdown, eta }: SendOptions): number | null {
+function startTimeOf({ countdown, eta }: SendOptions): number | null {
   if (countdown !== undefined && countdown > 0) return Date.now() + countdown * 1000;
   if (eta === undefined) return null;
   return eta instanceof Date ? eta.getTime() : (parseIso8601(eta)?.epochMs ?? null);

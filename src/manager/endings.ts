@@ -9,33 +9,33 @@ import { localRuntime } from '../client/local-runtime.ts';
 import {
   CANCELLED,
   closeJob,
-  endStanding,
+  finishIdleJob,
   STATUS_OF_STATE,
-  type StandingEnd,
-  type StandingPorts,
+  type IdleJobOutcome,
+  type IdleJobPorts,
 } from '../jobs/ending.ts';
 import type { JobStatus } from '../jobs/status.ts';
-import { nowText, type JobStore } from '../jobs/store.ts';
+import { nowIso, type JobStore } from '../jobs/store.ts';
 import { PythonError, toWireException } from '../protocol/exceptions.ts';
 import type { ResultRecord } from '../protocol/result-meta.ts';
 import { FAILURE, SUCCESS } from '../protocol/states.ts';
 import type { Job } from './job.ts';
 
-export interface EndingPorts {
+export interface JobFinalizerPorts {
   readonly app: Celeriac;
   readonly store: JobStore;
   readonly backend: Backend;
 }
 
-export class JobEndings {
-  readonly #ports: EndingPorts;
+export class JobFinalizer {
+  readonly #ports: JobFinalizerPorts;
 
-  constructor(ports: EndingPorts) {
+  constructor(ports: JobFinalizerPorts) {
     this.#ports = ports;
   }
 
-  async cancelStanding(id: string): Promise<void> {
-    await this.#end(id, CANCELLED);
+  async cancelStopped(id: string): Promise<void> {
+    await this.#finalize(id, CANCELLED);
   }
 
   /**
@@ -47,14 +47,14 @@ export class JobEndings {
     if ((await this.#ports.store.readOne(id)).record?.resumedAs != null) return;
     const text = `Worker of job ${id} is gone, and its message was acknowledged.`;
     const error = new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });
-    await this.#end(id, { state: FAILURE, exception: toWireException(error) });
+    await this.#finalize(id, { state: FAILURE, exception: toWireException(error) });
   }
 
   /**
    * Copies the outcome of a resumed job's successor to the job itself. This is needed if the successor finished on a
    * Python worker or failed as an unknown task.
    */
-  async endAs(id: string, { jobId, status, completedAt }: Job): Promise<void> {
+  async copyOutcome(id: string, { jobId, status, completedAt }: Job): Promise<void> {
     const { store, backend } = this.#ports;
     const [task] = await backend.fetchMany([jobId]);
     const outcome =
@@ -62,14 +62,14 @@ export class JobEndings {
         ? expiredOutcome(status)
         : { state: task.status, result: task.result, traceback: task.traceback };
     await backend.store({ ...outcome, taskId: id, children: [] });
-    await closeJob(store, id, { status, startedAt: null, completedAt: completedAt ?? nowText() });
+    await closeJob(store, id, { status, startedAt: null, completedAt: completedAt ?? nowIso() });
   }
 
-  async #end(id: string, end: StandingEnd): Promise<void> {
+  async #finalize(id: string, end: IdleJobOutcome): Promise<void> {
     const { app, store, backend } = this.#ports;
     const ports = { app, backend, logger: app.logger, runtime: localRuntime(app) };
-    const follow: StandingPorts['follow'] = (task, exception, state) => followCancelled(task, exception, ports, state);
-    await endStanding({ store, backend, follow }, id, await store.messageIfSound(id), end);
+    const follow: IdleJobPorts['follow'] = (task, exception, state) => followCancelled(task, exception, ports, state);
+    await finishIdleJob({ store, backend, follow }, id, await store.messageIfValid(id), end);
   }
 }
 

@@ -4,11 +4,11 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import { FINAL_STATUSES } from '../jobs/status.ts';
-import { Nudge } from '../util/async/wakeup.ts';
+import { Wakeup } from '../util/async/wakeup.ts';
 import type { Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
 
-const LOOK_EVERY_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 
 export interface EventPorts {
   readonly backend: Backend;
@@ -20,11 +20,11 @@ export async function* jobEvents(
   id: string,
   signal?: AbortSignal,
 ): AsyncGenerator<Job, void, undefined> {
-  const nudge = new Nudge();
-  const ending = new AbortController();
+  const wakeup = new Wakeup();
+  const stopping = new AbortController();
   const stop = (): void => {
-    ending.abort();
-    nudge.give();
+    stopping.abort();
+    wakeup.notify();
   };
   signal?.addEventListener('abort', stop, { once: true });
   if (signal?.aborted === true) stop();
@@ -33,12 +33,12 @@ export async function* jobEvents(
     let last = jsonText(first);
     yield first;
     if (FINAL_STATUSES.has(first.status)) return;
-    const heard = backend
-      .wait(id, { signal: ending.signal, onUpdate: () => nudge.give() })
+    const subscription = backend
+      .wait(id, { signal: stopping.signal, onUpdate: () => wakeup.notify() })
       .catch(() => undefined)
-      .finally(() => nudge.give());
-    void heard;
-    while (!ending.signal.aborted) {
+      .finally(() => wakeup.notify());
+    void subscription;
+    while (!stopping.signal.aborted) {
       const job = await read();
       const text = jsonText(job);
       if (text !== last) {
@@ -46,10 +46,10 @@ export async function* jobEvents(
         yield job;
       }
       if (FINAL_STATUSES.has(job.status)) return;
-      await nudge.wait(LOOK_EVERY_MS);
+      await wakeup.wait(POLL_INTERVAL_MS);
     }
   } finally {
     signal?.removeEventListener('abort', stop);
-    ending.abort();
+    stopping.abort();
   }
 }

@@ -2,7 +2,7 @@
  * Reconciles the job index with the job keys in Redis. Adds jobs created by Python managers, and removes expired jobs.
  */
 import type { Backend } from '../backend/backend.ts';
-import { FIRST_PLACE, type IndexPage, type IndexPlace } from '../jobs/job-index.ts';
+import { FIRST_CURSOR, type IndexPage, type IndexPlace } from '../jobs/job-index.ts';
 import { keysWithPrefix, PAGE_SIZE, pruneIndex } from '../jobs/pruning.ts';
 import type { JobStore } from '../jobs/store.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
@@ -34,7 +34,7 @@ export class IndexWalk {
       }
     }
     await pruneIndex(store, backend, signal);
-    await this.#addTasks(signal);
+    await this.#backfillTaskSets(signal);
   }
 
   async #addMissing(ids: readonly string[]): Promise<void> {
@@ -45,16 +45,16 @@ export class IndexWalk {
   }
 
   /** Backfills the per-task index sets once a day, because celeriac 0.1.0 processes do not add jobs to them. */
-  async #addTasks(signal?: AbortSignal): Promise<void> {
+  async #backfillTaskSets(signal?: AbortSignal): Promise<void> {
     const { store } = this.#ports;
     const { redis, keys } = store;
     if ((await redis.command('EXISTS', keys.index('has-tasks'))) === 1) return;
-    for (let behind: IndexPlace | null = FIRST_PLACE; behind !== null;) {
+    for (let cursor: IndexPlace | null = FIRST_CURSOR; cursor !== null;) {
       if (signal?.aborted === true) return;
       const { found, last }: IndexPage = await store.index.walk([keys.index('all')], {
-        behind,
-        wanted: PAGE_SIZE,
-        most: PAGE_SIZE,
+        after: cursor,
+        pageSize: PAGE_SIZE,
+        maxScanned: PAGE_SIZE,
       });
       const jobs = await store.read(found.map(({ id }) => id));
       const named = jobs.flatMap(({ meta }, i) => {
@@ -63,7 +63,7 @@ export class IndexWalk {
         return taskName === null ? [] : [['ZADD', keys.index('task', taskName), score, id] as const];
       });
       await redis.pipeline(named);
-      behind = last;
+      cursor = last;
     }
     await redis.command('SET', keys.index('has-tasks'), '1', 'EX', DAY);
   }

@@ -4,7 +4,7 @@
  */
 import type { Celeriac } from '../client/app.ts';
 import { continuedJobs, ownerOf } from '../jobs/continuation.ts';
-import { momentOf, type JobStore } from '../jobs/store.ts';
+import { parseTimestamp, type JobStore } from '../jobs/store.ts';
 import { sendAgain } from './sending.ts';
 
 /** If a job is still unsent this long after its creation, the process that created it is assumed to have crashed. */
@@ -44,7 +44,7 @@ export class JobSender {
     await this.#sending.get(id)?.catch(() => undefined);
     const stored = await store.readOne(id);
     const { record, meta } = stored;
-    const createdMs = momentOf(meta?.created_at);
+    const createdMs = parseTimestamp(meta?.created_at);
     const isLate = createdMs !== null && Date.now() - createdMs > SENDING_MS;
     if (!isLate || record === null || record.isSent || record.startedAt !== null || record.shelvedAt !== null) return;
     if (meta?.status !== 'pending' && meta?.status !== 'scheduled') return;

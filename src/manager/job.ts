@@ -4,7 +4,7 @@ import { exceptionRepr, pyStr, readWireException } from '../protocol/exceptions.
 import { factsOf } from '../jobs/facts.ts';
 import { FINAL_STATUSES, isLost, PAUSED, statusOf, type JobStatus } from '../jobs/status.ts';
 import type { IndexEntry } from '../jobs/job-index.ts';
-import { momentOf, type StoredJob } from '../jobs/store.ts';
+import { parseTimestamp, type StoredJob } from '../jobs/store.ts';
 import { isoformat } from '../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
@@ -78,15 +78,15 @@ export interface JobSources {
   readonly stored: StoredJob;
   readonly task: TaskMeta | Error;
   /** Instance ids of the workers that are alive, or null if unknown. */
-  readonly living: ReadonlySet<string> | null;
+  readonly liveInstances: ReadonlySet<string> | null;
   readonly nowMs: number;
 }
 
 /** Builds a `Job` from its stored data. Returns null if the job does not exist. */
-export function jobOf({ stored, task, living, nowMs }: JobSources): Job | null {
+export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job | null {
   const { id, meta, record } = stored;
   const taskMeta = task instanceof Error ? null : task;
-  const facts = factsOf(stored, task, living);
+  const facts = factsOf(stored, task, liveInstances);
   const status = statusOf(facts, nowMs);
   if (status === null) return null;
   const problems =
@@ -137,7 +137,7 @@ export function indexEntryOf(job: Job): IndexEntry {
     userId,
     taskName,
     isStopping: job.isStopping,
-    createdMs: momentOf(job.createdAt) ?? Date.now(),
+    createdMs: parseTimestamp(job.createdAt) ?? Date.now(),
   };
 }
 

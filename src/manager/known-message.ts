@@ -14,8 +14,8 @@ import { messageOf } from './sending.ts';
  * @throws DecodeError if the stored message is corrupt.
  */
 export async function knownMessage(store: JobStore, backend: Backend, id: string): Promise<MessageRecord | null> {
-  const kept = await store.message(id);
-  if (kept !== null) return kept;
+  const stored = await store.message(id);
+  if (stored !== null) return stored;
   const [task] = await backend.fetchMany([id]);
   if (task === undefined || task instanceof Error) return null;
   const { name, args, kwargs, queue } = task.extra;

@@ -4,7 +4,7 @@
  * corrected, or removed if the job no longer exists.
  */
 import { InputError } from '../errors.ts';
-import { FIRST_PLACE, type IndexPlace } from '../jobs/job-index.ts';
+import { FIRST_CURSOR, type IndexPlace } from '../jobs/job-index.ts';
 import { JOB_STATUSES, type JobStatus } from '../jobs/status.ts';
 import type { JobStore } from '../jobs/store.ts';
 import { indexEntryOf, type Job } from './job.ts';
@@ -47,21 +47,21 @@ export interface JobListPorts {
  */
 export const CURSOR = /^(-?\d+(?:\.\d+)?)_([\s\S]*)$/;
 
-const MOST = 1000;
+const MAX_PAGE_SIZE = 1000;
 /** A page is cut off once the stored size of its jobs reaches this many bytes. */
 export const PAGE_BYTES = 8_388_608;
 /** The earliest time that a `Date` can represent, in Unix milliseconds. */
-const EARLIEST = -8.64e15;
+const MIN_DATE_MS = -8.64e15;
 /** Maximum number of ids examined per index scan. A scan blocks Redis, and this limits it to a few milliseconds. */
-const LOOK = 2000;
+const MAX_SCANNED_IDS = 2000;
 /**
  * Maximum number of index scans per page. A query with very few matches may therefore return an empty page with a
  * cursor.
  */
-const MOST_LOOKS = 50;
+const MAX_SCANS = 50;
 
 /** The index sets that a query scans, and the lowest score (creation time) that it includes. */
-interface Walked {
+interface ScanRange {
   readonly sets: readonly string[];
   readonly lowest: number;
 }
@@ -75,15 +75,15 @@ export class JobList {
 
   async page(query: JobQuery): Promise<JobPage> {
     const { reader, repair, store } = this.#ports;
-    const limit = Math.min(MOST, Math.max(1, Math.trunc(query.limit ?? 100)));
+    const limit = Math.min(MAX_PAGE_SIZE, Math.max(1, Math.trunc(query.limit ?? 100)));
     let behind = startOf(query);
     if (query.status !== undefined) await repair.refreshUnfinished();
     const sets = await this.#sets(query);
-    const lowest = query.since?.getTime() ?? EARLIEST;
+    const lowest = query.since?.getTime() ?? MIN_DATE_MS;
     const jobs: Job[] = [];
     let bytes = 0;
-    for (let look = 0; look < MOST_LOOKS; look += 1) {
-      const walk = { behind, lowest, wanted: limit - jobs.length, most: LOOK };
+    for (let scan = 0; scan < MAX_SCANS; scan += 1) {
+      const walk = { after: behind, lowest, pageSize: limit - jobs.length, maxScanned: MAX_SCANNED_IDS };
       const { found, last } = await store.index.walk(sets, walk);
       for (let at = 0; at < found.length;) {
         const ids = found.slice(at).map(({ id }) => id);
@@ -93,10 +93,10 @@ export class JobList {
           first.filter((_, i) => read.jobs[i] === null),
           sets,
         );
-        const there = read.jobs.filter((job) => job !== null);
-        const mended = there.filter((job) => query.status !== undefined && job.status !== query.status);
-        await store.index.put(mended.map((job) => indexEntryOf(job)));
-        jobs.push(...there.filter((job) => fits(job, query)));
+        const existing = read.jobs.filter((job) => job !== null);
+        const stale = existing.filter((job) => query.status !== undefined && job.status !== query.status);
+        await store.index.put(stale.map((job) => indexEntryOf(job)));
+        jobs.push(...existing.filter((job) => matches(job, query)));
         at += first.length;
         bytes += read.bytes;
         if (bytes < PAGE_BYTES || at === found.length) continue;
@@ -113,13 +113,18 @@ export class JobList {
    * Returns the cursor for the next page, or null if no jobs are left. The cursor never reveals the id of a job that is
    * not on the current page, because that job may belong to another user.
    */
-  async #cursor(place: IndexPlace, jobs: readonly Job[], { sets, lowest }: Walked): Promise<string | null> {
+  async #cursor(position: IndexPlace, jobs: readonly Job[], { sets, lowest }: ScanRange): Promise<string | null> {
     const { index } = this.#ports.store;
-    const rest = await index.walk(sets, { behind: place, lowest, wanted: 1, most: LOOK });
+    const rest = await index.walk(sets, {
+      after: position,
+      minScore: lowest,
+      pageSize: 1,
+      maxScanned: MAX_SCANNED_IDS,
+    });
     if (rest.last === null && rest.found.length === 0) return null;
-    const { id, score } = place;
+    const { id, score } = position;
     if (jobs.at(-1)?.jobId === id) return `${score}_${id}`;
-    const { last: next } = await index.walk(sets.slice(0, 1), { behind: place, wanted: 1, most: 1 });
+    const { last: next } = await index.walk(sets.slice(0, 1), { after: position, pageSize: 1, maxScanned: 1 });
     // If the next job has a different creation time, the time alone is enough as a cursor. Otherwise, add the shortest
     // id prefix that sorts between the two jobs.
     if (next === null || Number(next.score) !== Number(score)) return `${score}_`;
@@ -149,7 +154,7 @@ export class JobList {
   }
 }
 
-function fits(job: Job, { status, jobType, userId, taskName, isRestarted }: JobQuery): boolean {
+function matches(job: Job, { status, jobType, userId, taskName, isRestarted }: JobQuery): boolean {
   return (
     (status === undefined || job.status === status) &&
     (jobType === undefined || job.jobType === jobType) &&
@@ -161,7 +166,7 @@ function fits(job: Job, { status, jobType, userId, taskName, isRestarted }: JobQ
 
 function startOf({ cursor, until }: JobQuery): IndexPlace {
   if (cursor === undefined || cursor === null) {
-    return until === undefined ? FIRST_PLACE : { score: String(until.getTime()), id: '' };
+    return until === undefined ? FIRST_CURSOR : { score: String(until.getTime()), id: '' };
   }
   const [, score, id] = CURSOR.exec(cursor) ?? [];
   if (score === undefined || id === undefined) {

@@ -15,13 +15,13 @@ import { CANCELLED, closeJob } from '../jobs/ending.ts';
 import { jobKeysAt } from '../jobs/keys.ts';
 import { forgetJob } from '../jobs/forget.ts';
 import { FINAL_STATUSES, PAUSED, readStatus } from '../jobs/status.ts';
-import { JobStore, nowText, type StoredJob } from '../jobs/store.ts';
+import { JobStore, nowIso, type StoredJob } from '../jobs/store.ts';
 import { loads } from '../protocol/serializers/json.ts';
 import { REVOKED } from '../protocol/states.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { JobArchive } from './archive.ts';
 import { createJob, type CreateJobOptions } from './creation.ts';
-import { JobEndings } from './endings.ts';
+import { JobFinalizer } from './endings.ts';
 import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
 import { isHalfCancelled, isJobId, indexEntryOf, type Job } from './job.ts';
@@ -60,15 +60,15 @@ export interface JobLogLine {
  * dead.
  */
 const CLOSING_MS = 2000;
-const LOOK_MS = 10;
+const POLL_INTERVAL_MS = 10;
 
-interface Opened {
+interface Components {
   readonly backend: Backend;
   readonly store: JobStore;
   readonly reader: JobReader;
   readonly list: JobList;
   readonly repair: Repair;
-  readonly endings: JobEndings;
+  readonly finalizer: JobFinalizer;
   readonly sender: JobSender;
   readonly resumption: Resumption;
   readonly archive: JobArchive;
@@ -76,7 +76,7 @@ interface Opened {
 
 export class JobManager {
   readonly app: Celeriac;
-  #opened: Promise<Opened> | undefined;
+  #components: Promise<Components> | undefined;
 
   constructor(app: Celeriac) {
     this.app = app;
@@ -130,11 +130,11 @@ export class JobManager {
   async pauseJob(id: string): Promise<Job> {
     const { store } = await this.#open();
     const job = await this.getJob(id);
-    if (isOver(job)) throw conflict(job, 'paused');
+    if (isFinishedOrResumed(job)) throw conflict(job, 'paused');
     await store.setPause(id, job.taskName ?? '');
     // Read the job again, because it may have finished or been resumed since the check above.
-    const after = await this.#noted(id);
-    if (!isOver(after)) return after;
+    const after = await this.#reindex(id);
+    if (!isFinishedOrResumed(after)) return after;
     await store.delete(store.keys.pause(id));
     throw conflict(after, 'paused');
   }
@@ -168,9 +168,9 @@ export class JobManager {
    * @throws JobNotFoundError if the job does not exist.
    */
   async cancelJob(id: string): Promise<Job> {
-    const { store, backend, endings } = await this.#open();
+    const { store, backend, finalizer } = await this.#open();
     const job = await this.getJob(id);
-    if (FINAL_STATUSES.has(job.status) && !isCancelledInPart(job, await store.readOne(id))) {
+    if (FINAL_STATUSES.has(job.status) && !isCancelIncomplete(job, await store.readOne(id))) {
       if (job.status === 'failed') await store.forgetProgress(id);
       return job;
     }
@@ -181,7 +181,7 @@ export class JobManager {
     if (now.status === 'completed' || now.status === 'failed') {
       // The job finished after the first check. The cancel mark may have overwritten its final status, so restore that.
       const { status, startedAt, completedAt } = now;
-      await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowText() });
+      await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowIso() });
       return this.cancelJob(id);
     }
     const next = record?.resumedAs ?? null;
@@ -191,15 +191,15 @@ export class JobManager {
     }
     // A resume has reserved an id for the new job but not created it yet. Cancel that id so that the job never runs.
     if (next !== null) await store.cancel(next);
-    const isStanding = record?.shelvedAt != null || job.state === PAUSED || job.isLostStopping;
-    if (next !== null || isStanding) await endings.cancelStanding(id);
+    const isStopped = record?.shelvedAt != null || job.state === PAUSED || job.isLostStopping;
+    if (next !== null || isStopped) await finalizer.cancelStopped(id);
     else {
       // Revoke the task. The worker that is running it, or that later takes it from the queue, completes the
       // cancellation.
       await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: null });
       await this.app.control.revoke(id, { terminate: true });
     }
-    return this.#noted(id);
+    return this.#reindex(id);
   }
 
   /**
@@ -215,8 +215,8 @@ export class JobManager {
     let stored = await store.readOne(id);
     // The worker stores the result first and updates the job's record afterwards. Wait for that update, because it
     // would recreate some of the deleted keys.
-    for (const askedAt = performance.now(); isClosing(stored) && performance.now() - askedAt < CLOSING_MS;) {
-      await sleep(LOOK_MS);
+    for (const startMs = performance.now(); isClosing(stored) && performance.now() - startMs < CLOSING_MS;) {
+      await sleep(POLL_INTERVAL_MS);
       stored = await store.readOne(id);
     }
     await forgetJob(store, backend, stored);
@@ -294,20 +294,20 @@ export class JobManager {
 
   /** Stops the background maintenance. The Redis connections belong to the app and stay open. Idempotent. */
   async close(): Promise<void> {
-    const opened = this.#opened;
-    this.#opened = undefined;
-    if (opened !== undefined) await (await opened).repair.stop();
+    const components = this.#components;
+    this.#components = undefined;
+    if (components !== undefined) await (await components).repair.stop();
   }
 
-  #open(): Promise<Opened> {
-    this.#opened ??= this.#openNow().catch((error: unknown) => {
-      this.#opened = undefined;
+  #open(): Promise<Components> {
+    this.#components ??= this.#openNow().catch((error: unknown) => {
+      this.#components = undefined;
       throw error;
     });
-    return this.#opened;
+    return this.#components;
   }
 
-  async #openNow(): Promise<Opened> {
+  async #openNow(): Promise<Components> {
     const { app } = this;
     const backend = await app.backend();
     if (backend.redis === null)
@@ -319,16 +319,16 @@ export class JobManager {
       backend,
       members: new Members(app.broker, keys, app.config.celeriacLeaseSeconds),
     });
-    const endings = new JobEndings({ app, store, backend });
+    const finalizer = new JobFinalizer({ app, store, backend });
     const sender = new JobSender(app, store);
     const repair = new Repair({
       store,
       reader,
-      endings,
+      finalizer,
       backend,
       logger: app.logger,
       ensureSent: (id) => sender.ensureSent(id),
-      goOn: (id) => resumption.finish(id),
+      finishResume: (id) => resumption.finish(id),
     });
     const list = new JobList({ store, reader, repair });
     const resumption = new Resumption({
@@ -336,16 +336,16 @@ export class JobManager {
       store,
       backend,
       sender,
-      statusOf: (id) => this.getJob(id),
+      getJob: (id) => this.getJob(id),
       find: (id) => this.findJob(id),
-      noted: (id) => this.#noted(id),
+      reindex: (id) => this.#reindex(id),
     });
     const archive = new JobArchive({ store, backend, reader, repair });
-    return { backend, store, reader, list, repair, endings, sender, resumption, archive };
+    return { backend, store, reader, list, repair, finalizer, sender, resumption, archive };
   }
 
   /** Reads the job, updates its entry in the job index, and returns it. */
-  async #noted(id: string): Promise<Job> {
+  async #reindex(id: string): Promise<Job> {
     const { store } = await this.#open();
     const job = await this.getJob(id);
     await store.index.put([indexEntryOf(job)]);
@@ -361,14 +361,14 @@ function isClosing({ record }: StoredJob): boolean {
  * True if a cancellation was started but not completed, for example because the manager crashed before notifying the
  * worker.
  */
-function isCancelledInPart(job: Job, stored: StoredJob): boolean {
+function isCancelIncomplete(job: Job, stored: StoredJob): boolean {
   const { status, completed_at: endedAt } = stored.meta ?? {};
-  const isTold = readStatus(status) !== 'cancelled' || endedAt != null;
-  return job.status === 'cancelled' && (isHalfCancelled(job, stored) || !isTold);
+  const isRecorded = readStatus(status) !== 'cancelled' || endedAt != null;
+  return job.status === 'cancelled' && (isHalfCancelled(job, stored) || !isRecorded);
 }
 
 /** True if the job has finished or was resumed as a new job. */
-function isOver({ status }: Job): boolean {
+function isFinishedOrResumed({ status }: Job): boolean {
   return FINAL_STATUSES.has(status) || status === 'resumed';
 }
 

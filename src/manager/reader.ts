@@ -18,17 +18,17 @@ export interface JobReaderPorts {
 }
 
 /** The jobs for a leading part of the requested ids. An element is null if that job no longer exists. */
-export interface SomeJobs {
+export interface JobBatch {
   readonly jobs: readonly (Job | null)[];
   /** Total stored size of these jobs, in bytes. */
   readonly bytes: number;
 }
 
-const CHUNK = 100;
+const MAX_BATCH_JOBS = 100;
 /** Maximum stored size, in bytes, of a result that is included in a job list. */
-export const LONGEST_RESULT = 65_536;
+export const MAX_LISTED_RESULT_BYTES = 65_536;
 /** Maximum total size, in bytes, of the jobs read in one Redis call. */
-const AT_ONCE = 2_097_152;
+const MAX_BATCH_BYTES = 2_097_152;
 
 export class JobReader {
   readonly #ports: JobReaderPorts;
@@ -36,7 +36,7 @@ export class JobReader {
 
   constructor(ports: JobReaderPorts) {
     this.#ports = ports;
-    this.#batcher = new Batcher({ maxItems: CHUNK, maxInFlight: 4, run: (ids) => this.#read(ids) });
+    this.#batcher = new Batcher({ maxItems: MAX_BATCH_JOBS, maxInFlight: 4, run: (ids) => this.#read(ids) });
   }
 
   /** Returns the job with its full result, or null if it does not exist. */
@@ -52,17 +52,17 @@ export class JobReader {
   }
 
   /** Reads as many of the leading ids as fit in one batch, and always at least one. */
-  async first(ids: readonly string[]): Promise<SomeJobs> {
+  async first(ids: readonly string[]): Promise<JobBatch> {
     const { store, backend } = this.#ports;
-    const room = { longest: LONGEST_RESULT, total: AT_ONCE };
-    const stored = await store.readFirst(ids, backend.metas.key, room);
-    const living = await this.#living(stored);
+    const sizeLimits = { maxExtraBytes: MAX_LISTED_RESULT_BYTES, total: MAX_BATCH_BYTES };
+    const stored = await store.readFirst(ids, backend.metas.key, sizeLimits);
+    const liveInstances = await this.#liveInstances(stored);
     const jobs: (Job | null)[] = [];
     let bytes = 0;
     // Decode the results one at a time to limit memory use, because a compressed result can expand a lot.
     for (const one of stored) {
       const { task, isOmitted } = await this.#listedTask(one);
-      const job = jobOf({ stored: one, task, living, nowMs: Date.now() });
+      const job = jobOf({ stored: one, task, liveInstances, nowMs: Date.now() });
       jobs.push(job === null ? null : listed(job, isOmitted));
       bytes += one.bytes;
     }
@@ -72,15 +72,17 @@ export class JobReader {
   async #read(ids: string[]): Promise<(Job | null)[]> {
     const { store, backend } = this.#ports;
     const stored = await store.read(ids, backend.metas.key);
-    const living = await this.#living(stored);
+    const liveInstances = await this.#liveInstances(stored);
     return Promise.all(
-      stored.map(async (job) => jobOf({ stored: job, task: await this.#taskOf(job), living, nowMs: Date.now() })),
+      stored.map(async (job) =>
+        jobOf({ stored: job, task: await this.#taskOf(job), liveInstances, nowMs: Date.now() }),
+      ),
     );
   }
 
-  async #living(stored: readonly StoredJob[]): Promise<ReadonlySet<string> | null> {
+  async #liveInstances(stored: readonly StoredJob[]): Promise<ReadonlySet<string> | null> {
     const instances = stored.flatMap(({ record }) => record?.instance ?? []);
-    return instances.length > 0 ? this.#ports.members.living(instances) : null;
+    return instances.length > 0 ? this.#ports.members.liveInstances(instances) : null;
   }
 
   async #taskOf({ id, further }: StoredJob): Promise<TaskMeta | Error> {
@@ -93,15 +95,15 @@ export class JobReader {
 
   async #listedTask(stored: SizedJob): Promise<{ readonly task: TaskMeta | Error; readonly isOmitted: boolean }> {
     const { further, furtherBytes } = stored;
-    const isPacked = further !== null && isCompressed(further);
-    if (furtherBytes === null && !isPacked) return { task: await this.#taskOf(stored), isOmitted: false };
-    const state = isPacked ? undefined : stateIn(further);
-    if (state !== undefined) return { task: stateAlone(stored.id, state), isOmitted: true };
+    const isResultCompressed = further !== null && isCompressed(further);
+    if (furtherBytes === null && !isResultCompressed) return { task: await this.#taskOf(stored), isOmitted: false };
+    const state = isResultCompressed ? undefined : stateIn(further);
+    if (state !== undefined) return { task: stateOnlyMeta(stored.id, state), isOmitted: true };
     // The state is not visible in the first bytes, so fetch the whole result. If it is too large, keep only its state.
     const [task = new Error('it could not be read')] = await this.#ports.backend.fetchMany([stored.id]);
     const isOmitted =
-      furtherBytes !== null || (!(task instanceof Error) && jsonText(task.result).length > LONGEST_RESULT);
-    return { task: isOmitted && !(task instanceof Error) ? stateAlone(stored.id, task.status) : task, isOmitted };
+      furtherBytes !== null || (!(task instanceof Error) && jsonText(task.result).length > MAX_LISTED_RESULT_BYTES);
+    return { task: isOmitted && !(task instanceof Error) ? stateOnlyMeta(stored.id, task.status) : task, isOmitted };
   }
 }
 
@@ -113,7 +115,7 @@ function stateIn(head: Buffer | null): string | undefined {
   return /^[^a-z]{1,4}status[^A-Za-z]{1,4}([A-Z][A-Z_]+)/u.exec(head?.toString('latin1') ?? '')?.[1];
 }
 
-function stateAlone(taskId: string, status: string): TaskMeta {
+function stateOnlyMeta(taskId: string, status: string): TaskMeta {
   const nothing = { result: null, traceback: null, children: null, dateDone: null, groupId: null, parentId: null };
   return { taskId, status, ...nothing, extra: {} };
 }

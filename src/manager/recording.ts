@@ -7,7 +7,7 @@ import type { Celeriac } from '../client/app.ts';
 import { HistoryKeys } from '../history/keys.ts';
 import { Recorder } from '../history/recorder.ts';
 import { periodic } from '../util/async/periodic.ts';
-import { within } from '../util/async/with-timeout.ts';
+import { withTimeout } from '../util/async/with-timeout.ts';
 
 const REFRESH_SECONDS = 5;
 const STOP_MS = 2000;
@@ -38,6 +38,6 @@ export function startRecording(app: Celeriac): () => Promise<void> {
   return () => {
     stopping.abort();
     // Use a timeout, because the final write would otherwise block for as long as Redis is unavailable.
-    return within(STOP_MS, recorder.stop());
+    return withTimeout(STOP_MS, recorder.stop());
   };
 }

@@ -5,28 +5,28 @@
 import type { Logger } from '../log.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { IndexWalk, type IndexWalkPorts } from './index-walk.ts';
-import { Unfinished, type UnfinishedPorts } from './unfinished.ts';
+import { UnfinishedJobs, type UnfinishedPorts } from './unfinished.ts';
 
 export type RepairPorts = IndexWalkPorts & UnfinishedPorts;
 
-const LOOK_EVERY_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 const STOP_MS = 1000;
 /**
  * Minimum pause between two full scans. The pause is `SCAN_PAUSE_FACTOR` times the duration of the last scan if that is
  * longer.
  */
-const WALK_REST_MS = 2000;
-const WALK_SHARE = 20;
+const MIN_SCAN_PAUSE_MS = 2000;
+const SCAN_PAUSE_FACTOR = 20;
 
 export class Repair {
-  readonly #unfinished: Unfinished;
+  readonly #unfinished: UnfinishedJobs;
   readonly #index: IndexWalk;
   readonly #logger: Logger;
   #stopping: AbortController | undefined;
   #running: Promise<unknown> | undefined;
 
   constructor(ports: RepairPorts) {
-    this.#unfinished = new Unfinished(ports);
+    this.#unfinished = new UnfinishedJobs(ports);
     this.#index = new IndexWalk(ports);
     this.#logger = ports.logger;
   }
@@ -36,14 +36,14 @@ export class Repair {
     const stopping = new AbortController();
     this.#stopping = stopping;
     this.#running = Promise.all([
-      this.#again(stopping.signal, async () => {
+      this.#repeat(stopping.signal, async () => {
         await this.refreshUnfinished();
-        return LOOK_EVERY_MS;
+        return CHECK_INTERVAL_MS;
       }),
-      this.#again(stopping.signal, async () => {
+      this.#repeat(stopping.signal, async () => {
         const startedAt = performance.now();
         await this.walk(stopping.signal);
-        return Math.max(WALK_REST_MS, (performance.now() - startedAt) * WALK_SHARE);
+        return Math.max(MIN_SCAN_PAUSE_MS, (performance.now() - startedAt) * SCAN_PAUSE_FACTOR);
       }),
     ]);
   }
@@ -59,7 +59,7 @@ export class Repair {
 
   /** Checks the jobs that the index lists as unfinished, and updates the entries of those whose status has changed. */
   refreshUnfinished(): Promise<void> {
-    return this.#unfinished.look();
+    return this.#unfinished.check();
   }
 
   /** Scans all job keys. Adds jobs that are missing from the index and removes the entries of expired jobs. */
@@ -67,20 +67,20 @@ export class Repair {
     return this.#index.run(signal);
   }
 
-  async #again(signal: AbortSignal, work: () => Promise<number>): Promise<void> {
-    const trouble = { isTold: false };
+  async #repeat(signal: AbortSignal, work: () => Promise<number>): Promise<void> {
+    const failure = { isLogged: false };
     while (!signal.aborted) {
-      let restMs = LOOK_EVERY_MS;
+      let pauseMs = CHECK_INTERVAL_MS;
       try {
-        restMs = await work();
-        trouble.isTold = false;
+        pauseMs = await work();
+        failure.isLogged = false;
       } catch (error) {
         // Log only the first of consecutive errors, and none during shutdown, when the connection is closed on purpose.
-        if (!trouble.isTold && this.#stopping !== undefined)
+        if (!failure.isLogged && this.#stopping !== undefined)
           this.#logger.warn('maintenance of the job index failed', { error });
-        trouble.isTold = true;
+        failure.isLogged = true;
       }
-      await sleep(restMs, signal);
+      await sleep(pauseMs, signal);
     }
   }
 }

@@ -13,8 +13,8 @@ import { CHECKPOINT_KEYWORDS, METADATA_HEADER, ORIGINAL_KEYWORD, RESUMES_HEADER 
 import type { JobMeta } from '../jobs/meta.ts';
 import type { MessageRecord } from '../jobs/record.ts';
 import { FINAL_STATUSES, PAUSED } from '../jobs/status.ts';
-import { momentOf, nowText, type JobStore, type StoredJob } from '../jobs/store.ts';
-import { inheritedMessage, nameSuccessor, noteResumed, savedCheckpoint, withCheckpoint } from '../jobs/succession.ts';
+import { parseTimestamp, nowIso, type JobStore, type StoredJob } from '../jobs/store.ts';
+import { inheritedMessage, nameSuccessor, markResumed, savedCheckpoint, withCheckpoint } from '../jobs/succession.ts';
 import type { JobSender } from './job-sender.ts';
 import type { Job } from './job.ts';
 import { knownMessage } from './known-message.ts';
@@ -26,10 +26,10 @@ export interface ResumptionPorts {
   readonly backend: Backend;
   readonly sender: JobSender;
   /** Returns the job with this id. @throws JobNotFoundError if it does not exist. */
-  readonly statusOf: (id: string) => Promise<Job>;
+  readonly getJob: (id: string) => Promise<Job>;
   readonly find: (id: string) => Promise<Job | null>;
   /** Updates the job index with the job's current status. */
-  readonly noted: (id: string) => Promise<unknown>;
+  readonly reindex: (id: string) => Promise<unknown>;
 }
 
 type Verb = 'resumed' | 'restarted';
@@ -37,11 +37,11 @@ type Verb = 'resumed' | 'restarted';
 /** A job that was created by restarting a finished job. */
 interface Rerun {
   readonly id: string;
-  readonly isOver: boolean;
+  readonly isFinished: boolean;
 }
 
 /** Snapshot of a job at the start of a resume or restart attempt. */
-interface Seen {
+interface JobSnapshot {
   readonly job: Job;
   readonly stored: StoredJob;
   /** The job created by the previous restart, if any. It has already finished. */
@@ -56,7 +56,7 @@ const SAME_RESTART_MS = 10_000;
 /**
  * Maximum number of retries if the job keeps changing concurrently. After that, the operation fails with a conflict.
  */
-const MOST_LOOKS = 5;
+const MAX_RETRIES = 5;
 
 export class Resumption {
   readonly #ports: ResumptionPorts;
@@ -67,17 +67,17 @@ export class Resumption {
 
   async resume(id: string): Promise<string> {
     const { store, app, backend } = this.#ports;
-    return this.#untilDone(id, 'resumed', async (seen) => {
-      const { job, stored } = seen;
+    return this.#retryOnChange(id, 'resumed', async (snapshot) => {
+      const { job, stored } = snapshot;
       // The job was asked to pause but is still running. Withdraw the pause if possible, and otherwise retry.
-      if (job.isPauseRequested) return canRunOn(stored) ? this.#unpause(id) : null;
-      if (stored.record?.isUnpaused === true && isUnderWay(job)) return id;
-      const next = await this.#resumedBefore(seen);
+      if (job.isPauseRequested) return canWithdrawPause(stored) ? this.#unpause(id) : null;
+      if (stored.record?.isUnpaused === true && isActive(job)) return id;
+      const next = await this.#existingSuccessor(snapshot);
       if (next !== null) return next;
       const checkpoint = await this.#checkpoint(id);
       if (job.status === 'failed' && checkpoint === undefined)
         throw conflict(job, 'resumed: it has saved no checkpoint. Restart it');
-      if (!isStanding(job) && job.status !== 'failed') throw conflict(job, 'resumed');
+      if (!isResumable(job) && job.status !== 'failed') throw conflict(job, 'resumed');
       let message = await store.message(id);
       const mayWait = job.status === 'paused' && job.state !== PAUSED && job.state !== 'REVOKED';
       if (mayWait && (message === null || !app.registry.has(message.task))) {
@@ -88,7 +88,7 @@ export class Resumption {
       }
       message ??= await knownMessage(store, backend, id);
       if (message === null) throw conflict(job, 'resumed: its message is not known');
-      return this.#goOn(seen, message, 'resumed', checkpoint);
+      return this.#createSuccessor(snapshot, message, 'resumed', checkpoint);
     });
   }
 
@@ -96,12 +96,12 @@ export class Resumption {
    * Returns the id of the new job if this job was already resumed, for example by a request whose response was lost. If
    * that new job is paused, it is resumed too. Returns null if this job has not been resumed.
    */
-  async #resumedBefore({ job, stored: { record } }: Seen): Promise<string | null> {
-    const mayBe = job.status === 'resumed' || job.status === 'failed';
-    if (!mayBe || job.resumedAs === null || record?.isResumeSent !== true || record.restarts) return null;
+  async #existingSuccessor({ job, stored: { record } }: JobSnapshot): Promise<string | null> {
+    const mayHaveSuccessor = job.status === 'resumed' || job.status === 'failed';
+    if (!mayHaveSuccessor || job.resumedAs === null || record?.isResumeSent !== true || record.restarts) return null;
     const next = await this.#ports.find(job.resumedAs);
     if (next === null || next.status === 'completed' || next.status === 'cancelled') throw conflict(job, 'resumed');
-    return isUnderWay(next) ? next.jobId : this.resume(next.jobId);
+    return isActive(next) ? next.jobId : this.resume(next.jobId);
   }
 
   /**
@@ -110,29 +110,29 @@ export class Resumption {
    */
   async #unpause(id: string): Promise<string | null> {
     if (!(await this.#ports.store.unpause(id))) return null;
-    await this.#ports.noted(id);
+    await this.#ports.reindex(id);
     return id;
   }
 
   async restart(id: string): Promise<string> {
-    return this.#untilDone(id, 'restarted', async (seen) => {
-      const { job, stored } = seen;
+    return this.#retryOnChange(id, 'restarted', async (snapshot) => {
+      const { job, stored } = snapshot;
       const { store, backend, sender } = this.#ports;
-      const isOpen = FINAL_STATUSES.has(job.status) || isStanding(job) || stored.record?.restarts === true;
-      if (!isOpen) throw conflict(job, 'restarted');
+      const canRestart = FINAL_STATUSES.has(job.status) || isResumable(job) || stored.record?.restarts === true;
+      if (!canRestart) throw conflict(job, 'restarted');
       const rerun = await this.#lastRerun(stored);
-      if (rerun?.isOver === false) {
+      if (rerun?.isFinished === false) {
         // The job was already restarted, for example by a request whose response was lost.
         await sender.ensureSent(rerun.id);
         return rerun.id;
       }
       const message = await knownMessage(store, backend, id);
       if (message === null) {
-        const way =
+        const hint =
           'Python workers store them only with result_extended. If no worker could run the job, check the dead letters';
-        throw new JobConflictError(`job ${id} cannot be restarted: its arguments are not known. ${way}`, job.status);
+        throw new JobConflictError(`job ${id} cannot be restarted: its arguments are not known. ${hint}`, job.status);
       }
-      return this.#goOn({ ...seen, rerun }, message, 'restarted', undefined);
+      return this.#createSuccessor({ ...snapshot, rerun }, message, 'restarted', undefined);
     });
   }
 
@@ -146,7 +146,7 @@ export class Resumption {
     const id = record?.restartedAs ?? (record?.restarts === true ? record.resumedAs : null);
     if (id === null) return null;
     const first = await find(id);
-    if (first === null) return record?.isRestartSent === true ? { id, isOver: true } : null;
+    if (first === null) return record?.isRestartSent === true ? { id, isFinished: true } : null;
     let latest = first;
     // The new job may itself have been paused and resumed, so follow the links to the latest job.
     while (latest.status === 'resumed' && latest.resumedAs !== null) {
@@ -154,10 +154,10 @@ export class Resumption {
       if (next === null) break;
       latest = next;
     }
-    const isRecent = Date.now() - (momentOf(first.createdAt) ?? 0) < SAME_RESTART_MS;
+    const isRecent = Date.now() - (parseTimestamp(first.createdAt) ?? 0) < SAME_RESTART_MS;
     // If the previous restart was canceled, allow a new one immediately, without waiting for `SAME_RESTART_MS`.
-    const isOver = latest.status === 'cancelled' || (FINAL_STATUSES.has(latest.status) && !isRecent);
-    return { id: isOver ? id : latest.jobId, isOver };
+    const isFinished = latest.status === 'cancelled' || (FINAL_STATUSES.has(latest.status) && !isRecent);
+    return { id: isFinished ? id : latest.jobId, isFinished };
   }
 
   /** Completes a resume or restart that was interrupted by a manager crash after the new job's id had been stored. */
@@ -170,15 +170,19 @@ export class Resumption {
    * Reads the job and calls `act`. Retries while `act` returns null, which means that a worker or another manager
    * changed the job.
    */
-  async #untilDone(id: string, verb: Verb, act: (seen: Seen) => Promise<string | null>): Promise<string> {
-    for (let looks = 0; ; looks += 1) {
+  async #retryOnChange(
+    id: string,
+    verb: Verb,
+    act: (snapshot: JobSnapshot) => Promise<string | null>,
+  ): Promise<string> {
+    for (let retries = 0; ; retries += 1) {
       // Read the record first. If the job starts between the two reads, `nameSuccessor` detects that the record is
       // stale.
       const stored = await this.#ports.store.readOne(id);
-      const job = await this.#ports.statusOf(id);
+      const job = await this.#ports.getJob(id);
       const newId = await act({ job, stored });
       if (newId !== null) return newId;
-      if (looks === MOST_LOOKS)
+      if (retries === MAX_RETRIES)
         throw conflict(job, job.isPauseRequested ? `${verb} yet: it was asked to pause, and has not stopped` : verb);
     }
   }
@@ -196,8 +200,13 @@ export class Resumption {
   }
 
   /** Creates and sends the new job, and returns its id. Returns null if the old job has changed since it was read. */
-  async #goOn(seen: Seen, message: MessageRecord, verb: Verb, checkpoint: unknown): Promise<string | null> {
-    const { job, stored, rerun = null } = seen;
+  async #createSuccessor(
+    snapshot: JobSnapshot,
+    message: MessageRecord,
+    verb: Verb,
+    checkpoint: unknown,
+  ): Promise<string | null> {
+    const { job, stored, rerun = null } = snapshot;
     const { app, store, sender } = this.#ports;
     const { jobId: oldId } = job;
     const old = { stored, message, hasEnded: FINAL_STATUSES.has(job.status) && !job.isLost };
@@ -212,7 +221,7 @@ export class Resumption {
     // Another manager may have chosen this id, and may be at the same step or have crashed here. Both create the same
     // job.
     const { id, continues } = successor;
-    const now = nowText();
+    const now = nowIso();
     const origin = isResume ? { resumed_from: oldId, resumed_at: now } : { restarted_from: oldId };
     const metadata = { ...withoutOrigin(job.metadata), ...origin };
     const own = inheritedMessage(message, old.hasEnded);
@@ -227,7 +236,7 @@ export class Resumption {
       : restartingKwargs(own);
     const next = { ...own, kwargs, headers };
     // A job that was paused before its ETA keeps that ETA when it is resumed.
-    const etaMs = isResume && !old.hasEnded ? comingMs(stored) : null;
+    const etaMs = isResume && !old.hasEnded ? futureEtaMs(stored) : null;
     const status = etaMs === null ? 'pending' : 'scheduled';
     const meta: JobMeta = {
       task_name: message.task,
@@ -244,8 +253,8 @@ export class Resumption {
     if (!(await store.create(id, meta, next, etaMs))) {
       // Another manager created the job first and will send it. `ensureSent` only sends it if that manager has crashed.
       await sender.ensureSent(id);
-      const described = (await store.readOne(id)).meta;
-      const isSameVerb = isResume ? described?.resumed_from === oldId : described?.['restarted_from'] === oldId;
+      const existingMeta = (await store.readOne(id)).meta;
+      const isSameVerb = isResume ? existingMeta?.resumed_from === oldId : existingMeta?.['restarted_from'] === oldId;
       return isSameVerb ? id : null;
     }
     await store.index.put([indexEntry(id, meta, status)]);
@@ -254,22 +263,22 @@ export class Resumption {
     if (!isResume) await store.forgetProgress(id);
     await sender.send(id, () => sendAgain(app, id, next, etaMs === null ? null : new Date(etaMs)));
     await store.setRecord(oldId, isRerun ? { isRestartSent: '1' } : { isResumeSent: '1' });
-    await noteResumed(store, old, message.task, id);
+    await markResumed(store, old, message.task, id);
     return id;
   }
 }
 
-function isUnderWay({ status, isPauseRequested }: Job): boolean {
+function isActive({ status, isPauseRequested }: Job): boolean {
   return status === 'pending' || status === 'scheduled' || (status === 'running' && !isPauseRequested);
 }
 
 /** True if the job is paused, or if a resume was started but the new job may never have been created. */
-function isStanding({ status, isResumeSent }: Job): boolean {
+function isResumable({ status, isResumeSent }: Job): boolean {
   return status === 'paused' || (status === 'resumed' && !isResumeSent);
 }
 
 /** Returns the job's ETA in Unix milliseconds, or null if it has none or the ETA has passed. */
-function comingMs({ record }: StoredJob): number | null {
+function futureEtaMs({ record }: StoredJob): number | null {
   return record?.etaMs != null && record.etaMs > Date.now() ? record.etaMs : null;
 }
 
@@ -284,7 +293,7 @@ function restartingKwargs({ kwargs }: MessageRecord): Record<string, unknown> {
  * `meta.paused`. A celeriac worker that has already seen the flag stops anyway, so its message must be redelivered,
  * which requires `acksLate`. A Python worker (no `instance`) checks only the flag.
  */
-function canRunOn({ isFlagged, meta, record }: StoredJob): boolean {
+function canWithdrawPause({ isFlagged, meta, record }: StoredJob): boolean {
   return isFlagged && meta?.paused !== true && (record?.acksLate === true || record?.instance == null);
 }
 

@@ -6,86 +6,86 @@
 import { BrokerConnectionError, JobConflictError } from '../errors.ts';
 import { closeJob } from '../jobs/ending.ts';
 import { FINAL_STATUSES, JOB_STATUSES, PAUSED } from '../jobs/status.ts';
-import { momentOf, nowText, type JobStore } from '../jobs/store.ts';
+import { parseTimestamp, nowIso, type JobStore } from '../jobs/store.ts';
 import type { Logger } from '../log.ts';
 import { LimitedSet } from '../util/values/limited-set.ts';
-import type { JobEndings } from './endings.ts';
+import type { JobFinalizer } from './endings.ts';
 import { isHalfCancelled, indexEntryOf, type Job } from './job.ts';
 import type { JobReader } from './reader.ts';
 
 export interface UnfinishedPorts {
   readonly store: JobStore;
   readonly reader: JobReader;
-  readonly endings: JobEndings;
+  readonly finalizer: JobFinalizer;
   /** Sends a job's message if the manager that created the job crashed before sending it. */
   readonly ensureSent: (id: string) => Promise<void>;
   /** Completes a resume or restart that was interrupted by a manager crash. */
-  readonly goOn: (id: string) => Promise<unknown>;
+  readonly finishResume: (id: string) => Promise<unknown>;
   readonly logger: Logger;
 }
 
 /**
  * Maximum number of jobs per status in one check. If there are more, the next check continues where this one stopped.
  */
-const MOST_AT_ONCE = 500;
+const MAX_JOBS_PER_CHECK = 500;
 /** Minimum interval between two checks. */
-const FRESH_MS = 250;
+const MIN_CHECK_INTERVAL_MS = 250;
 const HOUR = 3600;
 
 const UNFINISHED = JOB_STATUSES.filter((status) => !FINAL_STATUSES.has(status));
 
-export class Unfinished {
+export class UnfinishedJobs {
   readonly #ports: UnfinishedPorts;
   readonly #offsets = new Map<string, number>();
-  #looking: Promise<void> | undefined;
-  #lookedAt = -Infinity;
+  #checking: Promise<void> | undefined;
+  #checkedAt = -Infinity;
   /** Ids of jobs for which a send failure was already logged, so that it is not logged at every check. */
   readonly #unsendable = new LimitedSet(1000, HOUR, secondsNow);
   /**
    * Ids of resumed jobs whose new job was missing or finished at an earlier check. They are repaired only at a second
    * check, because another process may still have been updating them at the first.
    */
-  readonly #doubtful = new LimitedSet(10_000, HOUR, secondsNow);
+  readonly #repairCandidates = new LimitedSet(10_000, HOUR, secondsNow);
   /** Ids of paused jobs that are still queued and whose TTL has already been extended. */
-  readonly #kept = new LimitedSet(100_000, HOUR, secondsNow);
+  readonly #ttlExtended = new LimitedSet(100_000, HOUR, secondsNow);
 
   constructor(ports: UnfinishedPorts) {
     this.#ports = ports;
   }
 
-  async look(): Promise<void> {
-    if (performance.now() - this.#lookedAt < FRESH_MS) return;
-    this.#looking ??= this.#lookNow().finally(() => {
-      this.#looking = undefined;
-      this.#lookedAt = performance.now();
+  async check(): Promise<void> {
+    if (performance.now() - this.#checkedAt < MIN_CHECK_INTERVAL_MS) return;
+    this.#checking ??= this.#checkNow().finally(() => {
+      this.#checking = undefined;
+      this.#checkedAt = performance.now();
     });
-    await this.#looking;
+    await this.#checking;
   }
 
-  async #lookNow(): Promise<void> {
-    const { store, reader, goOn, ensureSent } = this.#ports;
+  async #checkNow(): Promise<void> {
+    const { store, reader, finishResume, ensureSent } = this.#ports;
     const { keys } = store;
     const byStatus = UNFINISHED.map((status) => ({ status, set: keys.index('status', status) }));
     for (const { status, set } of [...byStatus, { status: null, set: keys.index('stopping') }]) {
       const from = this.#offsets.get(set) ?? 0;
-      const ids = (await store.redis.command('ZREVRANGE', set, from, from + MOST_AT_ONCE - 1)) as string[];
-      this.#offsets.set(set, ids.length < MOST_AT_ONCE ? 0 : from + MOST_AT_ONCE);
+      const ids = (await store.redis.command('ZREVRANGE', set, from, from + MAX_JOBS_PER_CHECK - 1)) as string[];
+      this.#offsets.set(set, ids.length < MAX_JOBS_PER_CHECK ? 0 : from + MAX_JOBS_PER_CHECK);
       const jobs = await reader.many(ids);
-      const there = jobs.filter((job) => job !== null);
-      await this.#keep(there);
-      await this.#each(
-        there.filter(({ isSent }) => !isSent),
+      const existing = jobs.filter((job) => job !== null);
+      await this.#extendTtls(existing);
+      await this.#sendEach(
+        existing.filter(({ isSent }) => !isSent),
         ensureSent,
         'its creator did not send its message, and it cannot be sent here',
       );
-      await this.#each(
-        [...there.filter(({ isResumeMissed }) => isResumeMissed), ...(await this.#afterResumed(there))],
+      await this.#sendEach(
+        [...existing.filter(({ isResumeMissed }) => isResumeMissed), ...(await this.#checkResumed(existing))],
         // A conflict means that another manager has already resumed or canceled the job.
-        (id) => goOn(id).catch(ignoreConflict),
+        (id) => finishResume(id).catch(ignoreConflict),
         'it was resumed, but this manager cannot send the new job',
       );
       const open: Job[] = [];
-      for (const job of there) if (job.status !== status && !(await this.#close(job))) open.push(job);
+      for (const job of existing) if (job.status !== status && !(await this.#close(job))) open.push(job);
       await store.index.put(open.map(indexEntryOf));
       await store.index.drop(ids.filter((_, i) => jobs[i] === null));
     }
@@ -95,15 +95,15 @@ export class Unfinished {
    * Extends the TTL of job keys, so that they do not expire while a job is running or while a paused job is still
    * queued.
    */
-  async #keep(jobs: readonly Job[]): Promise<void> {
+  async #extendTtls(jobs: readonly Job[]): Promise<void> {
     const { store } = this.#ports;
     const longAgo = Date.now() - (store.keys.settings.metaSeconds * 1000) / 2;
     for (const { jobId: id, status, state, startedAt } of jobs) {
-      const isLongRun = status === 'running' && (momentOf(startedAt) ?? Infinity) <= longAgo;
-      const isWaiting = status === 'paused' && state !== PAUSED && !this.#kept.has(id);
+      const isLongRun = status === 'running' && (parseTimestamp(startedAt) ?? Infinity) <= longAgo;
+      const isWaiting = status === 'paused' && state !== PAUSED && !this.#ttlExtended.has(id);
       if (!isLongRun && !isWaiting) continue;
-      await store.keepBeyond(id, Date.now());
-      if (isWaiting) this.#kept.add(id);
+      await store.extendTtl(id, Date.now());
+      if (isWaiting) this.#ttlExtended.add(id);
     }
   }
 
@@ -111,18 +111,19 @@ export class Unfinished {
    * Checks resumed jobs. If the new job has finished, its outcome is copied to the old job. Returns the jobs whose
    * manager crashed after storing the new job's id but before creating that job.
    */
-  async #afterResumed(jobs: readonly Job[]): Promise<readonly Job[]> {
-    const { reader, endings } = this.#ports;
+  async #checkResumed(jobs: readonly Job[]): Promise<readonly Job[]> {
+    const { reader, finalizer } = this.#ports;
     const resumed = jobs.filter(({ status }) => status === 'resumed');
     const next = await reader.many(resumed.map(({ resumedAs }) => resumedAs ?? ''));
     const dead: Job[] = [];
     for (const [i, job] of resumed.entries()) {
-      const its = next[i] ?? null;
-      const isMissing = its === null && !job.isResumeSent;
-      const hasEnded = its !== null && FINAL_STATUSES.has(its.status) && !its.isLost && !its.isStopping;
+      const successor = next[i] ?? null;
+      const isMissing = successor === null && !job.isResumeSent;
+      const hasEnded =
+        successor !== null && FINAL_STATUSES.has(successor.status) && !successor.isLost && !successor.isStopping;
       if (!isMissing && !hasEnded) continue;
-      if (!this.#doubtful.has(job.jobId)) this.#doubtful.add(job.jobId);
-      else if (hasEnded) await endings.endAs(job.jobId, its);
+      if (!this.#repairCandidates.has(job.jobId)) this.#repairCandidates.add(job.jobId);
+      else if (hasEnded) await finalizer.copyOutcome(job.jobId, successor);
       else dead.push(job);
     }
     return dead;
@@ -132,13 +133,13 @@ export class Unfinished {
    * Calls `send` for each job and logs failures, so that a job that can never be sent does not block the others. Its
    * message may be corrupt, or its queue may be missing from this manager's settings.
    */
-  async #each(jobs: readonly Job[], send: (id: string) => Promise<unknown>, why: string): Promise<void> {
+  async #sendEach(jobs: readonly Job[], send: (id: string) => Promise<unknown>, reason: string): Promise<void> {
     for (const { jobId: id } of jobs) {
       try {
         await send(id);
       } catch (error) {
         if (!this.#unsendable.has(id)) {
-          this.#ports.logger.error(`job ${id} waits: ${why}`, { error });
+          this.#ports.logger.error(`job ${id} waits: ${reason}`, { error });
           this.#unsendable.add(id);
         }
         // The broker is unreachable, so the remaining jobs would only wait and fail too.
@@ -152,16 +153,16 @@ export class Unfinished {
    * its worker died. Returns true if the status was recorded.
    */
   async #close(job: Job): Promise<boolean> {
-    const { store, endings } = this.#ports;
+    const { store, finalizer } = this.#ports;
     const { jobId: id, status, startedAt, completedAt } = job;
     if (!FINAL_STATUSES.has(status)) return false;
     if (job.isLost) {
-      await endings.failLost(id);
+      await finalizer.failLost(id);
       return true;
     }
     const stored = await store.readOne(id);
     if (isHalfCancelled(job, stored)) {
-      await endings.cancelStanding(id);
+      await finalizer.cancelStopped(id);
       return true;
     }
     // The celeriac worker that is still running this job will record the final status itself.
@@ -169,7 +170,7 @@ export class Unfinished {
     // The final status goes into the job's meta key, which outlives the task result. Skip jobs with missing or corrupt
     // data.
     if (job.problems.length > 0 || stored.meta === null) return false;
-    await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowText() });
+    await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowIso() });
     return true;
   }
 }

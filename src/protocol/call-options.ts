@@ -1,44 +1,44 @@
 /** Validates the options of a task call, whether they come from a direct call, a signature or a beat schedule entry. */
-import { numberIn, quantityIn } from '../config/env-values.ts';
+import { parseNumber, parseQuantity } from '../config/env-values.ts';
 import { EncodeError } from '../errors.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { parseIso8601 } from './values/iso8601.ts';
 import { saferepr } from './values/saferepr.ts';
 import { dateIsoformat } from './values/typed-values.ts';
 
-interface Kind {
+interface OptionType {
   readonly expected: string;
-  readonly fits: (value: unknown) => boolean;
+  readonly matches: (value: unknown) => boolean;
 }
 
 const isNumber = (value: unknown): boolean => typeof value === 'number' && !Number.isNaN(value);
-const isMoment = (value: unknown): boolean =>
+const isTime = (value: unknown): boolean =>
   value instanceof Date ? dateIsoformat(value) !== null : typeof value === 'string' && parseIso8601(value) !== null;
 
-const NUMBER: Kind = { expected: 'a number', fits: isNumber };
-const SECONDS: Kind = { expected: 'a number of seconds', fits: isNumber };
-const TEXT: Kind = { expected: 'a string', fits: (value) => typeof value === 'string' };
+const NUMBER: OptionType = { expected: 'a number', matches: isNumber };
+const SECONDS: OptionType = { expected: 'a number of seconds', matches: isNumber };
+const STRING: OptionType = { expected: 'a string', matches: (value) => typeof value === 'string' };
 
 /** Expected type of each option that is validated here. All other options are validated by the code that uses them. */
-const KINDS = {
+const OPTION_TYPES = {
   countdown: SECONDS,
-  eta: { expected: 'a Date, or a time in ISO 8601', fits: isMoment },
+  eta: { expected: 'a Date, or a time in ISO 8601', matches: isTime },
   expires: {
     expected: 'a number of seconds, a Date, or a time in ISO 8601',
-    fits: (value) => isNumber(value) || isMoment(value),
+    matches: (value) => isNumber(value) || isTime(value),
   },
   timeLimit: SECONDS,
   softTimeLimit: SECONDS,
   priority: NUMBER,
   retries: NUMBER,
-  queue: TEXT,
-  exchange: TEXT,
-  routingKey: TEXT,
-  headers: { expected: 'an object', fits: isObjectNotArray },
-} as const satisfies Readonly<Record<string, Kind>>;
+  queue: STRING,
+  exchange: STRING,
+  routingKey: STRING,
+  headers: { expected: 'an object', matches: isObjectNotArray },
+} as const satisfies Readonly<Record<string, OptionType>>;
 
-export type CheckedOption = keyof typeof KINDS;
-const CHECKED = Object.keys(KINDS) as CheckedOption[];
+export type CheckedOption = keyof typeof OPTION_TYPES;
+const CHECKED = Object.keys(OPTION_TYPES) as CheckedOption[];
 
 /**
  * Validates the options and returns them with numeric strings converted to numbers, because Python workers cannot do
@@ -58,11 +58,11 @@ export function checkedOptions<Options extends object>(options: Options): Option
 }
 
 function checkedOption(name: CheckedOption, given: unknown): unknown {
-  const { fits, expected }: Kind = KINDS[name];
-  if (fits(given)) return given;
+  const { matches, expected }: OptionType = OPTION_TYPES[name];
+  if (matches(given)) return given;
   const unit = expected.startsWith(SECONDS.expected) ? 'seconds' : undefined;
-  const number = typeof given === 'string' ? (quantityIn(given, unit) ?? numberIn(given)) : given;
-  if (fits(number)) return number;
+  const number = typeof given === 'string' ? (parseQuantity(given, unit) ?? parseNumber(given)) : given;
+  if (matches(number)) return number;
   const shown = typeof given === 'string' ? JSON.stringify(given.slice(0, 80)) : saferepr(given);
   throw new EncodeError(`option ${name} must be ${expected}, not ${shown}`);
 }

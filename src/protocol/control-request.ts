@@ -28,7 +28,7 @@ export function encodeControlRequest(
   },
 ): Envelope {
   const { exchange, serializer, clock, timeoutSeconds } = options;
-  const { data, contentType, contentEncoding } = encoded(request, serializer);
+  const { data, contentType, contentEncoding } = encodeRequest(request, serializer);
   return {
     body: Buffer.from(data).toString('base64'),
     contentType,
@@ -48,7 +48,7 @@ export function encodeControlRequest(
  * Serializes the request with the configured serializer. Falls back to JSON, which all workers accept, if that fails,
  * for example because the app has not registered the serializer.
  */
-function encoded(request: ControlRequest, serializer: string): EncodedPayload {
+function encodeRequest(request: ControlRequest, serializer: string): EncodedPayload {
   try {
     return encodePayload(request, serializer);
   } catch {

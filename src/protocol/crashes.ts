@@ -29,8 +29,8 @@ const FIELD = 'celeriac_crashes';
 /** Returns the crash record in a message's `properties`, or null if it is missing or malformed. */
 export function readCrashes(properties: Readonly<Record<string, unknown>>): Crashes | null {
   const info = properties['delivery_info'] as Readonly<Record<string, unknown>> | null | undefined;
-  const told = info?.[FIELD];
-  return told === undefined ? null : crashesOf(told);
+  const recorded = info?.[FIELD];
+  return recorded === undefined ? null : crashesOf(recorded);
 }
 
 /**
@@ -43,18 +43,18 @@ export function changeCrashes(raw: string, change: ChangeCrashes): string {
   const info = properties === undefined ? undefined : objectIn(raw, properties, 'delivery_info');
   if (info === undefined) return raw;
   const { members, end } = scanMembers(raw, info);
-  const told = lastMember(raw, members, FIELD);
-  const after = change(told === undefined ? null : parse(raw.slice(told.valueStart, told.valueEnd)));
-  if (after === null) return told === undefined ? raw : apply(raw, removeMember(members, told));
+  const recorded = lastMember(raw, members, FIELD);
+  const after = change(recorded === undefined ? null : parse(raw.slice(recorded.valueStart, recorded.valueEnd)));
+  if (after === null) return recorded === undefined ? raw : apply(raw, removeMember(members, recorded));
   const text = JSON.stringify(after);
-  if (told === undefined) return apply(raw, insertMember(members, end, `"${FIELD}": ${text}`));
-  return apply(raw, { start: told.valueStart, end: told.valueEnd, text });
+  if (recorded === undefined) return apply(raw, insertMember(members, end, `"${FIELD}": ${text}`));
+  return apply(raw, { start: recorded.valueStart, end: recorded.valueEnd, text });
 }
 
 /**
  * Returns the crash record with one more crash added. `suspects` is the number of messages that could have caused it.
  */
-export function diedWith(before: Crashes | null, process: string, suspects: number): Crashes {
+export function addCrash(before: Crashes | null, process: string, suspects: number): Crashes {
   const { among, alone } = before ?? { among: 0, alone: [] };
   return suspects === 1 ? { among, suspects, alone: [...alone, process] } : { among: among + 1, suspects, alone };
 }
@@ -83,17 +83,17 @@ function parse(json: string): Crashes | null {
   }
 }
 
-function crashesOf(told: unknown): Crashes | null {
-  if (!isPlainObject(told)) return null;
-  const { among, suspects, alone } = told;
-  const isSound =
+function crashesOf(recorded: unknown): Crashes | null {
+  if (!isPlainObject(recorded)) return null;
+  const { among, suspects, alone } = recorded;
+  const isValid =
     isCount(among, 0) &&
     isCount(suspects, 1) &&
     Array.isArray(alone) &&
     alone.every((process) => typeof process === 'string');
-  return isSound ? { among, suspects, alone } : null;
+  return isValid ? { among, suspects, alone } : null;
 }
 
-function isCount(value: unknown, least: number): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= least;
+function isCount(value: unknown, min: number): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= min;
 }

@@ -52,8 +52,8 @@ export function decodeEnvelope(raw: string): Envelope {
   }
   return {
     body,
-    contentType: optionalText(message, 'content-type'),
-    contentEncoding: optionalText(message, 'content-encoding'),
+    contentType: optionalString(message, 'content-type'),
+    contentEncoding: optionalString(message, 'content-encoding'),
     headers,
     properties,
   };
@@ -81,7 +81,7 @@ export function bodyBytes(envelope: Envelope): Buffer {
   const encoding = envelope.properties['body_encoding'];
   if (encoding === 'base64') return base64Bytes(envelope.body);
   if (isText(encoding)) return Buffer.from(envelope.body, 'utf8');
-  throw new DecodeError(`unknown body encoding ${shown(encoding)} (known: base64, utf-8)`);
+  throw new DecodeError(`unknown body encoding ${formatValue(encoding)} (known: base64, utf-8)`);
 }
 
 /**
@@ -94,7 +94,8 @@ export function readBody(envelope: Envelope, options: ReadBodyOptions): unknown 
   const decode = (data: Buffer | string): unknown => decodePayload(data, contentType, contentEncoding, options.accept);
   const compression = envelope.headers['compression'];
   if (!compression) return decode(isText(envelope.properties['body_encoding']) ? envelope.body : bodyBytes(envelope));
-  if (typeof compression !== 'string') throw new DecodeError(`compression header is ${shown(compression)}, not a name`);
+  if (typeof compression !== 'string')
+    throw new DecodeError(`compression header is ${formatValue(compression)}, not a name`);
   const data = decompress(bodyBytes(envelope), compression, options.maxBytes);
   return Buffer.isBuffer(data) ? decode(data) : data.then(decode);
 }
@@ -115,7 +116,7 @@ function base64Bytes(body: string): Buffer {
   return isPlain ? bytes : decodeBase64(body);
 }
 
-function optionalText(message: Record<string, unknown>, name: string): string | null {
+function optionalString(message: Record<string, unknown>, name: string): string | null {
   const value = message[name] ?? null;
   if (value === null || typeof value === 'string') return value;
   throw new DecodeError(`envelope has a ${name} that is ${nameOf(value)} instead of a string`);
@@ -128,7 +129,7 @@ function nameOf(value: unknown): string {
   return typeof value === 'object' ? 'an extended type' : `a ${typeof value}`;
 }
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   const text = typeof value === 'string' ? JSON.stringify(value) : nameOf(value);
   return text.length > 80 ? `${text.slice(0, 80)}...` : text;
 }

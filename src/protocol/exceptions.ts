@@ -8,7 +8,7 @@ import { DecodeError } from '../errors.ts';
 import { identifyError, isErrorLike, moduleOfPythonClass } from './values/error-identity.ts';
 import { dumps } from './serializers/json.ts';
 import { callRepr, pyRepr, Tuple } from './values/python-repr.ts';
-import { oneForAllCopies } from '../util/values/global-singleton.ts';
+import { globalSingleton } from '../util/values/global-singleton.ts';
 
 /**
  * An exception in Celery's serialized format. `exc_type` is required, because Python cannot read the exception without
@@ -51,7 +51,7 @@ const IS_TASK_ERROR = Symbol.for('celeriac.taskError');
  * Task errors that were restored as a registered class. They are tracked so that `instanceof TaskError` is true for
  * them too.
  */
-const restored = oneForAllCopies('restoredErrors', () => new WeakSet<object>());
+const restored = globalSingleton('restoredErrors', () => new WeakSet<object>());
 
 /**
  * The error of a task that failed on a worker. If another task rethrows it, the original type, arguments and module are

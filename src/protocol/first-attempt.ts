@@ -4,7 +4,7 @@
  */
 import { isObjectAt, lastMember, scanMembers } from './serializers/json-scan.ts';
 
-const FRESH = { retries: '0', eta: 'null', expires: 'null' };
+const RESET_HEADERS = { retries: '0', eta: 'null', expires: 'null' };
 
 /** @param raw the JSON of an envelope that has already been parsed successfully. */
 export function asFirstAttempt(raw: string): string {
@@ -12,10 +12,10 @@ export function asFirstAttempt(raw: string): string {
   if (headers === undefined || !isObjectAt(raw, headers.valueStart)) return raw;
   const { members, end } = scanMembers(raw, headers.valueStart);
   // Add missing headers too. Protocol 1 has these fields in the body, and headers override the body.
-  const missing = Object.entries(FRESH).filter(([name]) => lastMember(raw, members, name) === undefined);
+  const missing = Object.entries(RESET_HEADERS).filter(([name]) => lastMember(raw, members, name) === undefined);
   const added = missing.map(([name, value]) => `"${name}": ${value}`).join(', ');
   const at = members.at(-1)?.valueEnd ?? end - 1;
-  const edits = Object.entries(FRESH).flatMap(([name, text]) => {
+  const edits = Object.entries(RESET_HEADERS).flatMap(([name, text]) => {
     const member = lastMember(raw, members, name);
     return member === undefined ? [] : [{ start: member.valueStart, end: member.valueEnd, text }];
   });

@@ -20,7 +20,7 @@ export function readdress(raw: string, tag: string, renamed: ReadonlyMap<string,
     [lastMember(raw, properties, 'delivery_tag'), tag],
     ...['exchange', 'routing_key'].map((name) => {
       const member = lastMember(raw, info, name);
-      return [member, renamed.get(textAt(raw, member))] as const;
+      return [member, renamed.get(stringAt(raw, member))] as const;
     }),
   ];
   let text = raw;
@@ -39,7 +39,7 @@ function membersOf(raw: string, members: readonly MemberSpan[], name: string): M
   return scanMembers(raw, member.valueStart).members;
 }
 
-function textAt(raw: string, member: MemberSpan | undefined): string {
+function stringAt(raw: string, member: MemberSpan | undefined): string {
   if (member === undefined || !isStringAt(raw, member.valueStart)) return '';
   return parseLatin1String(raw.slice(member.valueStart, member.valueEnd));
 }

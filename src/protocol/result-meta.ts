@@ -13,7 +13,7 @@ import { dumps } from './serializers/json.ts';
 import { setOwn } from './values/own-property.ts';
 import { contentTypeOf, decodePayload, encodePayload } from './serializers/serializers.ts';
 import { EXCEPTION_STATES, READY_STATES } from './states.ts';
-import { idText, idToWrite } from './typed-ids.ts';
+import { idString, idToWrite } from './typed-ids.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
 /** Celery's serialized form of a task or group result: `[[id, parent or null], children or null]`. */
@@ -188,14 +188,14 @@ function metaOf(fields: unknown): TaskMeta {
   const { status, children } = fields;
   if (typeof status !== 'string') throw new DecodeError('stored result has no status');
   return {
-    taskId: text(fields, 'task_id'),
+    taskId: stringField(fields, 'task_id'),
     status,
     result: fields['result'] ?? null,
-    traceback: text(fields, 'traceback'),
+    traceback: stringField(fields, 'traceback'),
     children: Array.isArray(children) ? (children as unknown[]) : null,
-    dateDone: text(fields, 'date_done'),
-    groupId: text(fields, 'group_id'),
-    parentId: text(fields, 'parent_id'),
+    dateDone: stringField(fields, 'date_done'),
+    groupId: stringField(fields, 'group_id'),
+    parentId: stringField(fields, 'parent_id'),
     extra: Object.fromEntries(Object.entries(fields).filter(([name]) => !META_KEYS.has(name))),
   };
 }
@@ -209,7 +209,7 @@ export function resultTuple(
   return [[id, parent], children ?? null];
 }
 
-function text(fields: Record<string, unknown>, name: string): string | null {
-  const value = idText(fields[name]);
+function stringField(fields: Record<string, unknown>, name: string): string | null {
+  const value = idString(fields[name]);
   return typeof value === 'string' ? value : null;
 }

@@ -41,14 +41,14 @@ export const IS_SIGNATURE = Symbol.for('celeriac.signature');
  * @throws InvalidSignatureError if the task name is missing or a field has the wrong type.
  */
 export function readSignatureParts(given: unknown, where = 'signature'): SignatureParts {
-  const data = isOfOtherCopy(given) ? given.toJSON() : given;
+  const data = isBrandedSignature(given) ? given.toJSON() : given;
   if (!isPlainObject(data)) throw new InvalidSignatureError(`${where} must be an object, found ${nameOf(data)}`);
   const { task, subtask_type: subtaskType = null, immutable = null } = data;
   if (typeof task !== 'string' || task === '') {
     throw new InvalidSignatureError(`${where} must name its task, found ${nameOf(task)}`);
   }
   if (subtaskType !== null && typeof subtaskType !== 'string') {
-    throw wrong(task, 'subtask_type', 'a string or null', subtaskType);
+    throw invalidField(task, 'subtask_type', 'a string or null', subtaskType);
   }
   let extra: Record<string, unknown> | undefined;
   for (const name of Object.keys(data)) if (!NAMES.has(name) && name !== '__proto__') (extra ??= {})[name] = data[name];
@@ -56,7 +56,7 @@ export function readSignatureParts(given: unknown, where = 'signature'): Signatu
     task,
     args: readList(task, data['args']),
     kwargs: readRecord(task, 'kwargs', data['kwargs']),
-    options: withTextId(readRecord(task, 'options', data['options'])),
+    options: withStringId(readRecord(task, 'options', data['options'])),
     subtaskType: subtaskType === '' ? null : subtaskType,
     immutable: immutable !== null && immutable !== false && immutable !== 0,
     extra: extra ?? {},
@@ -71,29 +71,29 @@ export function signatureNamed(task: string): Readonly<Record<string, unknown>> 
   return { task, args: [], kwargs: {}, options: {}, subtask_type: null, immutable: false };
 }
 
-function isOfOtherCopy(given: unknown): given is { readonly toJSON: () => unknown } {
+function isBrandedSignature(given: unknown): given is { readonly toJSON: () => unknown } {
   return typeof given === 'object' && given !== null && IS_SIGNATURE in given;
 }
 
 function readList(task: string, value: unknown): readonly unknown[] {
   if (value === undefined || value === null) return [];
   if (Array.isArray(value)) return value as unknown[];
-  throw wrong(task, 'args', 'an array or null', value);
+  throw invalidField(task, 'args', 'an array or null', value);
 }
 
 function readRecord(task: string, name: string, value: unknown): Readonly<Record<string, unknown>> {
   if (value === undefined || value === null) return {};
   if (isPlainObject(value)) return value;
-  throw wrong(task, name, 'an object or null', value);
+  throw invalidField(task, name, 'an object or null', value);
 }
 
 /** Converts a `task_id` option that is a UUID to a string. Python sends one for `signature.set(task_id=order.uuid)`. */
-function withTextId(options: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+function withStringId(options: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const id = receivedId(options['task_id']);
   return id === options['task_id'] ? options : { ...options, task_id: id };
 }
 
-function wrong(task: string, name: string, expected: string, value: unknown): InvalidSignatureError {
+function invalidField(task: string, name: string, expected: string, value: unknown): InvalidSignatureError {
   return new InvalidSignatureError(`signature of "${task}": ${name} must be ${expected}, found ${nameOf(value)}`);
 }
 

@@ -9,7 +9,7 @@ import { InvalidTaskError } from '../errors.ts';
 import type { Envelope } from './envelope.ts';
 import { setOwn } from './values/own-property.ts';
 import { signatureNamed } from './signature.ts';
-import { idText, receivedId } from './typed-ids.ts';
+import { idString, receivedId } from './typed-ids.ts';
 import { dateIsoformat } from './values/typed-values.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 
@@ -188,7 +188,7 @@ export function liftProtocol1(envelope: Envelope, decodedBody: unknown): LiftedT
 }
 
 function parseHeaders(headers: Record<string, unknown>, { properties }: Envelope): TaskHeaders {
-  const correlationId = idText(properties['correlation_id']);
+  const correlationId = idString(properties['correlation_id']);
   const stampedHeaders = headers['stamped_headers'] ?? null;
   return {
     lang: optionalString(headers, 'lang'),
@@ -198,12 +198,12 @@ function parseHeaders(headers: Record<string, unknown>, { properties }: Envelope
     shadow: optionalString(headers, 'shadow'),
     eta: optionalTime(headers, 'eta'),
     expires: typeof headers['expires'] === 'number' ? headers['expires'] : optionalTime(headers, 'expires'),
-    group: optionalString(headers, 'group', idText),
+    group: optionalString(headers, 'group', idString),
     groupIndex: optionalNumber(headers, 'group_index'),
     retries: optionalNumber(headers, 'retries') ?? 0,
     timelimit: readTimelimit(headers['timelimit']),
-    rootId: optionalString(headers, 'root_id', idText),
-    parentId: optionalString(headers, 'parent_id', idText),
+    rootId: optionalString(headers, 'root_id', idString),
+    parentId: optionalString(headers, 'parent_id', idString),
     argsrepr: headers['argsrepr'] === undefined ? '' : optionalString(headers, 'argsrepr'),
     kwargsrepr: headers['kwargsrepr'] === undefined ? '' : optionalString(headers, 'kwargsrepr'),
     origin: optionalString(headers, 'origin'),
@@ -340,8 +340,8 @@ function readEmbed(embed: unknown): TaskEmbed {
 function signatures(embed: Record<string, unknown>, name: string): WireSignature[] | null {
   const value = embed[name] ?? null;
   if (value === null) return null;
-  const isAlone = name !== 'chain' && (isPlainObject(value) || typeof value === 'string');
-  const all = (isAlone ? [value] : Array.isArray(value) ? value : [null]).map((each: unknown) =>
+  const isSingle = name !== 'chain' && (isPlainObject(value) || typeof value === 'string');
+  const all = (isSingle ? [value] : Array.isArray(value) ? value : [null]).map((each: unknown) =>
     typeof each === 'string' && each !== '' ? signatureNamed(each) : each,
   );
   if (all.every(isPlainObject)) return all;
@@ -355,14 +355,14 @@ function stringArray(value: unknown, name: string): string[] {
 
 function invalid(name: string, value: unknown, expected: string): InvalidTaskError {
   if (value === undefined) return new InvalidTaskError(`task message has no ${name} header`);
-  return new InvalidTaskError(`invalid ${name} header ${shown(value)}: expected ${expected}`);
+  return new InvalidTaskError(`invalid ${name} header ${formatValue(value)}: expected ${expected}`);
 }
 
 function invalidEmbed(name: string, expected: string, value: unknown): InvalidTaskError {
   return new InvalidTaskError(`task embed has a wrong ${name}: expected ${expected}, found ${nameOf(value)}`);
 }
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value === 'object' && value !== null) return nameOf(value);
   const text = typeof value === 'string' ? JSON.stringify(value) : String(value);
   return text.length > 80 ? `${text.slice(0, 80)}...` : text;

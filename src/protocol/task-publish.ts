@@ -98,8 +98,9 @@ export function buildTaskMessage(given: TaskMessageInput): TaskMessage {
   // Celery treats an empty list as "no arguments" and shows it as an empty tuple.
   const argsShown = input.argsAsList === true && args.length > 0 ? args : new Tuple(args);
   const countdown = input.countdown ?? 0;
-  const eta = countdown === 0 ? timeText(input.eta) : after(nowMs, countdown, 'countdown');
-  const expires = typeof input.expires === 'number' ? after(nowMs, input.expires, 'expires') : timeText(input.expires);
+  const eta = countdown === 0 ? timeString(input.eta) : after(nowMs, countdown, 'countdown');
+  const expires =
+    typeof input.expires === 'number' ? after(nowMs, input.expires, 'expires') : timeString(input.expires);
 
   const idAsReceived = idToWrite(id);
   const headers: Record<string, unknown> = {
@@ -150,7 +151,7 @@ function after(nowMs: number, seconds: number, what: string): string {
   }
 }
 
-function timeText(time: Date | string | null | undefined): string | null {
+function timeString(time: Date | string | null | undefined): string | null {
   return time instanceof Date ? dateIsoformat(time) : (time ?? null);
 }
 

@@ -9,12 +9,12 @@ import { Uuid } from './values/typed-values.ts';
  * Maximum number of UUID ids to remember, somewhat more than a process has running or waiting. The oldest are evicted
  * first, which only affects a Python client that is still waiting for that result.
  */
-const MOST = 100_000;
+const MAX_TRACKED_IDS = 100_000;
 
-const typed = new Set<string>();
+const uuidIds = new Set<string>();
 
 /** Converts a UUID id to a string. Any other value is returned unchanged for the caller to validate. */
-export function idText(value: unknown): unknown {
+export function idString(value: unknown): unknown {
   return value instanceof Uuid ? value.toString() : value;
 }
 
@@ -22,13 +22,13 @@ export function idText(value: unknown): unknown {
 export function receivedId(value: unknown): unknown {
   if (!(value instanceof Uuid)) return value;
   const id = value.toString();
-  typed.delete(id);
-  typed.add(id);
-  if (typed.size > MOST) typed.delete(typed.values().next().value as string);
+  uuidIds.delete(id);
+  uuidIds.add(id);
+  if (uuidIds.size > MAX_TRACKED_IDS) uuidIds.delete(uuidIds.values().next().value as string);
   return id;
 }
 
 /** Returns the id as a `Uuid` if it was received as one, and as a string otherwise. */
 export function idToWrite(id: string): string | Uuid {
-  return typed.size > 0 && typed.has(id) ? new Uuid(id) : id;
+  return uuidIds.size > 0 && uuidIds.has(id) ? new Uuid(id) : id;
 }

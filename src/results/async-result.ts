@@ -21,8 +21,8 @@ import { isResultTuple, tupleOf } from './result-tuple.ts';
 import { valueOf } from './value.ts';
 
 /** How many seconds before a timeout `get()` starts checking why the task is still pending. */
-const ASK_BEFORE_S = 1.5;
-const ANSWER_PATIENCE_MS = 500;
+const DIAGNOSIS_LEAD_S = 1.5;
+const DIAGNOSIS_WAIT_MS = 500;
 
 export class AsyncResult<Result = unknown> implements ResultBase<Result> {
   readonly id: string;
@@ -54,7 +54,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
         ...(until === undefined ? {} : { signal: until }),
         ...(onUpdate === undefined ? {} : { onUpdate }),
       });
-      const meta = await this.#explained(waiting, timeout);
+      const meta = await this.#withTimeoutReason(waiting, timeout);
       const value = valueOf(meta, this.#ports.errors);
       if (propagate && PROPAGATE_STATES.has(meta.status)) throw value;
       return value as Result;
@@ -68,20 +68,20 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
    * Adds the reason why the task is still pending to a TimeoutError. Finding the reason takes a second, so it starts
    * shortly before the timeout.
    */
-  async #explained<T>(waiting: Promise<T>, timeout: number): Promise<T> {
+  async #withTimeoutReason<T>(waiting: Promise<T>, timeout: number): Promise<T> {
     const { whyPending } = this.#ports;
-    if (whyPending === undefined || timeout <= ASK_BEFORE_S || timeout === Infinity) return waiting;
+    if (whyPending === undefined || timeout <= DIAGNOSIS_LEAD_S || timeout === Infinity) return waiting;
     let reason: Promise<string | undefined> | undefined;
-    const ask = (): void => {
+    const diagnose = (): void => {
       // Catch errors now, because the promise may reject before it is awaited.
       reason = whyPending(this).catch(() => undefined);
     };
-    const timer = setTimeout(ask, (timeout - ASK_BEFORE_S) * 1000);
+    const timer = setTimeout(diagnose, (timeout - DIAGNOSIS_LEAD_S) * 1000);
     try {
       return await waiting;
     } catch (error) {
       if (!(error instanceof TimeoutError)) throw error;
-      const text = await Promise.race([reason, sleep(ANSWER_PATIENCE_MS)]);
+      const text = await Promise.race([reason, sleep(DIAGNOSIS_WAIT_MS)]);
       throw text === undefined ? error : new TimeoutError(`${error.message}: ${text}`);
     } finally {
       clearTimeout(timer);

@@ -26,8 +26,8 @@ export class GroupResult<Results extends readonly unknown[] = readonly unknown[]
   override async get(options: GetOptions = {}): Promise<Results> {
     checkGetOptions(options);
     const { propagate = true, followParents = true, signal } = options;
-    const isAlone = this.parent === null || this.results.length === 0;
-    if (!propagate || !followParents || isAlone) return this.join(options);
+    const hasNoParentsToWatch = this.parent === null || this.results.length === 0;
+    if (!propagate || !followParents || hasNoParentsToWatch) return this.join(options);
     return unlessParentFails(this, {
       backend: await this.backend(),
       signal,

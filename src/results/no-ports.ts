@@ -3,11 +3,11 @@ import type { ResultPorts } from './result-base.ts';
 
 /** Returns ports for results without a backend. Every operation that needs a backend fails with the given error. */
 export function noPorts(error: () => Error): ResultPorts {
-  const refuse = (): Promise<never> => Promise.reject(error());
+  const reject = (): Promise<never> => Promise.reject(error());
   return {
-    backend: refuse,
+    backend: reject,
     errors: new ErrorRegistry(),
-    revoke: refuse,
+    revoke: reject,
     read: () => {
       throw error();
     },

@@ -9,7 +9,7 @@ import { PENDING, PROPAGATE_STATES, READY_STATES } from '../protocol/states.ts';
 import { lineageOf } from './lineage.ts';
 import type { ResultBase } from './result-base.ts';
 
-export interface WaitAmidParents<Value> {
+export interface ParentWatchOptions<Value> {
   readonly backend: Backend;
   readonly signal: AbortSignal | undefined;
   /** Waits for the result itself. The signal aborts the wait when the result is no longer needed. */
@@ -21,57 +21,57 @@ export interface WaitAmidParents<Value> {
 /** Returns the outcome of `own`, but rejects with a parent's error if a parent has failed or fails first. */
 export async function unlessParentFails<Value>(
   result: ResultBase,
-  { backend, signal, own, errorOf }: WaitAmidParents<Value>,
+  { backend, signal, own, errorOf }: ParentWatchOptions<Value>,
 ): Promise<Value> {
-  const over = new AbortController();
-  const parents = new Parents(result, backend, over.signal);
-  const alone = own(signal === undefined ? over.signal : AbortSignal.any([signal, over.signal])).catch(
+  const controller = new AbortController();
+  const parents = new ParentWatcher(result, backend, controller.signal);
+  const ownResult = own(signal === undefined ? controller.signal : AbortSignal.any([signal, controller.signal])).catch(
     async (error: unknown) => {
       // If a parent failed too, report the parent's error, because it caused this one.
-      const failed = await parents.failedBefore;
+      const failed = await parents.alreadyFailed;
       throw failed === undefined ? error : errorOf(failed);
     },
   );
   try {
     return await Promise.race([
-      alone,
+      ownResult,
       parents.failed().then((meta) => {
         throw errorOf(meta);
       }),
     ]);
   } finally {
-    over.abort();
+    controller.abort();
   }
 }
 
-class Parents {
+class ParentWatcher {
   /** The earliest parent that had already failed when the wait began, if any. */
-  readonly failedBefore: Promise<TaskMeta | undefined>;
+  readonly alreadyFailed: Promise<TaskMeta | undefined>;
   readonly #backend: Backend;
   readonly #signal: AbortSignal;
   /** Ids of the parents that have not finished. */
-  #open: string[] = [];
+  #pendingIds: string[] = [];
 
   constructor(result: ResultBase, backend: Backend, signal: AbortSignal) {
     this.#backend = backend;
     this.#signal = signal;
-    this.failedBefore = this.#look(idsBefore(result));
+    this.alreadyFailed = this.#fetchStates(ancestorIds(result));
   }
 
   /** Resolves when a parent fails. Stays pending if none does. */
   async failed(): Promise<TaskMeta> {
-    const failed = await this.failedBefore;
+    const failed = await this.alreadyFailed;
     if (failed !== undefined) return failed;
     return new Promise((resolve) => {
-      if (this.#signal.aborted || this.#open.length === 0) return;
-      const stop = this.#backend.watch(this.#open, (meta) => {
+      if (this.#signal.aborted || this.#pendingIds.length === 0) return;
+      const stop = this.#backend.watch(this.#pendingIds, (meta) => {
         if (PROPAGATE_STATES.has(meta.status)) resolve(meta);
       });
       this.#signal.addEventListener('abort', stop, { once: true });
     });
   }
 
-  async #look(ids: readonly string[]): Promise<TaskMeta | undefined> {
+  async #fetchStates(ids: readonly string[]): Promise<TaskMeta | undefined> {
     let metas: (TaskMeta | Error)[];
     try {
       metas = await this.#backend.fetchMany(ids);
@@ -79,7 +79,7 @@ class Parents {
       // Ignore the backend error here, because the wait for the result itself also reports it.
       return undefined;
     }
-    this.#open = ids.filter((_, index) => !READY_STATES.has(statusOf(metas[index])));
+    this.#pendingIds = ids.filter((_, index) => !READY_STATES.has(statusOf(metas[index])));
     return metas.find((meta): meta is TaskMeta => PROPAGATE_STATES.has(statusOf(meta)));
   }
 }
@@ -89,7 +89,7 @@ function statusOf(meta: TaskMeta | Error | undefined): string {
   return meta === undefined || meta instanceof Error ? PENDING : meta.status;
 }
 
-function idsBefore(result: ResultBase): string[] {
+function ancestorIds(result: ResultBase): string[] {
   const [, ...before] = lineageOf(result);
   return before.reverse().flatMap((each) => each.taskIds());
 }

@@ -49,7 +49,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
       return (await Promise.all(this.results.map(wait))) as unknown as Results;
     } finally {
       // If one result failed, cancel the waits for the others.
-      waits.end();
+      waits.abort();
     }
   }
 
@@ -57,24 +57,24 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
   async *iterate(options: GetOptions = {}): AsyncGenerator<[ResultBase, unknown], void> {
     const { signal, ...rest } = options;
     const waits = new Waits(signal);
-    const ended: { readonly result: ResultBase; readonly value: Promise<unknown> }[] = [];
+    const finished: { readonly result: ResultBase; readonly value: Promise<unknown> }[] = [];
     let wake: () => void = () => undefined;
     for (const result of this.results) {
       const value = waits.add((until) => result.get({ ...rest, signal: until }));
-      const note = (): void => {
-        ended.push({ result, value });
+      const onSettled = (): void => {
+        finished.push({ result, value });
         wake();
       };
-      value.then(note, note);
+      value.then(onSettled, onSettled);
     }
     try {
       for (let count = 0; count < this.results.length; count += 1) {
-        while (ended.length <= count) await new Promise<void>((resolve) => (wake = resolve));
-        const { result, value } = ended[count] as (typeof ended)[number];
+        while (finished.length <= count) await new Promise<void>((resolve) => (wake = resolve));
+        const { result, value } = finished[count] as (typeof finished)[number];
         yield [result, await value];
       }
     } finally {
-      waits.end();
+      waits.abort();
     }
   }
 

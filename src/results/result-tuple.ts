@@ -10,16 +10,16 @@ import type { ResultBase } from './result-base.ts';
  * Maximum nesting depth of a written tuple. Each parent adds a level, and Python and older celeriac releases can only
  * read a limited depth.
  */
-const WRITTEN_DEPTH = 200;
+const MAX_WRITE_DEPTH = 200;
 /** Maximum nesting depth when reading a tuple. It exceeds the depth of any JSON that the decoder accepts. */
-const READ_DEPTH = 300;
+const MAX_READ_DEPTH = 300;
 
 /**
  * Returns the tuple form of a result. Each tuple contains the tuple of its parent.
  *
  * @param depth - the maximum number of levels. Earlier ancestors are omitted.
  */
-export function tupleOf(result: ResultBase, depth = WRITTEN_DEPTH): ResultTuple {
+export function tupleOf(result: ResultBase, depth = MAX_WRITE_DEPTH): ResultTuple {
   const lineage: ResultBase[] = [];
   for (const node of lineageOf(result)) if (lineage.push(node) >= depth) break;
   return lineage.reduceRight<ResultTuple | null>(
@@ -30,7 +30,7 @@ export function tupleOf(result: ResultBase, depth = WRITTEN_DEPTH): ResultTuple 
 
 /** Returns true if a received value, including all its parents and children, is a valid result tuple. */
 export function isResultTuple(value: unknown, depth = 0): value is ResultTuple {
-  if (depth > READ_DEPTH || !Array.isArray(value) || value.length !== 2) return false;
+  if (depth > MAX_READ_DEPTH || !Array.isArray(value) || value.length !== 2) return false;
   const [own, children] = value as [unknown, unknown];
   if (children !== null && !(Array.isArray(children) && children.every((child) => isResultTuple(child, depth + 1)))) {
     return false;

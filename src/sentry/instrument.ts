@@ -80,8 +80,10 @@ export class SentryInstrument implements Instrument {
     const { [TRACE]: trace, baggage = '' } = Sentry.getTraceData();
     if (trace === undefined) return;
     headers[TRACE] = trace;
-    const ofOthers = (textOf(headers['baggage']) ?? '').split(',').filter((item) => !/^\s*sentry-/u.test(item));
-    const all = [...ofOthers, baggage].filter((item) => item !== '');
+    const otherBaggage = (stringHeader(headers['baggage']) ?? '')
+      .split(',')
+      .filter((item) => !/^\s*sentry-/u.test(item));
+    const all = [...otherBaggage, baggage].filter((item) => item !== '');
     if (all.length > 0) headers['baggage'] = all.join(',');
   }
 
@@ -126,7 +128,10 @@ function showsArguments(task: TaskContext): boolean {
 }
 
 function continueTrace<Result>(headers: Readonly<Headers>, work: () => Result): Result {
-  return Sentry.continueTrace({ sentryTrace: textOf(headers[TRACE]), baggage: textOf(headers['baggage']) }, work);
+  return Sentry.continueTrace(
+    { sentryTrace: stringHeader(headers[TRACE]), baggage: stringHeader(headers['baggage']) },
+    work,
+  );
 }
 
 function capture(task: TaskContext, error: unknown): void {
@@ -151,6 +156,6 @@ function attributesOf({ request }: TaskContext): Record<string, string | number>
   };
 }
 
-function textOf(header: unknown): string | undefined {
+function stringHeader(header: unknown): string | undefined {
   return typeof header === 'string' ? header : undefined;
 }

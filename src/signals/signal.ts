@@ -9,7 +9,7 @@
  * an inline function would be garbage-collected immediately.
  */
 import { inspect } from 'node:util';
-import { oneForAllCopies } from '../util/values/global-singleton.ts';
+import { globalSingleton } from '../util/values/global-singleton.ts';
 
 /** Fields common to all signal payloads. */
 export interface SignalPayload {
@@ -43,7 +43,7 @@ interface Link {
   readonly once: boolean;
 }
 
-const linksByName = oneForAllCopies('signals', () => new Map<string, Link[]>());
+const linksByName = globalSingleton('signals', () => new Map<string, Link[]>());
 
 export class Signal<Payload extends SignalPayload> {
   /** The signal's property name in `signals`, such as `taskPrerun`. */
@@ -103,9 +103,9 @@ export class Signal<Payload extends SignalPayload> {
         const response = (link.receiver as Receiver<Payload>)(payload);
         responses.push(isThenable(response) ? await response : response);
       } catch (error) {
-        const who = link.receiver.name === '' ? 'A receiver' : `The receiver ${link.receiver.name}`;
-        const [text, fields] = described(error);
-        logger.error(`${who} of the signal ${this.name} failed: ${text}`, fields);
+        const subject = link.receiver.name === '' ? 'A receiver' : `The receiver ${link.receiver.name}`;
+        const [text, fields] = describeThrown(error);
+        logger.error(`${subject} of the signal ${this.name} failed: ${text}`, fields);
       }
     }
     return responses;
@@ -146,7 +146,7 @@ function isThenable(value: unknown): value is PromiseLike<unknown> {
 }
 
 /** Formats a thrown value for the log. Handles values that throw when they are inspected. */
-function described(thrown: unknown): [text: string, fields: { readonly error?: Error }] {
+function describeThrown(thrown: unknown): [text: string, fields: { readonly error?: Error }] {
   try {
     if (thrown instanceof Error) return [`${thrown.name}: ${thrown.message}`, { error: thrown }];
     return [inspect(thrown, { depth: 1 }), {}];

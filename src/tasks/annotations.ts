@@ -9,7 +9,7 @@ import { camelCase } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
 import { collectHooks, hasEndHooks } from './hooks.ts';
 import { resolveTaskOptions } from './options/options.ts';
-import { checkLimitedBy, type TaskDefinition } from './task.ts';
+import { checkKeyArguments, type TaskDefinition } from './task.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
@@ -18,7 +18,7 @@ type Annotations = readonly Readonly<Record<string, unknown>>[];
 
 /** Options that annotations cannot change, because they are applied when the task is registered. */
 const UNCHANGEABLE: ReadonlySet<string> = new Set(['bind', 'args', 'params']);
-const NOT_FOR_CELERYS_OWN: ReadonlySet<string> = new Set(['limits', 'unique', 'cache', 'circuitBreaker']);
+const SKIPPED_FOR_BUILTINS: ReadonlySet<string> = new Set(['limits', 'unique', 'cache', 'circuitBreaker']);
 
 /**
  * Applies `task_annotations` to a task definition. Returns the same object if no annotation matches.
@@ -28,7 +28,7 @@ const NOT_FOR_CELERYS_OWN: ReadonlySet<string> = new Set(['limits', 'unique', 'c
 export function annotated(definition: TaskDefinition, setting: unknown): TaskDefinition {
   if (setting === null || setting === undefined) return definition;
   const entries = readEntries(setting);
-  const overrides = { ...pick(entries, definition.name), ...ofAll(pick(entries, '*'), definition.name) };
+  const overrides = { ...pick(entries, definition.name), ...wildcardOptions(pick(entries, '*'), definition.name) };
   if (Object.keys(overrides).length === 0) return definition;
   const changed = changedOptions(definition, overrides);
   const hooks = Object.freeze({ ...definition.hooks, ...collectHooks(definition.name, changed.options, null) });
@@ -39,17 +39,17 @@ export function annotated(definition: TaskDefinition, setting: unknown): TaskDef
  * Returns the `*` options that apply to a task. Built-in `celery.*` tasks are exempt from limits, uniqueness, caching
  * and circuit breakers, because they lack the key arguments and must not be delayed.
  */
-function ofAll(options: Options, taskName: string): Options {
+function wildcardOptions(options: Options, taskName: string): Options {
   if (!taskName.startsWith('celery.')) return options;
-  return Object.fromEntries(Object.entries(options).filter(([name]) => !NOT_FOR_CELERYS_OWN.has(name)));
+  return Object.fromEntries(Object.entries(options).filter(([name]) => !SKIPPED_FOR_BUILTINS.has(name)));
 }
 
 function changedOptions(definition: TaskDefinition, overrides: Options): Pick<TaskDefinition, 'options' | 'run'> {
   try {
     const options = resolveTaskOptions(definition.name, { ...definition.options, ...overrides });
-    checkLimitedBy({ ...definition, options });
-    const runsOtherwise = overrides['cache'] !== undefined || overrides['circuitBreaker'] !== undefined;
-    return { options, run: runsOtherwise ? definition.runWith(options) : definition.run };
+    checkKeyArguments({ ...definition, options });
+    const changesWrappers = overrides['cache'] !== undefined || overrides['circuitBreaker'] !== undefined;
+    return { options, run: changesWrappers ? definition.runWith(options) : definition.run };
   } catch (error) {
     throw error instanceof ConfigError ? new ConfigError(`task_annotations: ${error.message}`) : error;
   }
@@ -59,7 +59,10 @@ function changedOptions(definition: TaskDefinition, overrides: Options): Pick<Ta
  * Returns annotated names that are not registered but resemble a registered name. They are typos or tasks of another
  * worker.
  */
-export function strayAnnotations(setting: unknown, taskNames: readonly string[]): { name: string; nearest: string }[] {
+export function misspelledAnnotations(
+  setting: unknown,
+  taskNames: readonly string[],
+): { name: string; nearest: string }[] {
   if (setting === null || setting === undefined) return [];
   const names = new Set(readEntries(setting).flatMap((entry) => Object.keys(entry)));
   return [...names].flatMap((name) => {

@@ -19,20 +19,20 @@ import { ConfigError } from '../errors.ts';
 import { type ErrorIdentity } from '../protocol/values/error-identity.ts';
 import { exceptionRepr, toWireException } from '../protocol/exceptions.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
-import { inKeptScope, keepThrown, lastThrown } from './context/run-details.ts';
+import { inSavedScope, recordThrown, lastThrown } from './context/run-details.ts';
 import { describeError, isOneOf, tracebackOf, type ErrorKind } from './outcome/failure.ts';
 import { type TaskHooks } from './options/options.ts';
 import { isRetry } from './outcome/predicates.ts';
 import {
-  announceFailure,
-  announceInternalError,
-  announcePostrun,
-  announceRetry,
-  announceSuccess,
-  isEndListened,
+  emitFailure,
+  emitInternalError,
+  emitPostrun,
+  emitRetry,
+  emitSuccess,
+  hasOutcomeReceivers,
 } from './run-signals.ts';
 
-export { keepThrown, lastThrown };
+export { recordThrown as keepThrown, lastThrown };
 
 const hookNames = ['beforeStart', 'onSuccess', 'onFailure', 'onRetry', 'afterReturn', 'onReplace'] as const;
 
@@ -85,12 +85,12 @@ export function hasEndHooks({ onSuccess, onFailure, onRetry, afterReturn }: Task
 }
 
 /** Returns true if any hook or signal receiver must be called after a run of this task. */
-export function hasEnd({ hasEndHooks }: { readonly hasEndHooks: boolean }): boolean {
-  return hasEndHooks || isEndListened();
+export function needsEndCallbacks({ hasEndHooks }: { readonly hasEndHooks: boolean }): boolean {
+  return hasEndHooks || hasOutcomeReceivers();
 }
 
 /** The stored state and return value of each run, kept for the postrun signal. */
-const endedAs = new WeakMap<TaskContext, { readonly state: string; readonly retval: unknown }>();
+const storedOutcomes = new WeakMap<TaskContext, { readonly state: string; readonly retval: unknown }>();
 
 /** The part of a task definition that is needed to call its hooks. */
 export interface HookedTask {
@@ -108,20 +108,20 @@ const LOGGED_ONLY: ReadonlySet<keyof TaskHooks> = new Set<keyof TaskHooks>(['onS
  * Calls the hooks and signals for a stored outcome, with `context` as the current task. Returns a hook's error instead
  * of rejecting.
  *
- * @param isLogRead - if false, as in eager calls, errors in onSuccess and afterReturn are returned instead of logged.
+ * @param logsHookErrors - if false, as in eager calls, errors in onSuccess and afterReturn are returned instead of logged.
  */
 export async function runEndHooks(
   definition: HookedTask,
   context: TaskContext,
   ending: Ending,
-  isLogRead = !context.request.isEager,
+  logsHookErrors = !context.request.isEager,
 ): Promise<HookFailure | null> {
   const { hooks } = definition;
   for (const [hook, call] of callsAfter(hooks, context, ending)) {
     try {
-      await inKeptScope(context, () => runAsCurrent(context, call));
+      await inSavedScope(context, () => runAsCurrent(context, call));
     } catch (error) {
-      if (LOGGED_ONLY.has(hook) && isLogRead) {
+      if (LOGGED_ONLY.has(hook) && logsHookErrors) {
         const text = exceptionRepr(toWireException(error));
         const { id } = context.request;
         context.logger.error(
@@ -129,7 +129,7 @@ export async function runEndHooks(
         );
         continue;
       }
-      keepThrown(context, error);
+      recordThrown(context, error);
       return {
         hook,
         exception: describeError(error),
@@ -150,41 +150,41 @@ function callsAfter(hooks: TaskHooks, context: TaskContext, ending: Ending): Cal
   switch (ending.kind) {
     case 'success': {
       const { value } = ending;
-      endedAs.set(context, { state: 'SUCCESS', retval: value });
+      storedOutcomes.set(context, { state: 'SUCCESS', retval: value });
       if (onSuccess !== undefined) calls.push(['onSuccess', () => onSuccess(context, value)]);
-      calls.push(['onSuccess', () => announceSuccess(context, value)]);
+      calls.push(['onSuccess', () => emitSuccess(context, value)]);
       if (afterReturn !== undefined) calls.push(['afterReturn', () => afterReturn(context, 'SUCCESS', value)]);
       return calls;
     }
     case 'failure': {
       const error = 'error' in ending ? ending.error : lastThrown(context);
-      endedAs.set(context, { state: 'FAILURE', retval: error });
+      storedOutcomes.set(context, { state: 'FAILURE', retval: error });
       if (onFailure !== undefined) calls.push(['onFailure', () => onFailure(context, error)]);
-      calls.push(['onFailure', () => announceFailure(context, error)]);
+      calls.push(['onFailure', () => emitFailure(context, error)]);
       if (afterReturn !== undefined) calls.push(['afterReturn', () => afterReturn(context, 'FAILURE', error)]);
       return calls;
     }
     case 'retry': {
       const thrown = lastThrown(context);
       const error = isRetry(thrown) ? (thrown.exc ?? thrown) : thrown;
-      endedAs.set(context, { state: 'RETRY', retval: thrown });
+      storedOutcomes.set(context, { state: 'RETRY', retval: thrown });
       if (onRetry !== undefined) calls.push(['onRetry', () => onRetry(context, error)]);
-      calls.push(['onRetry', () => announceRetry(context, thrown)]);
+      calls.push(['onRetry', () => emitRetry(context, thrown)]);
       return calls;
     }
     case 'hook-failure': {
       const error = lastThrown(context);
-      calls.push(['onFailure', () => announceInternalError(context, error)]);
+      calls.push(['onFailure', () => emitInternalError(context, error)]);
       if (onFailure !== undefined) calls.push(['onFailure', () => onFailure(context, error)]);
-      calls.push(['onFailure', () => announceFailure(context, error)]);
+      calls.push(['onFailure', () => emitFailure(context, error)]);
       return calls;
     }
     case 'over': {
-      const { state, retval } = endedAs.get(context) ?? {
+      const { state, retval } = storedOutcomes.get(context) ?? {
         state: ending.state,
         retval: context.endedBy ?? lastThrown(context),
       };
-      calls.push(['afterReturn', () => announcePostrun(context, state, retval)]);
+      calls.push(['afterReturn', () => emitPostrun(context, state, retval)]);
       return calls;
     }
   }

@@ -24,7 +24,7 @@ export interface LoadedApp {
 }
 
 /** Default paths of the app module, in search order. */
-const USUAL_PLACES = ['tasks', 'src/tasks'];
+const DEFAULT_APP_PATHS = ['tasks', 'src/tasks'];
 
 /**
  * Finds the app module when `-A` is not given. Uses `celeriac.app` in package.json (`"celeriac": { "app":
@@ -44,10 +44,10 @@ export async function findApp(cwd: string): Promise<string | undefined> {
   }
   if (typeof named === 'string') return named;
   // Prefer TypeScript sources to their compiled output, if this process can import them.
-  const names = USUAL_PLACES.flatMap((place) => ['.ts', '.mts', '.mjs', '.js', '.cjs'].map((end) => place + end));
-  const there: string[] = [];
-  for (const name of names) if (await isFile(join(cwd, name))) there.push(name);
-  const found = there.find((name) => canImport(join(cwd, name))) ?? there[0];
+  const names = DEFAULT_APP_PATHS.flatMap((path) => ['.ts', '.mts', '.mjs', '.js', '.cjs'].map((end) => path + end));
+  const existing: string[] = [];
+  for (const name of names) if (await isFile(join(cwd, name))) existing.push(name);
+  const found = existing.find((name) => canImport(join(cwd, name))) ?? existing[0];
   return found === undefined ? undefined : `./${found}`;
 }
 
@@ -72,7 +72,7 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
     const found = attribute.split('.').reduce<unknown>(property, exports);
     if (isApp(found)) return { app: found, file };
     throw new ConfigError(
-      `-A ${spec}: the export "${attribute}" of ${file} is not a Celeriac app (${listed(exports)})`,
+      `-A ${spec}: the export "${attribute}" of ${file} is not a Celeriac app (${describeExports(exports)})`,
     );
   }
   const candidates = [exports['app'], exports['default'], exports['celery'], property(exports['default'], 'app')];
@@ -96,7 +96,7 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
   const [owner] = owners;
   if (owner !== undefined && owners.size === 1) return { app: owner, file };
   throw new ConfigError(
-    `-A ${spec}: ${file} exports no Celeriac app named "app" or as default (${listed(exports)}). Name the module that does, and let the worker load this one too, with -I ${module}`,
+    `-A ${spec}: ${file} exports no Celeriac app named "app" or as default (${describeExports(exports)}). Name the module that does, and let the worker load this one too, with -I ${module}`,
   );
 }
 
@@ -150,7 +150,7 @@ function property(value: unknown, name: string): unknown {
   return typeof value === 'object' && value !== null ? Reflect.get(value, name) : undefined;
 }
 
-function listed(exports: Record<string, unknown>): string {
+function describeExports(exports: Record<string, unknown>): string {
   const names = Object.keys(exports);
   return names.length === 0 ? 'it exports nothing' : `its exports: ${names.join(', ')}`;
 }
@@ -233,12 +233,12 @@ async function resolveWith(name: string, cwd: string): Promise<string | null> {
   }
   const [, packageName = name, subPath = ''] = /^((?:@[^/]+\/)?[^/]+)(\/.+)?$/su.exec(name) ?? [];
   for (const directory of require.resolve.paths(packageName) ?? []) {
-    const home = join(directory, packageName);
-    const text = await readFile(join(home, 'package.json'), 'utf8').catch(() => null);
+    const packageDir = join(directory, packageName);
+    const text = await readFile(join(packageDir, 'package.json'), 'utf8').catch(() => null);
     if (text === null) continue;
     const exports = property(JSON.parse(text), 'exports');
     const target = forImport(subPath === '' ? (property(exports, '.') ?? exports) : property(exports, `.${subPath}`));
-    return target === null ? null : join(home, target);
+    return target === null ? null : join(packageDir, target);
   }
   return null;
 }
@@ -267,7 +267,7 @@ async function isFile(path: string): Promise<boolean> {
 const thrownByModules = new WeakSet();
 
 /** Searches the `cause` chain of `error` for the original error from loading a user's module. */
-export function errorOfModule(error: unknown): Error | undefined {
+export function moduleLoadError(error: unknown): Error | undefined {
   for (let at = error; at instanceof Error; at = at.cause) if (thrownByModules.has(at)) return at;
   return undefined;
 }
@@ -279,12 +279,12 @@ async function importFile(file: string): Promise<Record<string, unknown>> {
     namespace = (await import(pathToFileURL(file).href)) as Record<string, unknown>;
   } catch (cause) {
     if (cause instanceof Error) thrownByModules.add(cause);
-    throw new ConfigError(`cannot load ${file}: ${whyNot(file, cause)}`, { cause });
+    throw new ConfigError(`cannot load ${file}: ${describeLoadError(file, cause)}`, { cause });
   }
   return flatten(namespace);
 }
 
-function whyNot(file: string, cause: unknown): string {
+function describeLoadError(file: string, cause: unknown): string {
   if (isTypeScript(file) && property(cause, 'code') === 'ERR_UNKNOWN_FILE_EXTENSION') return TYPESCRIPT_ADVICE;
   return cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause);
 }

@@ -11,7 +11,7 @@ import type { PythonLock } from './options/python-lock.ts';
 import type { SendOptions } from './options/send-options.ts';
 
 /** Task options that are also send options. */
-export const SENT_WITH = [
+export const TASK_SEND_OPTIONS = [
   'queue',
   'exchange',
   'routingKey',
@@ -24,21 +24,21 @@ export const SENT_WITH = [
   'expires',
 ] as const satisfies readonly (keyof TaskOptions & keyof SendOptions)[];
 
-export const SHARED_OPTIONS: ReadonlySet<string> = new Set([...SENT_WITH, 'pythonLock']);
+export const SHARED_OPTIONS: ReadonlySet<string> = new Set([...TASK_SEND_OPTIONS, 'pythonLock']);
 
 export interface PythonTask {
   readonly sendOptions: SendOptions;
   readonly lock: PythonLock | undefined;
 }
 
-const read = new WeakMap<object, ReadonlyMap<string, PythonTask>>();
+const cache = new WeakMap<object, ReadonlyMap<string, PythonTask>>();
 
 /** Parses and caches the setting. @throws ConfigError naming the task and the invalid option. */
 export function pythonTasks(setting: Readonly<Record<string, unknown>>): ReadonlyMap<string, PythonTask> {
-  let tasks = read.get(setting);
+  let tasks = cache.get(setting);
   if (tasks === undefined) {
     tasks = new Map(Object.entries(setting).map(([name, options]) => [name, readTask(name, options)]));
-    read.set(setting, tasks);
+    cache.set(setting, tasks);
   }
   return tasks;
 }

@@ -9,7 +9,7 @@ import { type TaskContext } from './context/context.ts';
 import { isOneOf } from './outcome/failure.ts';
 import { type ResolvedTaskOptions } from './options/options.ts';
 import { argumentsWithoutJob } from '../jobs/message.ts';
-import { isAskedFor, orderedNames, type Parameter } from './arguments/parameters.ts';
+import { acceptsJobKeyword, orderedNames, type Parameter } from './arguments/parameters.ts';
 import { isRetry, type Retry, type RetryPlan } from './outcome/predicates.ts';
 import { dumps, loads } from '../protocol/serializers/json.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
@@ -75,13 +75,13 @@ export function nextArguments(
   }
   if (args === null && kwargs !== null && request.args.length > 0) {
     const before = unpacked(request.args, parameters, parameterOf);
-    const places = new Set(order.slice(0, before.args.length));
+    const positionalNames = new Set(order.slice(0, before.args.length));
     const byName = new Map(Object.entries(kwargs).map(([name, value]) => [parameterOf(name), value]));
     return {
       args: before.args.map((value, i) => (byName.has(order[i] ?? '') ? byName.get(order[i] ?? '') : value)),
       kwargs: {
         ...without(before.kwargs, new Set(byName.keys()), parameterOf),
-        ...without(kwargs, places, parameterOf),
+        ...without(kwargs, positionalNames, parameterOf),
       },
     };
   }
@@ -95,7 +95,7 @@ export function nextArguments(
  * Values that only YAML or pickle can encode, such as a Set, pass this check, because only the sender knows the
  * serializer.
  */
-export function whyUnsendable(
+export function retryEncodeError(
   retry: Retry,
   request: Arguments,
   parameters: readonly Parameter[],
@@ -106,13 +106,13 @@ export function whyUnsendable(
     if (text.includes('__type__')) loads(text);
     return undefined;
   } catch (error) {
-    if (error instanceof EncodeError && (fitsInto('yaml', next) || fitsInto('pickle', next))) return undefined;
+    if (error instanceof EncodeError && (canEncode('yaml', next) || canEncode('pickle', next))) return undefined;
     const why = error instanceof Error ? error.message.replace('value.', '') : String(error);
     return new EncodeError(`the retry can't be sent: ${why}`, { cause: retry });
   }
 }
 
-function fitsInto(serializer: string, value: unknown): boolean {
+function canEncode(serializer: string, value: unknown): boolean {
   try {
     encodePayload(value, serializer);
     return true;
@@ -126,7 +126,7 @@ function fitsInto(serializer: string, value: unknown): boolean {
  * them to `retry()` itself.
  */
 function jobKeywords(kwargs: Arguments['kwargs'], parameters: readonly Parameter[]): Arguments['kwargs'] {
-  const seen = argumentsWithoutJob(kwargs, (name) => isAskedFor(name, parameters));
+  const seen = argumentsWithoutJob(kwargs, (name) => acceptsJobKeyword(name, parameters));
   return seen === kwargs
     ? {}
     : Object.fromEntries(Object.entries(kwargs).filter(([name]) => !Object.hasOwn(seen, name)));
@@ -152,12 +152,12 @@ function unpacked(
   parameterOf: (keyword: string) => string,
 ): Arguments {
   const [whole] = args;
-  const isWhole =
+  const isArgumentsObject =
     args.length === 1 &&
     isObjectNotArray(whole) &&
     parameters.some(({ kind }) => kind === 'key') &&
     Object.keys(whole).every((key) => parameters.some(({ name }) => name === '' || name === parameterOf(key)));
-  return isWhole ? { args: [], kwargs: whole } : { args, kwargs: {} };
+  return isArgumentsObject ? { args: [], kwargs: whole } : { args, kwargs: {} };
 }
 
 function without(

@@ -15,13 +15,13 @@ import { isRetry } from './outcome/predicates.ts';
 const { taskPrerun, taskPostrun, taskSuccess, taskFailure, taskRetry, taskInternalError } = signals;
 
 /** Emits task_prerun. Returns undefined if the signal has no receivers. */
-export function announcePrerun(context: TaskContext): Promise<unknown> | undefined {
+export function emitPrerun(context: TaskContext): Promise<unknown> | undefined {
   if (!taskPrerun.isListened) return undefined;
   return runAsCurrent(context, () => taskPrerun.send(runOf(context), context.logger));
 }
 
 /** Returns true if any signal that reports a run's outcome has a receiver. */
-export function isEndListened(): boolean {
+export function hasOutcomeReceivers(): boolean {
   return (
     taskPostrun.isListened ||
     taskSuccess.isListened ||
@@ -31,29 +31,29 @@ export function isEndListened(): boolean {
   );
 }
 
-export function announceSuccess(task: TaskContext, result: unknown): Promise<unknown> | undefined {
+export function emitSuccess(task: TaskContext, result: unknown): Promise<unknown> | undefined {
   if (!taskSuccess.isListened) return undefined;
   return taskSuccess.send({ sender: task.name, taskId: task.request.id, task, result }, task.logger);
 }
 
-export function announceFailure(context: TaskContext, exception: unknown): Promise<unknown> | undefined {
+export function emitFailure(context: TaskContext, exception: unknown): Promise<unknown> | undefined {
   if (!taskFailure.isListened) return undefined;
   return taskFailure.send({ ...runOf(context), exception, traceback: tracebackOf(exception) }, context.logger);
 }
 
-export function announceRetry(task: TaskContext, reason: unknown): Promise<unknown> | undefined {
+export function emitRetry(task: TaskContext, reason: unknown): Promise<unknown> | undefined {
   if (!taskRetry.isListened || !isRetry(reason)) return undefined;
   return taskRetry.send({ sender: task.name, task, request: task.request, reason }, task.logger);
 }
 
 /** Emits task_internal_error, which reports that a hook threw. */
-export function announceInternalError(context: TaskContext, exception: unknown): Promise<unknown> | undefined {
+export function emitInternalError(context: TaskContext, exception: unknown): Promise<unknown> | undefined {
   if (!taskInternalError.isListened) return undefined;
   const { sender, taskId, args, kwargs } = runOf(context);
   return taskInternalError.send({ sender, taskId, args, kwargs, exception }, context.logger);
 }
 
-export function announcePostrun(context: TaskContext, state: string, retval: unknown): Promise<unknown> | undefined {
+export function emitPostrun(context: TaskContext, state: string, retval: unknown): Promise<unknown> | undefined {
   if (!taskPostrun.isListened) return undefined;
   return taskPostrun.send({ ...runOf(context), retval, state }, context.logger);
 }

@@ -14,7 +14,7 @@ import { instanceOf } from './context/handler.ts';
 import { circuitBreaker } from './context/breaker.ts';
 import { cachedRun, type NamedArguments } from './context/caching.ts';
 import { collectHooks, hasEndHooks } from './hooks.ts';
-import { isAskedFor, keyParameters, readParameters, type Parameter } from './arguments/parameters.ts';
+import { acceptsJobKeyword, keyParameters, readParameters, type Parameter } from './arguments/parameters.ts';
 import { compileSchema } from './arguments/schema.ts';
 import { schemaKeys } from './arguments/standard-schema.ts';
 import { argumentsWithoutJob } from '../jobs/message.ts';
@@ -98,10 +98,10 @@ export function defineTask(
     ? (context, bound) => call(context, ...bound)
     : (_context, bound) => call(...bound);
   const runs = (named: NamedArguments): Pick<TaskDefinition, 'run' | 'runWith'> => {
-    const runWith = ({ cache, circuitBreaker: breaks }: ResolvedTaskOptions): TaskDefinition['run'] => {
+    const runWith = ({ cache, circuitBreaker: breakerOptions }: ResolvedTaskOptions): TaskDefinition['run'] => {
       const cached = cache === undefined ? run : cachedRun(name, cache, named, run);
-      if (breaks === undefined) return cached;
-      const breaker = circuitBreaker(name, breaks === true ? {} : breaks);
+      if (breakerOptions === undefined) return cached;
+      const breaker = circuitBreaker(name, breakerOptions === true ? {} : breakerOptions);
       return (context, bound) => breaker.run(() => cached(context, bound));
     };
     return { run: runWith(resolved), runWith };
@@ -110,10 +110,10 @@ export function defineTask(
     const check = compileSchema(name, functionName, schema, params);
     const keys = schemaKeys(schema);
     const parameters = keyParameters(params ?? [], keys);
-    checkLimitedBy({ name, kind: 'schema', parameters, options: resolved });
-    const asks = (key: string): boolean => isAskedFor(key, parameters);
+    checkKeyArguments({ name, kind: 'schema', parameters, options: resolved });
+    const acceptsKeyword = (key: string): boolean => acceptsJobKeyword(key, parameters);
     const bind = (args: Args, kwargs: Kwargs, headers?: Kwargs): Args | Promise<Args> => {
-      const value = check(args, argumentsWithoutJob(kwargs, asks, headers));
+      const value = check(args, argumentsWithoutJob(kwargs, acceptsKeyword, headers));
       return value instanceof Promise ? value.then((checked: unknown) => [checked]) : [value];
     };
     const read = ([value]: Args): Kwargs => (isObjectNotArray(value) ? value : {});
@@ -121,18 +121,18 @@ export function defineTask(
   }
   // If `run` is only a wrapper, as in DatabaseTask, read the parameters of the wrapped method and skip its first one
   // (the session).
-  const taker: unknown = instance === null ? undefined : Reflect.get(instance, 'argumentsTakenBy');
+  const wrappedMethod: unknown = instance === null ? undefined : Reflect.get(instance, 'argumentsTakenBy');
   const signature =
-    typeof taker === 'function'
-      ? readParameters(name, taker, { bind: true, params })
+    typeof wrappedMethod === 'function'
+      ? readParameters(name, wrappedMethod, { bind: true, params })
       : readParameters(name, method, { bind: isBound, params });
   const { parameters } = signature;
-  checkLimitedBy({ name, kind: 'function', parameters, options: resolved });
+  checkKeyArguments({ name, kind: 'function', parameters, options: resolved });
   const bindAll = compileBinding(functionName, signature, isBound || instance !== null);
   const names = parameters.map((parameter) => parameter.name);
-  const asks = (key: string): boolean => isAskedFor(key, parameters);
+  const acceptsKeyword = (key: string): boolean => acceptsJobKeyword(key, parameters);
   const bind = (args: Args, kwargs: Kwargs, headers?: Kwargs): Args =>
-    bindAll(args, argumentsWithoutJob(kwargs, asks, headers));
+    bindAll(args, argumentsWithoutJob(kwargs, acceptsKeyword, headers));
   // A rest parameter receives all remaining arguments.
   const read = (bound: Args): Kwargs =>
     Object.fromEntries(parameters.map(({ name: key, kind }, i) => [key, kind === 'rest' ? bound.slice(i) : bound[i]]));
@@ -140,7 +140,7 @@ export function defineTask(
 }
 
 /** @throws ConfigError if `limits.by` or `unique.by` names an argument that the task does not have. */
-export function checkLimitedBy(definition: Pick<TaskDefinition, 'name' | 'kind' | 'parameters' | 'options'>): void {
+export function checkKeyArguments(definition: Pick<TaskDefinition, 'name' | 'kind' | 'parameters' | 'options'>): void {
   for (const option of ['limits', 'unique'] as const) {
     const by = definition.options[option]?.by;
     if (by !== undefined) checkKeyNames(definition.name, `${option}.by`, by, definition);

@@ -8,11 +8,11 @@ import { revokedBy } from './context/abort-run.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
 import { describeError, isAbort, isOneOf, tracebackOf } from './outcome/failure.ts';
 import { callThrough, type Middleware } from './context/middleware.ts';
-import { keepScope, keepThrown } from './context/run-details.ts';
+import { saveScope, recordThrown } from './context/run-details.ts';
 import { type RetryOutcome, type RunOutcome, type SuccessOutcome } from './outcome/outcome.ts';
-import { inWords, isIgnore, isPause, isReject, isRetry, type Retry } from './outcome/predicates.ts';
-import { autoretry, whyUnsendable } from './retry.ts';
-import { announcePrerun } from './run-signals.ts';
+import { describeReason, isIgnore, isPause, isReject, isRetry, type Retry } from './outcome/predicates.ts';
+import { autoretry, retryEncodeError } from './retry.ts';
+import { emitPrerun } from './run-signals.ts';
 import { type TaskDefinition } from './task.ts';
 import { instrumentRun, isInstrumented } from './tracing/instruments.ts';
 
@@ -23,17 +23,17 @@ export function runTask(
   args: Args,
   kwargs: Kwargs,
 ): Promise<RunOutcome> {
-  if (!isInstrumented()) return announceAndRun(definition, context, args, kwargs);
-  return instrumentRun(context, () => announceAndRun(definition, context, args, kwargs));
+  if (!isInstrumented()) return emitPrerunAndRun(definition, context, args, kwargs);
+  return instrumentRun(context, () => emitPrerunAndRun(definition, context, args, kwargs));
 }
 
-function announceAndRun(
+function emitPrerunAndRun(
   definition: TaskDefinition,
   context: TaskContext,
   args: Args,
   kwargs: Kwargs,
 ): Promise<RunOutcome> {
-  const announced = announcePrerun(context);
+  const announced = emitPrerun(context);
   if (announced === undefined) return run(definition, context, args, kwargs);
   return announced.then(() => run(definition, context, args, kwargs));
 }
@@ -41,7 +41,7 @@ function announceAndRun(
 async function run(definition: TaskDefinition, context: TaskContext, args: Args, kwargs: Kwargs): Promise<RunOutcome> {
   const startedAt = performance.now();
   try {
-    const returned = surround(definition, context, () => bindAndRun(definition, context, args, kwargs));
+    const returned = withMiddlewareStack(definition, context, () => bindAndRun(definition, context, args, kwargs));
     // Await only promises, so that a synchronous task avoids a trip through the microtask queue.
     const value = isThenable(returned) ? await returned : returned;
     if (context.resources !== undefined) await commit(context, value);
@@ -51,10 +51,10 @@ async function run(definition: TaskDefinition, context: TaskContext, args: Args,
     return withTrail(context, outcome);
   } catch (thrown) {
     if (context.resources !== undefined) await context.resources.rollback(thrown);
-    const ending = endingOf(definition, context, thrown);
-    keepThrown(context, ending);
+    const finalError = finalErrorOf(definition, context, thrown);
+    recordThrown(context, finalError);
     await context.jobRun?.logWritten;
-    return withTrail(context, outcomeOf(definition, context, ending, secondsSince(startedAt)));
+    return withTrail(context, outcomeOf(definition, context, finalError, secondsSince(startedAt)));
   }
 }
 
@@ -83,7 +83,9 @@ export async function callDirectly(
 ): Promise<unknown> {
   const handler = (): unknown => bindAndCall(definition, context, args, kwargs);
   try {
-    const value = await (withMiddleware ? surround(definition, context, handler) : runAsCurrent(context, handler));
+    const value = await (withMiddleware
+      ? withMiddlewareStack(definition, context, handler)
+      : runAsCurrent(context, handler));
     await context.resources?.commit();
     return value;
   } catch (thrown) {
@@ -93,10 +95,14 @@ export async function callDirectly(
 }
 
 /** Calls `handler` as the current task, wrapped in the app's middleware (outermost) and the task's middleware. */
-function surround({ appMiddleware, options }: TaskDefinition, context: TaskContext, handler: () => unknown): unknown {
+function withMiddlewareStack(
+  { appMiddleware, options }: TaskDefinition,
+  context: TaskContext,
+  handler: () => unknown,
+): unknown {
   if (appMiddleware.length === 0 && options.middleware === undefined) return runAsCurrent(context, handler);
   const layers: readonly Middleware[] = appMiddleware.concat(options.middleware ?? []);
-  return runAsCurrent(context, () => callThrough(layers, context, () => keepScope(context, handler)));
+  return runAsCurrent(context, () => callThrough(layers, context, () => saveScope(context, handler)));
 }
 
 /** Commits the run's resources. Throws instead if the run was terminated or its result cannot be serialized. */
@@ -125,9 +131,11 @@ function bindAndCall(definition: TaskDefinition, context: TaskContext, args: Arg
 /**
  * Returns the run's final error: the thrown value, an automatic Retry, or an EncodeError if the retry cannot be sent.
  */
-function endingOf(definition: TaskDefinition, context: TaskContext, thrown: unknown): unknown {
-  const ending = retriedOrThrown(definition, context, thrown);
-  return isRetry(ending) ? (whyUnsendable(ending, context.request, definition.parameters) ?? ending) : ending;
+function finalErrorOf(definition: TaskDefinition, context: TaskContext, thrown: unknown): unknown {
+  const finalError = retriedOrThrown(definition, context, thrown);
+  return isRetry(finalError)
+    ? (retryEncodeError(finalError, context.request, definition.parameters) ?? finalError)
+    : finalError;
 }
 
 function retriedOrThrown({ options }: TaskDefinition, context: TaskContext, thrown: unknown): unknown {
@@ -153,7 +161,7 @@ function outcomeOf(
   if (isIgnore(thrown)) return { kind: 'ignored', runtimeSeconds };
   if (isPause(thrown)) return { kind: 'paused', progress: context.lastProgress, runtimeSeconds };
   if (isReject(thrown)) {
-    const why = thrown.reason === null || thrown.reason === undefined ? null : inWords(thrown.reason);
+    const why = thrown.reason === null || thrown.reason === undefined ? null : describeReason(thrown.reason);
     return { kind: 'rejected', reason: why, requeue: thrown.requeue, runtimeSeconds };
   }
   return {

@@ -99,21 +99,21 @@ async function untilIdle(
   { timeout = 30, scheduled = false }: IdleOptions = {},
 ): Promise<void> {
   const { state, rateLimits } = worker;
-  const end = performance.now() + timeout * 1000;
+  const deadline = performance.now() + timeout * 1000;
   for (;;) {
     // Count Redis first and the worker second. A message is removed from Redis only after the worker has it, so none is
     // missed.
     const { queued, arriving, held, limited, parked: later } = await places.countAll(queues);
     const now = queued + arriving + held + limited;
-    const inHand = state.reserved.length + state.starting.size + state.active.size + rateLimits.size;
-    if (now + inHand + (scheduled ? later : 0) === 0) return;
-    if (performance.now() < end) {
+    const inWorker = state.reserved.length + state.starting.size + state.active.size + rateLimits.size;
+    if (now + inWorker + (scheduled ? later : 0) === 0) return;
+    if (performance.now() < deadline) {
       await sleep(POLL_MS);
       continue;
     }
     const running = [...state.active.values()].map(({ name, id }) => `${name}[${id}]`).join(', ');
     throw new TimeoutError(
-      `not idle after ${timeout} s: ${now} messages wait in Redis, ${later} are scheduled for later, ${inHand} are in the worker${running === '' ? '' : `; running: ${running}`}`,
+      `not idle after ${timeout} s: ${now} messages wait in Redis, ${later} are scheduled for later, ${inWorker} are in the worker${running === '' ? '' : `; running: ${running}`}`,
     );
   }
 }

@@ -11,7 +11,7 @@ import type { RedisOptions } from '../redis/base/options.ts';
  * Logs that the initial connection failed and retries are disabled. The CLI prints the error itself, which explains
  * what to fix.
  */
-export function sayCannotStart(error: unknown, connection: RedisOptions, config: Config, logger: Logger): void {
+export function logCannotConnect(error: unknown, connection: RedisOptions, config: Config, logger: Logger): void {
   if (!(error instanceof BrokerConnectionError) || connection.retryOnConnect !== false) return;
   const isOwnSetting = config.brokerConnectionRetryOnStartup !== null;
   const setting = isOwnSetting ? 'broker_connection_retry_on_startup' : 'broker_connection_retry';
@@ -19,7 +19,7 @@ export function sayCannotStart(error: unknown, connection: RedisOptions, config:
 }
 
 /** Logs that the worker has stopped trying to reconnect. */
-export function sayGivenUp(error: Error, connection: RedisOptions, logger: Logger): void {
+export function logReconnectFailed(error: Error, connection: RedisOptions, logger: Logger): void {
   logger.critical(
     connection.retryOnLoss === false
       ? sentences.retryDisabled('re-establish', 'broker_connection_retry')

@@ -2,13 +2,13 @@
 import type { Celeriac } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../log.ts';
-import { TaskTally } from './metrics/task-counters.ts';
+import { TaskCounters } from './metrics/task-counters.ts';
 import type { Probes } from './probes/probes.ts';
 import type { Worker } from './worker.ts';
 
 /** Creates the task counters to pass to the worker. Returns undefined if metrics are disabled. */
-export function openTally(config: Config): TaskTally | undefined {
-  return config.celeriacMetricsPort === null ? undefined : new TaskTally();
+export function createTaskCounters(config: Config): TaskCounters | undefined {
+  return config.celeriacMetricsPort === null ? undefined : new TaskCounters();
 }
 
 /**
@@ -17,9 +17,9 @@ export function openTally(config: Config): TaskTally | undefined {
  *
  * @throws ConfigError if the server cannot listen on a port.
  */
-export async function observe(
+export async function startProbes(
   worker: Worker,
-  tally: TaskTally | undefined,
+  counters: TaskCounters | undefined,
   { config, registry }: Pick<Celeriac, 'config' | 'registry'>,
   logger: Logger,
 ): Promise<Probes | undefined> {
@@ -31,13 +31,13 @@ export async function observe(
     import('./probes/probes.ts'),
   ]);
   const metrics =
-    tally === undefined
+    counters === undefined
       ? undefined
       : new WorkerMetrics({
-          tally,
+          tally: counters,
           taskNames: () => registry.names(),
-          figures: () => worker.figures(),
-          queues: () => worker.queueFigures(),
+          figures: () => worker.stats(),
+          queues: () => worker.queueStats(),
         });
   const probes = new ProbeServer({
     healthPort,

@@ -2,12 +2,12 @@
 import type { QueueDeclaration } from '../broker/routing/queue.ts';
 import type { AppSource } from '../client/app-source.ts';
 import type { LogMethod } from '../log.ts';
-import type { ClusterFlags } from './peer-services.ts';
+import type { PeerFlags } from './peer-services.ts';
 import type { AutoscaleRange } from './pool/base/autoscale.ts';
 import type { PoolName } from './pool/create.ts';
 import type { TaskObserver } from './reporting/task-observer.ts';
 
-export interface WorkerOptions extends ClusterFlags {
+export interface WorkerOptions extends PeerFlags {
   /** The full node name, such as `celery@host`. */
   readonly nodename: string;
   readonly pool: PoolName;

@@ -13,23 +13,23 @@ import type { Logger } from '../log.ts';
 import type { TaskRuntime } from '../tasks/context/context.ts';
 import { Background } from '../util/async/background.ts';
 import type { Autoscaler } from './pool/base/autoscale.ts';
-import type { Cluster } from './peer-services.ts';
-import type { Deputy } from './control/fallback-responder.ts';
+import type { PeerServices } from './peer-services.ts';
+import type { FallbackResponder } from './control/fallback-responder.ts';
 import type { Dispatcher } from './consumer/dispatcher.ts';
 import { openEvents } from './reporting/events.ts';
 import type { Pool } from './pool/base/pool.ts';
 import type { QueuePauses } from './queue-pauses.ts';
 import type { RateLimits } from './gates/rate-limits.ts';
 import type { OptionalGates } from './consumer/optional-gates.ts';
-import type { Road } from './consumer/consumer.ts';
+import type { Consumer } from './consumer/consumer.ts';
 import { workerRuntime } from './pool/base/runtime.ts';
 import { WorkerState } from './request/state.ts';
 import { TaskEvents } from './reporting/task-events.ts';
-import type { Unfinished } from './unfinished-tasks.ts';
+import type { UnfinishedTasks } from './unfinished-tasks.ts';
 import type { WorkerOptions } from './options.ts';
 import { createChannel, createPauses, createUnfinished, loopBlockLimitSeconds } from './wiring/broker.ts';
-import { createCluster, createDeputy } from './wiring/peers.ts';
-import { createOptionalGates, createRateLimits, createRoad } from './wiring/consumer.ts';
+import { createPeerServices, createFallbackResponder } from './wiring/peers.ts';
+import { createOptionalGates, createRateLimits, createConsumer } from './wiring/consumer.ts';
 import { createAutoscaler, createDispatcher, createWorkerPool } from './wiring/slots.ts';
 import type { PartsPorts, Wired } from './wiring/wired.ts';
 
@@ -46,16 +46,16 @@ export class Parts implements Wired {
   readonly pool: Pool;
   readonly gates: OptionalGates;
   readonly rateLimits: RateLimits;
-  readonly deputy: Deputy | undefined;
+  readonly fallbackResponder: FallbackResponder | undefined;
   readonly channel: Channel;
   readonly events: EventDispatcher;
   readonly taskEvents: TaskEvents;
   readonly autoscaler: Autoscaler | undefined;
   readonly dispatcher: Dispatcher;
-  readonly unfinished: Unfinished;
+  readonly unfinished: UnfinishedTasks;
   readonly pauses: QueuePauses;
-  road: Road | undefined;
-  cluster: Cluster | undefined;
+  consumer: Consumer | undefined;
+  peers: PeerServices | undefined;
   #backend: Backend | undefined;
 
   constructor(app: Celeriac, options: WorkerOptions, ports: PartsPorts) {
@@ -73,7 +73,7 @@ export class Parts implements Wired {
     this.pool = createWorkerPool(this);
     this.gates = createOptionalGates(this);
     this.rateLimits = createRateLimits(this);
-    this.deputy = createDeputy(this);
+    this.fallbackResponder = createFallbackResponder(this);
     this.channel = createChannel(this);
     this.events = openEvents({ app, redis: this.channel.redis, broker: this.broker, options });
     this.taskEvents = new TaskEvents(this.events);
@@ -93,10 +93,10 @@ export class Parts implements Wired {
   }
 
   /** Creates the components that need the result backend. @param stopSignal - aborted when the worker stops. */
-  open(backend: Backend, leaving: AbortSignal): Cluster {
+  open(backend: Backend, stopSignal: AbortSignal): PeerServices {
     this.#backend = backend;
-    this.road = createRoad(this, leaving);
-    this.cluster = createCluster(this, this.road.types);
-    return this.cluster;
+    this.consumer = createConsumer(this, stopSignal);
+    this.peers = createPeerServices(this, this.consumer.types);
+    return this.peers;
   }
 }

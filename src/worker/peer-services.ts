@@ -9,28 +9,28 @@
  *   until then.
  * - `leave` sends `worker-offline` as the last event.
  */
-import { Askers } from '../broker/control/requesters.ts';
-import { Chores } from '../broker/background-runner.ts';
+import { Requesters } from '../broker/control/requesters.ts';
+import { BackgroundRunner } from '../broker/background-runner.ts';
 import { revokedStore } from '../broker/control/revoked-store.ts';
 import { sweepReplyQueues } from '../broker/control/reply-queue.ts';
-import { NeighbourMemory } from '../broker/control/neighbour-memory.ts';
+import { PeerRegistry } from '../broker/control/neighbour-memory.ts';
 import type { Backend } from '../backend/backend.ts';
 import type { EventDispatcher } from '../events/dispatcher.ts';
 import type { WireSignature } from '../protocol/task-message.ts';
-import { untiring } from '../redis/base/options.ts';
+import { withUnlimitedRetries } from '../redis/base/options.ts';
 import type { SubscriberPort } from '../redis/base/port.ts';
 import { openSubscriber } from '../redis/connection/subscriber.ts';
-import { Census } from './peers/task-discovery.ts';
+import { TaskDiscovery } from './peers/task-discovery.ts';
 import { Gossip } from './peers/gossip.ts';
 import { Heart } from './peers/heart.ts';
 import { mingle } from './peers/mingle.ts';
 import type { Pidbox } from '../client/control/pidbox.ts';
 import { openRemoteControl, type RemoteControlOptions } from './control/remote-control.ts';
-import { ask } from './peers/broadcast-request.ts';
-import { OtherTasks } from './peers/foreign-tasks.ts';
+import { broadcastRequest } from './peers/broadcast-request.ts';
+import { ForeignTasks } from './peers/foreign-tasks.ts';
 import { Revokes } from './peers/revokes.ts';
 
-export interface ClusterFlags {
+export interface PeerFlags {
   /** Disables heartbeat events. @defaultValue false */
   readonly withoutHeartbeat?: boolean;
   /** Disables gossip, so the worker does not track other workers or take part in elections. @defaultValue false */
@@ -44,12 +44,15 @@ export interface ClusterFlags {
   readonly heartbeatIntervalSeconds?: number;
 }
 
-export interface ClusterOptions extends Omit<RemoteControlOptions, 'subscriber' | 'revokes' | 'election' | 'askers'> {
+export interface PeerServicesOptions extends Omit<
+  RemoteControlOptions,
+  'subscriber' | 'revokes' | 'election' | 'requesters'
+> {
   readonly backend: Backend;
   readonly events: EventDispatcher;
-  readonly flags: ClusterFlags;
+  readonly flags: PeerFlags;
   readonly beforeHeartbeat: () => void;
-  readonly endRevoked: (names: readonly string[]) => void;
+  readonly discardRevoked: (names: readonly string[]) => void;
   readonly onRevoked: (ids: readonly string[]) => Promise<void>;
 }
 
@@ -58,42 +61,51 @@ export const HEARTBEAT_SECONDS = 2;
 /** Interval for removing the reply queue bindings of remote control clients that are gone. */
 const SWEEP_SECONDS = 15;
 
-export class Cluster {
+export class PeerServices {
   /** Handles tasks that are not registered here but that other workers on the same queues run. */
-  readonly otherTasks: OtherTasks;
-  readonly #options: ClusterOptions;
-  readonly #census: Census;
+  readonly otherTasks: ForeignTasks;
+  readonly #options: PeerServicesOptions;
+  readonly #discovery: TaskDiscovery;
   readonly #revokes: Revokes;
   readonly #heart: Heart | undefined;
   readonly #gossip: Gossip | undefined;
   readonly #pidbox: Pidbox | undefined;
-  readonly #askers: Askers;
+  readonly #requesters: Requesters;
   readonly #subscriber: SubscriberPort | undefined;
-  readonly #ending = new AbortController();
-  readonly #regular: Chores;
-  #chores: Promise<unknown> = Promise.resolve();
+  readonly #stopController = new AbortController();
+  readonly #runner: BackgroundRunner;
+  #backgroundTasks: Promise<unknown> = Promise.resolve();
 
-  constructor(options: ClusterOptions) {
+  constructor(options: PeerServicesOptions) {
     this.#options = options;
     const { app, nodename, broker, channel, state, events, flags, accept, maxBodyBytes } = options;
     const { config, logger, clock } = app;
     const { keys, fanout: channels } = broker;
-    this.#regular = new Chores({ redis: options.channel.redis, keys, logger, signal: this.#ending.signal });
+    this.#runner = new BackgroundRunner({
+      redis: options.channel.redis,
+      keys,
+      logger,
+      signal: this.#stopController.signal,
+    });
     this.#revokes = new Revokes({
       state,
       backend: options.backend,
       store: revokedStore(config, channel.redis, keys),
       logger,
-      endMessages: options.endRevoked,
+      endMessages: options.discardRevoked,
       onRevoked: options.onRevoked,
     });
-    this.#askers = new Askers(channel.redis, keys);
+    this.#requesters = new Requesters(channel.redis, keys);
     const memorySeconds = config.celeriacNeighbourMemory;
-    const asking = { nodename, config, broker, redis: channel.redis, clock, accept, maxBodyBytes, logger };
-    const memory = new NeighbourMemory(channel.redis, keys, memorySeconds);
-    const shared = { channel, memory, memorySeconds, signal: this.#ending.signal };
-    this.#census = new Census({ ...shared, nodename, ask: (method, args) => ask(asking, method, args) });
-    this.otherTasks = new OtherTasks({ ...shared, census: this.#census, logger });
+    const requestOptions = { nodename, config, broker, redis: channel.redis, clock, accept, maxBodyBytes, logger };
+    const memory = new PeerRegistry(channel.redis, keys, memorySeconds);
+    const shared = { channel, memory, memorySeconds, signal: this.#stopController.signal };
+    this.#discovery = new TaskDiscovery({
+      ...shared,
+      nodename,
+      ask: (method, args) => broadcastRequest(requestOptions, method, args),
+    });
+    this.otherTasks = new ForeignTasks({ ...shared, discovery: this.#discovery, logger });
     if (flags.withoutHeartbeat !== true) {
       this.#heart = new Heart({
         events,
@@ -105,16 +117,16 @@ export class Cluster {
     }
     const hasGossip = flags.withoutGossip !== true;
     if (!hasGossip && !config.workerEnableRemoteControl) return;
-    const subscriber = openSubscriber(broker.target, untiring(broker.connection));
+    const subscriber = openSubscriber(broker.target, withUnlimitedRetries(broker.connection));
     this.#subscriber = subscriber;
     if (hasGossip) {
       this.#gossip = new Gossip({
         ...{ nodename, config, channels, subscriber, clock, events, accept, maxBodyBytes, logger },
         joined: () => {
           this.otherTasks.joined();
-          return this.#census.joined();
+          return this.#discovery.joined();
         },
-        left: (name) => this.#census.left(name),
+        left: (name) => this.#discovery.left(name),
         handlers: { task: (action) => app.signature(action as WireSignature).applyAsync() },
       });
     }
@@ -123,7 +135,7 @@ export class Cluster {
         ...options,
         subscriber,
         revokes: this.#revokes,
-        askers: this.#askers,
+        requesters: this.#requesters,
         election: (id, topic, action) => this.#gossip?.election(id, topic, action),
       });
     }
@@ -131,7 +143,7 @@ export class Cluster {
 
   /** Whether this is the only known worker on its queues. */
   get isAlone(): boolean {
-    return this.#census.isAlone;
+    return this.#discovery.isAlone;
   }
 
   /** Loads revoked IDs and runs mingle. Never rejects, because the worker can run without these steps. */
@@ -151,17 +163,17 @@ export class Cluster {
     await this.#gossip?.start();
     await this.#pidbox?.start();
     this.#heart?.start();
-    this.#chores = Promise.all([this.#sweepRegularly(), this.#learnRegularly()]);
+    this.#backgroundTasks = Promise.all([this.#sweepPeriodically(), this.#discoverPeriodically()]);
   }
 
   /** Stops listening for remote control commands and events. Idempotent. */
-  async quiet(): Promise<void> {
-    this.#ending.abort();
+  async stopListening(): Promise<void> {
+    this.#stopController.abort();
     this.#gossip?.stop();
     await this.#pidbox?.stop();
     await this.#subscriber?.close();
-    await this.#chores;
-    await this.#regular.once('Leaving the queues', () => this.#census.left(this.#options.nodename));
+    await this.#backgroundTasks;
+    await this.#runner.once('Leaving the queues', () => this.#discovery.left(this.#options.nodename));
   }
 
   /** Sends `worker-offline`. This must be the last event, or monitors would consider the worker alive again. */
@@ -172,37 +184,37 @@ export class Cluster {
 
   /** Stops gossip and background tasks and closes the subscriber connection immediately, without cleanup. */
   destroy(): void {
-    this.#ending.abort();
+    this.#stopController.abort();
     this.#gossip?.stop();
     this.#subscriber?.destroy();
   }
 
   async #connect(): Promise<void> {
     const { app, channel } = this.#options;
-    let isTold = false;
+    let isLogged = false;
     this.#subscriber?.on('retrying', (_delayMs, _attempt, error) => {
       // Log only if the main broker connection is up. A full outage is already logged by that connection.
-      if (isTold || !channel.redis.isReady) return;
+      if (isLogged || !channel.redis.isReady) return;
       app.logger.error(
         `The worker is not ready: Redis accepts some of its connections, but not the one for remote control: ${error?.message ?? 'the server closes it'}`,
       );
-      isTold = true;
+      isLogged = true;
     });
     await this.#subscriber?.connect();
-    isTold = true;
+    isLogged = true;
   }
 
-  #learnRegularly(): Promise<void> {
+  #discoverPeriodically(): Promise<void> {
     const seconds = this.#options.app.config.celeriacNeighbourMemory / 3;
-    return this.#regular.regularly('Discovering other workers', seconds, () => this.#census.keep());
+    return this.#runner.runPeriodically('Discovering other workers', seconds, () => this.#discovery.refresh());
   }
 
-  #sweepRegularly(): Promise<void> {
+  #sweepPeriodically(): Promise<void> {
     const { app, broker, channel } = this.#options;
     const { keys } = broker;
-    return this.#regular.regularly('Sweep of reply queues', SWEEP_SECONDS, async () => {
+    return this.#runner.runPeriodically('Sweep of reply queues', SWEEP_SECONDS, async () => {
       await sweepReplyQueues(channel.redis, keys, `reply.${app.config.controlExchange}.pidbox`);
-      await this.#askers.sweep();
+      await this.#requesters.sweep();
     });
   }
 }

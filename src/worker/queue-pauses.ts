@@ -20,7 +20,7 @@ export interface QueuePausesPorts {
   readonly broker: PlaceSettings;
   readonly state: WorkerState;
   /** Requeues the matching requests that are waiting for a slot or a `rate_limit` token. */
-  readonly giveBack: (isMeant: (request: Request) => boolean) => Promise<void>;
+  readonly requeue: (matches: (request: Request) => boolean) => Promise<void>;
   /** Called when a queue is resumed, so that its limit wait lists can be checked again. */
   readonly resumed: () => void;
   readonly isStopping: () => boolean;
@@ -72,7 +72,7 @@ export class QueuePauses {
     await channel.setPaused(paused);
     if ([...before].some((queue) => !paused.has(queue))) resumed();
     if (!(await this.#drain(channel.queues.filter((queue) => paused.has(queue))))) return;
-    await channel.notePauses(ids);
+    await channel.confirmPauses(ids);
     this.#confirmed = ids.join();
   }
 
@@ -81,16 +81,16 @@ export class QueuePauses {
    * stopping.
    */
   async #drain(queues: readonly string[]): Promise<boolean> {
-    const { channel, state, giveBack, isStopping } = this.#ports;
-    const isMeant = ({ delivery }: Request): boolean =>
+    const { channel, state, requeue, isStopping } = this.#ports;
+    const matches = ({ delivery }: Request): boolean =>
       queues.includes(delivery.queue) && !channel.isBroadcast(delivery);
-    const isAboutToStart = (request: Request): boolean => isMeant(request) && !request.isRunning;
-    const patienceEnds = performance.now() + STRAY_HOLD_MS;
+    const isAboutToStart = (request: Request): boolean => matches(request) && !request.isRunning;
+    const deadline = performance.now() + STRAY_HOLD_MS;
     while (queues.length > 0 && !isStopping()) {
       const hasHolds = await this.#hasIdleHolds(queues);
-      await giveBack(isMeant);
+      await requeue(matches);
       const isStarting = [...state.starting, ...state.active].some(isAboutToStart);
-      if (!isStarting && (!hasHolds || performance.now() > patienceEnds)) break;
+      if (!isStarting && (!hasHolds || performance.now() > deadline)) break;
       await sleep(POLL_MS);
     }
     return !isStopping();

@@ -6,7 +6,7 @@ import { ignoredQueueFields, readExchangeType } from '../broker/routing/read-que
 import type { Celeriac } from '../client/app.ts';
 import { Routes } from '../client/routes.ts';
 import { isGiven, settingWithOrigin } from '../config/config.ts';
-import { unreadEnvFile } from '../config/env-file.ts';
+import { unloadedEnvFileWarnings } from '../config/env-file.ts';
 import type { SettingName } from '../config/table.ts';
 import { CeleriacError } from '../errors.ts';
 import { compressorOf } from '../protocol/compression/compression.ts';
@@ -21,44 +21,52 @@ interface Reader {
   /** Throws if the setting is invalid. */
   readonly read: (app: Celeriac) => unknown;
   /** The feature that does not work until the setting is corrected. */
-  readonly loss: string;
+  readonly impact: string;
 }
 
 const NO_TASKS = 'no task can be sent';
 
 const READERS: readonly Reader[] = [
-  { setting: 'task_routes', read: ({ config }) => new Routes(config.taskRoutes), loss: NO_TASKS },
-  { setting: 'task_queues', read: (app) => app.queues, loss: NO_TASKS },
-  { setting: 'task_routes', read: findRoutedQueues, loss: 'their tasks cannot be sent' },
+  { setting: 'task_routes', read: ({ config }) => new Routes(config.taskRoutes), impact: NO_TASKS },
+  { setting: 'task_queues', read: (app) => app.queues, impact: NO_TASKS },
+  { setting: 'task_routes', read: findRoutedQueues, impact: 'their tasks cannot be sent' },
   {
     setting: 'task_create_missing_queue_exchange_type',
     read: ({ config: { taskCreateMissingQueueExchangeType: type } }) =>
       type && readExchangeType(type, 'task_create_missing_queue_exchange_type'),
-    loss: 'no queue can be used that is not in task_queues',
+    impact: 'no queue can be used that is not in task_queues',
   },
   {
     setting: 'celeriac_python_tasks',
     read: ({ config }) => pythonTasks(config.celeriacPythonTasks),
-    loss: 'no worker starts',
+    impact: 'no worker starts',
   },
-  { setting: 'task_annotations', read: readAnnotations, loss: 'these tasks can neither run nor be sent' },
-  { setting: 'accept_content', read: ({ config }) => acceptSet(config.acceptContent), loss: 'no message can be read' },
-  { setting: 'task_serializer', read: ({ config }) => acceptSet([config.taskSerializer]), loss: NO_TASKS },
-  { setting: 'event_serializer', read: ({ config }) => acceptSet([config.eventSerializer]), loss: 'no event is sent' },
+  { setting: 'task_annotations', read: readAnnotations, impact: 'these tasks can neither run nor be sent' },
+  {
+    setting: 'accept_content',
+    read: ({ config }) => acceptSet(config.acceptContent),
+    impact: 'no message can be read',
+  },
+  { setting: 'task_serializer', read: ({ config }) => acceptSet([config.taskSerializer]), impact: NO_TASKS },
+  {
+    setting: 'event_serializer',
+    read: ({ config }) => acceptSet([config.eventSerializer]),
+    impact: 'no event is sent',
+  },
   {
     setting: 'result_serializer',
     read: ({ config }) => acceptSet([config.resultSerializer]),
-    loss: 'no result is kept',
+    impact: 'no result is kept',
   },
   {
     setting: 'task_compression',
     read: ({ config: { taskCompression: name } }) => name && compressorOf(name),
-    loss: NO_TASKS,
+    impact: NO_TASKS,
   },
   {
     setting: 'task_default_rate_limit',
     read: ({ config }) => parseRate(config.taskDefaultRateLimit),
-    loss: 'no worker starts',
+    impact: 'no worker starts',
   },
 ];
 
@@ -70,7 +78,7 @@ export async function settingsWarnings(app: Celeriac): Promise<string[]> {
       `the variable ${variable} is not set, so this program lacks a setting of the Python app. Set it to Python's value`,
     );
   }
-  for (const { setting, read, loss } of READERS) {
+  for (const { setting, read, impact } of READERS) {
     if (!isGiven(app.config, setting)) continue;
     try {
       await read(app);
@@ -79,10 +87,10 @@ export async function settingsWarnings(app: Celeriac): Promise<string[]> {
       const { message } = error;
       const what = message.startsWith(setting) ? message.slice(setting.length) : `: ${message}`;
       const stop = /[.?]$/u.test(what) ? '' : '.';
-      warnings.add(`${settingWithOrigin(app.config, setting)}${what}${stop} Until this is fixed, ${loss}`);
+      warnings.add(`${settingWithOrigin(app.config, setting)}${what}${stop} Until this is fixed, ${impact}`);
     }
   }
-  return [...warnings, ...(await ignoredParts(app)), ...unreadEnvFile(process.cwd(), process.env)];
+  return [...warnings, ...(await ignoredParts(app)), ...unloadedEnvFileWarnings(process.cwd(), process.env)];
 }
 
 /**

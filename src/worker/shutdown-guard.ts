@@ -4,33 +4,33 @@
  */
 import { setInterval } from '../util/async/timers.ts';
 
-const LOOK_EVERY_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 
-export class AwayWatch {
-  readonly #away: Promise<'away'>;
+export class ShutdownGuard {
+  readonly #unreachable: Promise<'away'>;
   readonly #timer: NodeJS.Timeout;
-  readonly #refused: (error: unknown) => void;
-  #isAway = false;
-  #hasRefused = false;
+  readonly #onError: (error: unknown) => void;
+  #isUnreachable = false;
+  #hasFailed = false;
 
   /** @param onError - called with the error of the first step that fails. */
-  constructor(isReady: () => boolean, patienceMs: number, refused: (error: unknown) => void) {
-    this.#refused = refused;
-    let awaySince: number | null = null;
-    let leave: (word: 'away') => void = () => undefined;
-    this.#away = new Promise((resolve) => (leave = resolve));
+  constructor(isReady: () => boolean, timeoutMs: number, onError: (error: unknown) => void) {
+    this.#onError = onError;
+    let unreachableSince: number | null = null;
+    let resolveUnreachable: (status: 'away') => void = () => undefined;
+    this.#unreachable = new Promise((resolve) => (resolveUnreachable = resolve));
     this.#timer = setInterval(() => {
-      awaySince = isReady() ? null : (awaySince ?? performance.now());
-      if (awaySince === null || performance.now() - awaySince < patienceMs) return;
-      this.#isAway = true;
+      unreachableSince = isReady() ? null : (unreachableSince ?? performance.now());
+      if (unreachableSince === null || performance.now() - unreachableSince < timeoutMs) return;
+      this.#isUnreachable = true;
       clearInterval(this.#timer);
-      leave('away');
-    }, LOOK_EVERY_MS);
+      resolveUnreachable('away');
+    }, CHECK_INTERVAL_MS);
   }
 
   /** Resolves when the step has completed or failed, or when Redis has been unreachable for too long. */
-  async unless(step: Promise<unknown> | undefined): Promise<void> {
-    await Promise.race([step?.catch((error: unknown) => this.#failed(error)), this.#away]);
+  async run(step: Promise<unknown> | undefined): Promise<void> {
+    await Promise.race([step?.catch((error: unknown) => this.#failed(error)), this.#unreachable]);
   }
 
   /**
@@ -39,14 +39,14 @@ export class AwayWatch {
    */
   end(): 'done' | 'away' | 'refused' {
     clearInterval(this.#timer);
-    if (this.#isAway) return 'away';
-    return this.#hasRefused ? 'refused' : 'done';
+    if (this.#isUnreachable) return 'away';
+    return this.#hasFailed ? 'refused' : 'done';
   }
 
   #failed(error: unknown): void {
     // Report only the first error. Skipped steps also fail once the connection is closed, which is not worth logging.
-    if (this.#isAway || this.#hasRefused) return;
-    this.#hasRefused = true;
-    this.#refused(error);
+    if (this.#isUnreachable || this.#hasFailed) return;
+    this.#hasFailed = true;
+    this.#onError(error);
   }
 }

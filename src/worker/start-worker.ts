@@ -76,7 +76,7 @@ export async function startWorker(app: Celeriac, options: StartWorkerOptions = {
   }
   if (!Array.isArray(options.queues ?? []))
     throw new ConfigError(`startWorker: queues must be a list of names, not ${JSON.stringify(options.queues)}`);
-  const concurrency = wholeSlots(options.concurrency ?? config.workerConcurrency) || defaultConcurrency(pool);
+  const concurrency = normalizeConcurrency(options.concurrency ?? config.workerConcurrency) || defaultConcurrency(pool);
   const source: AppSource | undefined =
     options.module === undefined ? undefined : { spec: options.module, cwd: process.cwd() };
   await loadTaskModules(app, source ?? { spec: null, cwd: process.cwd() });
@@ -112,8 +112,8 @@ function checkArguments(app: unknown, options: unknown): void {
  * Rounds the concurrency up to an integer. Returns 0 (the pool's default) for null. @throws ConfigError for a negative
  * number or NaN.
  */
-function wholeSlots(given: number | null): number {
-  if (given === null) return 0;
-  if (given >= 0) return Math.ceil(given);
-  throw new ConfigError(`startWorker: concurrency must be a whole number from 1, not ${String(given)}`);
+function normalizeConcurrency(value: number | null): number {
+  if (value === null) return 0;
+  if (value >= 0) return Math.ceil(value);
+  throw new ConfigError(`startWorker: concurrency must be a whole number from 1, not ${String(value)}`);
 }

@@ -15,7 +15,7 @@ import { monotonicSeconds } from './request/state.ts';
 import { setInterval } from '../util/async/timers.ts';
 
 const FORMAT = 'celeriac-state';
-const LOOK_EVERY_MS = 1_000;
+const SAVE_INTERVAL_MS = 1_000;
 
 export class StateDb {
   readonly #path: string;
@@ -46,14 +46,14 @@ export class StateDb {
     } catch (cause) {
       throw new ConfigError(`--statedb: cannot write ${this.#path}: ${(cause as Error).message}`, { cause });
     }
-    this.#timer = setInterval(() => this.#keep(), LOOK_EVERY_MS);
+    this.#timer = setInterval(() => this.#save(), SAVE_INTERVAL_MS);
     this.#timer.unref();
   }
 
   /** Stops the periodic save and writes any remaining changes. Idempotent. */
   stop(): void {
     clearInterval(this.#timer);
-    this.#keep();
+    this.#save();
   }
 
   #read(): [string, number][] {
@@ -74,7 +74,7 @@ export class StateDb {
     return state;
   }
 
-  #keep(): void {
+  #save(): void {
     try {
       this.#write();
       this.#hasFailed = false;
@@ -87,12 +87,12 @@ export class StateDb {
 
   #write(): void {
     const ids = [...this.#revoked.entries()];
-    const mark = ids.length === 0 ? '0' : `${ids.length} ${String(ids[0])} ${String(ids.at(-1))}`;
-    if (mark === this.#written) return;
+    const fingerprint = ids.length === 0 ? '0' : `${ids.length} ${String(ids[0])} ${String(ids.at(-1))}`;
+    if (fingerprint === this.#written) return;
     const offset = Date.now() / 1000 - monotonicSeconds();
     const revoked = ids.map(([id, addedAt]) => [id, Math.round((addedAt + offset) * 1000) / 1000]);
     replaceFile(this.#path, JSON.stringify({ format: FORMAT, version: 1, revoked }));
-    this.#written = mark;
+    this.#written = fingerprint;
   }
 }
 

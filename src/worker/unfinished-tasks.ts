@@ -8,17 +8,17 @@ import type { Request } from './request/request.ts';
 import type { WorkerState } from './request/state.ts';
 import type { Dispatcher } from './consumer/dispatcher.ts';
 import type { OptionalGates } from './consumer/optional-gates.ts';
-import type { Road } from './consumer/consumer.ts';
+import type { Consumer } from './consumer/consumer.ts';
 import type { RateLimits } from './gates/rate-limits.ts';
 import type { TaskEvents } from './reporting/task-events.ts';
 
-export interface UnfinishedOptions {
+export interface UnfinishedTasksOptions {
   readonly state: WorkerState;
   readonly channel: Channel;
   readonly dispatcher: Dispatcher;
   readonly gates: OptionalGates;
   /** Returns the message consumer, or undefined until the worker has opened its result backend. */
-  readonly road: () => Road | undefined;
+  readonly consumer: () => Consumer | undefined;
   readonly rateLimits: RateLimits;
   readonly pool: Pool;
   readonly events: TaskEvents;
@@ -27,72 +27,74 @@ export interface UnfinishedOptions {
   readonly logger: Logger;
 }
 
-export class Unfinished {
-  readonly #options: UnfinishedOptions;
+export class UnfinishedTasks {
+  readonly #options: UnfinishedTasksOptions;
 
-  constructor(options: UnfinishedOptions) {
+  constructor(options: UnfinishedTasksOptions) {
     this.#options = options;
   }
 
   /** Requeues the requests that are waiting for a slot or a `rate_limit` token. Called during shutdown. */
-  async putBackWaiting(): Promise<void> {
-    const { gates, road, rateLimits, state } = this.#options;
-    await road()?.gates.idle();
+  async requeueOnShutdown(): Promise<void> {
+    const { gates, consumer, rateLimits, state } = this.#options;
+    await consumer()?.gates.idle();
     await gates.idle();
     const waiting = [...rateLimits.remove(() => true), ...state.unreserveAll()];
     // If a revoked task's ID has dropped out of the revoked set, requeuing would let the task run. Discard it instead.
     const isForgotten = ({ isRevoked, headers }: Request): boolean => isRevoked && !state.isRevoked(headers);
     const ending = waiting.filter(isForgotten).map(async (request) => {
-      await road()?.settlement.settle(request, { kind: 'discarded', reason: 'revoked' });
-      road()?.keepers.left(request);
+      await consumer()?.settlement.settle(request, { kind: 'discarded', reason: 'revoked' });
+      consumer()?.cleanupHooks.left(request);
     });
-    await Promise.all([this.#putBack(waiting.filter((request) => !isForgotten(request))), ...ending]);
+    await Promise.all([this.#requeue(waiting.filter((request) => !isForgotten(request))), ...ending]);
   }
 
   /**
    * Aborts running tasks and ignores their outcomes. Requeues those that use late acknowledgement or have not started
    * yet.
    */
-  async endRunning(): Promise<void> {
+  async abortRunning(): Promise<void> {
     const { dispatcher, events, pool, state } = this.#options;
     dispatcher.abandon();
-    const begun = [...state.active, ...state.starting];
+    const active = [...state.active, ...state.starting];
     // Send `task-cancelled` before other workers can take the messages, because monitors show the state from the last
     // event.
-    for (const request of begun) if (request.isRunning) events.cancelled(request);
-    for (const request of begun) pool.abort(request, new WorkerShutdownError());
+    for (const request of active) if (request.isRunning) events.cancelled(request);
+    for (const request of active) pool.abort(request, new WorkerShutdownError());
     await Promise.all([
-      this.#putBack(begun.filter(({ isAcknowledged }) => !isAcknowledged)),
-      this.#takeBack(begun.filter(({ acknowledging }) => acknowledging !== null)),
+      this.#requeue(active.filter(({ isAcknowledged }) => !isAcknowledged)),
+      this.#undoEarlyAcks(active.filter(({ acknowledging }) => acknowledging !== null)),
     ]);
   }
 
   /** Requeues a request that was still being admitted when the worker began to stop. */
-  async putBackStarting(request: Request): Promise<void> {
-    await this.#putBack([request]);
+  async requeueStarting(request: Request): Promise<void> {
+    await this.#requeue([request]);
   }
 
   /** Requeues all requests that are waiting for a slot, except `except`. They are not marked as redelivered. */
-  async leaveWaiting(but: Request | undefined): Promise<void> {
+  async requeueReserved(except: Request | undefined): Promise<void> {
     const { channel, state } = this.#options;
     // Keep broadcasts, because every worker already has its own copy.
-    await this.#leave(state.unreserveAll((request) => request === but || channel.isBroadcast(request.delivery)));
+    await this.#requeueUnmarked(
+      state.unreserveAll((request) => request === except || channel.isBroadcast(request.delivery)),
+    );
   }
 
   /**
    * Requeues the matching requests that are waiting for a slot or a `rate_limit` token. They are not marked as
    * redelivered.
    */
-  async giveBack(isMeant: (request: Request) => boolean): Promise<void> {
+  async requeueMatching(matches: (request: Request) => boolean): Promise<void> {
     const { rateLimits, state } = this.#options;
-    const leaving = [...state.unreserveAll((request) => !isMeant(request)), ...rateLimits.remove(isMeant)];
-    if (leaving.length > 0) await this.#leave(leaving);
+    const leaving = [...state.unreserveAll((request) => !matches(request)), ...rateLimits.remove(matches)];
+    if (leaving.length > 0) await this.#requeueUnmarked(leaving);
   }
 
-  async #leave(leaving: readonly Request[]): Promise<void> {
-    const { channel, road } = this.#options;
-    await channel.leaveToOthers(leaving.map(({ delivery }) => delivery));
-    for (const request of leaving) road()?.keepers.left(request);
+  async #requeueUnmarked(leaving: readonly Request[]): Promise<void> {
+    const { channel, consumer } = this.#options;
+    await channel.requeueUnmarked(leaving.map(({ delivery }) => delivery));
+    for (const request of leaving) consumer()?.cleanupHooks.left(request);
   }
 
   /**
@@ -102,12 +104,12 @@ export class Unfinished {
    * Celery's Request.cancel terminates all late-ack tasks on every connection loss, because Celery always redelivers
    * them.
    */
-  endTakenOver(isLost: (delivery: Delivery) => boolean): void {
+  terminateTakenOver(isLost: (delivery: Delivery) => boolean): void {
     const { dispatcher, logger, pool, state } = this.#options;
     for (const request of [...state.active]) {
       if (!request.isRunning || request.isAcknowledged || !isLost(request.delivery)) continue;
       logger.warn(sentences.taskCancelled(request.name, request.id), request.logFields);
-      void dispatcher.giveUp(request, { kind: 'ignored', runtimeSeconds: 0 });
+      void dispatcher.forceSettle(request, { kind: 'ignored', runtimeSeconds: 0 });
       pool.terminate(request, 'SIGTERM');
     }
   }
@@ -116,37 +118,37 @@ export class Unfinished {
    * Handles permits that other workers released because they considered this worker dead. Other tasks may already be
    * using those permits, so running handlers are aborted and waiting requests are requeued.
    */
-  async giveUpLimited(slots: ReadonlySet<string>): Promise<void> {
+  async abortLostPermits(permits: ReadonlySet<string>): Promise<void> {
     const { gates, logger, pool, rateLimits, state } = this.#options;
     const isLost = (request: Request): boolean =>
-      slots.has(request.delivery.slot ?? '') && gates.limits?.limitsConcurrencyOf(request) === true;
+      permits.has(request.delivery.permit ?? '') && gates.limits?.limitsConcurrencyOf(request) === true;
     for (const request of [...state.active].filter((each) => each.isRunning && isLost(each))) {
       const { name, id, logFields } = request;
       logger.warn(
         `Task ${name}[${id}] is asked to stop: the worker lost its lease, and with it the task's limit permit`,
         logFields,
       );
-      request.hasLostLimit = true;
+      request.hasLostPermit = true;
       pool.abort(request, new WorkerShutdownError('the worker lost its lease'));
     }
     const waiting = [...state.unreserveAll((request) => !isLost(request)), ...rateLimits.remove(isLost)];
-    await this.#putBack(waiting);
+    await this.#requeue(waiting);
   }
 
-  async #putBack(given: readonly Request[]): Promise<void> {
-    const { channel, road, logger } = this.#options;
-    const requests = given.filter(({ delivery }) => !delivery.isSettled);
+  async #requeue(candidates: readonly Request[]): Promise<void> {
+    const { channel, consumer, logger } = this.#options;
+    const requests = candidates.filter(({ delivery }) => !delivery.isSettled);
     if (requests.length === 0) return;
-    const restored = await channel.putBack(requests.map((request) => request.delivery));
-    for (const request of requests) road()?.keepers.left(request);
+    const restored = await channel.requeue(requests.map((request) => request.delivery));
+    for (const request of requests) consumer()?.cleanupHooks.left(request);
     if (restored > 0) logger.info(sentences.restoring(restored));
   }
 
   /** Restores the messages of requests whose early ack is already in flight but that will not start here. */
-  async #takeBack(requests: readonly Request[]): Promise<void> {
+  async #undoEarlyAcks(requests: readonly Request[]): Promise<void> {
     const { channel, logger, withdraw } = this.#options;
     if (requests.length === 0) return;
-    const restored = await channel.takeBack(
+    const restored = await channel.undoAcks(
       requests.map((request) => ({
         delivery: request.delivery,
         priority: request.envelope.properties['priority'],

@@ -16,23 +16,23 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import { openBackend } from '../backend/open.ts';
-import { explainRefusal } from '../broker/base/error-hints.ts';
+import { explainError } from '../broker/base/error-hints.ts';
 import type { Celeriac } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
 import { WorkerShutdownError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import { deferred } from '../util/async/deferred.ts';
-import { Releasers } from '../util/async/cleanup-stack.ts';
-import { onUnheardTrouble } from '../redis/base/background-errors.ts';
+import { CleanupStack } from '../util/async/cleanup-stack.ts';
+import { onBackgroundError } from '../redis/base/background-errors.ts';
 import { sleep } from '../util/async/sleep.ts';
-import { AwayWatch } from './shutdown-guard.ts';
+import { ShutdownGuard } from './shutdown-guard.ts';
 import { type Autoscaler } from './pool/base/autoscale.ts';
-import { sayCannotStart } from './broker-loss.ts';
-import type { Cluster } from './peer-services.ts';
-import { announceHeartbeat, announceLife, announceSetup, announceShuttingDown } from './reporting/worker-signals.ts';
+import { logCannotConnect } from './broker-loss.ts';
+import type { PeerServices } from './peer-services.ts';
+import { emitHeartbeat, emitLifecycle, emitSetup, emitShuttingDown } from './reporting/worker-signals.ts';
 import { type RateLimits } from './gates/rate-limits.ts';
-import { workerFigures, type WorkerFigures } from './metrics/snapshot.ts';
-import { QueueWatch, type QueueFigures } from './metrics/queue-watch.ts';
+import { workerSnapshot, type WorkerSnapshot } from './metrics/snapshot.ts';
+import { QueueWatch, type QueueStats } from './metrics/queue-watch.ts';
 import { type WorkerState } from './request/state.ts';
 import type { WorkerOptions } from './options.ts';
 import { Parts } from './parts.ts';
@@ -40,9 +40,9 @@ import { Parts } from './parts.ts';
 export type { WorkerOptions };
 
 /** How long a shutdown waits for an unreachable Redis. Only the wait for storing task results is unlimited. */
-const AWAY_PATIENCE_MS = 5000;
+const SHUTDOWN_REDIS_TIMEOUT_MS = 5000;
 /** How long a metrics request waits for queue lengths from Redis. */
-const QUEUE_PATIENCE_MS = 1000;
+const QUEUE_STATS_TIMEOUT_MS = 1000;
 
 /**
  * How a shutdown treats running tasks. `warm` waits for them, `soft` waits for at most `worker_soft_shutdown_timeout`,
@@ -62,10 +62,10 @@ export class Worker {
   readonly #config: Config;
   readonly #logger: Logger;
   readonly #parts: Parts;
-  readonly #releasers = new Releasers();
-  readonly #leaving = new AbortController();
+  readonly #releasers = new CleanupStack();
+  readonly #stopController = new AbortController();
   /** Resolves when the worker stops. Startup steps are raced against it, so that a shutdown does not wait for them. */
-  readonly #left = deferred<unknown>();
+  readonly #stopRequested = deferred<unknown>();
   /** The promise of the startup steps that write to Redis. Undefined until those steps begin. */
   #joining: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
@@ -73,7 +73,7 @@ export class Worker {
   #queueWatch: QueueWatch | undefined;
   readonly #failure = deferred<Error>();
   /** Resolves when a shutdown must stop waiting for running tasks: on a cold stop, or when a soft stop times out. */
-  readonly #hurry = deferred<unknown>();
+  readonly #forceStop = deferred<unknown>();
 
   constructor(app: Celeriac, options: WorkerOptions) {
     this.#app = app;
@@ -84,7 +84,7 @@ export class Worker {
     this.#parts = new Parts(app, options, {
       isStopping: () => this.isStopping,
       prepare: () => this.#prepare(),
-      beforeHeartbeat: () => announceHeartbeat(this, this.#logger),
+      beforeHeartbeat: () => emitHeartbeat(this, this.#logger),
       shutdownRequested: (reason) => this.#shutdownRequested(reason),
       gaveUp: (error) => this.#failure.resolve(error),
     });
@@ -116,8 +116,8 @@ export class Worker {
   }
 
   /** Returns the worker's current statistics, for metrics and probes. */
-  figures(): WorkerFigures {
-    return workerFigures({
+  stats(): WorkerSnapshot {
+    return workerSnapshot({
       isConsuming: this.isConsuming,
       queues: this.#parts.channel.queues,
       state: this.state,
@@ -131,14 +131,14 @@ export class Worker {
   }
 
   /** Returns the lengths of the consumed queues, or undefined while Redis is unreachable. */
-  async queueFigures(): Promise<ReadonlyMap<string, QueueFigures> | undefined> {
+  async queueStats(): Promise<ReadonlyMap<string, QueueStats> | undefined> {
     const { redis, queues } = this.#parts.channel;
     if (!redis.isReady) return undefined;
     const { keys, prioritySteps } = this.#parts.broker;
     this.#queueWatch ??= new QueueWatch({ redis, keys, prioritySteps, instance: () => this.#parts.channel.instance });
     // If the connection drops, this query hangs for the whole outage, so it is raced against a timeout.
-    const figures = this.#queueWatch.look(queues).catch(() => undefined);
-    return Promise.race([figures, sleep(QUEUE_PATIENCE_MS).then(() => undefined)]);
+    const stats = this.#queueWatch.collect(queues).catch(() => undefined);
+    return Promise.race([stats, sleep(QUEUE_STATS_TIMEOUT_MS).then(() => undefined)]);
   }
 
   /**
@@ -165,9 +165,9 @@ export class Worker {
    * @param sig - the process signal that triggered the stop. It is passed to `workerShuttingDown` receivers.
    */
   stop(mode: StopMode = 'warm', sig: NodeJS.Signals | null = null): Promise<void> {
-    if (mode === 'cold') this.#hurry.resolve(undefined);
+    if (mode === 'cold') this.#forceStop.resolve(undefined);
     if (mode === 'soft')
-      void sleep(this.#config.workerSoftShutdownTimeout * 1000).then(() => this.#hurry.resolve(undefined));
+      void sleep(this.#config.workerSoftShutdownTimeout * 1000).then(() => this.#forceStop.resolve(undefined));
     this.#stopping ??= this.#stop(mode, sig);
     return this.#stopping;
   }
@@ -175,16 +175,16 @@ export class Worker {
   async #start(): Promise<void> {
     await this.#unlessStopped(this.#app.loadTasks());
     this.#app.outlastOutages();
-    this.#releasers.add(onUnheardTrouble((text) => this.#logger.warn(text)));
-    await this.#unlessStopped(announceLife('workerInit', this, this.#logger));
+    this.#releasers.add(onBackgroundError((text) => this.#logger.warn(text)));
+    await this.#unlessStopped(emitLifecycle('workerInit', this, this.#logger));
     const backend = await this.#openOwnBackend();
-    const cluster = this.#parts.open(backend, this.#leaving.signal);
+    const peers = this.#parts.open(backend, this.#stopController.signal);
     await this.#unlessStopped(this.#parts.pool.start(() => this.#parts.dispatcher.poolChanged()));
-    await this.#unlessStopped(announceSetup(this, this.#config, this.#logger));
-    this.#joining = this.#join(cluster);
+    await this.#unlessStopped(emitSetup(this, this.#config, this.#logger));
+    this.#joining = this.#join(peers);
     await this.#unlessStopped(this.#joining);
     this.autoscaler?.start();
-    await this.#unlessStopped(announceLife('workerReady', this, this.#logger));
+    await this.#unlessStopped(emitLifecycle('workerReady', this, this.#logger));
   }
 
   /**
@@ -194,13 +194,13 @@ export class Worker {
   async #unlessStopped<T>(step: Promise<T>): Promise<T> {
     // Prevent an unhandled rejection if the step fails after it was abandoned.
     step.catch(() => undefined);
-    const result = await Promise.race([step, this.#left.promise]);
+    const result = await Promise.race([step, this.#stopRequested.promise]);
     if (this.isStopping) throw new WorkerShutdownError();
     return result as T;
   }
 
   async #openOwnBackend(): Promise<Backend> {
-    const opening = openBackend(this.#config, this.#logger, { keepForEver: true, broker: () => this.#app.broker });
+    const opening = openBackend(this.#config, this.#logger, { retryForever: true, broker: () => this.#app.broker });
     this.#releasers.add(() =>
       opening.then(
         (backend) => backend.close(),
@@ -216,53 +216,53 @@ export class Worker {
     const { background, broker, channel, dispatcher, gates, pool, unfinished } = this.#parts;
     // Record the shutdown in Redis, so that running tasks are not blamed if the process is killed now. This is not
     // awaited, because Redis may be unreachable.
-    channel.noteStop().catch(() => undefined);
-    await announceShuttingDown(this, mode === 'warm' ? 'warm' : 'cold', sig, this.#logger);
-    this.#leaving.abort();
-    this.#left.resolve(undefined);
-    const away = new AwayWatch(
+    channel.recordStop().catch(() => undefined);
+    await emitShuttingDown(this, mode === 'warm' ? 'warm' : 'cold', sig, this.#logger);
+    this.#stopController.abort();
+    this.#stopRequested.resolve(undefined);
+    const guard = new ShutdownGuard(
       () => channel.redis.isReady,
-      AWAY_PATIENCE_MS,
+      SHUTDOWN_REDIS_TIMEOUT_MS,
       (error) => {
-        const reason = explainRefusal(error, broker.keys);
+        const reason = explainError(error, broker.keys);
         this.#logger.warn(
           `This worker cannot clean up, so other workers will recover what it leaves in Redis: ${reason}`,
         );
       },
     );
-    await this.#endJoining(away);
-    await away.unless(channel.stopTaking());
+    await this.#waitForJoin(guard);
+    await guard.run(channel.stopTaking());
     this.autoscaler?.stop();
     const finished = dispatcher.stop().then(() => background.idle());
-    await away.unless(unfinished.putBackWaiting());
-    if (mode !== 'cold') await Promise.race([finished, this.#hurry.promise]);
-    await away.unless(unfinished.endRunning());
+    await guard.run(unfinished.requeueOnShutdown());
+    if (mode !== 'cold') await Promise.race([finished, this.#forceStop.promise]);
+    await guard.run(unfinished.abortRunning());
     // Requeue again, for messages that were still being decoded during the first requeue.
-    await away.unless(unfinished.putBackWaiting());
+    await guard.run(unfinished.requeueOnShutdown());
     await pool.stop();
-    await away.unless(this.#parts.cluster?.quiet());
-    await away.unless(gates.close());
-    await away.unless(this.#parts.cluster?.leave());
-    await away.unless(channel.leave());
-    const end = away.end();
+    await guard.run(this.#parts.peers?.stopListening());
+    await guard.run(gates.close());
+    await guard.run(this.#parts.peers?.leave());
+    await guard.run(channel.leave());
+    const end = guard.end();
     if (end === 'away')
       this.#logger.warn(
         "Redis is unreachable: this worker's messages will be recovered by other workers, or by the next one that starts",
       );
     if (end !== 'done') this.#abandon();
-    await announceLife('workerShutdown', this, this.#logger);
+    await emitLifecycle('workerShutdown', this, this.#logger);
     await this.#releasers.release();
     await this.#app.close();
   }
 
-  async #join(cluster: Cluster): Promise<void> {
+  async #join(peers: PeerServices): Promise<void> {
     await this.#startChannel();
     this.#hasStarted = true;
-    if (!this.isStopping) await cluster.start();
+    if (!this.isStopping) await peers.start();
   }
 
   /** Waits for any startup step in progress, so that the shutdown can remove what that step writes to Redis. */
-  async #endJoining(away: AwayWatch): Promise<void> {
+  async #waitForJoin(guard: ShutdownGuard): Promise<void> {
     if (!this.#hasStarted) {
       // This cancels the startup step's retries.
       void this.#parts.channel.stopTaking();
@@ -271,7 +271,7 @@ export class Worker {
     }
     // Use a timeout, because a reachable broker may still reject an additional connection that the startup is waiting
     // for.
-    await away.unless(Promise.race([this.#joining?.catch(() => undefined), sleep(AWAY_PATIENCE_MS)]));
+    await guard.run(Promise.race([this.#joining?.catch(() => undefined), sleep(SHUTDOWN_REDIS_TIMEOUT_MS)]));
   }
 
   /**
@@ -280,8 +280,8 @@ export class Worker {
   #abandon(): void {
     this.#parts.channel.destroy();
     this.#parts.gates.destroy();
-    this.#parts.cluster?.destroy();
-    this.#parts.cluster = undefined;
+    this.#parts.peers?.destroy();
+    this.#parts.peers = undefined;
   }
 
   async #startChannel(): Promise<void> {
@@ -289,7 +289,7 @@ export class Worker {
     try {
       await this.#parts.channel.start();
     } catch (error) {
-      if (!this.isStopping) sayCannotStart(error, this.#parts.broker.connection, this.#config, this.#logger);
+      if (!this.isStopping) logCannotConnect(error, this.#parts.broker.connection, this.#config, this.#logger);
       throw error;
     }
   }
@@ -298,11 +298,11 @@ export class Worker {
   async #prepare(): Promise<void> {
     // This connection sends retries and follow-up tasks. Open it now, because Redis may reject new connections later.
     if (!this.isStopping) this.#app.broker.connect().catch(() => undefined);
-    if (!this.isStopping) await this.#parts.cluster?.prepare();
+    if (!this.isStopping) await this.#parts.peers?.prepare();
     if (!this.isStopping)
-      await this.#parts.channel.patiently('Declaring limits', () => this.#parts.gates.openIfNeeded());
+      await this.#parts.channel.runWithRetry('Declaring limits', () => this.#parts.gates.openIfNeeded());
     if (!this.isStopping)
-      await this.#parts.channel.patiently('Reading the paused queues', () => this.#parts.pauses.read());
+      await this.#parts.channel.runWithRetry('Reading the paused queues', () => this.#parts.pauses.read());
     if (this.isStopping) throw new WorkerShutdownError();
   }
 

@@ -2,8 +2,8 @@
 import type { Holder } from '../../src/broker/base/holder.ts';
 import { Delivery } from '../../src/broker/holding/delivery.ts';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
-import { Lines, type LinesOptions } from '../../src/limits/wait-lists.ts';
-import type { Applicant } from '../../src/limits/scripts.ts';
+import { WaitLists, type WaitListsOptions } from '../../src/limits/wait-lists.ts';
+import type { AdmissionRequest } from '../../src/limits/scripts.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { openSubscriber } from '../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../src/redis/address/url.ts';
@@ -11,12 +11,12 @@ import { keepingLogger } from './quiet-logger.ts';
 
 const keys = new BrokerKeys();
 /** While `blocked`, a worker has no free slot. */
-const workers = new WeakMap<Lines, { blocked: number }>();
+const workers = new WeakMap<WaitLists, { blocked: number }>();
 
 /** Of the instance `w`, which consumes `celery`. */
-export function openLines(url: string, redis: RedisPort, overrides: Partial<LinesOptions> = {}): Lines {
+export function openLines(url: string, redis: RedisPort, overrides: Partial<WaitListsOptions> = {}): WaitLists {
   const worker = { blocked: 0 };
-  const lines = new Lines({
+  const lines = new WaitLists({
     redis,
     subscriber: openSubscriber(parseRedisTarget(url)),
     settings: { keys, prioritySteps: [0] },
@@ -26,14 +26,14 @@ export function openLines(url: string, redis: RedisPort, overrides: Partial<Line
     free: () => (worker.blocked > 0 ? 0 : 100),
     ahead: () => 0,
     wanted: () => ({ t: 1_000_000 }),
-    isNobodys: () => false,
+    isUnknownEverywhere: () => false,
     lost: () => undefined,
     ended: [],
     fairQueues: [],
     shownQueues: [],
     isLimited: () => true,
     declined: () => undefined,
-    look: () => undefined,
+    poll: () => undefined,
     ...overrides,
   });
   workers.set(lines, worker);
@@ -42,13 +42,13 @@ export function openLines(url: string, redis: RedisPort, overrides: Partial<Line
 
 /** A message that this worker holds asks for its limit; where it cannot start here, it waits. */
 export async function stand(
-  lines: Lines,
+  lines: WaitLists,
   redis: RedisPort,
   field: string,
-  limit: string | (Partial<Applicant> & Pick<Applicant, 'ks'>),
+  limit: string | (Partial<AdmissionRequest> & Pick<AdmissionRequest, 'limitKeys'>),
   mustWait = true,
   message = '{}',
-  answer: (starts: boolean) => void = () => undefined,
+  onResult: (starts: boolean) => void = () => undefined,
 ): Promise<void> {
   await redis.command('HSET', keys.unacked, field, `[${message}, "", "celery"]`);
   await redis.command('ZADD', keys.unackedIndex, 1, field);
@@ -57,7 +57,7 @@ export async function stand(
   const worker = workers.get(lines) as { blocked: number };
   worker.blocked += Number(mustWait);
   const plain = { task: 't', id: field, ordered: null, expiresAtMs: null, isFirst: false };
-  lines.admit({ ...plain, ...(typeof limit === 'string' ? { ks: [limit] } : limit), delivery, answer });
+  lines.admit({ ...plain, ...(typeof limit === 'string' ? { limitKeys: [limit] } : limit), delivery, onResult });
   await lines.idle();
   worker.blocked -= Number(mustWait);
 }

@@ -111,6 +111,11 @@ interface Modules {
     testFilesOf: (suite: string, request: { speeds: string[]; paths: string[] }) => string[];
     describeSlowest: (results: ReadonlyMap<string, { seconds: number }>, count: number) => string[];
   };
+  'test/durations': {
+    default: new () => { sort: (tests: readonly unknown[]) => unknown[] };
+    estimateWallTime: (seconds: readonly number[], workers: number) => number;
+    readDurations: () => Record<string, number>;
+  };
   'test/tally': {
     sum: (tallies: readonly Tally[]) => Tally;
     closingLine: (tally: Tally) => string;
@@ -141,6 +146,7 @@ interface Modules {
       results: ReadonlyMap<string, FileResult>,
       runAlone: (file: string) => Promise<FileResult | undefined>,
     ) => Promise<{ tally: Tally; unsteady: { file: string; failure: string }[] }>;
+    tallyOfUnsteady: (unsteady: readonly { file: string; failure: string }[]) => Tally;
     describeUnsteady: (unsteady: readonly { file: string; failure: string }[]) => string[];
   };
   'conformance/parts': {

@@ -4,7 +4,7 @@
  */
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
-import { patiently, type Patience } from '../redis/retrying-reads.ts';
+import { withRetries, type RetryContext } from '../redis/retrying-reads.ts';
 
 const SET_LOCK = defineScript({
   file: 'backend/polled/lua/set-completion-lock.lua',
@@ -13,7 +13,7 @@ const SET_LOCK = defineScript({
 });
 
 export interface CompletionLocksOptions {
-  readonly patience: Patience;
+  readonly retryContext: RetryContext;
   /** The broker's `global_keyprefix`. */
   readonly keyPrefix: string;
   readonly lockMs: number;
@@ -27,7 +27,7 @@ export class CompletionLocks {
   }
 
   /** Acquires or renews the lock. Returns false if another caller owns it. */
-  take(groupId: string, token: string): Promise<boolean> {
+  acquire(groupId: string, token: string): Promise<boolean> {
     return this.#set(groupId, token, this.#options.lockMs);
   }
 
@@ -36,10 +36,10 @@ export class CompletionLocks {
   }
 
   #set(groupId: string, token: string, lockMs: number): Promise<boolean> {
-    const { patience, keyPrefix } = this.#options;
+    const { retryContext, keyPrefix } = this.#options;
     const key = `${keyPrefix}celeriac:chord:${groupId}`;
-    return patiently(`lock of chord ${groupId} not written`, patience, () =>
-      SET_LOCK.run(patience.redis, key, token, lockMs),
+    return withRetries(`lock of chord ${groupId} not written`, retryContext, () =>
+      SET_LOCK.run(retryContext.redis, key, token, lockMs),
     );
   }
 }

@@ -24,23 +24,23 @@ export type ResultStore = Pick<
 >;
 
 /** The backend features that are stored in the broker's Redis. */
-export interface BesideResults {
+export interface BrokerStorage {
   readonly values: KeyValue;
   readonly locks: CompletionLocks;
   /** Aborts pending retries. The connection stays open, because the app owns it. */
   close(): void;
 }
 
-export function besideResults(config: BackendConfig, { broker, keepForEver }: OpenOptions): BesideResults {
+export function openBrokerStorage(config: BackendConfig, { broker, retryForever }: OpenOptions): BrokerStorage {
   const closing = new AbortController();
   const redis = broker();
   const settings = retrySettings(config);
-  const patience = { redis, retry: retryPolicy(settings), signal: closing.signal };
+  const retryContext = { redis, retry: retryPolicy(settings), signal: closing.signal };
   const prefix = config.brokerTransportOptions?.['global_keyprefix'];
   return {
-    values: new RedisKeyValue(redis, patience),
+    values: new RedisKeyValue(redis, retryContext),
     locks: new CompletionLocks({
-      patience: keepForEver === true ? { ...patience, retry: retryPolicy({}, true) } : patience,
+      retryContext: retryForever === true ? { ...retryContext, retry: retryPolicy({}, true) } : retryContext,
       keyPrefix: typeof prefix === 'string' ? prefix : '',
       // The lock lasts as long as the worker's lease, so a dead worker's lock expires when its messages are recovered.
       lockMs: (config.celeriacLeaseSeconds || 20) * 1000,
@@ -52,7 +52,7 @@ export function besideResults(config: BackendConfig, { broker, keepForEver }: Op
 export interface PolledBackendOptions {
   readonly results: ResultStore;
   readonly chords: Chords;
-  readonly beside: BesideResults;
+  readonly brokerStorage: BrokerStorage;
   readonly logger: Logger;
   readonly config: Pick<BackendConfig, 'resultCacheMax'>;
 }
@@ -66,17 +66,17 @@ export class PolledBackend implements Backend {
   readonly redis = null;
   readonly metas: StoredMetas = { key: notInRedis, read: notInRedis };
   readonly #results: ResultStore;
-  readonly #beside: BesideResults;
+  readonly #brokerStorage: BrokerStorage;
   readonly #cache: MetaCache;
   readonly #poller: Poller;
 
-  constructor({ results, chords, beside, logger, config }: PolledBackendOptions) {
+  constructor({ results, chords, brokerStorage, logger, config }: PolledBackendOptions) {
     this.displayUrl = results.displayUrl;
-    this.values = beside.values;
+    this.values = brokerStorage.values;
     this.chords = chords;
     this.groups = results.groups;
     this.#results = results;
-    this.#beside = beside;
+    this.#brokerStorage = brokerStorage;
     this.#cache = new MetaCache(config.resultCacheMax === undefined ? -1 : (config.resultCacheMax ?? 0));
     this.#poller = new Poller((ids) => this.fetchMany(ids), logger);
   }
@@ -97,7 +97,7 @@ export class PolledBackend implements Backend {
     let next = 0;
     return taskIds.map((taskId, at) => {
       const meta = cached[at] ?? (read[next++] as TaskMeta | Error);
-      return meta instanceof Error ? meta : this.#cache.keep(taskId, meta);
+      return meta instanceof Error ? meta : this.#cache.put(taskId, meta);
     });
   }
 
@@ -121,7 +121,7 @@ export class PolledBackend implements Backend {
   async close(): Promise<void> {
     this.#poller.close();
     await this.#results.close();
-    this.#beside.close();
+    this.#brokerStorage.close();
   }
 }
 

@@ -10,8 +10,8 @@ import { PENDING } from '../../protocol/states.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { AwaitedResults, type Awaited } from '../awaited-results.ts';
 
-const FIRST_PAUSE_MS = 10;
-const LONGEST_PAUSE_MS = 500;
+const INITIAL_PAUSE_MS = 10;
+const MAX_PAUSE_MS = 500;
 
 interface Poll {
   readonly awaited: Awaited<TaskMeta>;
@@ -36,11 +36,11 @@ export class Poller extends AwaitedResults<TaskMeta> {
 
   /** Rejects all pending waits. Idempotent. */
   close(): void {
-    this.refuseWaits();
+    this.rejectAllWaits();
   }
 
   protected override onAwaited(awaited: Awaited<TaskMeta>): void {
-    this.#polls.set(awaited, { awaited, dueAt: 0, pauseMs: FIRST_PAUSE_MS, last: null });
+    this.#polls.set(awaited, { awaited, dueAt: 0, pauseMs: INITIAL_PAUSE_MS, last: null });
     this.#wakeAt(0);
   }
 
@@ -67,11 +67,11 @@ export class Poller extends AwaitedResults<TaskMeta> {
     const due = [...this.#polls.values()].filter(({ dueAt, pauseMs }) => dueAt <= now + pauseMs / 4);
     try {
       const metas = await this.#fetchMany(due.map(({ awaited }) => awaited.id));
-      due.forEach((poll, at) => this.#take(poll, metas[at] as TaskMeta | Error));
+      due.forEach((poll, at) => this.#handleRead(poll, metas[at] as TaskMeta | Error));
     } catch (error) {
       // Only a failed first read rejects the wait. After that, polling continues through any outage, like a wait on the
       // Redis backend.
-      for (const poll of due) this.#take(poll, poll.last ?? (error as Error));
+      for (const poll of due) this.#handleRead(poll, poll.last ?? (error as Error));
     }
     this.#isReading = false;
     let next = Infinity;
@@ -79,7 +79,7 @@ export class Poller extends AwaitedResults<TaskMeta> {
     this.#wakeAt(next);
   }
 
-  #take(poll: Poll, meta: TaskMeta | Error): void {
+  #handleRead(poll: Poll, meta: TaskMeta | Error): void {
     const { awaited, last } = poll;
     if (!this.isAwaited(awaited)) return;
     if (meta instanceof Error) {
@@ -88,7 +88,7 @@ export class Poller extends AwaitedResults<TaskMeta> {
     }
     poll.last = meta;
     poll.dueAt = performance.now() + poll.pauseMs;
-    poll.pauseMs = Math.min(poll.pauseMs * 1.5, LONGEST_PAUSE_MS);
+    poll.pauseMs = Math.min(poll.pauseMs * 1.5, MAX_PAUSE_MS);
     if (meta.status !== PENDING && !isDeepStrictEqual(meta, last)) this.report(awaited, meta);
   }
 }

@@ -4,7 +4,7 @@
  * Counterpart: fallback_chord_unlock of celery/backends/base.py, 5.7.0.
  */
 import { BackendError } from '../../errors.ts';
-import { NoChords, type PartAnswer } from '../chords.ts';
+import { NoChords, type AddPartReply } from '../chords.ts';
 
 export class UnlockedChords extends NoChords {
   readonly needsUnlockTask = true;
@@ -17,7 +17,7 @@ export class UnlockedChords extends NoChords {
     throw noAddToChord();
   }
 
-  override async add(): Promise<PartAnswer> {
+  override async add(): Promise<AddPartReply> {
     return 'counted';
   }
 }

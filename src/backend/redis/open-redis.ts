@@ -13,11 +13,11 @@ import { waitingForReplicas } from '../../redis/connection/replicas.ts';
 import { openSubscriber } from '../../redis/connection/subscriber.ts';
 import { parseRedisTarget, type RedisTarget } from '../../redis/address/url.ts';
 import type { Backend } from '../backend.ts';
-import type { Choice } from '../choice.ts';
+import type { BackendChoice } from '../choice.ts';
 import { ResultKeys } from './keys.ts';
 import { MetaCodec } from '../meta-codec.ts';
 import { RedisBackend } from './redis-backend.ts';
-import { retrySettings, type BackendConfig, type Given, type OpenOptions } from '../settings.ts';
+import { retrySettings, type BackendConfig, type Optional, type OpenOptions } from '../settings.ts';
 
 /**
  * Opens the Redis result backend. A client connects on first use. A worker connects immediately, so that a
@@ -28,7 +28,7 @@ import { retrySettings, type BackendConfig, type Given, type OpenOptions } from 
  * @throws ConfigError if the backend settings are invalid
  */
 export async function openRedisBackend(
-  choice: Choice,
+  choice: BackendChoice,
   config: BackendConfig,
   logger: Logger,
   options: OpenOptions,
@@ -37,13 +37,13 @@ export async function openRedisBackend(
   const transportOptions = config.resultBackendTransportOptions ?? {};
   for (const warning of target.warnings)
     logger.warn(`${choice.kind === 'redis' ? 'result_backend' : choice.setting}: ${warning}`);
-  const { keepForEver = false } = options;
+  const { retryForever = false } = options;
   // If the server rejects the connection, a worker keeps retrying until it is fixed, as it does for the broker. A
   // client fails immediately.
   const connection = {
     ...connectionOptions(config, target),
-    retryRefusals: keepForEver,
-    holdsProcess: keepForEver,
+    retryRefusals: retryForever,
+    holdsProcess: retryForever,
   };
   const codec = codecOf(config, await compressorOf(config.resultCompression, target, logger));
   const redis = openRedis(target, connection);
@@ -59,21 +59,21 @@ export async function openRedisBackend(
       return openSubscriber(target, connection);
     },
     codec,
-    keys: new ResultKeys(textOption(transportOptions, 'global_keyprefix')),
+    keys: new ResultKeys(stringOption(transportOptions, 'global_keyprefix')),
     logger,
     ...(config.resultExpires === undefined ? {} : { expiresSeconds: config.resultExpires }),
     failureExpiresSeconds: config.resultFailureExpires ?? null,
     chordExpiresSeconds: config.resultChordExpires ?? null,
     retry: retrySettings(config),
     ...(config.resultCacheMax === undefined ? {} : { cacheMax: config.resultCacheMax ?? 0 }),
-    keepForEver,
+    retryForever,
     // The lock lasts as long as the worker's lease, so a dead worker's lock expires when its messages are recovered.
     ...(config.celeriacLeaseSeconds ? { chordLockMs: config.celeriacLeaseSeconds * 1000 } : {}),
     chordOrdered: flagOption(transportOptions, 'result_chord_ordered', true),
   });
-  if (keepForEver) {
+  if (retryForever) {
     try {
-      await firstTry(redis, logger);
+      await awaitFirstAttempt(redis, logger);
       await clusterPrefixOf(redis);
     } catch (error) {
       redis.destroy();
@@ -84,9 +84,9 @@ export async function openRedisBackend(
 }
 
 /** @throws ConfigError if the URL is invalid */
-export function redisTargetOf({ url, setting }: Choice, config: BackendConfig): RedisTarget {
+export function redisTargetOf({ url, setting }: BackendChoice, config: BackendConfig): RedisTarget {
   const transportOptions = config.resultBackendTransportOptions ?? {};
-  const { prefix } = new ResultKeys(textOption(transportOptions, 'global_keyprefix'));
+  const { prefix } = new ResultKeys(stringOption(transportOptions, 'global_keyprefix'));
   return parseRedisTarget(url, {
     setting,
     transportOptions: { ...transportOptions, global_keyprefix: prefix },
@@ -102,7 +102,7 @@ export function redisTargetOf({ url, setting }: Choice, config: BackendConfig): 
 
 /** @throws ConfigError if the compression is unknown */
 async function compressorOf(
-  name: Given<string>,
+  name: Optional<string>,
   target: RedisTarget,
   logger: Logger,
 ): Promise<ResultCompressor | null> {
@@ -149,7 +149,7 @@ function connectionOptions(config: BackendConfig, target: RedisTarget): RedisOpt
   };
 }
 
-function textOption(options: Readonly<Record<string, unknown>>, name: string): string {
+function stringOption(options: Readonly<Record<string, unknown>>, name: string): string {
   const value = options[name] ?? '';
   if (typeof value !== 'string') {
     throw new ConfigError(`result_backend_transport_options: ${name} must be a string, not ${JSON.stringify(value)}`);
@@ -157,8 +157,8 @@ function textOption(options: Readonly<Record<string, unknown>>, name: string): s
   return value;
 }
 
-function flagOption(options: Readonly<Record<string, unknown>>, name: string, otherwise: boolean): boolean {
-  const value = options[name] ?? otherwise;
+function flagOption(options: Readonly<Record<string, unknown>>, name: string, fallback: boolean): boolean {
+  const value = options[name] ?? fallback;
   if (typeof value === 'boolean') return value;
   throw new ConfigError(
     `result_backend_transport_options: ${name} must be true or false, not ${JSON.stringify(value)}`,
@@ -169,16 +169,16 @@ function flagOption(options: Readonly<Record<string, unknown>>, name: string, ot
  * Waits for the first connection attempt. Resolves if it succeeds or fails temporarily, and rejects if it fails
  * permanently.
  */
-async function firstTry(redis: RedisPort, logger: Logger): Promise<void> {
+async function awaitFirstAttempt(redis: RedisPort, logger: Logger): Promise<void> {
   let onRetrying: RedisEvents['retrying'] = () => undefined;
-  const away = new Promise<string>((resolve) => {
+  const failed = new Promise<string>((resolve) => {
     onRetrying = (_delayMs, _attempt, error) => resolve(error?.message ?? 'the server closed the connection');
   });
   redis.on('retrying', onRetrying);
   const connected = redis.connect();
   let reason: string | undefined;
   try {
-    reason = await Promise.race([connected.then(() => undefined), away]);
+    reason = await Promise.race([connected.then(() => undefined), failed]);
   } finally {
     redis.off('retrying', onRetrying);
   }

@@ -5,9 +5,9 @@
  * If the retry policy is bounded, this class also gives up on a connection that stays down. The Redis client reconnects
  * and resends commands by itself, so the writer would otherwise never see an error.
  */
-import { SAID, type Logger } from '../../log.ts';
+import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { textOf } from '../../redis/base/classify-error.ts';
+import { errorMessage } from '../../redis/base/classify-error.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
@@ -26,10 +26,10 @@ export interface OutageOptions {
 export class Outage {
   readonly #options: OutageOptions;
   /** The reason for the disconnect, or null while connected. */
-  #awayBecause: string | null = null;
+  #disconnectReason: string | null = null;
   #since: number | null = null;
-  #failedTries = 0;
-  #patience: NodeJS.Timeout | undefined;
+  #failedAttempts = 0;
+  #giveUpTimer: NodeJS.Timeout | undefined;
 
   constructor(options: OutageOptions) {
     this.#options = options;
@@ -38,20 +38,20 @@ export class Outage {
     options.redis.on('retrying', this.#onRetrying);
   }
 
-  get isOn(): boolean {
+  get isActive(): boolean {
     return this.#since !== null;
   }
 
   /** Called when a result is queued for writing. */
   onWrite(): void {
-    if (this.#awayBecause !== null) this.#away(this.#awayBecause);
+    if (this.#disconnectReason !== null) this.#onDisconnected(this.#disconnectReason);
   }
 
   /** Records a failed write attempt. Returns the delay before the next attempt, in milliseconds. */
-  onFailedTry(reason: string): number {
+  onFailedAttempt(reason: string): number {
     this.#begin(reason);
-    this.#failedTries += 1;
-    return this.#options.retry.pauseMs(this.#failedTries);
+    this.#failedAttempts += 1;
+    return this.#options.retry.pauseMs(this.#failedAttempts);
   }
 
   /** Ends the outage, if there is one. Called after a successful Redis call. */
@@ -59,10 +59,10 @@ export class Outage {
     if (this.#since === null) return;
     const seconds = (performance.now() - this.#since) / 1000;
     this.#since = null;
-    this.#failedTries = 0;
+    this.#failedAttempts = 0;
     this.#options.logger.info(`results can be written again after ${seconds.toFixed(1)} s`, {
       pending: this.#options.pending(),
-      [SAID]: true,
+      [JSON_ONLY]: true,
     });
   }
 
@@ -71,33 +71,33 @@ export class Outage {
     redis.off('ready', this.#onReady);
     redis.off('lost', this.#onLost);
     redis.off('retrying', this.#onRetrying);
-    clearTimeout(this.#patience);
+    clearTimeout(this.#giveUpTimer);
   }
 
   readonly #onReady = (): void => {
-    this.#awayBecause = null;
-    clearTimeout(this.#patience);
-    this.#patience = undefined;
+    this.#disconnectReason = null;
+    clearTimeout(this.#giveUpTimer);
+    this.#giveUpTimer = undefined;
     if (this.#options.pending() === 0) this.end();
     this.#options.onReady();
   };
 
   readonly #onLost = (error: Error | null): void => {
-    this.#awayBecause = error === null ? 'connection lost' : textOf(error);
-    if (this.#options.pending() > 0) this.#away(this.#awayBecause);
+    this.#disconnectReason = error === null ? 'connection lost' : errorMessage(error);
+    if (this.#options.pending() > 0) this.#onDisconnected(this.#disconnectReason);
   };
 
   readonly #onRetrying = (_delayMs: number, _attempt: number, error: Error | null): void => this.#onLost(error);
 
-  #away(reason: string): void {
+  #onDisconnected(reason: string): void {
     if (this.#options.redis.isReady) return;
     this.#begin(reason);
     const { retry, giveUp } = this.#options;
-    if (retry.patienceMs === Infinity) return;
-    this.#patience ??= setTimeout(() => {
-      this.#patience = undefined;
-      giveUp(`no connection for ${retry.patienceMs / 1000} s: ${this.#awayBecause ?? reason}`);
-    }, retry.patienceMs);
+    if (retry.maxOutageMs === Infinity) return;
+    this.#giveUpTimer ??= setTimeout(() => {
+      this.#giveUpTimer = undefined;
+      giveUp(`no connection for ${retry.maxOutageMs / 1000} s: ${this.#disconnectReason ?? reason}`);
+    }, retry.maxOutageMs);
   }
 
   #begin(reason: string): void {
@@ -106,7 +106,7 @@ export class Outage {
     this.#since = performance.now();
     logger.error(`results can't be written to ${redis.displayUrl}, they wait: ${reason}`, {
       pending: pending(),
-      [SAID]: true,
+      [JSON_ONLY]: true,
     });
   }
 }

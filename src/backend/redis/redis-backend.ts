@@ -19,7 +19,7 @@ import type { ResultKeys } from './keys.ts';
 import type { WaitOptions } from '../awaited-results.ts';
 import { MetaCache } from '../meta-cache.ts';
 import { type MetaCodec, pendingMeta } from '../meta-codec.ts';
-import { type Patience, patiently } from './retrying-reads.ts';
+import { type RetryContext, withRetries } from './retrying-reads.ts';
 import { ResultWaiter } from './result-waiter.ts';
 import { ResultWriter } from './result-writer.ts';
 import { retryPolicy, type RetrySettings } from '../retry-policy.ts';
@@ -59,7 +59,7 @@ export interface RedisBackendOptions {
   /** TTL in milliseconds of the lock that a worker takes to send a chord's body. @defaultValue 20000 */
   readonly chordLockMs?: number;
   /** Retries writes forever, however long Redis is unreachable. Workers set this. @defaultValue false */
-  readonly keepForEver?: boolean;
+  readonly retryForever?: boolean;
   /** Maximum time in milliseconds that `close` waits for pending writes. @defaultValue 10000 */
   readonly closeTimeoutMs?: number;
 }
@@ -92,11 +92,11 @@ export class RedisBackend implements Backend {
     this.#writer = new ResultWriter({
       redis: resultWrites,
       logger,
-      retry: retryPolicy(options.retry, options.keepForEver),
+      retry: retryPolicy(options.retry, options.retryForever),
       statusOf: (stored) => codec.statusOf(stored),
     });
-    const patience: Patience = { redis, retry: retryPolicy(options.retry), signal: this.#closing.signal };
-    this.values = new RedisKeyValue(redis, patience);
+    const retryContext: RetryContext = { redis, retry: retryPolicy(options.retry), signal: this.#closing.signal };
+    this.values = new RedisKeyValue(redis, retryContext);
     // A saved chord header can also be read as a group result, so its TTL is at least that of results.
     const headerExpiresSeconds =
       chordExpires === 0 || this.#expiresSeconds === 0 ? 0 : Math.max(chordExpires, this.#expiresSeconds);
@@ -104,7 +104,7 @@ export class RedisBackend implements Backend {
       redis: resultWrites,
       keys,
       codec,
-      patience,
+      retryContext,
       expiresSeconds: this.#expiresSeconds,
       headerExpiresSeconds,
     });
@@ -113,7 +113,7 @@ export class RedisBackend implements Backend {
       keys,
       codec,
       // Retry as long as for results, because the chord's body never runs if a header task is not counted.
-      patience: { ...patience, retry: retryPolicy(options.retry, options.keepForEver) },
+      retryContext: { ...retryContext, retry: retryPolicy(options.retry, options.retryForever) },
       expiresSeconds: chordExpires,
       headerExpiresSeconds,
       ...(options.chordOrdered === undefined ? {} : { ordered: options.chordOrdered }),
@@ -125,11 +125,11 @@ export class RedisBackend implements Backend {
     };
     this.#reader = new Batcher({
       maxItems: CHUNK,
-      run: (ids) => patiently('results not read', patience, () => this.#read(ids)),
+      run: (ids) => withRetries('results not read', retryContext, () => this.#read(ids)),
     });
     this.#deleter = new Batcher({
       maxItems: CHUNK,
-      run: (ids) => patiently('results not deleted', patience, () => this.#delete(ids)),
+      run: (ids) => withRetries('results not deleted', retryContext, () => this.#delete(ids)),
     });
     this.#waiter = new ResultWaiter<TaskMeta>({
       keys,
@@ -200,7 +200,7 @@ export class RedisBackend implements Backend {
   }
 
   async wait(taskId: string, options: WaitOptions<TaskMeta> = {}): Promise<TaskMeta> {
-    return this.#cache.get(taskId) ?? this.#cache.keep(taskId, await this.#waiter.wait(taskId, options));
+    return this.#cache.get(taskId) ?? this.#cache.put(taskId, await this.#waiter.wait(taskId, options));
   }
 
   watch(taskIds: readonly string[], onReady: (meta: TaskMeta) => void): () => void {
@@ -240,7 +240,7 @@ export class RedisBackend implements Backend {
 
   async #decode(taskId: string, payload: Buffer | null): Promise<TaskMeta> {
     if (payload === null || payload.length === 0) return pendingMeta(taskId);
-    return this.#cache.keep(taskId, await this.#options.codec.decode(payload));
+    return this.#cache.put(taskId, await this.#options.codec.decode(payload));
   }
 }
 

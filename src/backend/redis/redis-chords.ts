@@ -8,17 +8,17 @@ import { withoutScript } from '../../redis/base/errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { sleep } from '../../util/async/sleep.ts';
-import type { ChordEnd, ChordPart, Chords, PartAnswer } from '../chords.ts';
+import type { ChordEnd, ChordPart, Chords, AddPartReply } from '../chords.ts';
 import type { MetaCodec } from '../meta-codec.ts';
 import type { ResultKeys } from './keys.ts';
-import { type Patience, patiently } from './retrying-reads.ts';
+import { type RetryContext, withRetries } from './retrying-reads.ts';
 import { ADD_PARTS, BEGIN_CHORD, END_CHORD, RENEW_CHORD_LOCK, type PartToAdd } from './scripts.ts';
 
 export interface RedisChordsOptions {
   readonly redis: RedisPort;
   readonly keys: ResultKeys;
   readonly codec: MetaCodec;
-  readonly patience: Patience;
+  readonly retryContext: RetryContext;
   /** `result_chord_expires` in whole seconds. 0 means no expiry. */
   readonly expiresSeconds: number;
   /** TTL of the saved chord header, which can also be read as a group result. */
@@ -51,46 +51,46 @@ export class RedisChords implements Chords {
       maxItems: 100,
       maxBytes: 1024 * 1024,
       weigh: ({ member }) => member.length,
-      run: (parts) => patiently('chord parts not counted', options.patience, () => this.#add(parts)),
+      run: (parts) => withRetries('chord parts not counted', options.retryContext, () => this.#add(parts)),
     });
   }
 
   async setSize(groupId: string, size: number): Promise<void> {
-    const { redis, keys, patience, expiresSeconds } = this.#options;
-    await patiently('chord size not stored', patience, () =>
+    const { redis, keys, retryContext, expiresSeconds } = this.#options;
+    await withRetries('chord size not stored', retryContext, () =>
       BEGIN_CHORD.run(redis, keys.chord(groupId), size, expiresSeconds),
     );
   }
 
   async addToSize(groupId: string): Promise<void> {
-    const { redis, keys, patience } = this.#options;
-    await patiently('chord size not raised', patience, () => redis.command('INCR', keys.chordAdded(groupId)));
+    const { redis, keys, retryContext } = this.#options;
+    await withRetries('chord size not raised', retryContext, () => redis.command('INCR', keys.chordAdded(groupId)));
   }
 
-  async add(part: ChordPart, token: string): Promise<PartAnswer> {
+  async add(part: ChordPart, token: string): Promise<AddPartReply> {
     const { groupId, groupIndex, taskId, state, result } = part;
     const { codec, keys } = this.#options;
     const encoded = codec.encodePart(taskId, state, result);
     const toAdd = { ...encoded, keys: keys.chord(groupId), groupIndex, taskId, token, isSuccess: state === SUCCESS };
     for (;;) {
-      const answer = await this.#adder.add(toAdd);
-      if (answer !== 'busy') return answer as PartAnswer;
+      const status = await this.#adder.add(toAdd);
+      if (status !== 'busy') return status as AddPartReply;
       // The lock's owner is either sending the body or has died. Poll until it finishes or the lock expires.
-      const { signal } = this.#options.patience;
+      const { signal } = this.#options.retryContext;
       await sleep(BUSY_PAUSE_MS, signal);
       if (signal.aborted) throw new BackendError(`chord ${groupId} not completed: the result backend is closed`);
     }
   }
 
   async read(groupId: string): Promise<ChordPart[]> {
-    const { redis, keys, patience, codec } = this.#options;
+    const { redis, keys, retryContext, codec } = this.#options;
     const key = keys.chordParts(groupId);
-    const places = this.#isOrdered ? null : await this.#placesOf(groupId);
+    const partKeys = this.#isOrdered ? null : await this.#partKeysOf(groupId);
     const parts = new Map<string, ChordPart>();
     const step = this.#isOrdered ? 2 : 1;
     for (let start = 0; ; start += CHUNK) {
       const range = [key, start, start + CHUNK - 1] as const;
-      const reply = (await patiently('chord parts not read', patience, () =>
+      const reply = (await withRetries('chord parts not read', retryContext, () =>
         this.#isOrdered
           ? redis.commandBuffers('ZRANGE', ...range, 'WITHSCORES')
           : redis.commandBuffers('LRANGE', ...range),
@@ -99,36 +99,36 @@ export class RedisChords implements Chords {
         const { taskId, state, result } = await codec.decodePart(reply[i] as Buffer);
         // A task id can appear at two indexes of a header if a frozen signature is used twice, so the index is part of
         // the key.
-        const place = places === null ? `${taskId}:${String(reply[i + 1])}` : places(taskId);
-        const known = parts.get(place);
+        const partKey = partKeys === null ? `${taskId}:${String(reply[i + 1])}` : partKeys(taskId);
+        const known = parts.get(partKey);
         // Workers before Celery 5.7 store a redelivered task twice if its outcomes differ. Prefer the successful one.
         if (known === undefined || (known.state !== SUCCESS && state === SUCCESS))
-          parts.set(place, { groupId, groupIndex: null, taskId, state, result });
+          parts.set(partKey, { groupId, groupIndex: null, taskId, state, result });
       }
       if (reply.length < CHUNK * step) return [...parts.values()];
     }
   }
 
   async size(groupId: string): Promise<number | null> {
-    const { redis, keys, patience } = this.#options;
-    const [size, added] = (await patiently('chord size not read', patience, () =>
+    const { redis, keys, retryContext } = this.#options;
+    const [size, added] = (await withRetries('chord size not read', retryContext, () =>
       redis.command('MGET', keys.chordSize(groupId), keys.chordAdded(groupId)),
     )) as [string | null, string | null];
     return size === null ? null : Number(size) + Number(added ?? 0);
   }
 
   async hold(groupId: string, token: string): Promise<boolean> {
-    const { redis, keys, patience, lockMs = DEFAULT_LOCK_MS } = this.#options;
-    return patiently('chord lock not renewed', patience, () =>
+    const { redis, keys, retryContext, lockMs = DEFAULT_LOCK_MS } = this.#options;
+    return withRetries('chord lock not renewed', retryContext, () =>
       RENEW_CHORD_LOCK.run(redis, keys.chord(groupId), token, lockMs),
     );
   }
 
   async end(groupId: string, token: string, how: ChordEnd): Promise<void> {
-    const { redis, keys, patience, expiresSeconds, lockMs = DEFAULT_LOCK_MS } = this.#options;
+    const { redis, keys, retryContext, expiresSeconds, lockMs = DEFAULT_LOCK_MS } = this.#options;
     const doneSeconds = Math.max(DONE_SECONDS, Math.ceil((lockMs / 1000) * 2));
     const markSeconds = how === 'failed' ? expiresSeconds : doneSeconds;
-    await patiently('chord not ended', patience, () =>
+    await withRetries('chord not ended', retryContext, () =>
       END_CHORD.run(redis, keys.chord(groupId), token, how, markSeconds),
     );
   }
@@ -138,34 +138,34 @@ export class RedisChords implements Chords {
    * indexes. The keys come from the set of counted parts. Extra entries of a task reuse its last key, and so are
    * treated as duplicates.
    */
-  async #placesOf(groupId: string): Promise<(taskId: string) => string> {
-    const { redis, keys, patience } = this.#options;
-    const counted = (await patiently('chord parts not read', patience, () =>
+  async #partKeysOf(groupId: string): Promise<(taskId: string) => string> {
+    const { redis, keys, retryContext } = this.#options;
+    const counted = (await withRetries('chord parts not read', retryContext, () =>
       redis.command('SMEMBERS', keys.chordCounted(groupId)),
     )) as string[];
-    const places = new Map<string, string[]>();
-    for (const place of counted) {
-      const taskId = place.slice(0, place.lastIndexOf(':'));
-      places.set(taskId, [...(places.get(taskId) ?? []), place]);
+    const partKeys = new Map<string, string[]>();
+    for (const partKey of counted) {
+      const taskId = partKey.slice(0, partKey.lastIndexOf(':'));
+      partKeys.set(taskId, [...(partKeys.get(taskId) ?? []), partKey]);
     }
     return (taskId) => {
-      const [first = taskId, ...others] = places.get(taskId) ?? [];
-      if (others.length > 0) places.set(taskId, others);
+      const [first = taskId, ...others] = partKeys.get(taskId) ?? [];
+      if (others.length > 0) partKeys.set(taskId, others);
       return first;
     };
   }
 
   async #add(parts: readonly PartToAdd[]): Promise<(string | Error)[]> {
     const { redis, expiresSeconds, headerExpiresSeconds, lockMs = DEFAULT_LOCK_MS, codec } = this.#options;
-    const answers = await ADD_PARTS.run(redis, parts, {
+    const replies = await ADD_PARTS.run(redis, parts, {
       isOrdered: this.#isOrdered,
       expiresSeconds,
       headerExpiresSeconds,
       lockMs,
       headBytes: codec.partHeadBytes,
     });
-    return answers.map((answer) =>
-      typeof answer === 'string' ? answer : new BackendError(`chord part not counted: ${withoutScript(answer.reason)}`),
+    return replies.map((status) =>
+      typeof status === 'string' ? status : new BackendError(`chord part not counted: ${withoutScript(status.reason)}`),
     );
   }
 }

@@ -6,13 +6,13 @@ import { isPlainObject } from '../../util/values/objects.ts';
 import type { Groups } from '../groups.ts';
 import type { MetaCodec } from '../meta-codec.ts';
 import type { ResultKeys } from './keys.ts';
-import { type Patience, patiently } from './retrying-reads.ts';
+import { type RetryContext, withRetries } from './retrying-reads.ts';
 
 export interface RedisGroupsOptions {
   readonly redis: RedisPort;
   readonly keys: ResultKeys;
   readonly codec: MetaCodec;
-  readonly patience: Patience;
+  readonly retryContext: RetryContext;
   /** TTL of saved groups. 0 means no expiry. */
   readonly expiresSeconds: number;
   /** TTL of saved chord headers. 0 means no expiry. */
@@ -27,19 +27,21 @@ export class RedisGroups implements Groups {
   }
 
   async save(groupId: string, tuple: ResultTuple, { isHeader = false } = {}): Promise<void> {
-    const { redis, keys, codec, patience } = this.#options;
+    const { redis, keys, codec, retryContext } = this.#options;
     const expiresSeconds = isHeader ? this.#options.headerExpiresSeconds : this.#options.expiresSeconds;
     const key = keys.group(groupId);
     const value = codec.encodeValue({ result: tuple });
     const store: RedisCommand = expiresSeconds === 0 ? ['SET', key, value] : ['SETEX', key, expiresSeconds, value];
     // Celery was observed to publish a saved group just like a result, so do the same.
-    await patiently(`group ${groupId} not stored`, patience, () => redis.transaction([store, ['PUBLISH', key, value]]));
+    await withRetries(`group ${groupId} not stored`, retryContext, () =>
+      redis.transaction([store, ['PUBLISH', key, value]]),
+    );
   }
 
   async restore(groupId: string): Promise<unknown> {
-    const { redis, keys, codec, patience } = this.#options;
+    const { redis, keys, codec, retryContext } = this.#options;
     const key = keys.group(groupId);
-    const stored = (await patiently(`group ${groupId} not read`, patience, () =>
+    const stored = (await withRetries(`group ${groupId} not read`, retryContext, () =>
       redis.commandBuffers('GET', key),
     )) as Buffer | null;
     if (stored === null) return null;
@@ -49,8 +51,8 @@ export class RedisGroups implements Groups {
   }
 
   async delete(groupId: string): Promise<void> {
-    const { redis, keys, patience } = this.#options;
+    const { redis, keys, retryContext } = this.#options;
     const key = keys.group(groupId);
-    await patiently(`group ${groupId} not deleted`, patience, () => redis.command('DEL', key));
+    await withRetries(`group ${groupId} not deleted`, retryContext, () => redis.command('DEL', key));
   }
 }

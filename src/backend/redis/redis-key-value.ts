@@ -1,25 +1,27 @@
 /** Stores checkpoints, progress and throttles in Redis. The keys have no prefix, except on Redis Cluster. */
-import { inSlotOf } from '../../redis/base/hash-tag.ts';
+import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisCommand, type RedisPort } from '../../redis/base/port.ts';
 import type { KeyValue } from '../key-value.ts';
-import { type Patience, patiently } from './retrying-reads.ts';
-import { TAKE_TURN } from './scripts.ts';
+import { type RetryContext, withRetries } from './retrying-reads.ts';
+import { RESERVE_RATE } from './scripts.ts';
 
 export class RedisKeyValue implements KeyValue {
   readonly #redis: RedisPort;
-  readonly #patience: Patience;
+  readonly #retryContext: RetryContext;
 
-  constructor(redis: RedisPort, patience: Patience) {
+  constructor(redis: RedisPort, retryContext: RetryContext) {
     this.#redis = redis;
-    this.#patience = patience;
+    this.#retryContext = retryContext;
   }
 
   async get(key: string): Promise<string | null> {
-    return (await this.#do(`${key} not read`, (at) => this.#redis.command('GET', at(key)))) as string | null;
+    return (await this.#run(`${key} not read`, (fullKey) => this.#redis.command('GET', fullKey(key)))) as string | null;
   }
 
   async set(key: string, value: string, expiresSeconds: number): Promise<void> {
-    await this.#do(`${key} not written`, (at) => this.#redis.command('SET', at(key), value, 'EX', expiresSeconds));
+    await this.#run(`${key} not written`, (fullKey) =>
+      this.#redis.command('SET', fullKey(key), value, 'EX', expiresSeconds),
+    );
   }
 
   async setWithFields(
@@ -30,47 +32,49 @@ export class RedisKeyValue implements KeyValue {
     expiresSeconds: number,
   ): Promise<void> {
     const pairs = Object.entries(fields).flat();
-    await this.#do(`${key} not written`, (at) => {
-      const commands: RedisCommand[] = [['SET', at(key), value, 'EX', expiresSeconds]];
-      if (pairs.length > 0) commands.push(['HSET', at(hash), ...pairs], ['EXPIRE', at(hash), expiresSeconds]);
+    await this.#run(`${key} not written`, (fullKey) => {
+      const commands: RedisCommand[] = [['SET', fullKey(key), value, 'EX', expiresSeconds]];
+      if (pairs.length > 0) commands.push(['HSET', fullKey(hash), ...pairs], ['EXPIRE', fullKey(hash), expiresSeconds]);
       return this.#redis.transaction(commands);
     });
   }
 
   async getFields(hash: string): Promise<Readonly<Record<string, string>>> {
-    const flat = (await this.#do(`${hash} not read`, (at) => this.#redis.command('HGETALL', at(hash)))) as string[];
+    const flat = (await this.#run(`${hash} not read`, (fullKey) =>
+      this.#redis.command('HGETALL', fullKey(hash)),
+    )) as string[];
     return Object.fromEntries(flat.flatMap((name, i) => (i % 2 === 0 ? [[name, flat[i + 1] as string]] : [])));
   }
 
   async delete(...keys: string[]): Promise<void> {
     if (keys.length === 0) return;
-    await this.#do(`${keys.join(', ')} not deleted`, (at) => this.#redis.command('DEL', ...keys.map(at)));
+    await this.#run(`${keys.join(', ')} not deleted`, (fullKey) => this.#redis.command('DEL', ...keys.map(fullKey)));
   }
 
   async getMany(keys: readonly string[]): Promise<(string | null)[]> {
     const what = `${keys.join(', ')} not read`;
-    return (await this.#do(what, (at) => this.#redis.command('MGET', ...keys.map(at)))) as (string | null)[];
+    return (await this.#run(what, (fullKey) => this.#redis.command('MGET', ...keys.map(fullKey)))) as (string | null)[];
   }
 
   async append(key: string, texts: readonly string[], keep: number, expiresSeconds: number): Promise<void> {
-    await this.#do(`${key} not written`, (at) =>
+    await this.#run(`${key} not written`, (fullKey) =>
       this.#redis.transaction([
-        ['RPUSH', at(key), ...texts],
-        ['LTRIM', at(key), -keep, -1],
-        ['EXPIRE', at(key), expiresSeconds],
+        ['RPUSH', fullKey(key), ...texts],
+        ['LTRIM', fullKey(key), -keep, -1],
+        ['EXPIRE', fullKey(key), expiresSeconds],
       ]),
     );
   }
 
   async takeTurn(key: string, limit: number, perSeconds: number): Promise<number> {
-    return this.#do(`${key} not written`, (at) => TAKE_TURN.run(this.#redis, at(key), limit, perSeconds));
+    return this.#run(`${key} not written`, (fullKey) => RESERVE_RATE.run(this.#redis, fullKey(key), limit, perSeconds));
   }
 
   /** Runs a Redis operation with retries. `operation` receives a function that maps a key to its full name in Redis. */
-  #do<T>(what: string, operation: (at: (key: string) => string) => Promise<T>): Promise<T> {
-    return patiently(what, this.#patience, async () => {
+  #run<T>(what: string, operation: (fullKey: (key: string) => string) => Promise<T>): Promise<T> {
+    return withRetries(what, this.#retryContext, async () => {
       const prefix = this.#redis.clusterPrefix ?? (await clusterPrefixOf(this.#redis));
-      return operation((key) => inSlotOf(prefix, key));
+      return operation((key) => inHashSlotOf(prefix, key));
     });
   }
 }

@@ -9,9 +9,9 @@
  * Commands from one event loop iteration are batched, so thousands of waits take only a few round trips.
  */
 import { BackendError } from '../../errors.ts';
-import { SAID, type Logger } from '../../log.ts';
+import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { SubscriberPort } from '../../redis/base/port.ts';
-import { textOf } from '../../redis/base/classify-error.ts';
+import { errorMessage } from '../../redis/base/classify-error.ts';
 import { AwaitedResults, type Awaited, type HasStatus } from '../awaited-results.ts';
 import type { ResultKeys } from './keys.ts';
 
@@ -36,7 +36,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
   readonly #options: ResultWaiterOptions<Meta>;
   readonly #listening = new Set<Awaited<Meta>>();
   /** Tasks for which an invalid message was already logged. Only the first one per task is logged. */
-  readonly #toldBadMessage = new WeakSet<Awaited<Meta>>();
+  readonly #loggedBadMessage = new WeakSet<Awaited<Meta>>();
   /**
    * Tasks to subscribe to, and (below) channels to unsubscribe from. Both are flushed at the end of the event loop
    * iteration.
@@ -54,7 +54,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
 
   /** Rejects all pending waits and closes the subscriber. Idempotent. */
   async close(): Promise<void> {
-    this.refuseWaits();
+    this.rejectAllWaits();
     const subscriber = this.#subscriber;
     this.#subscriber = null;
     if (this.#isConnected) await subscriber?.close();
@@ -139,15 +139,15 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
   }
 
   /** Reads the tasks' stored states and passes them, or any errors, to their waiters. */
-  async #read(many: readonly Awaited<Meta>[]): Promise<void> {
+  async #read(tasks: readonly Awaited<Meta>[]): Promise<void> {
     let metas: readonly (Meta | Error)[];
     try {
-      metas = await this.#options.fetchMany(many.map((awaited) => awaited.id));
+      metas = await this.#options.fetchMany(tasks.map((awaited) => awaited.id));
     } catch (error) {
-      this.reject(many, new BackendError(`results cannot be read: ${textOf(error)}`, { cause: error }));
+      this.reject(tasks, new BackendError(`results cannot be read: ${errorMessage(error)}`, { cause: error }));
       return;
     }
-    for (const [i, awaited] of many.entries()) {
+    for (const [i, awaited] of tasks.entries()) {
       const meta = metas[i];
       if (meta === undefined || !this.isAwaited(awaited)) continue;
       if (meta instanceof Error) this.finish(awaited, meta);
@@ -178,12 +178,12 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
       if (!this.isAwaited(awaited)) return;
       if (stored !== undefined) {
         this.finish(awaited, stored);
-      } else if (!this.#toldBadMessage.has(awaited)) {
-        this.#toldBadMessage.add(awaited);
+      } else if (!this.#loggedBadMessage.has(awaited)) {
+        this.#loggedBadMessage.add(awaited);
         this.#options.logger.warn(`ignored a message on ${channel} that is not a valid result`, {
           error,
           bytes: payload.length,
-          [SAID]: true,
+          [JSON_ONLY]: true,
         });
       }
       return;

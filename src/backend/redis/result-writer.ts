@@ -23,20 +23,20 @@
  */
 import { createHash } from 'node:crypto';
 import { BackendError, RedisReplyError } from '../../errors.ts';
-import { SAID, type Logger } from '../../log.ts';
+import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { SUCCESS, WAITING_STATES } from '../../protocol/states.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { Outage } from './outage.ts';
 import { withoutScript } from '../../redis/base/errors.ts';
-import { heals, mayBeMended, textOf } from '../../redis/base/classify-error.ts';
+import { isTransientReply, isFixableReply, errorMessage } from '../../redis/base/classify-error.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
-import { STORE, type MetaToStore, type StoreAnswer } from './scripts.ts';
+import { STORE, type MetaToStore, type StoreReply } from './scripts.ts';
 
 /** Redis's maximum string size (proto-max-bulk-len). Celery: `_MAX_STR_VALUE_SIZE`. */
 const MAX_VALUE_BYTES = 512 * 1024 * 1024;
 
-export interface Write extends Omit<MetaToStore, 'judged'> {
+export interface Write extends Omit<MetaToStore, 'seenSha1'> {
   /** True for a final state. During an outage, only other states can be replaced by a newer write or rejected. */
   readonly isReady: boolean;
   readonly isSuccess: boolean;
@@ -62,10 +62,10 @@ export interface ResultWriterOptions {
   readonly maxWaitingBytes?: number;
 }
 
-interface Waiting extends Write {
-  tries: number;
+interface PendingWrite extends Write {
+  attempts: number;
   /** SHA1 of the stored value, once it has been decoded and found safe to overwrite. Empty until then. */
-  judged: string;
+  seenSha1: string;
   isSettled: boolean;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
@@ -73,9 +73,9 @@ interface Waiting extends Write {
 
 interface Attempt {
   /** Writes to retry, in this order and before any newer write. */
-  readonly again: readonly Waiting[];
+  readonly toRetry: readonly PendingWrite[];
   /** The reason why Redis cannot accept writes right now, or null if it can. */
-  readonly trouble: string | null;
+  readonly failure: string | null;
 }
 
 export class ResultWriter {
@@ -83,8 +83,8 @@ export class ResultWriter {
   readonly #maxRecords: number;
   readonly #maxBytes: number;
   readonly #maxWaitingBytes: number;
-  #queue: Waiting[] = [];
-  #sending: Waiting[] = [];
+  #queue: PendingWrite[] = [];
+  #sending: PendingWrite[] = [];
   #pending = 0;
   #pendingBytes = 0;
   #pumping: Promise<void> | null = null;
@@ -97,9 +97,9 @@ export class ResultWriter {
    * True if a result was stored before the current batch. A permission error is then retried, because the permission
    * was revoked and may be restored.
    */
-  #hadRights = false;
+  #hadPermission = false;
   /** True once a failed PUBLISH was logged. It is logged only once, because every record would fail the same way. */
-  #toldUnpublished = false;
+  #loggedUnpublished = false;
 
   constructor(options: ResultWriterOptions) {
     this.#options = options;
@@ -131,8 +131,8 @@ export class ResultWriter {
       return notStored(write, `${write.value.length} bytes exceed the Redis limit of ${MAX_VALUE_BYTES}`);
     }
     this.#outage.onWrite();
-    if (this.#outage.isOn && !write.isReady) {
-      this.#giveWay(write.key);
+    if (this.#outage.isActive && !write.isReady) {
+      this.#dropSuperseded(write.key);
       if (this.#pendingBytes + write.value.length > this.#maxWaitingBytes) {
         return notStored(write, `${this.#pendingBytes} bytes of results are already waiting for Redis`);
       }
@@ -141,7 +141,7 @@ export class ResultWriter {
       const { key, value, expiresSeconds, isReady, isSuccess, onlyIfWaiting, taskId, state } = write;
       // List the fields explicitly. This runs for every task, and a spread would cost as much as the rest of the
       // function.
-      const waiting: Waiting = {
+      const waiting: PendingWrite = {
         key,
         value,
         expiresSeconds,
@@ -150,8 +150,8 @@ export class ResultWriter {
         onlyIfWaiting,
         taskId,
         state,
-        tries: 0,
-        judged: '',
+        attempts: 0,
+        seenSha1: '',
         isSettled: false,
         resolve,
         reject,
@@ -181,17 +181,17 @@ export class ResultWriter {
     if (left.length === 0) return;
     this.#options.logger.error(`${left.length} results were not stored: Redis was unreachable at shutdown`, {
       results: left.slice(0, 20).map((waiting) => labelOf(waiting)),
-      [SAID]: true,
+      [JSON_ONLY]: true,
     });
-    for (const waiting of left) this.#refuse(waiting, 'Redis did not come back');
+    for (const waiting of left) this.#reject(waiting, 'Redis did not come back');
   }
 
   /** Rejects all pending writes. A call that is in flight may still succeed, which is harmless. */
   #giveUp(reason: string): void {
-    for (const waiting of this.#takeAll()) this.#refuse(waiting, reason);
+    for (const waiting of this.#takeAll()) this.#reject(waiting, reason);
   }
 
-  #takeAll(): Waiting[] {
+  #takeAll(): PendingWrite[] {
     const all = [...this.#sending, ...this.#queue].filter((waiting) => !waiting.isSettled);
     this.#queue = [];
     return all;
@@ -201,12 +201,12 @@ export class ResultWriter {
    * Drops the task's queued progress update, because a newer one supersedes it. Its promise resolves as if it were
    * stored.
    */
-  #giveWay(key: string): void {
+  #dropSuperseded(key: string): void {
     const index = this.#queue.findLastIndex((waiting) => waiting.key === key);
     const older = this.#queue[index];
     if (older === undefined || older.isReady) return;
     this.#queue.splice(index, 1);
-    this.#done(older);
+    this.#resolve(older);
   }
 
   /**
@@ -219,18 +219,18 @@ export class ResultWriter {
       await new Promise<void>((resolve) => process.nextTick(resolve));
       this.#sending = this.#nextBatch();
       if (this.#sending.length === 0) break;
-      this.#hadRights = this.#hasStored;
-      const { again, trouble } = await this.#send(this.#sending);
+      this.#hadPermission = this.#hasStored;
+      const { toRetry, failure } = await this.#send(this.#sending);
       this.#sending = [];
       if (this.#isAbandoned) break;
-      this.#queue.unshift(...again);
-      if (trouble === null) this.#outage.end();
-      else await this.#pause(trouble);
+      this.#queue.unshift(...toRetry);
+      if (failure === null) this.#outage.end();
+      else await this.#pause(failure);
     }
     this.#pumping = null;
   }
 
-  #nextBatch(): Waiting[] {
+  #nextBatch(): PendingWrite[] {
     let count = 0;
     let bytes = 0;
     for (const { value } of this.#queue) {
@@ -242,76 +242,76 @@ export class ResultWriter {
   }
 
   /** Sends a batch once. Settles the records that have a final outcome and returns those to retry. Never rejects. */
-  async #send(batch: readonly Waiting[]): Promise<Attempt> {
-    let answers: StoreAnswer[];
+  async #send(batch: readonly PendingWrite[]): Promise<Attempt> {
+    let replies: StoreReply[];
     try {
-      answers = await STORE.run(this.#options.redis, batch);
+      replies = await STORE.run(this.#options.redis, batch);
     } catch (error) {
-      if (!(error instanceof RedisReplyError) || this.#mayComeBack(error.reply)) {
-        const trouble = textOf(error);
-        return { again: batch.filter((waiting) => this.#mayTryAgain(waiting, trouble, error)), trouble };
+      if (!(error instanceof RedisReplyError) || this.#isRetryable(error.reply)) {
+        const failure = errorMessage(error);
+        return { toRetry: batch.filter((waiting) => this.#countRetry(waiting, failure, error)), failure };
       }
       const [only] = batch;
       if (batch.length > 1 || only === undefined) return this.#sendEach(batch);
-      this.#refuse(only, textOf(error), error);
-      return { again: [], trouble: null };
+      this.#reject(only, errorMessage(error), error);
+      return { toRetry: [], failure: null };
     }
-    return this.#settle(batch, answers);
+    return this.#settle(batch, replies);
   }
 
   /**
    * Sends the records one by one after Redis rejected the whole batch, because a single record (an oversized one, for
    * example) may be the cause.
    */
-  async #sendEach(batch: readonly Waiting[]): Promise<Attempt> {
-    const again: Waiting[] = [];
+  async #sendEach(batch: readonly PendingWrite[]): Promise<Attempt> {
+    const toRetry: PendingWrite[] = [];
     for (const [i, waiting] of batch.entries()) {
       const attempt = await this.#send([waiting]);
-      again.push(...attempt.again);
-      if (attempt.trouble !== null) return { again: [...again, ...batch.slice(i + 1)], trouble: attempt.trouble };
+      toRetry.push(...attempt.toRetry);
+      if (attempt.failure !== null) return { toRetry: [...toRetry, ...batch.slice(i + 1)], failure: attempt.failure };
     }
-    return { again, trouble: null };
+    return { toRetry, failure: null };
   }
 
-  async #settle(batch: readonly Waiting[], answers: readonly StoreAnswer[]): Promise<Attempt> {
-    const again: Waiting[] = [];
-    let trouble: string | null = null;
+  async #settle(batch: readonly PendingWrite[], replies: readonly StoreReply[]): Promise<Attempt> {
+    const toRetry: PendingWrite[] = [];
+    let failure: string | null = null;
     for (const [i, waiting] of batch.entries()) {
-      const answer = answers[i] as StoreAnswer;
-      if (answer === 'settled') {
+      const outcome = replies[i] as StoreReply;
+      if (outcome === 'settled') {
         this.#hasStored = true;
-        this.#done(waiting);
+        this.#resolve(waiting);
         continue;
       }
-      const { verdict, detail } = answer;
+      const { verdict, detail } = outcome;
       switch (verdict) {
         case 'unsure':
-          if (await this.#judge(waiting, detail)) this.#done(waiting);
-          else if (!waiting.isSettled) again.push(waiting);
+          if (await this.#shouldKeepStored(waiting, detail)) this.#resolve(waiting);
+          else if (!waiting.isSettled) toRetry.push(waiting);
           break;
         case 'unpublished':
-          this.#tellUnpublished(withoutScript(detail.toString()));
-          this.#done(waiting);
+          this.#logUnpublished(withoutScript(detail.toString()));
+          this.#resolve(waiting);
           break;
         default: {
           const reply = withoutScript(detail.toString());
-          if (!this.#mayComeBack(reply)) this.#refuse(waiting, reply);
-          else if (!waiting.isSuccess && isStoredLater(batch, answers, i)) this.#done(waiting);
-          else if (this.#mayTryAgain(waiting, reply)) {
-            again.push(waiting);
-            trouble = reply;
+          if (!this.#isRetryable(reply)) this.#reject(waiting, reply);
+          else if (!waiting.isSuccess && isStoredLater(batch, replies, i)) this.#resolve(waiting);
+          else if (this.#countRetry(waiting, reply)) {
+            toRetry.push(waiting);
+            failure = reply;
           }
         }
       }
     }
-    return { again, trouble };
+    return { toRetry, failure };
   }
 
   /**
    * Decodes the stored value and returns true if it must be kept. Otherwise, saves its SHA1 on the record so that the
    * next attempt overwrites it.
    */
-  async #judge(waiting: Waiting, stored: Buffer): Promise<boolean> {
+  async #shouldKeepStored(waiting: PendingWrite, stored: Buffer): Promise<boolean> {
     try {
       const status = await this.#options.statusOf(stored);
       if (status === SUCCESS || (waiting.onlyIfWaiting && !WAITING_STATES.has(status))) return true;
@@ -321,50 +321,50 @@ export class ResultWriter {
       // here every time.
       this.#options.logger.warn(`${labelOf(waiting)} overwrites a stored value that can't be read`, { error });
     }
-    waiting.judged = createHash('sha1').update(stored).digest('hex');
+    waiting.seenSha1 = createHash('sha1').update(stored).digest('hex');
     return false;
   }
 
-  #mayComeBack(reply: string): boolean {
-    return heals(reply) || (this.#hadRights && mayBeMended(reply));
+  #isRetryable(reply: string): boolean {
+    return isTransientReply(reply) || (this.#hadPermission && isFixableReply(reply));
   }
 
-  #mayTryAgain(waiting: Waiting, reason: string, cause?: unknown): boolean {
+  #countRetry(waiting: PendingWrite, reason: string, cause?: unknown): boolean {
     if (waiting.isSettled) return false;
-    waiting.tries += 1;
-    if (waiting.tries <= this.#options.retry.maxRetries) return true;
-    this.#refuse(waiting, `gave up after ${waiting.tries} tries: ${reason}`, cause);
+    waiting.attempts += 1;
+    if (waiting.attempts <= this.#options.retry.maxRetries) return true;
+    this.#reject(waiting, `gave up after ${waiting.attempts} tries: ${reason}`, cause);
     return false;
   }
 
   async #pause(reason: string): Promise<void> {
-    const pauseMs = this.#outage.onFailedTry(reason);
+    const pauseMs = this.#outage.onFailedAttempt(reason);
     if (this.#queue.length === 0) return;
     this.#wake = new AbortController();
     await sleep(pauseMs, this.#wake.signal);
     this.#wake = null;
   }
 
-  #tellUnpublished(reply: string): void {
-    if (this.#toldUnpublished) return;
-    this.#toldUnpublished = true;
+  #logUnpublished(reply: string): void {
+    if (this.#loggedUnpublished) return;
+    this.#loggedUnpublished = true;
     this.#options.logger.error(`results are stored but not published, so waiting clients are not notified: ${reply}`);
   }
 
-  #refuse(waiting: Waiting, reason: string, cause?: unknown): void {
-    if (this.#settled(waiting))
+  #reject(waiting: PendingWrite, reason: string, cause?: unknown): void {
+    if (this.#markSettled(waiting))
       waiting.reject(new BackendError(`${labelOf(waiting)} not stored: ${reason}`, { cause }));
   }
 
-  #done(waiting: Waiting): void {
-    if (this.#settled(waiting)) waiting.resolve();
+  #resolve(waiting: PendingWrite): void {
+    if (this.#markSettled(waiting)) waiting.resolve();
   }
 
   /**
    * Marks a write as settled. Returns false if it already was, which happens if it was given up while its call was in
    * flight.
    */
-  #settled(waiting: Waiting): boolean {
+  #markSettled(waiting: PendingWrite): boolean {
     if (waiting.isSettled) return false;
     waiting.isSettled = true;
     this.#pending -= 1;
@@ -385,7 +385,7 @@ function notStored(write: Write, reason: string): Promise<never> {
  * True if a later state of the same task in this batch was stored. Retrying the rejected write at `index` would then
  * overwrite the newer state.
  */
-function isStoredLater(batch: readonly Waiting[], answers: readonly StoreAnswer[], index: number): boolean {
-  const { key } = batch[index] as Waiting;
-  return batch.some((other, i) => i > index && other.key === key && answers[i] === 'settled');
+function isStoredLater(batch: readonly PendingWrite[], replies: readonly StoreReply[], index: number): boolean {
+  const { key } = batch[index] as PendingWrite;
+  return batch.some((other, i) => i > index && other.key === key && replies[i] === 'settled');
 }

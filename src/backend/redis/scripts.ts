@@ -14,14 +14,14 @@ export interface MetaToStore {
   /** If true, an existing state is overwritten only if it is one of `WAITING_STATES`. */
   readonly onlyIfWaiting: boolean;
   /** SHA1 of a stored value that the caller has decoded and found safe to overwrite, or ''. */
-  readonly judged: string;
+  readonly seenSha1: string;
 }
 
 /**
  * The store script's reply for one record. `settled` means that it was stored, or skipped in favor of the existing
  * state. See store-results.lua for the other verdicts.
  */
-export type StoreAnswer = 'settled' | { readonly verdict: string; readonly detail: Buffer };
+export type StoreReply = 'settled' | { readonly verdict: string; readonly detail: Buffer };
 
 const verdict = reply.record({ verdict: reply.text, detail: reply.bytes });
 
@@ -32,14 +32,15 @@ export const STORE = defineScript({
     const args: RedisArgument[] = [];
     for (const { expiresSeconds, value } of metas) args.push(expiresSeconds, value);
     const isGuarded = metas.some(({ onlyIfWaiting }) => onlyIfWaiting);
-    if (isGuarded || metas.some(({ judged }) => judged !== '')) for (const { judged } of metas) args.push(judged);
+    if (isGuarded || metas.some(({ seenSha1 }) => seenSha1 !== ''))
+      for (const { seenSha1 } of metas) args.push(seenSha1);
     if (isGuarded) for (const { onlyIfWaiting } of metas) args.push(onlyIfWaiting ? '1' : '');
     return { keys: metas.map(({ key }) => key), args };
   },
-  reply: reply.list((answer): StoreAnswer => (answer === 0 || answer === 1 ? 'settled' : verdict(answer))),
+  reply: reply.list((value): StoreReply => (value === 0 || value === 1 ? 'settled' : verdict(value))),
 });
 
-export const TAKE_TURN = defineScript({
+export const RESERVE_RATE = defineScript({
   file: 'backend/redis/lua/reserve-rate.lua',
   call: (key: string, limit: number, perSeconds: number) => ({ keys: [key], args: [limit, perSeconds] }),
   reply: reply.integer,
@@ -60,7 +61,7 @@ export interface PartToAdd extends EncodedPart {
   readonly isSuccess: boolean;
 }
 
-export interface Counting {
+export interface AddPartsOptions {
   readonly isOrdered: boolean;
   readonly expiresSeconds: number;
   readonly headerExpiresSeconds: number;
@@ -73,15 +74,15 @@ const refusal = reply.record({ verdict: reply.text, reason: reply.text });
 
 export const ADD_PARTS = defineScript({
   file: 'backend/redis/lua/add-chord-parts.lua',
-  call: (parts: readonly PartToAdd[], counting: Counting) => {
-    const { isOrdered, expiresSeconds, headerExpiresSeconds, lockMs, headBytes } = counting;
+  call: (parts: readonly PartToAdd[], options: AddPartsOptions) => {
+    const { isOrdered, expiresSeconds, headerExpiresSeconds, lockMs, headBytes } = options;
     const args: RedisArgument[] = [isOrdered ? 1 : 0, expiresSeconds, headerExpiresSeconds, lockMs, headBytes];
     for (const { groupIndex, taskId, token, member, isSuccess, prefix, successPrefix } of parts) {
       args.push(groupIndex ?? '+inf', taskId, token, member, isSuccess ? 1 : 0, prefix, successPrefix);
     }
     return { keys: parts.flatMap(({ keys }) => keys), args };
   },
-  reply: reply.list((answer) => (typeof answer === 'string' ? answer : refusal(answer))),
+  reply: reply.list((value) => (typeof value === 'string' ? value : refusal(value))),
 });
 
 export const RENEW_CHORD_LOCK = defineScript({
@@ -92,9 +93,9 @@ export const RENEW_CHORD_LOCK = defineScript({
 
 export const END_CHORD = defineScript({
   file: 'backend/redis/lua/end-chord.lua',
-  call: (keys: readonly string[], token: string, how: ChordEnd, markSeconds: number) => ({
+  call: (keys: readonly string[], token: string, outcome: ChordEnd, markSeconds: number) => ({
     keys,
-    args: [token, how, markSeconds],
+    args: [token, outcome, markSeconds],
   }),
   reply: reply.ignored,
 });

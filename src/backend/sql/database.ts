@@ -4,31 +4,38 @@
  * connection is enough because callers batch their work.
  */
 import { BackendError } from '../../errors.ts';
-import { SAID, type Logger } from '../../log.ts';
+import { JSON_ONLY, type Logger } from '../../log.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
-import { fieldOf, type Answer, type Connection, type Dialect, type Driver, type Trouble } from './driver.ts';
+import {
+  fieldOf,
+  type QueryResult,
+  type Connection,
+  type Dialect,
+  type Driver,
+  type DatabaseErrorKind,
+} from './driver.ts';
 import { sql, type Statement, type Value } from './statement.ts';
 
-export type Query = (statement: Statement) => Promise<Answer>;
+export type Query = (statement: Statement) => Promise<QueryResult>;
 export type Work<T> = (query: Query) => Promise<T>;
 
 /** Wraps a driver error together with its classification. Used as the `cause` of a BackendError. */
 export class DatabaseTrouble extends Error {
-  readonly trouble: Trouble;
+  readonly kind: DatabaseErrorKind;
 
-  constructor(trouble: Trouble, cause: unknown) {
+  constructor(kind: DatabaseErrorKind, cause: unknown) {
     // When a host name has several addresses, Node's connection error has a code but an empty message.
     super(String(fieldOf(cause, 'message') || fieldOf(cause, 'code')), { cause });
-    this.trouble = trouble;
+    this.kind = kind;
   }
 }
 
 /** Returns the kind of database error behind `error`, or null if the database did not cause it. */
-export function troubleOf(error: unknown): Trouble | null {
+export function errorKindOf(error: unknown): DatabaseErrorKind | null {
   const cause = error instanceof BackendError ? error.cause : error;
-  return cause instanceof DatabaseTrouble ? cause.trouble : null;
+  return cause instanceof DatabaseTrouble ? cause.kind : null;
 }
 
 export interface DatabaseOptions {
@@ -37,7 +44,7 @@ export interface DatabaseOptions {
   readonly logger: Logger;
   readonly retry: RetryPolicy;
   /** True in a worker. Missing tables and permissions are then retried too, and outages are logged. */
-  readonly keepForEver: boolean;
+  readonly retryForever: boolean;
   /** Hint that is appended to the error message when a table is missing. */
   readonly noTableAdvice: string;
 }
@@ -50,7 +57,7 @@ export class Database {
   readonly #options: DatabaseOptions;
   readonly #closing = new AbortController();
   #connection: Connection | null = null;
-  #lastTurn: Promise<unknown> = Promise.resolve();
+  #lastOperation: Promise<unknown> = Promise.resolve();
   /** Rejects the driver call that is in flight, if any. */
   #interrupt: ((reason: Error) => void) | null = null;
   /** Number of operations that have failed twice and are still being retried. */
@@ -69,29 +76,29 @@ export class Database {
    * an error
    */
   async read<T>(what: string, work: Work<T>, ifNoTable?: T): Promise<T> {
-    const { retry, keepForEver } = this.#options;
+    const { retry, retryForever } = this.#options;
     const { signal } = this.#closing;
     let isStuck = false;
     try {
-      for (let tries = 1; ; tries += 1) {
+      for (let attempts = 1; ; attempts += 1) {
         try {
           return await this.once(work);
         } catch (cause) {
           if (signal.aborted) throw new BackendError(`${what}: the result backend is closed`);
           if (!(cause instanceof DatabaseTrouble)) throw cause;
-          if (cause.trouble === 'no table' && ifNoTable !== undefined) return ifNoTable;
+          if (cause.kind === 'no table' && ifNoTable !== undefined) return ifNoTable;
           const reason = this.explain(cause);
-          const mayPass = cause.trouble === 'away' || (keepForEver && cause.trouble !== 'refused');
-          if (!mayPass) throw new BackendError(`${what}: ${reason}`, { cause });
-          if (tries > retry.maxRetries)
-            throw new BackendError(`${what}: gave up after ${tries} tries: ${reason}`, { cause });
+          const isRetryable = cause.kind === 'away' || (retryForever && cause.kind !== 'refused');
+          if (!isRetryable) throw new BackendError(`${what}: ${reason}`, { cause });
+          if (attempts > retry.maxRetries)
+            throw new BackendError(`${what}: gave up after ${attempts} tries: ${reason}`, { cause });
           // Log only from the second failure. A single one is routine, such as a deadlock or a closed idle connection.
-          if (tries === 2 && keepForEver) isStuck = this.#noteStuck(reason);
-          await pause(retry.pauseMs(tries), signal);
+          if (attempts === 2 && retryForever) isStuck = this.#recordStuck(reason);
+          await pause(retry.pauseMs(attempts), signal);
         }
       }
     } finally {
-      if (isStuck) this.#noteFree();
+      if (isStuck) this.#recordUnstuck();
     }
   }
 
@@ -112,20 +119,20 @@ export class Database {
 
   /** Runs `work` without retries, after all earlier operations have finished. Rejects with DatabaseTrouble. */
   once<T>(work: Work<T>): Promise<T> {
-    const turn = this.#lastTurn.then(async () => {
+    const operation = this.#lastOperation.then(async () => {
       const connection = await this.#connected();
       return work((statement) => {
         const values: Value[] = [];
         const text = statement.render(this.dialect, values);
-        return this.#within(REPLY_MS, connection.query(text, values));
+        return this.#withTimeout(REPLY_MS, connection.query(text, values));
       });
     });
-    this.#lastTurn = turn.catch(() => undefined);
-    return turn;
+    this.#lastOperation = operation.catch(() => undefined);
+    return operation;
   }
 
-  explain({ trouble, message }: DatabaseTrouble): string {
-    return trouble === 'no table' ? `${message}; ${this.#options.noTableAdvice}` : message;
+  explain({ kind, message }: DatabaseTrouble): string {
+    return kind === 'no table' ? `${message}; ${this.#options.noTableAdvice}` : message;
   }
 
   /** Closes the connection and rejects all operations, including the one in flight. Idempotent. */
@@ -141,7 +148,7 @@ export class Database {
     const connection = this.#options.driver.connection();
     this.#connection = connection;
     try {
-      await this.#within(CONNECT_MS, connection.open());
+      await this.#withTimeout(CONNECT_MS, connection.open());
     } catch (error) {
       this.#disconnect();
       throw error;
@@ -153,7 +160,7 @@ export class Database {
    * Awaits a driver call with a timeout. The timer also keeps the process alive, since the connection's socket is
    * unref'd.
    */
-  async #within<T>(limitMs: number, call: Promise<T>): Promise<T> {
+  async #withTimeout<T>(limitMs: number, call: Promise<T>): Promise<T> {
     const timer = setTimeout(() => this.#interrupt?.(new Error(`no answer for ${limitMs / 1000} s`)), limitMs);
     try {
       return await new Promise<T>((resolve, reject) => {
@@ -161,10 +168,10 @@ export class Database {
         call.then(resolve, reject);
       });
     } catch (error) {
-      const trouble = this.#options.driver.troubleOf(error);
+      const kind = this.#options.driver.classifyError(error);
       // Reconnect, because after a failover the host name may point to a different server.
-      if (trouble === 'away') this.#disconnect();
-      throw new DatabaseTrouble(trouble, error);
+      if (kind === 'away') this.#disconnect();
+      throw new DatabaseTrouble(kind, error);
     } finally {
       clearTimeout(timer);
       this.#interrupt = null;
@@ -176,20 +183,20 @@ export class Database {
     this.#connection = null;
   }
 
-  #noteStuck(reason: string): true {
+  #recordStuck(reason: string): true {
     const { logger, displayUrl } = this.#options;
     this.#stuck += 1;
     if (this.#stuck === 1) {
       this.#stuckSince = performance.now();
-      logger.error(`results can't be written to ${displayUrl}, they wait: ${reason}`, { [SAID]: true });
+      logger.error(`results can't be written to ${displayUrl}, they wait: ${reason}`, { [JSON_ONLY]: true });
     }
     return true;
   }
 
-  #noteFree(): void {
+  #recordUnstuck(): void {
     this.#stuck -= 1;
     if (this.#stuck > 0 || this.#closing.signal.aborted) return;
     const seconds = (performance.now() - this.#stuckSince) / 1000;
-    this.#options.logger.info(`results can be written again after ${seconds.toFixed(1)} s`, { [SAID]: true });
+    this.#options.logger.info(`results can be written again after ${seconds.toFixed(1)} s`, { [JSON_ONLY]: true });
   }
 }

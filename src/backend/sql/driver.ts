@@ -1,12 +1,12 @@
 /** The interface that celeriac needs from a database driver, and a loader for the optional driver packages. */
 import { join } from 'node:path';
 import { ConfigError } from '../../errors.ts';
-import type { Name, Spelling, Statement, Value } from './statement.ts';
+import type { Name, SqlSyntax, Statement, Value } from './statement.ts';
 
 /** A result row. Timestamps are strings, and binary columns are Buffers. */
 export type Row = Readonly<Record<string, unknown>>;
 
-export interface Answer {
+export interface QueryResult {
   readonly rows: readonly Row[];
   readonly columns: readonly string[];
 }
@@ -16,7 +16,7 @@ export interface Connection {
   /** Becomes false when the server closes the connection. */
   readonly isOpen: boolean;
   open(): Promise<void>;
-  query(text: string, values: readonly Value[]): Promise<Answer>;
+  query(text: string, values: readonly Value[]): Promise<QueryResult>;
   /** Closes the connection immediately, which rolls back any open transaction. */
   close(): void;
 }
@@ -28,10 +28,10 @@ export interface Connection {
  * - `no table`, `denied`: an operator must create the table, or fix a password or permission.
  * - `away`: a transient error (lost connection, deadlock, full disk, read-only replica). A retry may succeed.
  */
-export type Trouble = 'refused' | 'no table' | 'denied' | 'away';
+export type DatabaseErrorKind = 'refused' | 'no table' | 'denied' | 'away';
 
 /** The SQL fragments that differ between databases. */
-export interface Dialect extends Spelling {
+export interface Dialect extends SqlSyntax {
   /** Starts a write transaction. */
   readonly begin: Statement;
   /** Suffix for a SELECT that locks its rows until the transaction ends. */
@@ -54,7 +54,7 @@ export interface Driver {
   readonly dialect: Dialect;
   /** Creates a connection without opening it. */
   connection(): Connection;
-  troubleOf(error: unknown): Trouble;
+  classifyError(error: unknown): DatabaseErrorKind;
 }
 
 /** Reads a property of a driver error. Returns undefined if the error is not an object. */
@@ -71,10 +71,10 @@ export function fieldOf(error: unknown, name: string): unknown {
 export function loadPackage(name: string, database: string): unknown {
   const { createRequire } = process.getBuiltinModule('module');
   // Each base path is evaluated inside the `try`, because a CommonJS bundle has no `import.meta`.
-  for (const place of [() => import.meta.url, () => join(process.cwd(), 'package.json')]) {
+  for (const basePath of [() => import.meta.url, () => join(process.cwd(), 'package.json')]) {
     let path: string;
     try {
-      path = createRequire(place()).resolve(name);
+      path = createRequire(basePath()).resolve(name);
     } catch {
       continue;
     }

@@ -10,12 +10,12 @@ import {
   fieldOf,
   loadPackage,
   withNaiveTimes,
-  type Answer,
+  type QueryResult,
   type Connection,
   type Dialect,
   type Driver,
   type Row,
-  type Trouble,
+  type DatabaseErrorKind,
 } from './driver.ts';
 import { list, sql, type Value } from './statement.ts';
 import type { ServerTarget } from './url.ts';
@@ -55,7 +55,7 @@ export function mysqlDriver(target: ServerTarget): Driver {
     throw new ConfigError(`${displayUrl}: on MySQL, verify-full needs a host name; with an address, write verify-ca`);
   }
   const library = loadPackage('mysql2', 'MySQL') as typeof mysql;
-  return { dialect: DIALECT, connection: () => new MysqlConnection(library, target), troubleOf };
+  return { dialect: DIALECT, connection: () => new MysqlConnection(library, target), classifyError };
 }
 
 class MysqlConnection implements Connection {
@@ -90,10 +90,10 @@ class MysqlConnection implements Connection {
     this.#maxPacketBytes = Number(rows[0]?.['bytes']);
   }
 
-  async query(text: string, values: readonly Value[]): Promise<Answer> {
+  async query(text: string, values: readonly Value[]): Promise<QueryResult> {
     if (this.#client === null) throw new Error('the connection was closed');
     const parameters = withNaiveTimes(values);
-    this.#refuseTooLarge(parameters);
+    this.#assertFitsPacket(parameters);
     const [rows, fields] = await (values.length === 0
       ? this.#client.query(text)
       : this.#client.execute(text, parameters));
@@ -112,7 +112,7 @@ class MysqlConnection implements Connection {
    * Throws if the values exceed `max_allowed_packet`. The server would otherwise close the connection, which looks like
    * an outage, and the statement would be retried forever.
    */
-  #refuseTooLarge(values: readonly Exclude<Value, Date>[]): void {
+  #assertFitsPacket(values: readonly Exclude<Value, Date>[]): void {
     let bytes = 0;
     for (const value of values) {
       bytes += BYTES_PER_VALUE + (value === null || typeof value === 'number' ? 0 : Buffer.byteLength(value));
@@ -159,7 +159,7 @@ const BAD_VALUES: ReadonlySet<unknown> = new Set([PACKET_TOO_LARGE, 1265, 1267, 
  */
 const BUSY: ReadonlySet<unknown> = new Set([1203, 1226, 1461]);
 
-function troubleOf(error: unknown): Trouble {
+function classifyError(error: unknown): DatabaseErrorKind {
   const number = fieldOf(error, 'errno');
   const state = String(fieldOf(error, 'sqlState'));
   if (number === NO_TABLE) return 'no table';

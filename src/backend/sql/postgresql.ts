@@ -7,12 +7,12 @@ import type pg from 'pg';
 import {
   fieldOf,
   loadPackage,
-  type Answer,
+  type QueryResult,
   type Connection,
   type Dialect,
   type Driver,
   type Row,
-  type Trouble,
+  type DatabaseErrorKind,
 } from './driver.ts';
 import { ON_CONFLICT } from './on-conflict.ts';
 import { quoted, sql, type Value } from './statement.ts';
@@ -41,7 +41,7 @@ const TYPES: pg.CustomTypesConfig = {
 /** @throws ConfigError if the package is missing */
 export function postgresqlDriver(target: ServerTarget): Driver {
   const { Client } = loadPackage('pg', 'PostgreSQL') as typeof pg;
-  return { dialect: DIALECT, connection: () => new PostgresqlConnection(Client, target), troubleOf };
+  return { dialect: DIALECT, connection: () => new PostgresqlConnection(Client, target), classifyError };
 }
 
 class PostgresqlConnection implements Connection {
@@ -72,7 +72,7 @@ class PostgresqlConnection implements Connection {
     }
   }
 
-  async query(text: string, values: readonly Value[]): Promise<Answer> {
+  async query(text: string, values: readonly Value[]): Promise<QueryResult> {
     if (this.#client === null) throw new Error('the connection was closed');
     // Pass Dates as UTC strings. pg would send local time with an offset, and a column without a time zone drops the
     // offset.
@@ -109,7 +109,7 @@ class PostgresqlConnection implements Connection {
 }
 
 /** Classifies an error by its SQLSTATE, whose first two characters are the error class. */
-function troubleOf(error: unknown): Trouble {
+function classifyError(error: unknown): DatabaseErrorKind {
   const state = fieldOf(error, 'severity') === undefined ? '' : String(fieldOf(error, 'code'));
   if (state === '42P01' || state === '3F000') return 'no table';
   // Invalid data, constraint violations, exceeded limits and trigger exceptions are permanent. A duplicate id (23505)

@@ -10,12 +10,12 @@ import {
   fieldOf,
   loadPackage,
   withNaiveTimes,
-  type Answer,
+  type QueryResult,
   type Connection,
   type Dialect,
   type Driver,
   type Row,
-  type Trouble,
+  type DatabaseErrorKind,
 } from './driver.ts';
 import { ON_CONFLICT } from './on-conflict.ts';
 import { sql, type Value } from './statement.ts';
@@ -34,12 +34,12 @@ const DIALECT: Dialect = {
   nextOf: () => sql`NULL`,
 };
 
-const LONGEST_PAUSE_MS = 20;
+const MAX_PAUSE_MS = 20;
 
 /** @throws ConfigError if the package is missing */
 export function sqliteDriver({ path }: FileTarget): Driver {
   const Database = loadPackage('libsql', 'SQLite') as typeof Libsql;
-  return { dialect: DIALECT, connection: () => new SqliteConnection(Database, path), troubleOf };
+  return { dialect: DIALECT, connection: () => new SqliteConnection(Database, path), classifyError };
 }
 
 class SqliteConnection implements Connection {
@@ -62,7 +62,7 @@ class SqliteConnection implements Connection {
     this.#file = new this.#Database(this.#path);
   }
 
-  async query(text: string, values: readonly Value[]): Promise<Answer> {
+  async query(text: string, values: readonly Value[]): Promise<QueryResult> {
     if (/^(?:BEGIN|COMMIT|ROLLBACK)\b/u.test(text)) {
       await this.#whenUnlocked((file) => file.exec(text));
       return { rows: [], columns: [] };
@@ -84,7 +84,7 @@ class SqliteConnection implements Connection {
   }
 
   async #whenUnlocked<T>(step: (file: Libsql.Database) => T): Promise<T> {
-    for (let pauseMs = 1; ; pauseMs = Math.min(pauseMs * 2, LONGEST_PAUSE_MS)) {
+    for (let pauseMs = 1; ; pauseMs = Math.min(pauseMs * 2, MAX_PAUSE_MS)) {
       if (this.#file === null) throw new Error('the file was closed');
       try {
         return step(this.#file);
@@ -101,7 +101,7 @@ function withBuffers(row: Record<string, unknown>): Row {
   return row;
 }
 
-function troubleOf(error: unknown): Trouble {
+function classifyError(error: unknown): DatabaseErrorKind {
   if (/^no such (?:table|file)/u.test(String(fieldOf(error, 'message')))) return 'no table';
   const code = String(fieldOf(error, 'code'));
   if (/^SQLITE_(?:CONSTRAINT|TOOBIG|MISMATCH)/u.test(code)) return 'refused';

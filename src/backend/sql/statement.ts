@@ -13,7 +13,7 @@ export class Name {
 }
 
 /** A database's syntax for quoting identifiers and for parameter placeholders. */
-export interface Spelling {
+export interface SqlSyntax {
   readonly quote: string;
   /** @param position - the parameter's position, starting at 1 */
   placeholder(position: number): string;
@@ -32,12 +32,12 @@ export class Statement {
   }
 
   /** Returns the SQL string, and appends the statement's parameters to `values`. */
-  render(spelling: Spelling, values: Value[]): string {
+  render(syntax: SqlSyntax, values: Value[]): string {
     let text = this.#texts[0] ?? '';
     this.#pieces.forEach((piece, at) => {
-      if (piece instanceof Statement) text += piece.render(spelling, values);
-      else if (piece instanceof Name) text += quoted(piece, spelling.quote);
-      else text += spelling.placeholder(values.push(piece));
+      if (piece instanceof Statement) text += piece.render(syntax, values);
+      else if (piece instanceof Name) text += quoted(piece, syntax.quote);
+      else text += syntax.placeholder(values.push(piece));
       text += this.#texts[at + 1] ?? '';
     });
     return text;

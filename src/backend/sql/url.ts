@@ -55,7 +55,7 @@ const MYSQL_MODES: ReadonlyMap<string, string> = new Map([
 const MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
 
 /** URL options that only configure Python's driver. They are ignored without a warning. */
-const WITHOUT_EFFECT = /^(?:charset|conn_\w+|atomic_requests|autocommit|timeout|connect_timeout|keepalives\w*)$/u;
+const IGNORED_OPTIONS = /^(?:charset|conn_\w+|atomic_requests|autocommit|timeout|connect_timeout|keepalives\w*)$/u;
 
 /**
  * Matches the scheme, location and query. SQLAlchemy URLs can add a Python driver to the scheme, as in
@@ -69,28 +69,28 @@ const SERVER_PARTS = /^(?:([^:/]*)(?::(.*))?@)?(?:\[([^\]]*)\]|([^:/@]*))(?::(\d
  */
 export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
   const displayUrl = maskUrl(url);
-  const refuse = (problem: string): never => {
+  const fail = (problem: string): never => {
     throw new ConfigError(`${setting}: ${problem}`);
   };
-  const [, scheme = '', place = '', query = ''] = URL_PARTS.exec(url.trim()) ?? [];
+  const [, scheme = '', location = '', query = ''] = URL_PARTS.exec(url.trim()) ?? [];
   const engine = ENGINES.get(scheme.toLowerCase());
   if (engine === undefined) {
     const given = scheme === '' ? 'this is not a URL' : `celeriac cannot keep results in "${scheme}"`;
-    return refuse(`${given}; write postgres://USER:PASSWORD@HOST/NAME, mysql://... or sqlite:////PATH`);
+    return fail(`${given}; write postgres://USER:PASSWORD@HOST/NAME, mysql://... or sqlite:////PATH`);
   }
   const options = new Options(query);
   if (engine === 'sqlite') {
     // SQLite URLs have three slashes before a relative path and four before an absolute one.
-    const path = place.startsWith('/') ? decoded(place.slice(1)) : '';
-    if (path === '' || path === ':memory:') refuse('SQLite needs a file: sqlite:///RELATIVE or sqlite:////ABSOLUTE');
-    return { engine, displayUrl, path: resolve(path), warnings: options.leftOver(refuse) };
+    const path = location.startsWith('/') ? decoded(location.slice(1)) : '';
+    if (path === '' || path === ':memory:') fail('SQLite needs a file: sqlite:///RELATIVE or sqlite:////ABSOLUTE');
+    return { engine, displayUrl, path: resolve(path), warnings: options.warnUnused(fail) };
   }
-  const parts = SERVER_PARTS.exec(place) ?? refuse('the URL cannot be read; write ? in a password as %3F');
+  const parts = SERVER_PARTS.exec(location) ?? fail('the URL cannot be read; write ? in a password as %3F');
   const [user, password, address, name, port, database] = parts.slice(1).map((part) => decoded(part) || undefined);
   const host = options.take('host', 'unix_socket') ?? address ?? name;
   const portText = options.take('port') ?? port;
   if (portText !== undefined && !(/^\d+$/u.test(portText) && Number(portText) <= 65_535)) {
-    refuse('the port must be a number up to 65535');
+    fail('the port must be a number up to 65535');
   }
   const schema = options.take('currentschema');
   return {
@@ -101,9 +101,9 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
     user: options.take('user') ?? user,
     password: options.take('password') ?? password,
     database,
-    ...tlsOf(engine, options, host?.startsWith('/') === true, refuse),
+    ...tlsOf(engine, options, host?.startsWith('/') === true, fail),
     serverOptions: options.take('options') ?? (schema === undefined ? undefined : `-c search_path=${schema}`),
-    warnings: options.leftOver(refuse),
+    warnings: options.warnUnused(fail),
   };
 }
 
@@ -115,7 +115,7 @@ function tlsOf(
   engine: ServerTarget['engine'],
   options: Options,
   isSocket: boolean,
-  refuse: (problem: string) => never,
+  fail: (problem: string) => never,
 ): Pick<ServerTarget, 'tls' | 'isTlsOptional'> {
   const fromEnvironment = (name: string): string | undefined =>
     engine === 'postgresql' ? process.env[name] || undefined : undefined;
@@ -123,15 +123,15 @@ function tlsOf(
     try {
       return path === undefined ? undefined : readFileSync(path);
     } catch (error) {
-      return refuse(`a file for TLS cannot be read: ${(error as Error).message}`);
+      return fail(`a file for TLS cannot be read: ${(error as Error).message}`);
     }
   };
   const authority = options.take('sslrootcert', 'ssl_ca') ?? fromEnvironment('PGSSLROOTCERT');
   const isSystem = authority === 'system';
-  const byDefault = isSystem ? 'verify-full' : authority === undefined ? 'prefer' : 'verify-ca';
-  const given = (options.take('sslmode', 'ssl_mode') ?? fromEnvironment('PGSSLMODE') ?? byDefault).toLowerCase();
+  const defaultMode = isSystem ? 'verify-full' : authority === undefined ? 'prefer' : 'verify-ca';
+  const given = (options.take('sslmode', 'ssl_mode') ?? fromEnvironment('PGSSLMODE') ?? defaultMode).toLowerCase();
   const mode = MYSQL_MODES.get(given) ?? given;
-  if (!MODES.includes(mode)) refuse(`unknown sslmode "${given}"; write one of ${MODES.join(', ')}`);
+  if (!MODES.includes(mode)) fail(`unknown sslmode "${given}"; write one of ${MODES.join(', ')}`);
   const cert = read(options.take('sslcert', 'ssl_cert') ?? fromEnvironment('PGSSLCERT'));
   const key = read(options.take('sslkey', 'ssl_key') ?? fromEnvironment('PGSSLKEY'));
   if (mode === 'disable' || isSocket) return { tls: null, isTlsOptional: true };
@@ -166,10 +166,11 @@ class Options {
    * Returns a warning for each option that `take` has not consumed. An unknown TLS option is an error instead, because
    * ignoring it could weaken security.
    */
-  leftOver(refuse: (problem: string) => never): string[] {
-    const names = [...this.#values.keys()].filter((name) => !WITHOUT_EFFECT.test(name));
-    const ofTls = names.find((name) => /^(?:ssl|tls)/u.test(name));
-    if (ofTls !== undefined) refuse(`unknown option "${ofTls}"; TLS has sslmode, sslrootcert, sslcert and sslkey`);
+  warnUnused(fail: (problem: string) => never): string[] {
+    const names = [...this.#values.keys()].filter((name) => !IGNORED_OPTIONS.test(name));
+    const tlsOption = names.find((name) => /^(?:ssl|tls)/u.test(name));
+    if (tlsOption !== undefined)
+      fail(`unknown option "${tlsOption}"; TLS has sslmode, sslrootcert, sslcert and sslkey`);
     return names.map((name) => `the option "${name}" of the URL has no effect`);
   }
 }

@@ -14,7 +14,7 @@ import {
   type EncodedPayload,
 } from '../../protocol/serializers/serializers.ts';
 import { EXCEPTION_STATES, READY_STATES } from '../../protocol/states.ts';
-import { assertHoldsResults, DEFAULT_MAX_BYTES } from '../meta-codec.ts';
+import { assertResultSerializer, DEFAULT_MAX_BYTES } from '../meta-codec.ts';
 import type { BackendConfig } from '../settings.ts';
 
 export class CellCodec {
@@ -26,7 +26,7 @@ export class CellCodec {
   /** @throws ConfigError if the serializer is unknown or cannot encode results */
   constructor(config: BackendConfig) {
     this.serializer = config.resultSerializer ?? 'json';
-    assertHoldsResults(this.serializer, 'result_serializer');
+    assertResultSerializer(this.serializer, 'result_serializer');
     this.contentType = contentTypeOf(this.serializer) ?? this.serializer;
     this.#accept = acceptSet(config.resultAcceptContent ?? config.acceptContent ?? [this.serializer]);
     this.#maxBytes = config.celeriacMaxMessageBytes || DEFAULT_MAX_BYTES;

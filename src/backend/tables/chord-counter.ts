@@ -16,7 +16,7 @@ type Head = [id: string, parent: unknown];
  * One occurrence of a task in the chord's header. `index` is its index in the header, or that of the nested group that
  * contains it.
  */
-interface Place {
+interface Occurrence {
   readonly head: Head;
   readonly index: number;
 }
@@ -31,7 +31,7 @@ export class ChordCounter {
   count: number;
   readonly members: readonly Member[];
   readonly #tuples: unknown[];
-  readonly #places = new Map<string, Place[]>();
+  readonly #occurrences = new Map<string, Occurrence[]>();
 
   /** @throws BackendError if `subTasks` is not a list of result tuples */
   constructor(subTasks: string, count: number) {
@@ -45,47 +45,49 @@ export class ChordCounter {
   }
 
   get taskIds(): string[] {
-    return [...this.#places.keys()];
+    return [...this.#occurrences.keys()];
   }
 
   /** Number of header tasks. A task id counts twice if the same frozen signature is used twice. */
   get size(): number {
-    return this.#placesOf(this.taskIds).length;
+    return this.#occurrencesOf(this.taskIds).length;
   }
 
   has(taskId: string): boolean {
-    return this.#places.has(taskId);
+    return this.#occurrences.has(taskId);
   }
 
   isCounted(part: ChordPart): boolean {
-    return this.#placeOf(part)?.head[1] === false;
+    return this.#occurrenceOf(part)?.head[1] === false;
   }
 
   markCounted(part: ChordPart): void {
-    const place = this.#placeOf(part);
-    if (place !== undefined) place.head[1] = false;
+    const occurrence = this.#occurrenceOf(part);
+    if (occurrence !== undefined) occurrence.head[1] = false;
   }
 
   /** Returns how many occurrences of these tasks in the header are not yet marked as counted. */
   uncountedOf(taskIds: readonly string[]): number {
-    return this.#placesOf(taskIds).filter(({ head }) => head[1] !== false).length;
+    return this.#occurrencesOf(taskIds).filter(({ head }) => head[1] !== false).length;
   }
 
   /** Resets the counter to wait for exactly these tasks, and clears their "counted" marks. */
   waitFor(taskIds: readonly string[]): void {
-    const places = this.#placesOf(taskIds);
-    for (const { head } of places) if (head[1] === false) head[1] = null;
-    this.count = places.length;
+    const occurrences = this.#occurrencesOf(taskIds);
+    for (const { head } of occurrences) if (head[1] === false) head[1] = null;
+    this.count = occurrences.length;
   }
 
-  #placesOf(taskIds: readonly string[]): Place[] {
-    return taskIds.flatMap((taskId) => this.#places.get(taskId) ?? []);
+  #occurrencesOf(taskIds: readonly string[]): Occurrence[] {
+    return taskIds.flatMap((taskId) => this.#occurrences.get(taskId) ?? []);
   }
 
-  #placeOf({ taskId, groupIndex }: ChordPart): Place | undefined {
-    const places = this.#places.get(taskId) ?? [];
+  #occurrenceOf({ taskId, groupIndex }: ChordPart): Occurrence | undefined {
+    const occurrences = this.#occurrences.get(taskId) ?? [];
     return (
-      places.find(({ index }) => index === groupIndex) ?? places.find(({ head }) => head[1] !== false) ?? places[0]
+      occurrences.find(({ index }) => index === groupIndex) ??
+      occurrences.find(({ head }) => head[1] !== false) ??
+      occurrences[0]
     );
   }
 
@@ -94,7 +96,7 @@ export class ChordCounter {
     if (!Array.isArray(head) || typeof head[0] !== 'string' || depth > MAX_DEPTH) throw unreadable();
     const [id] = head as Head;
     if (Array.isArray(children)) return { id, members: children.map((child) => this.#read(child, index, depth + 1)) };
-    this.#places.set(id, [...(this.#places.get(id) ?? []), { head: head as Head, index }]);
+    this.#occurrences.set(id, [...(this.#occurrences.get(id) ?? []), { head: head as Head, index }]);
     return id;
   }
 }

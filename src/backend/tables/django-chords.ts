@@ -13,7 +13,7 @@ import type { ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { PENDING, PROPAGATE_STATES, READY_STATES, SUCCESS } from '../../protocol/states.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { pause } from '../../util/async/sleep.ts';
-import type { ChordEnd, ChordPart, Chords, PartAnswer } from '../chords.ts';
+import type { ChordEnd, ChordPart, Chords, AddPartReply } from '../chords.ts';
 import { checkedId } from '../ids.ts';
 import type { CompletionLocks } from '../polled/completion-locks.ts';
 import { noAddToChord } from '../polled/unlocked-chords.ts';
@@ -21,7 +21,7 @@ import type { Database, Query } from '../sql/database.ts';
 import { Name, sql } from '../sql/statement.ts';
 import { ChordCounter, type Member } from './chord-counter.ts';
 import type { ResultTables } from './result-tables.ts';
-import { textIn } from './row-format.ts';
+import { stringColumn } from './row-format.ts';
 
 export interface DjangoChordsOptions {
   readonly database: Database;
@@ -40,11 +40,11 @@ const BUSY_PAUSE_MS = 200;
  * The outcome of counting each header task. Here `complete` only means that the task is the last one; its caller must
  * still acquire the completion lock.
  */
-type Answers = Map<ChordPart, PartAnswer | Error>;
+type Replies = Map<ChordPart, AddPartReply | Error>;
 
 export class DjangoChords implements Chords {
   readonly #options: DjangoChordsOptions;
-  readonly #adder: Batcher<ChordPart, PartAnswer>;
+  readonly #adder: Batcher<ChordPart, AddPartReply>;
 
   constructor(options: DjangoChordsOptions) {
     this.#options = options;
@@ -74,10 +74,10 @@ export class DjangoChords implements Chords {
     throw noAddToChord();
   }
 
-  async add(part: ChordPart, token: string): Promise<PartAnswer> {
+  async add(part: ChordPart, token: string): Promise<AddPartReply> {
     for (;;) {
-      const answer = await this.#adder.add(part);
-      if (answer !== 'complete' || (await this.#options.locks.take(part.groupId, token))) return answer;
+      const reply = await this.#adder.add(part);
+      if (reply !== 'complete' || (await this.#options.locks.acquire(part.groupId, token))) return reply;
       // The lock's owner is either sending the body or has died. Poll until it finishes or the lock expires.
       await pause(BUSY_PAUSE_MS);
     }
@@ -107,7 +107,7 @@ export class DjangoChords implements Chords {
       return (await database.read(`chord ${groupId} not read`, (query) => query(find))).rows.length > 0;
     };
     // Check the row first and renew the lock last, because a database outage can outlast the lock.
-    return (await exists()) && (await locks.take(groupId, token));
+    return (await exists()) && (await locks.acquire(groupId, token));
   }
 
   async end(groupId: string, token: string, how: ChordEnd): Promise<void> {
@@ -124,25 +124,26 @@ export class DjangoChords implements Chords {
   }
 
   /** Counts a batch of finished header tasks, using one transaction per chord. */
-  async #addAll(parts: readonly ChordPart[]): Promise<(PartAnswer | Error)[]> {
+  async #addAll(parts: readonly ChordPart[]): Promise<(AddPartReply | Error)[]> {
     const byChord = new Map<string, ChordPart[]>();
     for (const part of parts) {
-      const own = byChord.get(part.groupId);
-      if (own === undefined) byChord.set(part.groupId, [part]);
-      else own.push(part);
+      const chordParts = byChord.get(part.groupId);
+      if (chordParts === undefined) byChord.set(part.groupId, [part]);
+      else chordParts.push(part);
     }
-    const answers: Answers = new Map();
-    for (const [groupId, own] of byChord) {
+    const replies: Replies = new Map();
+    for (const [groupId, chordParts] of byChord) {
       try {
         const last = await this.#options.database.write('chord parts not counted', (query) =>
-          this.#count(query, groupId, own),
+          this.#count(query, groupId, chordParts),
         );
-        for (const part of own) answers.set(part, last === null ? 'done' : last.has(part) ? 'complete' : 'counted');
+        for (const part of chordParts)
+          replies.set(part, last === null ? 'done' : last.has(part) ? 'complete' : 'counted');
       } catch (error) {
-        for (const part of own) answers.set(part, error as Error);
+        for (const part of chordParts) replies.set(part, error as Error);
       }
     }
-    return parts.map((part) => answers.get(part) as PartAnswer | Error);
+    return parts.map((part) => replies.get(part) as AddPartReply | Error);
   }
 
   /**
@@ -156,10 +157,10 @@ export class DjangoChords implements Chords {
     const unreadyIds = (): Promise<string[]> => (unready ??= this.#unready(query, counter.taskIds));
     // Python does not mark the tasks it counts, so it may already have counted a redelivered or unknown task. Process
     // those last, when the remaining count best shows whether it did.
-    const isDoubtful = (part: ChordPart): boolean => part.isRedelivered === true || !counter.has(part.taskId);
+    const mayBeCounted = (part: ChordPart): boolean => part.isRedelivered === true || !counter.has(part.taskId);
     const last = new Set<ChordPart>();
     let isRecounted = false;
-    for (const part of [...parts.filter((each) => !isDoubtful(each)), ...parts.filter(isDoubtful)]) {
+    for (const part of [...parts.filter((each) => !mayBeCounted(each)), ...parts.filter(mayBeCounted)]) {
       if (counter.isCounted(part)) continue;
       if (counter.count <= 1 && (await unreadyIds()).length === 0) {
         last.add(part);
@@ -171,7 +172,7 @@ export class DjangoChords implements Chords {
         // The count is too low. Python either counted a task twice or counted a nested group as one task.
         this.#recount(counter, part, await unreadyIds());
         isRecounted = true;
-      } else if (!isDoubtful(part) || counter.count > counter.uncountedOf(await unreadyIds())) {
+      } else if (!mayBeCounted(part) || counter.count > counter.uncountedOf(await unreadyIds())) {
         counter.count -= 1;
       }
     }
@@ -189,14 +190,14 @@ export class DjangoChords implements Chords {
 
   async #unready(query: Query, taskIds: readonly string[]): Promise<string[]> {
     const rows = await this.#options.results.tasks.find(query, taskIds, sql`task_id, status`);
-    return taskIds.filter((taskId) => !READY_STATES.has(textIn(rows.get(taskId) ?? {}, 'status') ?? PENDING));
+    return taskIds.filter((taskId) => !READY_STATES.has(stringColumn(rows.get(taskId) ?? {}, 'status') ?? PENDING));
   }
 }
 
 async function findCounter(query: Query, groupId: string, lock = sql``): Promise<ChordCounter | null> {
   const { rows } = await query(sql`SELECT sub_tasks, ${COUNT} FROM ${COUNTERS} WHERE group_id = ${groupId} ${lock}`);
   const [row] = rows;
-  return row === undefined ? null : new ChordCounter(textIn(row, 'sub_tasks') ?? '', Number(row['count']));
+  return row === undefined ? null : new ChordCounter(stringColumn(row, 'sub_tasks') ?? '', Number(row['count']));
 }
 
 /**

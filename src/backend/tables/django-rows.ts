@@ -8,7 +8,7 @@ import { isPlainObject } from '../../util/values/objects.ts';
 import type { Row } from '../sql/driver.ts';
 import { Name } from '../sql/statement.ts';
 import type { CellCodec } from './cell-codec.ts';
-import { fitted, textIn, timeIn, type RowFormat } from './row-format.ts';
+import { fitToColumn, stringColumn, timeColumn, type RowFormat } from './row-format.ts';
 import type { Cells, TableLayout } from './table.ts';
 
 export class DjangoRows implements RowFormat {
@@ -46,35 +46,36 @@ export class DjangoRows implements RowFormat {
       ...contentOf(this.#codec.encodeResult(record, serializer), now),
       date_started: record.state === STARTED ? now : null,
       // Differs from Celery: django-celery-results 2.6 drops the traceback unless results are extended.
-      traceback: fitted(record.traceback),
+      traceback: fitToColumn(record.traceback),
       meta: encode({ children: record.children ?? [] }),
-      task_name: fitted(extended?.name, 255),
+      task_name: fitToColumn(extended?.name, 255),
       // Prefer argsrepr and kwargsrepr, because the sender may have used them to hide secrets.
       task_args: encode(extended?.argsrepr ?? extended?.args),
       task_kwargs: encode(extended?.kwargsrepr ?? extended?.kwargs),
-      worker: fitted(extended?.worker, 100),
-      periodic_task_name: fitted(extended?.periodicTaskName, 255),
+      worker: fitToColumn(extended?.worker, 100),
+      periodic_task_name: fitToColumn(extended?.periodicTaskName, 255),
     };
   }
 
   async readTask(row: Row): Promise<TaskMeta> {
-    const status = textIn(row, 'status') ?? '';
+    const status = stringColumn(row, 'status') ?? '';
     const meta = await this.#decode(row, 'meta');
     const { children = null, ...extra } = isPlainObject(meta) ? meta : {};
-    const name = textIn(row, 'task_name');
+    const name = stringColumn(row, 'task_name');
     if (name !== null) {
       // Fall back to the raw string, because older django-celery-results versions stored the arguments as plain text.
-      const lenient = (column: string): Promise<unknown> => this.#decode(row, column).catch(() => textIn(row, column));
+      const lenient = (column: string): Promise<unknown> =>
+        this.#decode(row, column).catch(() => stringColumn(row, column));
       const [args, kwargs] = [await lenient('task_args'), await lenient('task_kwargs')];
-      Object.assign(extra, { name, args, kwargs, worker: textIn(row, 'worker') });
+      Object.assign(extra, { name, args, kwargs, worker: stringColumn(row, 'worker') });
     }
     return {
-      taskId: textIn(row, 'task_id'),
+      taskId: stringColumn(row, 'task_id'),
       status,
       result: await this.#decode(row, 'result', status),
-      traceback: textIn(row, 'traceback'),
+      traceback: stringColumn(row, 'traceback'),
       children: Array.isArray(children) ? (children as unknown[]) : null,
-      dateDone: timeIn(row, 'date_done'),
+      dateDone: timeColumn(row, 'date_done'),
       groupId: null,
       parentId: null,
       extra,
@@ -90,11 +91,11 @@ export class DjangoRows implements RowFormat {
   }
 
   async #decode(row: Row, column: string, state?: string): Promise<unknown> {
-    const text = textIn(row, column);
+    const text = stringColumn(row, column);
     if (text === null || text === '') return null;
-    const data = Buffer.from(text, textIn(row, 'content_encoding') === 'binary' ? 'base64' : 'utf8');
+    const data = Buffer.from(text, stringColumn(row, 'content_encoding') === 'binary' ? 'base64' : 'utf8');
     // `content_type` can be empty if the application created the row before the task ran.
-    return this.#codec.decode(data, textIn(row, 'content_type') || this.#codec.contentType, state);
+    return this.#codec.decode(data, stringColumn(row, 'content_type') || this.#codec.contentType, state);
   }
 }
 

@@ -2,8 +2,8 @@
 import { ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { Backend } from '../backend.ts';
-import type { Choice } from '../choice.ts';
-import { besideResults, PolledBackend } from '../polled/polled-backend.ts';
+import type { BackendChoice } from '../choice.ts';
+import { openBrokerStorage, PolledBackend } from '../polled/polled-backend.ts';
 import { UnlockedChords } from '../polled/unlocked-chords.ts';
 import { retryPolicy, type RetryPolicy } from '../retry-policy.ts';
 import { retrySettings, type BackendConfig, type OpenOptions } from '../settings.ts';
@@ -21,32 +21,39 @@ import { ResultTables } from './result-tables.ts';
 import { SqlalchemyRows } from './sqlalchemy-rows.ts';
 
 /** Maximum retry delay in a worker. It is short because results pile up in memory while the database is down. */
-const LONGEST_PAUSE_MS = 2000;
+const MAX_PAUSE_MS = 2000;
 
 /** @throws ConfigError if the URL is invalid, the driver is missing, or (in a worker) a Django table is missing */
 export async function openTables(
-  choice: Choice,
+  choice: BackendChoice,
   config: BackendConfig,
   logger: Logger,
   options: OpenOptions,
 ): Promise<Backend> {
-  const { keepForEver = false } = options;
+  const { retryForever = false } = options;
   const target = parseDatabaseUrl(choice.url, choice.setting);
   for (const warning of target.warnings) logger.warn(`${choice.setting}: ${warning}`);
   const isDjango = choice.kind === 'django-db';
   const codec = new CellCodec(config);
   const format = isDjango ? new DjangoRows(codec, config.resultExtended ?? false) : new SqlalchemyRows(codec, config);
   const { displayUrl } = target;
-  const retry = retryOf(config, keepForEver);
+  const retry = retryOf(config, retryForever);
   const { noTableAdvice } = format;
-  const database = new Database({ driver: driverOf(target), displayUrl, logger, retry, keepForEver, noTableAdvice });
+  const database = new Database({ driver: driverOf(target), displayUrl, logger, retry, retryForever, noTableAdvice });
   const expiresSeconds = config.resultExpires ?? 0;
   const results = new ResultTables({ database, format, displayUrl, logger, expiresSeconds });
-  if (keepForEver)
-    await firstTry(database, isDjango ? [format.tasks.name, format.groups.name, COUNTERS] : [], displayUrl, logger);
-  const beside = besideResults(config, options);
-  const chords = isDjango ? new DjangoChords({ database, results, locks: beside.locks, logger }) : new UnlockedChords();
-  return new PolledBackend({ results, chords, beside, logger, config });
+  if (retryForever)
+    await checkAtStartup(
+      database,
+      isDjango ? [format.tasks.name, format.groups.name, COUNTERS] : [],
+      displayUrl,
+      logger,
+    );
+  const brokerStorage = openBrokerStorage(config, options);
+  const chords = isDjango
+    ? new DjangoChords({ database, results, locks: brokerStorage.locks, logger })
+    : new UnlockedChords();
+  return new PolledBackend({ results, chords, brokerStorage, logger, config });
 }
 
 function driverOf(target: DatabaseTarget): Driver {
@@ -58,15 +65,15 @@ function driverOf(target: DatabaseTarget): Driver {
  * Returns the retry policy. Differs from Celery: a worker retries results forever, regardless of
  * `result_backend_max_retries`.
  */
-function retryOf(config: BackendConfig, keepForEver: boolean): RetryPolicy {
-  return keepForEver ? retryPolicy({ maxSleepMs: LONGEST_PAUSE_MS }, true) : retryPolicy(retrySettings(config));
+function retryOf(config: BackendConfig, retryForever: boolean): RetryPolicy {
+  return retryForever ? retryPolicy({ maxSleepMs: MAX_PAUSE_MS }, true) : retryPolicy(retrySettings(config));
 }
 
 /**
  * Checks the database when a worker starts, and throws ConfigError if one of `tables` is missing. An unreachable
  * database or a rejected login only logs a warning, and the worker buffers its results.
  */
-async function firstTry(
+async function checkAtStartup(
   database: Database,
   tables: readonly Name[],
   displayUrl: string,
@@ -79,7 +86,7 @@ async function firstTry(
   } catch (error) {
     if (!(error instanceof DatabaseTrouble)) throw error;
     const reason = database.explain(error);
-    if (error.trouble !== 'no table' || tables.length === 0) {
+    if (error.kind !== 'no table' || tables.length === 0) {
       logger.warn(`the result backend ${displayUrl} is not available yet, results are buffered: ${reason}`);
       return;
     }

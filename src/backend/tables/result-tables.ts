@@ -3,7 +3,7 @@
  * time, so their order is preserved and batches grow with load.
  */
 import { BackendError } from '../../errors.ts';
-import { SAID, type Logger } from '../../log.ts';
+import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { SUCCESS, WAITING_STATES } from '../../protocol/states.ts';
 import { Batcher } from '../../util/async/batcher.ts';
@@ -13,7 +13,7 @@ import type { Groups } from '../groups.ts';
 import { checkedId } from '../ids.ts';
 import { pendingMeta } from '../meta-codec.ts';
 import type { ResultStore } from '../polled/polled-backend.ts';
-import { troubleOf, type Database } from '../sql/database.ts';
+import { errorKindOf, type Database } from '../sql/database.ts';
 import type { Row } from '../sql/driver.ts';
 import { list, sql } from '../sql/statement.ts';
 import type { RowFormat } from './row-format.ts';
@@ -37,9 +37,12 @@ interface Write {
 
 const CLOSE_MS = 10_000;
 
-const UNLESS_SUCCESS: Condition = { column: 'status', holds: (status) => sql`${status} <> ${SUCCESS}` };
-const IF_WAITING: Condition = { column: 'status', holds: (status) => sql`${status} IN (${list([...WAITING_STATES])})` };
-const ALWAYS: Condition = { column: 'result', holds: () => sql`1 = 1` };
+const UNLESS_SUCCESS: Condition = { column: 'status', predicate: (status) => sql`${status} <> ${SUCCESS}` };
+const IF_WAITING: Condition = {
+  column: 'status',
+  predicate: (status) => sql`${status} IN (${list([...WAITING_STATES])})`,
+};
+const ALWAYS: Condition = { column: 'result', predicate: () => sql`1 = 1` };
 
 export class ResultTables implements ResultStore {
   readonly displayUrl: string;
@@ -63,10 +66,16 @@ export class ResultTables implements ResultStore {
       maxInFlight: 1,
       maxBytes: 1024 * 1024,
       weigh: ({ cells }) => bytesOf(cells),
-      run: (writes) => aloneIfRefused(writes, (some) => this.#write(some)),
+      run: (writes) => runWithSingleFallback(writes, (batch) => this.#write(batch)),
     });
-    this.#reader = new Batcher({ maxItems: CHUNK, run: (ids) => aloneIfRefused(ids, (some) => this.#read(some)) });
-    this.#deleter = new Batcher({ maxItems: CHUNK, run: (ids) => aloneIfRefused(ids, (some) => this.#delete(some)) });
+    this.#reader = new Batcher({
+      maxItems: CHUNK,
+      run: (ids) => runWithSingleFallback(ids, (batch) => this.#read(batch)),
+    });
+    this.#deleter = new Batcher({
+      maxItems: CHUNK,
+      run: (ids) => runWithSingleFallback(ids, (batch) => this.#delete(batch)),
+    });
     this.groups = {
       save: (groupId, tuple) => this.#saveGroup(groupId, tuple),
       restore: async (groupId) => {
@@ -117,7 +126,7 @@ export class ResultTables implements ResultStore {
     await sleep(CLOSE_MS, stored.signal);
     if (!stored.signal.aborted) {
       const line = `${this.#storing.size} results were not stored: the database was unreachable at shutdown`;
-      logger.error(line, { [SAID]: true });
+      logger.error(line, { [JSON_ONLY]: true });
     }
     database.close();
   }
@@ -180,18 +189,18 @@ export class ResultTables implements ResultStore {
 }
 
 /** Runs a batch. If the database rejects it, retries each item separately so that only the invalid item fails. */
-async function aloneIfRefused<Item, Result>(
+async function runWithSingleFallback<Item, Result>(
   items: readonly Item[],
   run: (items: readonly Item[]) => Promise<Result[]>,
 ): Promise<(Result | Error)[]> {
   try {
     return await run(items);
   } catch (error) {
-    if (!(error instanceof BackendError) || troubleOf(error) !== 'refused') throw error;
+    if (!(error instanceof BackendError) || errorKindOf(error) !== 'refused') throw error;
     if (items.length === 1) return [error];
   }
   const results: (Result | Error)[] = [];
-  for (const item of items) results.push(...(await aloneIfRefused([item], run)));
+  for (const item of items) results.push(...(await runWithSingleFallback([item], run)));
   return results;
 }
 

@@ -28,13 +28,13 @@ export interface RowFormat {
  * Truncates a string to the column's length and replaces NUL characters, so that metadata such as a task name cannot
  * make the write fail.
  */
-export function fitted(text: string | null | undefined, length = Infinity): string | null {
+export function fitToColumn(text: string | null | undefined, length = Infinity): string | null {
   if (text === null || text === undefined) return null;
   const cut = text.length > length ? Array.from(text).slice(0, length).join('') : text;
   return cut.replaceAll('\0', '\ufffd').toWellFormed();
 }
 
-export function textIn(row: Row, column: string): string | null {
+export function stringColumn(row: Row, column: string): string | null {
   const value = row[column] ?? null;
   if (value === null || typeof value === 'string') return value;
   // MySQL returns text columns with a binary collation as Buffers.
@@ -43,8 +43,8 @@ export function textIn(row: Row, column: string): string | null {
 }
 
 /** Reads a timestamp column as an ISO 8601 string. A value without a time zone is treated as UTC. */
-export function timeIn(row: Row, column: string): string | null {
-  const time = textIn(row, column)?.replace(' ', 'T');
+export function timeColumn(row: Row, column: string): string | null {
+  const time = stringColumn(row, column)?.replace(' ', 'T');
   if (time === undefined) return null;
   if (/[+-]\d\d$/u.test(time)) return `${time}:00`;
   return /[+-]\d\d:\d\d$/u.test(time) ? time : `${time}+00:00`;

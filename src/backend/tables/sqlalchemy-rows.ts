@@ -13,7 +13,7 @@ import type { BackendConfig } from '../settings.ts';
 import type { Row } from '../sql/driver.ts';
 import { Name } from '../sql/statement.ts';
 import { readPickle, type CellCodec } from './cell-codec.ts';
-import { fitted, textIn, timeIn, type RowFormat } from './row-format.ts';
+import { fitToColumn, stringColumn, timeColumn, type RowFormat } from './row-format.ts';
 import type { Cells, TableLayout } from './table.ts';
 
 /** Length of the `name`, `worker` and `queue` columns. */
@@ -55,25 +55,25 @@ export class SqlalchemyRows implements RowFormat {
       status: state,
       result: Buffer.from(data),
       date_done: READY_STATES.has(state) ? new Date() : null,
-      traceback: fitted(record.traceback),
+      traceback: fitToColumn(record.traceback),
       children: children?.length ? this.#encode(children) : null,
       ...(this.#isExtended ? this.#extendedCells(record.extended) : {}),
     };
   }
 
   async readTask(row: Row): Promise<TaskMeta> {
-    const status = textIn(row, 'status') ?? '';
+    const status = stringColumn(row, 'status') ?? '';
     const children = await this.#decode(row, 'children');
     return {
-      taskId: textIn(row, 'task_id'),
+      taskId: stringColumn(row, 'task_id'),
       status,
       result: await this.#decode(row, 'result', status),
-      traceback: textIn(row, 'traceback'),
+      traceback: stringColumn(row, 'traceback'),
       children: Array.isArray(children) ? (children as unknown[]) : null,
-      dateDone: timeIn(row, 'date_done'),
+      dateDone: timeColumn(row, 'date_done'),
       groupId: null,
       parentId: null,
-      extra: textIn(row, 'name') === null ? {} : await this.#readExtended(row),
+      extra: stringColumn(row, 'name') === null ? {} : await this.#readExtended(row),
     };
   }
 
@@ -90,12 +90,12 @@ export class SqlalchemyRows implements RowFormat {
   #extendedCells(extended: ExtendedMeta | undefined): Cells {
     const { stampedHeaders, stamps = {} } = extended ?? {};
     return {
-      name: fitted(extended?.name, NAME_LENGTH),
+      name: fitToColumn(extended?.name, NAME_LENGTH),
       args: extended === undefined ? null : this.#encode(extended.args),
       kwargs: extended === undefined ? null : this.#encode(extended.kwargs),
-      worker: fitted(extended?.worker, NAME_LENGTH),
+      worker: fitToColumn(extended?.worker, NAME_LENGTH),
       retries: extended?.retries ?? null,
-      queue: fitted(extended?.queue, NAME_LENGTH),
+      queue: fitToColumn(extended?.queue, NAME_LENGTH),
       stamps: Object.keys(stamps).length === 0 ? null : this.#encode({ stamped_headers: stampedHeaders, stamps }),
     };
   }
@@ -105,12 +105,12 @@ export class SqlalchemyRows implements RowFormat {
     const { stamps, ...headers } = isPlainObject(stamped) ? stamped : {};
     const { retries = null } = row;
     return {
-      name: textIn(row, 'name'),
+      name: stringColumn(row, 'name'),
       args: await this.#decode(row, 'args'),
       kwargs: await this.#decode(row, 'kwargs'),
-      worker: textIn(row, 'worker'),
+      worker: stringColumn(row, 'worker'),
       retries: retries === null ? null : Number(retries),
-      queue: textIn(row, 'queue'),
+      queue: stringColumn(row, 'queue'),
       ...headers,
       ...(isPlainObject(stamps) ? stamps : {}),
     };

@@ -62,8 +62,8 @@ export class Table {
     const { name, key } = this.layout;
     const found = new Map<string, Row>();
     for (let start = 0; start < keys.length; start += CHUNK) {
-      const some = list(keys.slice(start, start + CHUNK));
-      const { rows } = await query(sql`SELECT ${columns} FROM ${name} WHERE ${this.#key} IN (${some})`);
+      const batch = list(keys.slice(start, start + CHUNK));
+      const { rows } = await query(sql`SELECT ${columns} FROM ${name} WHERE ${this.#key} IN (${batch})`);
       for (const row of rows) found.set(String(row[key]), row);
     }
     return found;
@@ -91,11 +91,15 @@ export class Table {
         keptIfNull.includes(text) ? sql`COALESCE(${given}, ${dialect.stored(name, column)})` : given,
       ] as const;
     });
-    const onDuplicate = dialect.onDuplicate(this.#key, values, when.holds(dialect.stored(name, new Name(when.column))));
-    const insert = async (some: readonly Cells[], idOf: ((row: Cells) => Statement | Value) | null): Promise<void> => {
-      if (some.length === 0) return;
+    const onDuplicate = dialect.onDuplicate(
+      this.#key,
+      values,
+      when.predicate(dialect.stored(name, new Name(when.column))),
+    );
+    const insert = async (batch: readonly Cells[], idOf: ((row: Cells) => Statement | Value) | null): Promise<void> => {
+      if (batch.length === 0) return;
       const names = [...(idOf === null ? [] : [ID]), ...columns.map((column) => new Name(column))];
-      const tuples = some.map((row) => {
+      const tuples = batch.map((row) => {
         const cells = columns.map((column) => row[column] ?? null);
         return sql`(${list(idOf === null ? cells : [idOf(row), ...cells])})`;
       });
@@ -149,5 +153,5 @@ export interface Shape {
 /** A condition on one column of a stored row. */
 export interface Condition {
   readonly column: string;
-  readonly holds: (stored: Statement) => Statement;
+  readonly predicate: (stored: Statement) => Statement;
 }

@@ -15,19 +15,19 @@ export interface ZonedInstant {
 export function writeDatetime(epochMs: number, zone: string): Readonly<Record<string, unknown>> {
   const instant = Math.floor(epochMs);
   const wallTime = wallTimeAt(instant, zone);
-  const shown = new Date(wallTime);
+  const local = new Date(wallTime);
   // When daylight saving time ends, one hour occurs twice, and a zone name refers to its first occurrence. For the
   // second occurrence, store the UTC offset instead. Otherwise an entry that ran in that hour would be due again.
   const isFirst = instantOf(wallTime, zone) === instant;
   return {
     __type__: 'datetime',
-    year: shown.getUTCFullYear(),
-    month: shown.getUTCMonth() + 1,
-    day: shown.getUTCDate(),
-    hour: shown.getUTCHours(),
-    minute: shown.getUTCMinutes(),
-    second: shown.getUTCSeconds(),
-    microsecond: shown.getUTCMilliseconds() * 1000,
+    year: local.getUTCFullYear(),
+    month: local.getUTCMonth() + 1,
+    day: local.getUTCDate(),
+    hour: local.getUTCHours(),
+    minute: local.getUTCMinutes(),
+    second: local.getUTCSeconds(),
+    microsecond: local.getUTCMilliseconds() * 1000,
     timezone: isFirst ? zone : (wallTime - instant) / 1000,
   };
 }
@@ -38,8 +38,8 @@ export function isDatetime(value: object): value is Readonly<Record<string, unkn
 
 /** Decodes a datetime in redbeat's JSON format. @throws DecodeError if a field or the time zone is invalid. */
 export function readDatetime(value: Readonly<Record<string, unknown>>): ZonedInstant {
-  const part = (name: string, otherwise = 0): number => {
-    const number = value[name] ?? otherwise;
+  const part = (name: string, fallback = 0): number => {
+    const number = value[name] ?? fallback;
     if (typeof number !== 'number') throw new DecodeError(`a datetime's ${name} is ${JSON.stringify(number)}`);
     return number;
   };

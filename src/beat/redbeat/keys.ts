@@ -2,7 +2,7 @@
  * Builds the Redis key names of redbeat, which are shared with Python. The broker's `global_keyprefix` is prepended
  * only on Redis Cluster.
  */
-import { inSlotOf } from '../../redis/base/hash-tag.ts';
+import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 
 export class RedBeatKeys {
@@ -52,6 +52,6 @@ export class RedBeatKeys {
   }
 
   #key(name: string): string {
-    return inSlotOf(this.#redis.clusterPrefix ?? '', this.#prefix) + name;
+    return inHashSlotOf(this.#redis.clusterPrefix ?? '', this.#prefix) + name;
   }
 }

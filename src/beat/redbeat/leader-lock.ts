@@ -8,13 +8,13 @@ import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../log.ts';
 import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { textOf } from '../../redis/base/classify-error.ts';
+import { errorMessage } from '../../redis/base/classify-error.ts';
 import type { RedBeatKeys } from './keys.ts';
-import { LOOK, type Lock } from './scripts.ts';
-import type { EntryTexts } from './store.ts';
+import { READ_DUE, type Lock } from './scripts.ts';
+import type { RawEntry } from './store.ts';
 
 /** An entry read from the schedule: either it is due according to its score, or it is the next to become due. */
-export interface Found {
+export interface PolledEntry {
   readonly key: string;
   /** The entry's score in the schedule, converted to Unix milliseconds. */
   readonly dueAt: number;
@@ -22,25 +22,25 @@ export interface Found {
    * The stored JSON of the entry. `'no-hash'` if its key has the wrong Redis type. Null if the key has no definition,
    * in which case it has now been removed from the schedule too.
    */
-  readonly texts: EntryTexts | 'no-hash' | null;
+  readonly texts: RawEntry | 'no-hash' | null;
 }
 
-export type Look =
+export type PollResult =
   /**
    * This beat owns the lock. `isScheduleLost` is true if Redis has lost the stored schedule (see `READ_DUE` in
    * scripts.ts).
    */
-  | { readonly isOurs: true; readonly found: readonly Found[]; readonly isForgotten: boolean }
-  | { readonly isOurs: false; readonly lockEndsInSeconds: number };
+  | { readonly isLeader: true; readonly found: readonly PolledEntry[]; readonly isScheduleLost: boolean }
+  | { readonly isLeader: false; readonly lockEndsInSeconds: number };
 
-export class Turn {
+export class LeaderLock {
   readonly #token = randomUUID().replaceAll('-', '');
   readonly #lockMs: number;
   readonly #redis: RedisPort;
   readonly #keys: RedBeatKeys;
   readonly #logger: Logger;
   /** True if this beat owns the lock. Null until the first poll. */
-  #isOurs: boolean | null = null;
+  #isLeader: boolean | null = null;
 
   constructor(redis: RedisPort, keys: RedBeatKeys, lockSeconds: number, logger: Logger) {
     this.#redis = redis;
@@ -56,53 +56,55 @@ export class Turn {
   }
 
   get isLost(): boolean {
-    return this.#isOurs === false;
+    return this.#isLeader === false;
   }
 
   /**
    * Acquires or renews the lock, then reads the due entries and the next entry that becomes due within `aheadSeconds`.
    */
-  async look(now: number, aheadSeconds: number): Promise<Look> {
+  async poll(now: number, aheadSeconds: number): Promise<PollResult> {
     const seconds = Math.floor(now / 1000);
-    const { entries, isForgotten, otherLockMs } = await LOOK.run(
+    const { entries, isScheduleLost, otherLockMs } = await READ_DUE.run(
       this.#redis,
       this.#keys,
       this.lock,
       seconds,
       Math.ceil(aheadSeconds),
     );
-    this.#tell(otherLockMs === null);
+    this.#setLeader(otherLockMs === null);
     // A negative PTTL means that the lock has no expiry. Redbeat never creates such a lock, but we respect it anyway.
     if (otherLockMs !== null)
-      return { isOurs: false, lockEndsInSeconds: otherLockMs < 0 ? Infinity : (otherLockMs + 1) / 1000 };
-    const found = entries.map(({ key, score, isHash, definition, meta }): Found => ({
+      return { isLeader: false, lockEndsInSeconds: otherLockMs < 0 ? Infinity : (otherLockMs + 1) / 1000 };
+    const found = entries.map(({ key, score, isHash, definition, meta }): PolledEntry => ({
       key,
       dueAt: score * 1000,
       texts: isHash ? definition && { definition, meta } : 'no-hash',
     }));
-    return { isOurs: true, found, isForgotten };
+    return { isLeader: true, found, isScheduleLost };
   }
 
-  lose(): void {
-    this.#tell(false);
+  markLost(): void {
+    this.#setLeader(false);
   }
 
   /** Releases the lock, so that the next beat does not have to wait for it to expire. */
   async release(): Promise<void> {
-    if (this.lock === null || this.#isOurs !== true) return;
+    if (this.lock === null || this.#isLeader !== true) return;
     const { key, token } = this.lock;
     // Use a plain EVAL, which needs only one command, because the connection is closed right afterwards.
     await this.#redis.command('EVAL', RELEASE_LOCK.lua, 1, key, token).catch((error: unknown) => {
-      this.#logger.warn(`beat: the lock ${key} could not be released and will expire by itself: ${textOf(error)}`);
+      this.#logger.warn(
+        `beat: the lock ${key} could not be released and will expire by itself: ${errorMessage(error)}`,
+      );
     });
   }
 
-  #tell(isOurs: boolean): void {
-    if (this.lock === null || this.#isOurs === isOurs) return;
+  #setLeader(isLeader: boolean): void {
+    if (this.lock === null || this.#isLeader === isLeader) return;
     const { key } = this.lock;
-    if (isOurs) this.#logger.info(`beat: holds the lock ${key} and sends`);
-    else if (this.#isOurs === null) this.#logger.info(`beat: another beat holds the lock ${key}; waiting for it`);
+    if (isLeader) this.#logger.info(`beat: holds the lock ${key} and sends`);
+    else if (this.#isLeader === null) this.#logger.info(`beat: another beat holds the lock ${key}; waiting for it`);
     else this.#logger.warn(`beat: the lock ${key} is lost; waiting for it`);
-    this.#isOurs = isOurs;
+    this.#isLeader = isLeader;
   }
 }

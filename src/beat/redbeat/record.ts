@@ -36,7 +36,7 @@ export interface RedBeatEntry extends RedBeatDefinition, RedBeatRuns {}
 export const NEVER_RAN = '{"last_run_at": null}';
 
 /** How often a disabled entry is checked to see whether it has been enabled. Same as in redbeat. */
-const DISABLED_SECONDS = 5;
+const DISABLED_RECHECK_SECONDS = 5;
 
 /**
  * Serializes the `definition` field of an entry.
@@ -99,7 +99,7 @@ export function readMeta(text: string | null): RedBeatRuns {
  */
 export function isEntryDue(entry: RedBeatEntry, score: number, now: number, context: ScheduleContext): Due {
   const { enabled, schedule, lastRunAt } = entry;
-  if (!enabled) return { isDue: false, nextSeconds: DISABLED_SECONDS };
+  if (!enabled) return { isDue: false, nextSeconds: DISABLED_RECHECK_SECONDS };
   if (lastRunAt === null || lastRunAt <= now) return isScheduleDue(schedule, entry, now, context);
   // The last run is in the future, so it was recorded by a clock that was ahead of ours. Use the score as the due time
   // instead. See `RedBeatStore.rescoreFutureRuns`.
@@ -138,11 +138,12 @@ export function scoreOf(
 }
 
 /** The fields of a serialized crontab, in the order in which redbeat writes them. */
-const CRONTAB = ['__type__', 'minute', 'hour', 'day_of_week', 'day_of_month', 'month_of_year'];
+const CRONTAB_FIELDS = ['__type__', 'minute', 'hour', 'day_of_week', 'day_of_month', 'month_of_year'];
 
 function writeSchedule(schedule: Schedule, name: string): Readonly<Record<string, unknown>> {
   const fields = schedule.toJSON();
-  if (fields['__type__'] === 'crontab') return Object.fromEntries(CRONTAB.map((field) => [field, fields[field]]));
+  if (fields['__type__'] === 'crontab')
+    return Object.fromEntries(CRONTAB_FIELDS.map((field) => [field, fields[field]]));
   if (fields['__type__'] === 'interval')
     return { ...fields, every: new EncodedJson(floatRepr(Number(fields['every']))) };
   // Reject other schedule types, because a Python beat that took over would crash every time it read the entry.

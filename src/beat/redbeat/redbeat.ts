@@ -115,7 +115,7 @@ export class RedBeat {
     return this.#withStore((store) =>
       store.change(name, (texts) => {
         const entry = readEntry(texts);
-        return store.ranAt(entry, lastRunAt.getTime(), entry.totalRunCount, Date.now());
+        return store.runUpdate(entry, lastRunAt.getTime(), entry.totalRunCount, Date.now());
       }),
     );
   }

@@ -12,10 +12,10 @@
 import type { Celeriac } from '../../client/app.ts';
 import { humanDuration } from '../../log/celery-log-lines.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
-import { untiring } from '../../redis/base/options.ts';
+import { withUnlimitedRetries } from '../../redis/base/options.ts';
 import { clusterPrefixOf } from '../../redis/base/port.ts';
-import { textOf } from '../../redis/base/classify-error.ts';
-import { LastingTrouble } from '../../util/async/outage-log.ts';
+import { errorMessage } from '../../redis/base/classify-error.ts';
+import { OutageLog } from '../../util/async/outage-log.ts';
 import { ClockSteps, SYSTEM_CLOCKS } from '../clock-steps.ts';
 import { scheduleContext } from '../context.ts';
 import { readEntries } from '../entries.ts';
@@ -24,18 +24,18 @@ import type { Due, ScheduleContext } from '../schedules/schedule.ts';
 import { EntrySender, RETRY_SECONDS } from '../send.ts';
 import { isEntryDue, NEVER_RAN, writeDefinition, type RedBeatDefinition, type RedBeatEntry } from './record.ts';
 import { redbeatSettings } from './settings.ts';
-import { readEntry, RedBeatStore, type EntryTexts, type Made } from './store.ts';
-import { Turn, type Found } from './leader-lock.ts';
+import { readEntry, RedBeatStore, type RawEntry, type CreatedEntries } from './store.ts';
+import { LeaderLock, type PolledEntry } from './leader-lock.ts';
 
 const MAX_INTERVAL_SECONDS = 5;
 /** The default lock timeout is this multiple of the maximum sleep between ticks, as in redbeat. */
-const LOCK_SLEEPS = 5;
+const LOCK_TIMEOUT_FACTOR = 5;
 
 /** A run that has been recorded in Redis, but whose task has not been sent yet. */
-interface Written {
+interface RecordedRun {
   readonly entry: RedBeatEntry;
   readonly key: string;
-  readonly before: EntryTexts;
+  readonly before: RawEntry;
   /** The `meta` JSON that was written to record the run. */
   readonly meta: string;
 }
@@ -49,21 +49,21 @@ export class RedBeatScheduler implements Scheduler {
   readonly #steps: ClockSteps;
   readonly #context: ScheduleContext;
   readonly #store: RedBeatStore;
-  readonly #turn: Turn;
+  readonly #leaderLock: LeaderLock;
   readonly #sender: EntrySender;
-  readonly #trouble: LastingTrouble;
+  readonly #outageLog: OutageLog;
   /** The entries defined in `beat_schedule`. */
   #statics: readonly RedBeatDefinition[] = [];
   /** The `beat_schedule` entries that were new to Redis when they were stored. Null until they have been stored. */
-  #made: Made | null = null;
+  #created: CreatedEntries | null = null;
   /** How far the system clock has jumped since the new entries were stored or last corrected, in milliseconds. */
-  #step = 0;
+  #clockStep = 0;
   /** Local time of the last poll. Infinity if another beat may have sent tasks since then. */
-  #lookedAt = Infinity;
+  #polledAt = Infinity;
   /** Recorded runs that could not be sent because the broker was unavailable. They are retried on the next tick. */
-  #owed: readonly Written[] = [];
+  #unsent: readonly RecordedRun[] = [];
   /** Runs that are being sent and are waiting for the broker's reply. */
-  readonly #underWay = new Set<Written>();
+  readonly #inFlight = new Set<RecordedRun>();
   /** The last logged error for each unreadable entry, by Redis key. */
   readonly #unreadable = new Map<string, string>();
   #closing: Promise<void> | undefined;
@@ -76,16 +76,16 @@ export class RedBeatScheduler implements Scheduler {
     this.#now = clocks.wall;
     this.#steps = new ClockSteps(clocks);
     this.#context = scheduleContext(config);
-    const longest = config.beatMaxLoopInterval === 0 ? MAX_INTERVAL_SECONDS : config.beatMaxLoopInterval;
-    const seconds = lockSeconds ?? longest * LOCK_SLEEPS;
+    const maxSleep = config.beatMaxLoopInterval === 0 ? MAX_INTERVAL_SECONDS : config.beatMaxLoopInterval;
+    const seconds = lockSeconds ?? maxSleep * LOCK_TIMEOUT_FACTOR;
     // Sleep for at most half the lock timeout, so that the lock is renewed before it expires.
-    this.maxIntervalSeconds = keys.lock === null ? longest : Math.min(longest, seconds / 2);
-    const redis = openRedis(target, untiring(connection));
+    this.maxIntervalSeconds = keys.lock === null ? maxSleep : Math.min(maxSleep, seconds / 2);
+    const redis = openRedis(target, withUnlimitedRetries(connection));
     this.#store = new RedBeatStore(redis, keys.at(redis), this.#context);
-    this.#turn = new Turn(redis, this.#store.keys, seconds, logger);
+    this.#leaderLock = new LeaderLock(redis, this.#store.keys, seconds, logger);
     this.#sender = new EntrySender(app);
-    this.#trouble = new LastingTrouble(logger);
-    redis.on('retrying', (_delayMs, _attempt, error) => this.#tellTrouble(error ?? 'the server closed the connection'));
+    this.#outageLog = new OutageLog(logger);
+    redis.on('retrying', (_delayMs, _attempt, error) => this.#logOutage(error ?? 'the server closed the connection'));
     this.info = [
       `redis -> ${target.displayUrl}`,
       ...(keys.lock === null ? [] : [`lock -> ${keys.lock} ${humanDuration(seconds)} (${seconds}s)`]),
@@ -108,10 +108,10 @@ export class RedBeatScheduler implements Scheduler {
   async tick(): Promise<number> {
     try {
       const wakeAt = await this.#tick();
-      this.#trouble.over((outage) => `beat: the schedule in Redis is available again after ${outage} s`);
+      this.#outageLog.recovered((outage) => `beat: the schedule in Redis is available again after ${outage} s`);
       return Math.max(0, (wakeAt - this.#now()) / 1000);
     } catch (error) {
-      this.#tellTrouble(error);
+      this.#logOutage(error);
       return RETRY_SECONDS;
     }
   }
@@ -123,42 +123,43 @@ export class RedBeatScheduler implements Scheduler {
 
   /** @returns the time of the next tick, in Unix milliseconds like all times in this class. */
   async #tick(): Promise<number> {
-    if (!(await this.#sendOwed())) return this.#in(RETRY_SECONDS);
+    if (!(await this.#retryUnsent())) return this.#timeAfter(RETRY_SECONDS);
     await clusterPrefixOf(this.#store.redis);
-    this.#step += this.#steps.next();
-    if (this.#made === null) await this.#install();
-    else if (this.#step !== 0) this.#made = await this.#store.correct(this.#made, this.#step, this.#now());
-    this.#step = 0;
-    const look = await this.#turn.look(this.#now(), this.maxIntervalSeconds);
-    if (!look.isOurs) {
-      this.#lookedAt = Infinity;
+    this.#clockStep += this.#steps.next();
+    if (this.#created === null) await this.#install();
+    else if (this.#clockStep !== 0)
+      this.#created = await this.#store.adjustForClockStep(this.#created, this.#clockStep, this.#now());
+    this.#clockStep = 0;
+    const poll = await this.#leaderLock.poll(this.#now(), this.maxIntervalSeconds);
+    if (!poll.isLeader) {
+      this.#polledAt = Infinity;
       // Keep polling before the lock expires, because its owner releases it early on shutdown.
-      return this.#in(Math.min(look.lockEndsInSeconds, this.maxIntervalSeconds, MAX_INTERVAL_SECONDS));
+      return this.#timeAfter(Math.min(poll.lockEndsInSeconds, this.maxIntervalSeconds, MAX_INTERVAL_SECONDS));
     }
-    if (look.isForgotten && this.#statics.length > 0) {
+    if (poll.isScheduleLost && this.#statics.length > 0) {
       this.#app.logger.warn('beat: Redis has lost the entries of beat_schedule; storing them again');
       await this.#install();
       return this.#now();
     }
     const now = this.#now();
-    const isSetBack = now < this.#lookedAt && (await this.#store.forgetFuture(now));
-    this.#lookedAt = now;
+    const isSetBack = now < this.#polledAt && (await this.#store.rescoreFutureRuns(now));
+    this.#polledAt = now;
     if (isSetBack) return now;
     // Send the first entry alone to find out whether the broker is available, because runs that are recorded but not
     // sent are lost if this process dies. Send the others concurrently, because each needs two Redis round trips.
-    const [first, ...others] = look.found;
-    const wakeAts = [this.#in(this.maxIntervalSeconds)];
-    if (first !== undefined) wakeAts.push(await this.#visit(first));
-    if (!this.#isInterrupted) wakeAts.push(...(await Promise.all(others.map((found) => this.#visit(found)))));
+    const [first, ...others] = poll.found;
+    const wakeAts = [this.#timeAfter(this.maxIntervalSeconds)];
+    if (first !== undefined) wakeAts.push(await this.#sendIfDue(first));
+    if (!this.#isInterrupted) wakeAts.push(...(await Promise.all(others.map((found) => this.#sendIfDue(found)))));
     return Math.min(...wakeAts);
   }
 
-  #in(seconds: number): number {
+  #timeAfter(seconds: number): number {
     return this.#now() + seconds * 1000;
   }
 
   async #install(): Promise<void> {
-    this.#made = await this.#store.install(this.#statics, this.#now());
+    this.#created = await this.#store.install(this.#statics, this.#now());
   }
 
   /**
@@ -166,11 +167,11 @@ export class RedBeatScheduler implements Scheduler {
    * lost.
    */
   get #isInterrupted(): boolean {
-    return this.#closing !== undefined || this.#owed.length > 0 || this.#turn.isLost;
+    return this.#closing !== undefined || this.#unsent.length > 0 || this.#leaderLock.isLost;
   }
 
   /** Sends an entry's task if it is due. @returns when to check the entry again. */
-  async #visit(found: Found): Promise<number> {
+  async #sendIfDue(found: PolledEntry): Promise<number> {
     const { key, dueAt, texts } = found;
     const now = this.#now();
     const read = this.#read(found, now);
@@ -178,33 +179,33 @@ export class RedBeatScheduler implements Scheduler {
     // entries after it.
     if (read === null) return dueAt > now ? dueAt : Infinity;
     const { entry, isDue, nextSeconds } = read;
-    return isDue ? this.#run(key, entry, texts as EntryTexts, now, nextSeconds) : now + nextSeconds * 1000;
+    return isDue ? this.#run(key, entry, texts as RawEntry, now, nextSeconds) : now + nextSeconds * 1000;
   }
 
-  async #run(key: string, entry: RedBeatEntry, before: EntryTexts, now: number, nextSeconds: number): Promise<number> {
-    const change = this.#store.ranAt(entry, now, entry.totalRunCount + 1, now);
-    const outcome = await this.#store.write(key, before, change, this.#turn.lock);
-    if (outcome === 'lock-lost') this.#turn.lose();
+  async #run(key: string, entry: RedBeatEntry, before: RawEntry, now: number, nextSeconds: number): Promise<number> {
+    const change = this.#store.runUpdate(entry, now, entry.totalRunCount + 1, now);
+    const outcome = await this.#store.write(key, before, change, this.#leaderLock.lock);
+    if (outcome === 'lock-lost') this.#leaderLock.markLost();
     // The entry was edited concurrently or the lock was lost. Tick again immediately to read the current state.
     if (outcome !== 'changed') return now;
     const isSent = await this.#send({ entry, key, before, meta: change.text });
-    return isSent ? now + nextSeconds * 1000 : this.#in(RETRY_SECONDS);
+    return isSent ? now + nextSeconds * 1000 : this.#timeAfter(RETRY_SECONDS);
   }
 
   /** Retries the runs that could not be sent earlier. Returns false if some are still unsent. */
-  async #sendOwed(): Promise<boolean> {
-    const owed = this.#owed;
-    this.#owed = [];
-    await Promise.all(owed.map((run) => this.#send(run)));
-    return this.#owed.length === 0;
+  async #retryUnsent(): Promise<boolean> {
+    const unsent = this.#unsent;
+    this.#unsent = [];
+    await Promise.all(unsent.map((run) => this.#send(run)));
+    return this.#unsent.length === 0;
   }
 
   /** Sends a recorded run. If the broker is unavailable, saves the run for a retry and returns false. */
-  async #send(run: Written): Promise<boolean> {
-    this.#underWay.add(run);
+  async #send(run: RecordedRun): Promise<boolean> {
+    this.#inFlight.add(run);
     const isSent = await this.#sender.send(run.entry);
-    this.#underWay.delete(run);
-    if (!isSent) this.#owed = [...this.#owed, run];
+    this.#inFlight.delete(run);
+    if (!isSent) this.#unsent = [...this.#unsent, run];
     return isSent;
   }
 
@@ -212,7 +213,7 @@ export class RedBeatScheduler implements Scheduler {
    * Parses an entry and checks whether it is due. Returns null if it is unreadable, and logs that once per distinct
    * error. The entry stays in Redis, because another beat may be able to read it.
    */
-  #read({ key, texts, dueAt }: Found, now: number): (Due & { readonly entry: RedBeatEntry }) | null {
+  #read({ key, texts, dueAt }: PolledEntry, now: number): (Due & { readonly entry: RedBeatEntry }) | null {
     let reason = 'it is not a hash';
     if (texts === null) {
       this.#app.logger.warn(`beat: the entry ${key} is gone from Redis and was removed from the schedule`);
@@ -225,7 +226,7 @@ export class RedBeatScheduler implements Scheduler {
         this.#unreadable.delete(key);
         return { entry, ...due };
       } catch (error) {
-        reason = textOf(error);
+        reason = errorMessage(error);
       }
     }
     if (this.#unreadable.get(key) !== reason) {
@@ -235,14 +236,14 @@ export class RedBeatScheduler implements Scheduler {
     return null;
   }
 
-  #tellTrouble(error: unknown): void {
+  #logOutage(error: unknown): void {
     if (this.#closing !== undefined) return;
-    const reason = textOf(error);
-    this.#trouble.met(reason, `beat: no access to the schedule in Redis, trying again: ${reason}`);
+    const reason = errorMessage(error);
+    this.#outageLog.failed(reason, `beat: no access to the schedule in Redis, trying again: ${reason}`);
   }
 
   async #close(): Promise<void> {
-    for (const { entry } of this.#underWay) {
+    for (const { entry } of this.#inFlight) {
       // Do not roll back an in-flight run: the broker may have received it, so it could be sent twice.
       this.#app.logger.error(
         `beat: the broker has not replied; it is unknown whether this run of ${entry.name} was sent`,
@@ -250,20 +251,20 @@ export class RedBeatScheduler implements Scheduler {
     }
     // Issue these commands before `close()`, which waits for their replies. If Redis is unreachable, `close()` does not
     // wait.
-    const last = [...this.#owed.map((run) => this.#giveBack(run)), this.#turn.release()];
+    const last = [...this.#unsent.map((run) => this.#rollBack(run)), this.#leaderLock.release()];
     await this.#store.redis.close();
     await Promise.all(last);
   }
 
   /** Rolls back the record of a run that could not be sent, so that the entry is due again for the next beat. */
-  async #giveBack({ entry, key, before, meta }: Written): Promise<void> {
+  async #rollBack({ entry, key, before, meta }: RecordedRun): Promise<void> {
     const change = {
       field: 'meta',
       text: before.meta?.toString() ?? NEVER_RAN,
       score: Math.floor(this.#now() / 1000),
     } as const;
     const written = { definition: before.definition, meta: Buffer.from(meta) };
-    const outcome = await this.#store.write(key, written, change).catch(textOf);
+    const outcome = await this.#store.write(key, written, change).catch(errorMessage);
     if (outcome === 'changed') return;
     this.#app.logger.error(`beat: a run of ${entry.name} was due and is not sent: ${outcome}`);
   }

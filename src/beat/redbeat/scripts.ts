@@ -13,7 +13,7 @@ function withLock({ keys, args = [] }: ScriptCall, lock: Lock | null): ScriptCal
   return lock === null ? { keys, args } : { keys: [...keys, lock.key], args: [...args, lock.token, lock.milliseconds] };
 }
 
-export const LOOK = defineScript({
+export const READ_DUE = defineScript({
   file: 'beat/redbeat/lua/redbeat-read-due.lua',
   call: (keys: RedBeatKeys, lock: Lock | null, nowSeconds: number, aheadSeconds: number) =>
     withLock({ keys: [keys.schedule, keys.statics], args: [nowSeconds, nowSeconds + aheadSeconds] }, lock),
@@ -32,7 +32,7 @@ export const LOOK = defineScript({
      * True if Redis appears to have lost its data: the lock was free and no `beat_schedule` entries are stored. With
      * locking disabled, true if there are no entries at all.
      */
-    isForgotten: reply.flag,
+    isScheduleLost: reply.flag,
     /** Remaining time of the lock, set only if another beat owns it. Negative if that lock never expires. */
     otherLockMs: reply.optional(reply.integer),
   }),
@@ -51,8 +51,8 @@ export const CHANGE = defineScript({
   file: 'beat/redbeat/lua/redbeat-change.lua',
   call: (keys: RedBeatKeys, lock: Lock | null, { key, digest, field, text, score }: FieldChange) =>
     withLock({ keys: [key, keys.schedule], args: [digest, field, text, score ?? ''] }, lock),
-  reply: (answer) => {
-    const code = reply.integer(answer);
+  reply: (response) => {
+    const code = reply.integer(response);
     return code === 1 ? 'changed' : code === 0 ? 'outdated' : 'lock-lost';
   },
 });

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { IllegalStateError } from '../../errors.ts';
 import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
 import type { ScheduleContext } from '../schedules/schedule.ts';
-import { countedFrom } from '../clock-steps.ts';
+import { scheduleBaseTime } from '../clock-steps.ts';
 import type { RedBeatKeys } from './keys.ts';
 import {
   readDefinition,
@@ -24,7 +24,7 @@ import { CHANGE, type Lock } from './scripts.ts';
  * The two JSON fields of an entry as stored in Redis. They are kept as bytes so that our SHA-1 matches the one that
  * Redis computes.
  */
-export interface EntryTexts {
+export interface RawEntry {
   readonly definition: Buffer;
   readonly meta: Buffer | null;
 }
@@ -36,10 +36,10 @@ export interface EntryChange {
   readonly score?: number;
 }
 
-export type Changed = 'changed' | 'outdated' | 'lock-lost';
+export type ChangeResult = 'changed' | 'outdated' | 'lock-lost';
 
 /** The names of newly created entries, and the time that was stored as their initial last run. */
-export interface Made {
+export interface CreatedEntries {
   readonly names: readonly string[];
   readonly at: number;
 }
@@ -48,7 +48,7 @@ export interface Made {
  * Maximum number of attempts for an optimistic update. Concurrent edits are rare, so this many conflicts indicate a
  * different problem.
  */
-const CHANGE_TRIES = 20;
+const MAX_CHANGE_ATTEMPTS = 20;
 
 export class RedBeatStore {
   readonly redis: RedisPort;
@@ -69,14 +69,14 @@ export class RedBeatStore {
   async save(
     definitions: readonly RedBeatDefinition[],
     now: number,
-    further: readonly RedisCommand[] = [],
-  ): Promise<Made> {
+    extraCommands: readonly RedisCommand[] = [],
+  ): Promise<CreatedEntries> {
     const texts = definitions.map(writeDefinition);
     const metas = await this.redis.transaction(definitions.map(({ name }) => ['HGET', this.keys.entry(name), 'meta']));
     const names: string[] = [];
     const commands = definitions.flatMap((definition, index): RedisCommand[] => {
       const key = this.keys.entry(definition.name);
-      const known = soundMeta(metas[index] as string | null);
+      const known = tryReadMeta(metas[index] as string | null);
       if (known === null) names.push(definition.name);
       const runs = known ?? { lastRunAt: now, zone: null };
       const score = scoreOf(definition.schedule, runs, now, this.#context);
@@ -87,7 +87,7 @@ export class RedBeatStore {
         ['ZADD', this.keys.schedule, score, key],
       ];
     });
-    await this.redis.transaction([...commands, ...further]);
+    await this.redis.transaction([...commands, ...extraCommands]);
     return { names, at: now };
   }
 
@@ -95,7 +95,7 @@ export class RedBeatStore {
    * Shifts the initial last run time of new entries by `step`, after the system clock has jumped by that amount. Skips
    * entries that have run since they were created.
    */
-  async correct({ names, at }: Made, step: number, now: number): Promise<Made> {
+  async adjustForClockStep({ names, at }: CreatedEntries, step: number, now: number): Promise<CreatedEntries> {
     const { zone } = this.#context;
     const lastRunAt = at + step;
     for (const name of names) {
@@ -112,24 +112,24 @@ export class RedBeatStore {
    * Stores the entries of `beat_schedule`, and removes those that it no longer contains. Counterpart: redbeat's
    * setup_schedule.
    */
-  async install(definitions: readonly RedBeatDefinition[], now: number): Promise<Made> {
+  async install(definitions: readonly RedBeatDefinition[], now: number): Promise<CreatedEntries> {
     const { statics } = this.keys;
     const names = definitions.map(({ name }) => name);
     const known = (await this.redis.command('SMEMBERS', statics)) as string[];
     const removed = known.filter((name) => !names.includes(name));
     return this.save(definitions, now, [
-      ...removed.flatMap((name) => [...this.#removal(name), ['SREM', statics, name] as const]),
+      ...removed.flatMap((name) => [...this.#deleteCommands(name), ['SREM', statics, name] as const]),
       ...names.map((name) => ['SADD', statics, name] as const),
     ]);
   }
 
   /** Deletes an entry. Returns false if it did not exist. */
   async delete(name: string): Promise<boolean> {
-    const replies = await this.redis.transaction(this.#removal(name));
+    const replies = await this.redis.transaction(this.#deleteCommands(name));
     return replies.at(-1) === 1;
   }
 
-  #removal(name: string): RedisCommand[] {
+  #deleteCommands(name: string): RedisCommand[] {
     const key = this.keys.entry(name);
     return [
       ['ZREM', this.keys.schedule, key],
@@ -137,7 +137,7 @@ export class RedBeatStore {
     ];
   }
 
-  async read(name: string): Promise<EntryTexts | null> {
+  async read(name: string): Promise<RawEntry | null> {
     const reply = await this.redis.commandBuffers('HMGET', this.keys.entry(name), 'definition', 'meta');
     const [definition, meta] = reply as (Buffer | null)[];
     return definition ? { definition, meta: meta ?? null } : null;
@@ -147,8 +147,8 @@ export class RedBeatStore {
    * Reads an entry and applies the update that `decide` returns, retrying if another process changes the entry in
    * between. Returns false if the entry does not exist.
    */
-  async change(name: string, decide: (texts: EntryTexts) => EntryChange): Promise<boolean> {
-    for (let tries = 0; tries < CHANGE_TRIES; tries += 1) {
+  async change(name: string, decide: (texts: RawEntry) => EntryChange): Promise<boolean> {
+    for (let attempt = 0; attempt < MAX_CHANGE_ATTEMPTS; attempt += 1) {
       const texts = await this.read(name);
       if (texts === null) return false;
       if ((await this.write(this.keys.entry(name), texts, decide(texts))) === 'changed') return true;
@@ -165,13 +165,13 @@ export class RedBeatStore {
    *
    * @returns true if any score was changed.
    */
-  async forgetFuture(now: number): Promise<boolean> {
+  async rescoreFutureRuns(now: number): Promise<boolean> {
     const { schedule } = this.keys;
     const waiting = (await this.redis.command('ZRANGEBYSCORE', schedule, now / 1000, '+inf')) as string[];
     if (waiting.length === 0) return false;
     const texts = await this.redis.transaction(waiting.map((key) => ['HMGET', key, 'definition', 'meta']));
     const scores = waiting.flatMap((key, index): RedisCommand[] => {
-      const score = this.#scoreBehind(texts[index] as (string | null)[], now);
+      const score = this.#correctedScore(texts[index] as (string | null)[], now);
       return score === null ? [] : [['ZADD', schedule, 'XX', score, key]];
     });
     if (scores.length > 0) await this.redis.transaction(scores);
@@ -182,12 +182,12 @@ export class RedBeatStore {
    * Returns the new score for an entry whose last run is in the future. Returns null if the score needs no change, or
    * if the entry is unreadable (which is logged when it becomes due).
    */
-  #scoreBehind([definition, meta]: readonly (string | null)[], now: number): number | null {
-    const lastRunAt = soundMeta(meta ?? null)?.lastRunAt ?? null;
+  #correctedScore([definition, meta]: readonly (string | null)[], now: number): number | null {
+    const lastRunAt = tryReadMeta(meta ?? null)?.lastRunAt ?? null;
     if (lastRunAt === null || lastRunAt <= now || !definition) return null;
     try {
       const { schedule } = readDefinition(definition);
-      const since = countedFrom(schedule, lastRunAt, now, this.#context);
+      const since = scheduleBaseTime(schedule, lastRunAt, now, this.#context);
       return since === lastRunAt ? null : scoreOf(schedule, { lastRunAt: since, zone: null }, now, this.#context);
     } catch {
       return null;
@@ -195,7 +195,7 @@ export class RedBeatStore {
   }
 
   /** Builds the update that records a run at `lastRunAt`: the new `meta` and the new score. */
-  ranAt(entry: RedBeatEntry, lastRunAt: number, totalRunCount: number, now: number): EntryChange {
+  runUpdate(entry: RedBeatEntry, lastRunAt: number, totalRunCount: number, now: number): EntryChange {
     const { zone } = this.#context;
     const score = scoreOf(entry.schedule, { lastRunAt, zone }, now, this.#context);
     return { field: 'meta', text: writeMeta(lastRunAt, totalRunCount, zone), score };
@@ -205,7 +205,7 @@ export class RedBeatStore {
    * Applies an update if the entry still matches `texts`. @param lock - if given, the caller must own this lock, and it
    * is also renewed.
    */
-  async write(key: string, texts: EntryTexts, change: EntryChange, lock: Lock | null = null): Promise<Changed> {
+  async write(key: string, texts: RawEntry, change: EntryChange, lock: Lock | null = null): Promise<ChangeResult> {
     const { definition, meta } = texts;
     const digest = createHash('sha1').update(definition);
     if (meta !== null) digest.update(meta);
@@ -214,12 +214,12 @@ export class RedBeatStore {
 }
 
 /** Parses a stored entry. @throws DecodeError or ConfigError if it is invalid. */
-export function readEntry({ definition, meta }: EntryTexts): RedBeatEntry {
+export function readEntry({ definition, meta }: RawEntry): RedBeatEntry {
   return { ...readDefinition(definition.toString()), ...readMeta(meta?.toString() ?? null) };
 }
 
 /** Parses the `meta` field. Returns null if it is missing or invalid. */
-function soundMeta(text: string | null): RedBeatRuns | null {
+function tryReadMeta(text: string | null): RedBeatRuns | null {
   if (text === null) return null;
   try {
     return readMeta(text);

@@ -55,12 +55,12 @@ function readNumber(name: FieldName, text: string): number {
   const number = /^\d+$/.test(text) ? Number(text) : isName ? NAMES.get(text.slice(0, 3).toLowerCase()) : undefined;
   const { min, max } = FIELDS[name];
   if (number === undefined || number < min || number > max)
-    throw new ConfigError(`${name}: "${text}" is not from ${min} to ${max}${adviceOn(name, text)}`);
+    throw new ConfigError(`${name}: "${text}" is not from ${min} to ${max}${hintFor(name, text)}`);
   return number;
 }
 
 /** Returns an error hint for syntax that other cron implementations accept, with the equivalent to use here. */
-function adviceOn(name: FieldName, text: string): string {
+function hintFor(name: FieldName, text: string): string {
   const [, from, step] = /^(\d+)\/(\d+)$/.exec(text) ?? [];
   if (from !== undefined) return `; write ${from}-${FIELDS[name].max}/${step}`;
   if (text === '?') return '; write *';

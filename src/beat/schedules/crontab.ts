@@ -1,6 +1,6 @@
 /** Cron-style schedules, which run at given times and dates. Counterpart: crontab of celery/schedules.py, 5.6.3. */
 import { camelCase } from '../../config/table.ts';
-import { adviceOn, variableText } from '../../config/env-values.ts';
+import { valueHint, cleanEnvValue } from '../../config/env-values.ts';
 import { ConfigError } from '../../errors.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { expandField, FIELD_NAMES, type FieldName } from './crontab-fields.ts';
@@ -65,12 +65,12 @@ const SHORTHANDS: Readonly<Record<string, string>> = {
  * `crontab.fromString('30 7 * * mon-fri')`.
  */
 crontab.fromString = (line: string): Schedule => {
-  const bare = variableText(line);
-  const texts = (SHORTHANDS[bare.toLowerCase()] ?? bare).split(/\s+/);
+  const trimmed = cleanEnvValue(line);
+  const texts = (SHORTHANDS[trimmed.toLowerCase()] ?? trimmed).split(/\s+/);
   if (texts.length !== FIELD_NAMES.length) {
     const seconds = texts.length === 6 ? '; there is no field for seconds' : '';
     const given = texts[0] === '' ? 0 : texts.length;
-    throw new ConfigError(`a crontab has 5 fields, "${line}" has ${given}${adviceOn(line) || seconds}`);
+    throw new ConfigError(`a crontab has 5 fields, "${line}" has ${given}${valueHint(line) || seconds}`);
   }
   return crontab(Object.fromEntries(FIELD_NAMES.map((name, index) => [name, texts[index]])));
 };
@@ -85,7 +85,7 @@ function fieldText(field: unknown): string {
  * How far ahead to search for a matching day. February 29 on a given weekday can be up to 40 years away, for example
  * from 2072.
  */
-const LONGEST_WAIT_MONTHS = 40 * 12;
+const MAX_SEARCH_MONTHS = 40 * 12;
 
 class Crontab implements Schedule {
   readonly #texts: Readonly<Record<FieldName, string>>;
@@ -155,7 +155,7 @@ class Crontab implements Schedule {
   #dayAfter(day: number): number {
     const year = new Date(day).getUTCFullYear();
     const thisMonth = new Date(day).getUTCMonth();
-    for (let month = thisMonth; month <= thisMonth + LONGEST_WAIT_MONTHS; month++) {
+    for (let month = thisMonth; month <= thisMonth + MAX_SEARCH_MONTHS; month++) {
       if (!this.#months.has((month % 12) + 1)) continue;
       const end = Date.UTC(year, month + 1);
       for (let next = Math.max(day + DAY, Date.UTC(year, month)); next < end; next += DAY)

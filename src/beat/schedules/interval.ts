@@ -20,7 +20,7 @@ export function schedule(seconds: number, options: IntervalOptions = {}): Schedu
 }
 
 /** Maximum interval, about 3,000 years. Adding it to the last run time still gives a valid Date. */
-const LONGEST_SECONDS = 1e11;
+const MAX_SECONDS = 1e11;
 
 const UNITS = [
   ['day', DAY],
@@ -36,7 +36,7 @@ class Interval implements Schedule {
   constructor(seconds: number, isRelative: boolean) {
     if (!Number.isFinite(seconds) || seconds <= 0)
       throw new ConfigError(`an interval is a number of seconds above 0, not ${String(seconds)}`);
-    if (seconds > LONGEST_SECONDS) throw new ConfigError(`an interval of ${seconds} seconds is too long`);
+    if (seconds > MAX_SECONDS) throw new ConfigError(`an interval of ${seconds} seconds is too long`);
     this.#seconds = seconds;
     this.#isRelative = isRelative;
   }

@@ -1,7 +1,7 @@
 /** Parses schedules from the `beat_schedule` setting and from redbeat's JSON in Redis. */
-import { flag, readWritten } from '../../config/kinds.ts';
-import { numberIn, secondsIn, variableText } from '../../config/env-values.ts';
-import { readWrittenData } from '../../config/lenient-json.ts';
+import { flag, readLenient } from '../../config/kinds.ts';
+import { parseNumber, parseDuration, cleanEnvValue } from '../../config/env-values.ts';
+import { parseLenientJson } from '../../config/lenient-json.ts';
 import { ConfigError } from '../../errors.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
@@ -27,31 +27,33 @@ export function readSchedule(value: unknown, where: string): Schedule {
   }
 }
 
-const USUAL = 'seconds between two runs, or a line of a crontab, such as "0 9 * * mon-fri"';
+const EXPECTED_FORMS = 'seconds between two runs, or a line of a crontab, such as "0 9 * * mon-fri"';
 
 function read(value: unknown): Schedule {
   if (typeof value === 'number') return schedule(value);
-  if (typeof value === 'string') return readLine(value);
+  if (typeof value === 'string') return parseScheduleString(value);
   if (typeof value !== 'object' || value === null) {
     const given = String(value);
     const what = given === 'undefined' ? 'the schedule is missing' : `a schedule is not ${given}`;
-    throw new ConfigError(`${what}: write ${USUAL}`);
+    throw new ConfigError(`${what}: write ${EXPECTED_FORMS}`);
   }
   if (isSchedule(value)) return value;
   const { __type__: type, ...fields } = value as Readonly<Record<string, unknown>>;
   switch (type) {
     case 'interval':
-      refuseOthers(type, fields, ['every', 'relative']);
+      rejectUnknownFields(type, fields, ['every', 'relative']);
       return schedule(numberOf(fields['every']), { relative: readRelative(fields['relative']) });
     case 'crontab':
       return crontab(fields);
     case 'solar':
-      refuseOthers(type, fields, ['event', 'lat', 'lon']);
+      rejectUnknownFields(type, fields, ['event', 'lat', 'lon']);
       return solar(fields['event'] as SolarEvent, numberOf(fields['lat']), numberOf(fields['lon']));
     case 'rrule':
       throw new ConfigError('celeriac does not support recurrence rules (rrule); use a crontab instead');
     case undefined:
-      throw new ConfigError(`a schedule has a "__type__": interval, crontab or solar. It can also be ${USUAL}`);
+      throw new ConfigError(
+        `a schedule has a "__type__": interval, crontab or solar. It can also be ${EXPECTED_FORMS}`,
+      );
     default:
       throw new ConfigError(`a schedule of type ${JSON.stringify(type)} is not known`);
   }
@@ -61,14 +63,14 @@ function read(value: unknown): Schedule {
  * Parses a string as a cron expression, a Python `crontab(...)` call, or an interval such as `30` or `every 10m`. Such
  * strings come from environment variables, spreadsheets and Python settings.
  */
-function readLine(text: string): Schedule {
-  const line = variableText(text);
+function parseScheduleString(text: string): Schedule {
+  const line = cleanEnvValue(text);
   const fields = /^(?:celery\.schedules\.)?crontab\((.*)\)$/su.exec(line)?.[1]?.replace(/\b([a-z_]+)\s*=/gu, '$1:');
-  const written = fields === undefined ? undefined : readWrittenData(`{${fields}}`);
+  const written = fields === undefined ? undefined : parseLenientJson(`{${fields}}`);
   if (isPlainObject(written)) return crontab(written);
-  const seconds = numberIn(line);
+  const seconds = parseNumber(line);
   if (typeof seconds === 'number') return schedule(seconds);
-  const period = secondsIn(line.replace(/^every\s+/iu, ''));
+  const period = parseDuration(line.replace(/^every\s+/iu, ''));
   if (period === undefined) return crontab.fromString(text);
   // Reject a value such as `10:30:00`, because it could mean either a duration or a time of day.
   if (line.includes(':')) throw new ConfigError(`"${text}" is not a valid schedule; write ${period}, in seconds`);
@@ -77,17 +79,17 @@ function readLine(text: string): Schedule {
 
 /** @throws ConfigError if the value cannot be read as a boolean. */
 function readRelative(value: unknown): boolean {
-  const relative = readWritten(flag, value ?? false);
+  const relative = readLenient(flag, value ?? false);
   if (relative === undefined) throw new ConfigError(`relative must be ${flag.expected}, not ${JSON.stringify(value)}`);
   return relative;
 }
 
 function numberOf(value: unknown): number {
-  return (typeof value === 'string' ? numberIn(value) : value) as number;
+  return (typeof value === 'string' ? parseNumber(value) : value) as number;
 }
 
 /** Throws on unknown fields, because ignoring one could change the meaning, as in `{ every: 5, period: 'minutes' }`. */
-function refuseOthers(type: string, fields: object, known: readonly string[]): void {
+function rejectUnknownFields(type: string, fields: object, known: readonly string[]): void {
   const other = Object.keys(fields).find((name) => !known.includes(name));
   if (other === undefined) return;
   const nearest = nearestName(other, known);

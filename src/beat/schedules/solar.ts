@@ -36,8 +36,8 @@ export function solar(event: SolarEvent, latitude: number, longitude: number): S
  * south per day, and its daily change in elevation is twice the distance to the pole. Closer to the pole, the drift
  * would exceed that change.
  */
-const NEAREST_TO_POLE = 89.8;
-const DAYS_OF_A_YEAR = 366;
+const MAX_LATITUDE = 89.8;
+const DAYS_PER_YEAR = 366;
 
 class Solar implements Schedule {
   readonly #event: SolarEvent;
@@ -48,7 +48,7 @@ class Solar implements Schedule {
     if (!Object.hasOwn(EVENTS, event))
       throw new ConfigError(`"${event}" is not one of the sun's events: ${Object.keys(EVENTS).join(', ')}`);
     this.#event = event;
-    this.#latitude = degrees('latitude', latitude, NEAREST_TO_POLE);
+    this.#latitude = degrees('latitude', latitude, MAX_LATITUDE);
     this.#longitude = degrees('longitude', longitude, 180);
   }
 
@@ -65,7 +65,7 @@ class Solar implements Schedule {
    */
   #next(instant: number): number {
     // Start one day early, because the local solar day may begin or end on a different UTC date.
-    for (let day = -1; day <= DAYS_OF_A_YEAR; day++) {
+    for (let day = -1; day <= DAYS_PER_YEAR; day++) {
       const times = suncalc().getTimes(new Date(instant + day * DAY), this.#latitude, this.#longitude);
       const time = times[EVENTS[this.#event]]?.getTime() ?? 0;
       if (time > instant) return time;
@@ -82,7 +82,7 @@ class Solar implements Schedule {
   }
 }
 
-function degrees(name: string, value: number, most: number): number {
-  if (Number.isFinite(value) && Math.abs(value) <= most) return value;
-  throw new ConfigError(`a ${name} is from -${most} to ${most}, not ${String(value)}`);
+function degrees(name: string, value: number, max: number): number {
+  if (Number.isFinite(value) && Math.abs(value) <= max) return value;
+  throw new ConfigError(`a ${name} is from -${max} to ${max}, not ${String(value)}`);
 }

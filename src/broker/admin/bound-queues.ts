@@ -1,6 +1,6 @@
 /** Lists the queues that Python or celeriac processes have bound, except the queues for remote control and events. */
 import type { RedisPort } from '../../redis/base/port.ts';
-import { globSafe } from '../../util/values/glob.ts';
+import { escapeGlob } from '../../util/values/glob.ts';
 import { parseBinding } from '../routing/bindings.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { scanKeys } from '../places/scan-keys.ts';
@@ -24,7 +24,7 @@ export async function boundQueues(
   const others = [`${controlExchange}.pidbox`, `reply.${controlExchange}.pidbox`, eventExchange].map((exchange) =>
     keys.binding(exchange),
   );
-  const sets = await scanKeys(redis, `${globSafe(keys.binding(''))}*`, 'set');
+  const sets = await scanKeys(redis, `${escapeGlob(keys.binding(''))}*`, 'set');
   const members = await redis.pipeline(
     sets.filter((key) => !others.includes(key)).map((key) => ['SMEMBERS', key] as const),
   );

@@ -14,7 +14,7 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { priorityStep } from '../base/priorities.ts';
 import { readDeadLetterEntry } from '../places/dead-letter-entry.ts';
 import { readMessage } from '../places/place.ts';
-import { READ_DEAD_LETTERS, RELEASE } from './scripts.ts';
+import { READ_DEAD_LETTERS, RELEASE_DEAD_LETTER } from './scripts.ts';
 
 /** A message that was stored because it could not run, or because its task failed permanently. */
 export interface DeadLetter {
@@ -69,7 +69,7 @@ interface Entry extends DeadLetter {
   readonly envelope: Envelope | null;
 }
 
-const PAGE = 100;
+const PAGE_SIZE = 100;
 const PAGE_BYTES = 8_388_608;
 const ID = /^\d+-\d+$/u;
 
@@ -104,19 +104,19 @@ export class DeadLetters {
    * @throws InputError if the cursor is invalid.
    */
   async *each({ queue, limit = 100, cursor }: DeadLetterQuery = {}): AsyncGenerator<DeadLetter, void, undefined> {
-    let left = limit;
+    let remaining = limit;
     const isFirstPage = cursor === undefined || cursor === null;
     if (!isFirstPage && !ID.test(cursor)) {
       throw new InputError(`${JSON.stringify(cursor)} is not a cursor`, [
         { path: 'cursor', message: 'must be the next cursor of the page before' },
       ]);
     }
-    if (left <= 0) return;
+    if (remaining <= 0) return;
     for await (const entry of this.#read('XREVRANGE', isFirstPage ? '+' : `(${cursor}`, '-')) {
-      if (queue !== undefined && !isOf(queue, entry)) continue;
-      yield letterOf(entry);
-      left -= 1;
-      if (left <= 0) return;
+      if (queue !== undefined && !belongsTo(queue, entry)) continue;
+      yield toDeadLetter(entry);
+      remaining -= 1;
+      if (remaining <= 0) return;
     }
   }
 
@@ -126,7 +126,7 @@ export class DeadLetters {
    */
   async get(id: string): Promise<DeadLetter | null> {
     const entry = await this.#find(id);
-    return entry === null ? null : letterOf(entry);
+    return entry === null ? null : toDeadLetter(entry);
   }
 
   /**
@@ -152,12 +152,12 @@ export class DeadLetters {
     const answers = keys.answers(randomUUID());
     let calls = 0;
     try {
-      for await (const entry of this.#choose(choice)) {
+      for await (const entry of this.#select(choice)) {
         const lists = await listsOf(entry);
         if (lists === null) continue;
         const id = { answersKey: answers, field: 'answer:0', number: (calls += 1) };
         const letter = { ...entry, message: withoutSentAt(entry.message) };
-        if ((await RELEASE.run(redis, id, keys, letter, lists)).existed) released.push(entry.id);
+        if ((await RELEASE_DEAD_LETTER.run(redis, id, keys, letter, lists)).existed) released.push(entry.id);
       }
     } finally {
       // A failed DEL is harmless: the key expires after a day.
@@ -170,7 +170,7 @@ export class DeadLetters {
    * Yields the selected dead letters. Unless they are selected by id, the oldest comes first, so that requeued messages
    * keep their order.
    */
-  async *#choose(choice: DeadLetterChoice): AsyncGenerator<Entry> {
+  async *#select(choice: DeadLetterChoice): AsyncGenerator<Entry> {
     if (typeof choice === 'object' && !('queue' in choice)) {
       for (const id of choice) {
         const entry = await this.#find(id);
@@ -183,21 +183,21 @@ export class DeadLetters {
     // Stop at the entry that is newest now. A requeued message that fails again is appended to the stream, and would be
     // read again.
     for await (const entry of newest.length === 0 ? [] : this.#read('XRANGE', '-', newest[0]?.[0] as string)) {
-      if (choice === 'all' || isOf(choice.queue, entry)) yield entry;
+      if (choice === 'all' || belongsTo(choice.queue, entry)) yield entry;
     }
   }
 
   async #find(id: string): Promise<Entry | null> {
-    const isOwn = ID.test(id);
-    for await (const entry of isOwn ? this.#read('XRANGE', id, id) : this.#read('XREVRANGE', '+', '-'))
-      if (isOwn || entry.taskId === id) return entry;
+    const isEntryId = ID.test(id);
+    for await (const entry of isEntryId ? this.#read('XRANGE', id, id) : this.#read('XREVRANGE', '+', '-'))
+      if (isEntryId || entry.taskId === id) return entry;
     return null;
   }
 
   async *#read(command: 'XRANGE' | 'XREVRANGE', from: string, to: string): AsyncGenerator<Entry> {
     const { redis, keys } = this.#port();
     for (let at = from; ;) {
-      const page = await READ_DEAD_LETTERS.run(redis, keys, command, at, to, { count: PAGE, bytes: PAGE_BYTES });
+      const page = await READ_DEAD_LETTERS.run(redis, keys, command, at, to, { count: PAGE_SIZE, bytes: PAGE_BYTES });
       for (const { id, fields } of page) yield readEntry(id, fields);
       const last = page.at(-1)?.id;
       if (last === undefined || last === to) return;
@@ -222,11 +222,11 @@ export class DeadLetters {
   }
 }
 
-function isOf(name: string, { queue, deadLetterQueue }: Entry): boolean {
+function belongsTo(name: string, { queue, deadLetterQueue }: Entry): boolean {
   return queue === name || deadLetterQueue === name;
 }
 
-function letterOf({ exchange: _exchange, routingKey: _key, envelope: _envelope, ...letter }: Entry): DeadLetter {
+function toDeadLetter({ exchange: _exchange, routingKey: _key, envelope: _envelope, ...letter }: Entry): DeadLetter {
   return letter;
 }
 

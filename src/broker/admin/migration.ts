@@ -31,7 +31,7 @@ import { Places } from '../places/places.ts';
 import { newDeliveryTag } from '../base/delivery-tag.ts';
 import { priorityStep } from '../base/priorities.ts';
 import type { QueueDeclaration } from '../routing/queue.ts';
-import { READ_ON } from './scripts.ts';
+import { READ_LIST_PAGE } from './scripts.ts';
 import type { BrokerSettings } from '../base/settings.ts';
 
 export interface MigrationOptions {
@@ -64,10 +64,10 @@ interface Candidate extends Transfer {
   readonly envelope: Envelope;
 }
 
-const PAGE = 200;
+const PAGE_SIZE = 200;
 const PAGE_BYTES = 4_194_304;
 /** Interval for polling the source queues once they are empty. */
-const LOOK_MS = 200;
+const POLL_MS = 200;
 
 /**
  * Runs a migration.
@@ -84,7 +84,7 @@ export async function migrate(options: MigrationOptions): Promise<number> {
   ] as const;
   try {
     await Promise.all(ports.map((port) => port.connect()));
-    refuseSameQueue(options, await requireServer(ports[0]), await serverInfo(ports[1]));
+    assertDifferentQueues(options, await requireServer(ports[0]), await serverInfo(ports[1]));
     return await new Migration(options, ...ports).run();
   } finally {
     await Promise.all(ports.map((port) => port.close()));
@@ -95,14 +95,16 @@ export async function migrate(options: MigrationOptions): Promise<number> {
  * Throws if a queue would be migrated into itself: a move would never finish, and a copy would fill Redis. Run ids are
  * compared too, because one server can have several addresses.
  */
-function refuseSameQueue(
+function assertDifferentQueues(
   { source, destination, queues, renamed }: MigrationOptions,
-  here: ServerInfo,
-  there: ServerInfo,
+  sourceInfo: ServerInfo,
+  destinationInfo: ServerInfo,
 ): void {
   const isSameServer =
     source.target.displayUrl === destination.target.displayUrl ||
-    (here.runId !== null && here.runId === there.runId && source.target.db === destination.target.db);
+    (sourceInfo.runId !== null &&
+      sourceInfo.runId === destinationInfo.runId &&
+      source.target.db === destination.target.db);
   const toItself = queues.find(({ name }) => (renamed.get(name) ?? name) === name);
   if (isSameServer && source.keys.prefix === destination.keys.prefix && toItself !== undefined)
     throw new ConfigError(`source and destination are the same: queue "${toItself.name}" would be moved into itself`);
@@ -116,7 +118,7 @@ class Migration {
   readonly #places: Places;
   readonly #transfers: Transfers | null;
   /** Read cursor for each list: how many messages were read but left in the list, and the last of them. */
-  readonly #behind = new Map<string, { readonly count: number; readonly last: Buffer }>();
+  readonly #cursors = new Map<string, { readonly count: number; readonly last: Buffer }>();
   #count = 0;
   #total = 0;
 
@@ -139,8 +141,8 @@ class Migration {
       for (const queue of queues) await this.#migrateLists(queue.name);
       for (const queue of queues) await this.#migrateDeferred('parked', queue.name);
       for (const queue of queues) await this.#migrateDeferred('limited', queue.name);
-      for (let idleSince = Date.now(); !this.#isOver() && Date.now() - idleSince < idleSeconds * 1000;) {
-        await sleep(LOOK_MS, signal);
+      for (let idleSince = Date.now(); !this.#isDone() && Date.now() - idleSince < idleSeconds * 1000;) {
+        await sleep(POLL_MS, signal);
         const before = this.#count;
         for (const queue of queues) await this.#migrateLists(queue.name);
         if (this.#count > before) idleSince = Date.now();
@@ -151,7 +153,7 @@ class Migration {
     }
   }
 
-  #isOver(): boolean {
+  #isDone(): boolean {
     return this.#options.signal.aborted || this.#count >= this.#options.limit;
   }
 
@@ -179,24 +181,27 @@ class Migration {
     const { keys, prioritySteps } = this.#options.source;
     for (const step of prioritySteps) {
       const list = keys.list(queue, step);
-      while (!this.#isOver() && (await this.#migratePage(queue, list)));
+      while (!this.#isDone() && (await this.#migratePage(queue, list)));
     }
   }
 
   /** Migrates the next page of a list. Returns false at the end of the list. */
   async #migratePage(queue: string, list: string): Promise<boolean> {
-    const known = this.#behind.get(list);
-    const { behind, messages } = await READ_ON.run(this.#source, list, known, { count: PAGE, bytes: PAGE_BYTES });
+    const known = this.#cursors.get(list);
+    const { behind, messages } = await READ_LIST_PAGE.run(this.#source, list, known, {
+      count: PAGE_SIZE,
+      bytes: PAGE_BYTES,
+    });
     // Version 7 UUIDs sort by time, so a worker that restores these messages after a crash keeps their order.
     const read = messages.map((message, i) => ({ field: uuidv7(), list, message, position: behind + i + 1 }));
-    const wanted = await this.#choose(queue, read);
+    const wanted = await this.#select(queue, read);
     // If workers took some of the messages first, the positions have changed. Return without advancing, to read the
     // page again.
     if ((await this.#send(wanted, (transfers) => transfers.take(queue, list, wanted))) < wanted.length) return true;
     const gone = new Set(this.#transfers === null ? [] : wanted.map(({ message }) => message));
-    const staying = messages.filter((message) => !gone.has(message));
-    const last = staying.at(-1) ?? known?.last;
-    if (last !== undefined) this.#behind.set(list, { count: behind + staying.length, last });
+    const remaining = messages.filter((message) => !gone.has(message));
+    const last = remaining.at(-1) ?? known?.last;
+    if (last !== undefined) this.#cursors.set(list, { count: behind + remaining.length, last });
     return messages.length > 0;
   }
 
@@ -207,23 +212,23 @@ class Migration {
   async #migrateDeferred(place: DeferredPlace, queue: string): Promise<void> {
     for await (const fields of this.#places.fieldsInOrder(place, queue)) {
       await this.#migrateFields(place, queue, fields);
-      if (this.#isOver()) break;
+      if (this.#isDone()) break;
     }
   }
 
   async #migrateFields(place: DeferredPlace, queue: string, fields: readonly string[]): Promise<void> {
     const { keys } = this.#options.source;
-    for (let at = 0; at < fields.length && !this.#isOver(); at += PAGE) {
-      for (let left: readonly string[] = fields.slice(at, at + PAGE); left.length > 0 && !this.#isOver();) {
-        const { restorable, poisonous, rest } = await this.#entries.read(left, unmarked);
+    for (let at = 0; at < fields.length && !this.#isDone(); at += PAGE_SIZE) {
+      for (let left: readonly string[] = fields.slice(at, at + PAGE_SIZE); left.length > 0 && !this.#isDone();) {
+        const { restorable, unrestorable, rest } = await this.#entries.read(left, unmarked);
         left = rest;
-        for (const { reason } of poisonous) this.#warnStays(queue, reason);
+        for (const { reason } of unrestorable) this.#warnSkipped(queue, reason);
         const messages = restorable.map(({ field, lists, message }) => ({
           field,
           list: lists[0] ?? keys.list(queue, 0),
           message,
         }));
-        const wanted = await this.#choose(queue, messages);
+        const wanted = await this.#select(queue, messages);
         await this.#send(wanted, (transfers) => transfers.takeDeferred({ place, queue }, wanted));
       }
     }
@@ -232,7 +237,7 @@ class Migration {
   /**
    * Returns the messages that pass the `isWanted` filter and that kombu could restore, up to the migration's `limit`.
    */
-  async #choose<T extends Omit<Transfer, 'raw'>>(queue: string, messages: readonly T[]): Promise<(T & Candidate)[]> {
+  async #select<T extends Omit<Transfer, 'raw'>>(queue: string, messages: readonly T[]): Promise<(T & Candidate)[]> {
     const { isWanted, limit } = this.#options;
     const wanted: (T & Candidate)[] = [];
     for (const transfer of messages) {
@@ -245,13 +250,13 @@ class Migration {
         if (await isWanted(envelope)) wanted.push({ ...transfer, raw, queue, envelope });
       } catch (error) {
         if (!(error instanceof DecodeError)) throw error;
-        this.#warnStays(queue, error.message);
+        this.#warnSkipped(queue, error.message);
       }
     }
     return wanted;
   }
 
-  #warnStays(queue: string, reason: string): void {
+  #warnSkipped(queue: string, reason: string): void {
     this.#options.logger.warn(
       `A message of queue "${queue}" was not migrated, because no worker could run it: ${printable(reason)}`,
     );
@@ -261,22 +266,22 @@ class Migration {
   async #send(wanted: readonly Candidate[], take: (transfers: Transfers) => Promise<Candidate[]>): Promise<number> {
     if (wanted.length === 0) return 0;
     const transfers = this.#transfers;
-    const going = transfers === null ? wanted : await take(transfers);
-    const outcomes = await this.#publish(going).catch(async (error: unknown) => {
+    const outgoing = transfers === null ? wanted : await take(transfers);
+    const outcomes = await this.#publish(outgoing).catch(async (error: unknown) => {
       // Some messages may have reached the destination. Requeue all of them anyway: a duplicate is better than a loss.
-      await transfers?.putBack(going);
+      await transfers?.requeue(outgoing);
       throw error;
     });
-    const arrived = going.filter((_message, i) => !(outcomes[i] instanceof Error));
-    await transfers?.done(arrived);
-    await transfers?.putBack(going.filter((_message, i) => outcomes[i] instanceof Error));
+    const arrived = outgoing.filter((_message, i) => !(outcomes[i] instanceof Error));
+    await transfers?.ack(arrived);
+    await transfers?.requeue(outgoing.filter((_message, i) => outcomes[i] instanceof Error));
     for (const { envelope } of arrived) {
       this.#count += 1;
       await this.#options.onArrived(envelope, this.#count, Math.max(this.#total, this.#count));
     }
-    const refusal = outcomes.find((outcome) => outcome instanceof Error);
-    if (refusal !== undefined) throw refusal;
-    return going.length;
+    const failure = outcomes.find((outcome) => outcome instanceof Error);
+    if (failure !== undefined) throw failure;
+    return outgoing.length;
   }
 
   /** Pushes messages to their lists at the destination. Resolves to the Redis reply for each message. */

@@ -7,7 +7,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { parseBinding } from '../routing/bindings.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { scanKeys } from '../places/scan-keys.ts';
-import { globSafe } from '../../util/values/glob.ts';
+import { escapeGlob } from '../../util/values/glob.ts';
 
 export interface Orphan {
   readonly kind: 'mailbox' | 'reply-binding' | 'event-queue' | 'reply-list';
@@ -38,14 +38,14 @@ export async function findOrphans(options: OrphanOptions): Promise<Orphan[]> {
   const mailboxes = keys.binding(`${controlExchange}.pidbox`);
   const replies = keys.binding(`reply.${controlExchange}.pidbox`);
   const [boundMailboxes, boundReplies] = [await members(redis, mailboxes), new Set(await members(redis, replies))];
-  const lists = await scanLists(redis, `${globSafe(keys.prefix)}*.reply.${globSafe(controlExchange)}.pidbox`);
+  const lists = await scanLists(redis, `${escapeGlob(keys.prefix)}*.reply.${escapeGlob(controlExchange)}.pidbox`);
   const lengths = await lengthsOf(redis, lists);
   // A live client reads its replies and removes its binding during this wait, so it is not mistaken for an orphan.
   await wait();
   const nodes = await alive();
   const stillBound = (await members(redis, replies)).filter((member) => boundReplies.has(member));
   const laterLengths = await lengthsOf(redis, lists);
-  const isListeningToEvents = await someoneListens(redis);
+  const isListeningToEvents = await hasSubscribers(redis);
   const eventQueues = isListeningToEvents ? [] : await members(redis, keys.binding(eventExchange));
   const queueOf = (member: string): string => parseBinding(keys, member)?.queue ?? member;
   const suffix = `.${controlExchange}.pidbox`;
@@ -98,7 +98,7 @@ async function lengthsOf(redis: RedisPort, lists: readonly string[]): Promise<nu
  * Returns true if Redis has any pub/sub subscriber. An event queue's binding does not identify its receiver, so the
  * queue is known to be unused only if there is no subscriber at all.
  */
-async function someoneListens(redis: RedisPort): Promise<boolean> {
+async function hasSubscribers(redis: RedisPort): Promise<boolean> {
   const channels = (await redis.command('PUBSUB', 'CHANNELS')) as string[];
   return channels.length > 0 || Number(await redis.command('PUBSUB', 'NUMPAT')) > 0;
 }

@@ -13,7 +13,7 @@ interface PageSize {
 }
 
 /** Reads the next page of a list. `behind` is the cursor: the number of messages already read, and the last of them. */
-export const READ_ON = defineScript({
+export const READ_LIST_PAGE = defineScript({
   file: 'broker/admin/lua/read-list-page.lua',
   call: (list: string, behind: { readonly count: number; readonly last: Buffer } | undefined, page: PageSize) => ({
     keys: [list],
@@ -38,14 +38,14 @@ export const HOLD_QUEUED = defineScript({
   file: 'broker/admin/lua/hold-queued.lua',
   call: (id: CallId, keys: BrokerKeys, instance: string, queue: string, list: string, messages: readonly Queued[]) => {
     const [first = 0, last = 0] = [messages[0]?.position, messages.at(-1)?.position];
-    const texts = messages.flatMap(({ field, message, raw }) => [
+    const messageArgs = messages.flatMap(({ field, message, raw }) => [
       field,
       message,
       raw.length === message.length ? '' : Buffer.from(raw, 'latin1'),
     ]);
     return once(id, {
       keys: [...holdKeys(keys, instance), keys.member(instance), list],
-      args: [JSON.stringify(queue), last, last - first + 1, ...texts],
+      args: [JSON.stringify(queue), last, last - first + 1, ...messageArgs],
     });
   },
   reply: indexes,
@@ -61,7 +61,7 @@ export const READ_DEAD_LETTERS = defineScript({
   reply: reply.list(reply.record({ id: reply.text, fields: reply.list(reply.bytes) })),
 });
 
-export const RELEASE = defineScript({
+export const RELEASE_DEAD_LETTER = defineScript({
   file: 'broker/admin/lua/release-dead-letter.lua',
   call: (
     id: CallId,

@@ -4,9 +4,9 @@
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { AnsweredCalls } from '../holding/idempotent-calls.ts';
+import { IdempotentCalls } from '../holding/idempotent-calls.ts';
 import { Membership } from '../leases/membership.ts';
-import { ACK, PUT_BACK } from '../holding/scripts.ts';
+import { ACK, REQUEUE } from '../holding/scripts.ts';
 import { HOLD_DEFERRED, type Origin } from '../places/scripts.ts';
 import { HOLD_QUEUED } from './scripts.ts';
 import type { BrokerSettings } from '../base/settings.ts';
@@ -43,7 +43,7 @@ export class Transfers {
   readonly #options: TransfersOptions;
   readonly #membership: Membership;
   readonly #closed = new AbortController();
-  readonly #calls: AnsweredCalls;
+  readonly #calls: IdempotentCalls;
   readonly #instance: string;
 
   constructor(options: TransfersOptions) {
@@ -57,14 +57,14 @@ export class Transfers {
       loopBlockLimitSeconds: visibilityTimeoutSeconds,
       connection: { target, options: connection },
       onRejoined: () => undefined,
-      onSure: () => undefined,
+      onRenewedLate: () => undefined,
       onRenewal: () => undefined,
       onLost: (fields) => this.#warnLost(fields.length),
     });
     // Keep the first instance id even if the lease is lost. Its messages have then been recovered, and Redis rejects
     // the next call, which aborts the migration.
     this.#instance = this.#membership.instance;
-    this.#calls = new AnsweredCalls({ redis, keys, logger, instance: this.#instance, closed: this.#closed.signal });
+    this.#calls = new IdempotentCalls({ redis, keys, logger, instance: this.#instance, closed: this.#closed.signal });
   }
 
   /** Registers this process as a member with no queues, so that workers do not count it as a consumer. */
@@ -89,7 +89,7 @@ export class Transfers {
   }
 
   /** Acknowledges messages that have arrived at the destination. */
-  async done(transfers: readonly Transfer[]): Promise<void> {
+  async ack(transfers: readonly Transfer[]): Promise<void> {
     if (transfers.length === 0) return;
     const fields = transfers.map(({ field }) => field);
     const lost = await this.#calls.run(ACK, this.#instance, fields);
@@ -99,10 +99,10 @@ export class Transfers {
   /**
    * Requeues messages at the front of their lists. They are not marked as redelivered, because no worker has seen them.
    */
-  async putBack(transfers: readonly Transfer[]): Promise<void> {
+  async requeue(transfers: readonly Transfer[]): Promise<void> {
     if (transfers.length === 0) return;
     const owner = this.#options.settings.keys.held(this.#instance);
-    await this.#calls.run(PUT_BACK, { owner, to: 'front', messages: transfers.toReversed() });
+    await this.#calls.run(REQUEUE, { owner, to: 'front', messages: transfers.toReversed() });
   }
 
   async leave(): Promise<void> {

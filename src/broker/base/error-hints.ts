@@ -13,7 +13,7 @@ export function aclRule(keys: BrokerKeys): string {
   return `~${keys.prefix}* ${channels} +@all -@dangerous +client|id +client|unblock +info`;
 }
 
-export function explainRefusal(error: unknown, keys: BrokerKeys): string {
+export function explainError(error: unknown, keys: BrokerKeys): string {
   const message = error instanceof Error ? error.message : String(error);
   switch (error instanceof RedisReplyError ? error.reply : '') {
     case 'NOPERM':
@@ -32,12 +32,12 @@ export function explainRefusal(error: unknown, keys: BrokerKeys): string {
  * the key that has the wrong type.
  */
 export async function explainWithKey(error: unknown, keys: BrokerKeys, redis: RedisPort): Promise<string> {
-  if (!(error instanceof RedisReplyError) || error.reply !== 'WRONGTYPE') return explainRefusal(error, keys);
-  const misused = await misusedKeys(keys, redis).catch(() => []);
-  if (misused.length === 0) return explainRefusal(error, keys);
+  if (!(error instanceof RedisReplyError) || error.reply !== 'WRONGTYPE') return explainError(error, keys);
+  const misused = await wrongTypeKeys(keys, redis).catch(() => []);
+  if (misused.length === 0) return explainError(error, keys);
   const names = misused.map((key) => JSON.stringify(key)).join(' and ');
-  const isChosen = misused.every((key) => key === keys.unacked || key === keys.unackedIndex);
-  const advice = isChosen
+  const isConfigurable = misused.every((key) => key === keys.unacked || key === keys.unackedIndex);
+  const advice = isConfigurable
     ? 'choose other keys by broker_transport_options (unacked_key, unacked_index_key)'
     : 'rename or delete what is there';
   return `${error.message}. ${names} ${misused.length === 1 ? 'is' : 'are'} used for something else: ${advice}, or choose another database`;
@@ -47,7 +47,7 @@ export async function explainWithKey(error: unknown, keys: BrokerKeys, redis: Re
  * Returns the broker's fixed-name keys that have the wrong Redis type. Per-queue keys are checked by the code that
  * reads them.
  */
-async function misusedKeys(keys: BrokerKeys, redis: RedisPort): Promise<string[]> {
+async function wrongTypeKeys(keys: BrokerKeys, redis: RedisPort): Promise<string[]> {
   const kinds = new Map([
     [keys.unacked, 'hash'],
     [keys.unackedIndex, 'zset'],
@@ -58,7 +58,7 @@ async function misusedKeys(keys: BrokerKeys, redis: RedisPort): Promise<string[]
     [keys.revoked, 'zset'],
     [keys.revokedStamps, 'zset'],
     [keys.limits, 'hash'],
-    [keys.slotOwners, 'set'],
+    [keys.permitOwners, 'set'],
     [keys.uniques, 'hash'],
   ]);
   const found = (await redis.pipeline([...kinds.keys()].map((key) => ['TYPE', key]))) as string[];
@@ -69,9 +69,9 @@ async function misusedKeys(keys: BrokerKeys, redis: RedisPort): Promise<string[]
  * Returns a string that is the same for all errors with the same cause, whichever command failed. Used to deduplicate
  * log lines.
  */
-export function kindOf(error: unknown): string {
+export function errorKind(error: unknown): string {
   return error instanceof RedisReplyError ? error.reply : String(error);
 }
 
 /** Backoff for retrying a call that Redis rejected. */
-export const REFUSAL_BACKOFF: BackoffPolicy = { startMs: 500, stepMs: 2000, maxMs: 30_000, jitter: 0.25 };
+export const RETRY_BACKOFF: BackoffPolicy = { startMs: 500, stepMs: 2000, maxMs: 30_000, jitter: 0.25 };

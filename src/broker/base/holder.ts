@@ -29,5 +29,5 @@ export interface Holder {
   park(field: string, queue: string, etaSeconds: number): Promise<boolean>;
   deadLetter(field: string, queue: string, reason: string): Promise<boolean>;
   /** Stores the dead letter of a failed task. @param field - null if the message was already acknowledged. */
-  keepFailed(field: string | null, failed: FailedMessage): Promise<boolean>;
+  deadLetterFailed(field: string | null, failed: FailedMessage): Promise<boolean>;
 }

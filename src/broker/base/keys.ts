@@ -124,8 +124,8 @@ export class BrokerKeys {
    * String that throttles task discovery. It exists for a while after a worker has asked its peers which tasks they
    * run.
    */
-  tasksAsked(why: 'joined' | 'regular'): string {
-    return this.#own(`tasks-asked:${why}`);
+  discoveryThrottle(trigger: 'joined' | 'regular'): string {
+    return this.#own(`tasks-asked:${trigger}`);
   }
 
   /** Sorted set of revoked task ids, scored by expiry time. */
@@ -159,7 +159,7 @@ export class BrokerKeys {
   }
 
   /** Escapes a queue name for use in wait list keys, which use the colon as a separator. */
-  lineName(queue: string): string {
+  escapeQueue(queue: string): string {
     return /[%:]/u.test(queue) ? queue.replace(/[%:]/gu, encodeURIComponent) : queue;
   }
 
@@ -168,7 +168,7 @@ export class BrokerKeys {
    * `unacked_index`.
    */
   waiting(queue: string): string {
-    return this.#own(`waiting:${this.lineName(queue)}`);
+    return this.#own(`waiting:${this.escapeQueue(queue)}`);
   }
 
   /** List of placeholders, one for each message in `waiting`, for monitoring tools that measure a queue with LLEN. */
@@ -177,8 +177,8 @@ export class BrokerKeys {
   }
 
   /** Sorted set of a queue's wait lists, scored by the time at which the next message in each may start. */
-  lines(queue: string): string {
-    return this.#own(`lines:${this.lineName(queue)}`);
+  waitLists(queue: string): string {
+    return this.#own(`lines:${this.escapeQueue(queue)}`);
   }
 
   /** Hash of limit definitions, by limit name. */
@@ -187,32 +187,32 @@ export class BrokerKeys {
   }
 
   /** Hash of an instance's permits. It maps each running task to the limit keys that the task counts against. */
-  slots(instance: string): string {
+  permits(instance: string): string {
     return this.#own(`slots:${instance}`);
   }
 
   /** String with the number of running tasks for this limit key. */
-  running(counted: string): string {
-    return this.#own(`running:${counted}`);
+  running(limitKey: string): string {
+    return this.#own(`running:${limitKey}`);
   }
 
   /** String with the earliest time at which the rate limit for this limit key allows another task to start. */
-  rate(counted: string): string {
-    return this.#own(`rate:${counted}`);
+  rate(limitKey: string): string {
+    return this.#own(`rate:${limitKey}`);
   }
 
   /** Wait list: the messages of a queue that wait for this limit key, in order. */
-  line(queue: string, counted: string): string {
-    return this.#own(`line:${this.lineName(queue)}:${counted}`);
+  waitList(queue: string, limitKey: string): string {
+    return this.#own(`line:${this.escapeQueue(queue)}:${limitKey}`);
   }
 
   /** Set of the queues that have a wait list for this limit key. */
-  queuesOf(counted: string): string {
-    return this.#own(`queues:${counted}`);
+  queuesOf(limitKey: string): string {
+    return this.#own(`queues:${limitKey}`);
   }
 
   /** Hash of retained permits, by task id. A task with `keepOrder` retains its permit between attempts. */
-  get kept(): string {
+  get retained(): string {
     return this.#own('kept');
   }
 
@@ -220,12 +220,12 @@ export class BrokerKeys {
    * Sorted set of the ids of tasks with a retained permit, scored by when to check next that the task's message still
    * exists.
    */
-  get keptChecks(): string {
+  get retainedChecks(): string {
     return this.#own('kept-checks');
   }
 
   /** Set of the instances that may own permits. */
-  get slotOwners(): string {
+  get permitOwners(): string {
     return this.#own('slot-owners');
   }
 
@@ -278,7 +278,7 @@ export class BrokerKeys {
   }
 
   /** String that exists while a celeriac client waits for remote-control replies on this routing key. */
-  asker(routingKey: string): string {
+  requester(routingKey: string): string {
     return this.#own(`asker:${routingKey}`);
   }
 

@@ -38,10 +38,10 @@ export function brokerSettings(config: Config, purpose: 'read' | 'write'): Broke
   const globalKeyprefix = options.text('global_keyprefix') ?? '';
   const keys = new BrokerKeys({
     globalKeyprefix,
-    ...given('separator', options.text('sep')),
-    ...given('unackedKey', options.text('unacked_key')),
-    ...given('unackedIndexKey', options.text('unacked_index_key')),
-    ...given('unackedMutexKey', options.text('unacked_mutex_key')),
+    ...ifDefined('separator', options.text('sep')),
+    ...ifDefined('unackedKey', options.text('unacked_key')),
+    ...ifDefined('unackedIndexKey', options.text('unacked_index_key')),
+    ...ifDefined('unackedMutexKey', options.text('unacked_mutex_key')),
   });
   return {
     target,
@@ -52,7 +52,7 @@ export function brokerSettings(config: Config, purpose: 'read' | 'write'): Broke
     fanout: new FanoutChannels({
       database: target.db,
       globalKeyprefix,
-      prefix: options.flagOrText('fanout_prefix') ?? true,
+      prefix: options.flagOrString('fanout_prefix') ?? true,
       patterns: options.flag('fanout_patterns') ?? true,
     }),
     deadletterQueue: options.text('deadletter_queue'),
@@ -93,7 +93,7 @@ function connectionOptions(
   };
 }
 
-function given<K extends string, V>(key: K, value: V | undefined): Record<K, V> | Record<string, never> {
+function ifDefined<K extends string, V>(key: K, value: V | undefined): Record<K, V> | Record<string, never> {
   return value === undefined ? {} : ({ [key]: value } as Record<K, V>);
 }
 
@@ -113,20 +113,20 @@ class TransportOptions {
     return this.#read(name, 'true or false', (value) => typeof value === 'boolean') as boolean | undefined;
   }
 
-  flagOrText(name: string): boolean | string | undefined {
-    const fits = (value: unknown): boolean => typeof value === 'boolean' || typeof value === 'string';
-    return this.#read(name, 'true, false or a string', fits) as boolean | string | undefined;
+  flagOrString(name: string): boolean | string | undefined {
+    const isValid = (value: unknown): boolean => typeof value === 'boolean' || typeof value === 'string';
+    return this.#read(name, 'true, false or a string', isValid) as boolean | string | undefined;
   }
 
   seconds(name: string): number | undefined {
-    const fits = (value: unknown): boolean => typeof value === 'number' && Number.isFinite(value) && value >= 0;
-    return this.#read(name, 'a number from 0', fits) as number | undefined;
+    const isValid = (value: unknown): boolean => typeof value === 'number' && Number.isFinite(value) && value >= 0;
+    return this.#read(name, 'a number from 0', isValid) as number | undefined;
   }
 
   numbers(name: string): number[] | undefined {
-    const fits = (value: unknown): boolean =>
+    const isValid = (value: unknown): boolean =>
       Array.isArray(value) && value.length > 0 && value.every((step) => Number.isInteger(step));
-    const steps = this.#read(name, 'a list of whole numbers', fits) as number[] | undefined;
+    const steps = this.#read(name, 'a list of whole numbers', isValid) as number[] | undefined;
     return steps === undefined ? undefined : [...steps].sort((a, b) => a - b);
   }
 
@@ -134,10 +134,10 @@ class TransportOptions {
     return this.#read(name, `one of ${values.join(', ')}`, (value) => values.includes(value as T)) as T | undefined;
   }
 
-  #read(name: string, expected: string, fits: (value: unknown) => boolean): unknown {
+  #read(name: string, expected: string, isValid: (value: unknown) => boolean): unknown {
     const value = this.#options[name];
     if (value === undefined || value === null) return undefined;
-    if (fits(value)) return value;
+    if (isValid(value)) return value;
     throw new ConfigError(`broker_transport_options: ${name} must be ${expected}, not ${JSON.stringify(value)}`);
   }
 }

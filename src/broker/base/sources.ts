@@ -58,8 +58,8 @@ export class Sources {
    * Returns the active queues in the order for the given round. With `round_robin`, each round starts at the next
    * queue.
    */
-  inTurn(turn: number): readonly string[] {
-    const first = this.#strategy === 'round_robin' ? turn % Math.max(1, this.#queues.length) : 0;
+  rotated(round: number): readonly string[] {
+    const first = this.#strategy === 'round_robin' ? round % Math.max(1, this.#queues.length) : 0;
     return [...this.#queues.slice(first), ...this.#queues.slice(0, first)];
   }
 
@@ -94,7 +94,7 @@ export class Sources {
   }
 
   /** Records that a message was found in this list, which makes the list eligible for a blocking pop. */
-  seen(list: string): void {
+  markSeen(list: string): void {
     if (this.#queueOf.has(list)) this.#seen.add(list);
   }
 
@@ -110,17 +110,17 @@ export class Sources {
    * Returns the lists that must be polled because all blocking connections are in use. Below that limit, it returns
    * none: the periodic TAKE call covers the priority lists that have not had a message yet.
    */
-  beyond(watched: readonly string[]): string[] {
+  polled(watched: readonly string[]): string[] {
     if (watched.length < MAX_WATCHED) return [];
     const others = new Set(watched);
     return this.#lists.keys.filter((key) => !others.has(key));
   }
 
   /** Returns the lists of the queues that match the predicate. */
-  of(isMeant: (queue: string) => boolean): SourceLists {
+  of(predicate: (queue: string) => boolean): SourceLists {
     const { keys, queues, width } = this.#lists;
-    const pairs = keys.map((key, i) => ({ key, queue: queues[i] as string })).filter(({ queue }) => isMeant(queue));
-    return toLists(pairs, width === 1 ? 1 : Math.max(1, this.#queues.filter(isMeant).length));
+    const pairs = keys.map((key, i) => ({ key, queue: queues[i] as string })).filter(({ queue }) => predicate(queue));
+    return toLists(pairs, width === 1 ? 1 : Math.max(1, this.#queues.filter(predicate).length));
   }
 
   /** Returns `lists` with the given inboxes prepended, so that TAKE drains the inboxes first. */

@@ -3,21 +3,21 @@
  * their queue and wait for a limit or for fair scheduling. They may start earlier than their score in `unacked_index`
  * suggests. The fetcher requests them when the worker has capacity.
  */
-export interface Waiting {
+export interface WaitListSource {
   /**
    * Earliest time at which a waiting message may start, in Unix milliseconds. Infinity means to wait for a
    * notification.
    */
   readonly dueAt: number;
   /** Number of waiting messages that this worker could start right now. */
-  readonly room: number;
+  readonly capacity: number;
   /**
    * Queues that use fair scheduling. They are drained into wait lists even when no slot is free, because the scheduler
    * must see all messages to choose the next one.
    */
-  readonly sorted: ReadonlySet<string>;
+  readonly fairQueues: ReadonlySet<string>;
   /** Number of messages taken from fair-scheduled queues that are not in a wait list yet. */
-  readonly sorting: number;
+  readonly fairPending: number;
   /**
    * JSON object keyed by the names of tasks that usually have to wait, and so need no slot on arrival. '' if there are
    * none.
@@ -27,14 +27,14 @@ export interface Waiting {
    * Returns true if a limit or fair scheduling applies to the task in this queue, so that its messages may have to
    * wait.
    */
-  holdsUp(task: string, queue: string): boolean;
+  mayDelay(task: string, queue: string): boolean;
   /**
    * Takes the waiting messages that may start now, and makes `instance` their owner. Earlier entries of `queues` are
    * served first.
    */
   take(instance: string, queues: readonly string[], limit: number, maxBytes: number): Promise<readonly StartedEntry[]>;
   /** Performs periodic maintenance of the limits. Called after each check for dead workers. */
-  tidy(): Promise<void>;
+  maintain(): Promise<void>;
 }
 
 export interface StartedEntry {
@@ -46,5 +46,5 @@ export interface StartedEntry {
    * The permit to release when the task finishes. Null if the message got no permit, because it has expired or no
    * worker runs its task.
    */
-  readonly slot: string | null;
+  readonly permit: string | null;
 }

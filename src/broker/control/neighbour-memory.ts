@@ -4,12 +4,12 @@
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import { ALL_REMEMBERED, REMEMBER, REMEMBERED } from './scripts.ts';
+import { LIST_REMEMBERED, REMEMBER, FILTER_REMEMBERED } from './scripts.ts';
 
 /** Maximum number of names per script call. */
 const CHUNK = 1000;
 
-export class NeighbourMemory {
+export class PeerRegistry {
   readonly #redis: RedisPort;
   readonly #keys: BrokerKeys;
   readonly #seconds: number;
@@ -37,14 +37,14 @@ export class NeighbourMemory {
   /** Returns the node names of the workers that consume any of these queues. */
   async workers(queues: readonly string[]): Promise<string[]> {
     const sets = queues.map((queue) => this.#keys.workers(queue));
-    return sets.length === 0 ? [] : ALL_REMEMBERED.run(this.#redis, sets);
+    return sets.length === 0 ? [] : LIST_REMEMBERED.run(this.#redis, sets);
   }
 
   /** Returns the subset of `tasks` that a current or recent worker of `queue` can run. */
   async known(queue: string, tasks: readonly string[]): Promise<string[]> {
     const known: string[] = [];
     for (let i = 0; i < tasks.length; i += CHUNK) {
-      known.push(...(await REMEMBERED.run(this.#redis, this.#keys.tasks(queue), tasks.slice(i, i + CHUNK))));
+      known.push(...(await FILTER_REMEMBERED.run(this.#redis, this.#keys.tasks(queue), tasks.slice(i, i + CHUNK))));
     }
     return known;
   }
@@ -52,8 +52,8 @@ export class NeighbourMemory {
   /**
    * Returns true if the caller should ask its peers for their tasks now. Only one worker gets true per `everySeconds`.
    */
-  async mayAsk(why: 'joined' | 'regular', everySeconds: number): Promise<boolean> {
+  async shouldDiscover(trigger: 'joined' | 'regular', everySeconds: number): Promise<boolean> {
     const ms = Math.max(1, Math.round(everySeconds * 1000));
-    return (await this.#redis.command('SET', this.#keys.tasksAsked(why), '1', 'NX', 'PX', ms)) === 'OK';
+    return (await this.#redis.command('SET', this.#keys.discoveryThrottle(trigger), '1', 'NX', 'PX', ms)) === 'OK';
   }
 }

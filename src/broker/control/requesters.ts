@@ -8,9 +8,9 @@
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import { replyBindingOf, type Asker } from './scripts.ts';
+import { replyBindingOf, type Requester } from './scripts.ts';
 
-interface Known extends Asker {
+interface TrackedRequester extends Requester {
   /** When the requester's timeout and grace period expire, in Unix milliseconds by the local clock. */
   readonly dueAt: number;
   /** True if the binding still existed at the last sweep, although `dueAt` had passed. */
@@ -18,14 +18,14 @@ interface Known extends Asker {
 }
 
 const GRACE_MS = 10_000;
-const LONGEST_MS = 3_600_000;
+const MAX_WAIT_MS = 3_600_000;
 /** Maximum number of requesters to track. `celeriac recover --orphans` cleans up after any others. */
-const MAX_KNOWN = 10_000;
+const MAX_TRACKED = 10_000;
 
-export class Askers {
+export class Requesters {
   readonly #redis: RedisPort;
   readonly #keys: BrokerKeys;
-  readonly #known = new Map<string, Known>();
+  readonly #tracked = new Map<string, TrackedRequester>();
 
   constructor(redis: RedisPort, keys: BrokerKeys) {
     this.#redis = redis;
@@ -33,32 +33,32 @@ export class Askers {
   }
 
   /** Records a request. @param expires - when the requester stops waiting, in Unix seconds by its own clock */
-  asked({ exchange, routingKey }: Asker, expires: unknown, nowMs = Date.now()): void {
-    const waitMs = typeof expires === 'number' ? Math.min(Math.max(expires * 1000 - nowMs, 0), LONGEST_MS) : 0;
+  track({ exchange, routingKey }: Requester, expires: unknown, nowMs = Date.now()): void {
+    const waitMs = typeof expires === 'number' ? Math.min(Math.max(expires * 1000 - nowMs, 0), MAX_WAIT_MS) : 0;
     const member = replyBindingOf(this.#keys, { exchange, routingKey });
-    this.#known.delete(member);
-    if (this.#known.size < MAX_KNOWN)
-      this.#known.set(member, { exchange, routingKey, dueAt: nowMs + waitMs + GRACE_MS, isSuspect: false });
+    this.#tracked.delete(member);
+    if (this.#tracked.size < MAX_TRACKED)
+      this.#tracked.set(member, { exchange, routingKey, dueAt: nowMs + waitMs + GRACE_MS, isSuspect: false });
   }
 
   /** Removes the bindings of dead requesters. @returns the number removed */
   async sweep(nowMs = Date.now()): Promise<number> {
-    const due = [...this.#known].filter(([, asker]) => asker.dueAt <= nowMs);
+    const due = [...this.#tracked].filter(([, requester]) => requester.dueAt <= nowMs);
     if (due.length === 0) return 0;
     const bound = await this.#redis.pipeline(
       due.map(([member, { exchange }]) => ['SISMEMBER', this.#keys.binding(exchange), member] as const),
     );
-    let gone = 0;
-    for (const [i, [member, asker]] of due.entries()) {
+    let removed = 0;
+    for (const [i, [member, requester]] of due.entries()) {
       // The requester sent a new request during the check, so it is alive.
-      if (this.#known.get(member) !== asker) continue;
-      if (bound[i] !== 1) this.#known.delete(member);
-      else if (!asker.isSuspect) asker.isSuspect = true;
+      if (this.#tracked.get(member) !== requester) continue;
+      if (bound[i] !== 1) this.#tracked.delete(member);
+      else if (!requester.isSuspect) requester.isSuspect = true;
       else {
-        this.#known.delete(member);
-        gone += Number(await this.#redis.command('SREM', this.#keys.binding(asker.exchange), member));
+        this.#tracked.delete(member);
+        removed += Number(await this.#redis.command('SREM', this.#keys.binding(requester.exchange), member));
       }
     }
-    return gone;
+    return removed;
   }
 }

@@ -6,7 +6,7 @@
 import type { RedisPort } from '../../redis/base/port.ts';
 import { jsonText } from '../../util/values/json-text.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import { KEEP_REVOKED, LOAD_REVOKED } from './scripts.ts';
+import { STORE_REVOKED, LOAD_REVOKED } from './scripts.ts';
 
 export interface RevokedStoreOptions {
   readonly redis: RedisPort;
@@ -41,24 +41,24 @@ export class RevokedStore {
     this.#options = options;
   }
 
-  async keepIds(ids: Ages): Promise<void> {
-    await this.#keep(this.#options.keys.revoked, ids);
+  async storeIds(ids: Ages): Promise<void> {
+    await this.#store(this.#options.keys.revoked, ids);
   }
 
-  async keepStamps(name: string, values: readonly unknown[]): Promise<void> {
+  async storeStamps(name: string, values: readonly unknown[]): Promise<void> {
     const members = values.map((value) => [JSON.stringify([name, value]), 0] as const);
-    await this.#keep(this.#options.keys.revokedStamps, members);
+    await this.#store(this.#options.keys.revokedStamps, members);
   }
 
   /** Whether a task is revoked, by its id or by a stamp. A stamp has a name, and a value or a list of values. */
   async has(id: string, stamps: readonly (readonly [name: string, values: unknown])[]): Promise<boolean> {
     const { redis, keys } = this.#options;
     const members = stamps.flatMap(([name, values]) => [values].flat().map((value) => jsonText([name, value])));
-    const ends = await redis.pipeline([
+    const expiries = await redis.pipeline([
       ['ZSCORE', keys.revoked, id],
       ...members.map((member) => ['ZSCORE', keys.revokedStamps, member] as const),
     ]);
-    return ends.some((end) => Number(end) * 1000 > Date.now());
+    return expiries.some((end) => Number(end) * 1000 > Date.now());
   }
 
   /** Returns the revoked task ids, oldest first, each with the seconds since it was revoked. */
@@ -74,11 +74,11 @@ export class RevokedStore {
     });
   }
 
-  async #keep(key: string, ages: Ages): Promise<void> {
+  async #store(key: string, ages: Ages): Promise<void> {
     const { redis, keys } = this.#options;
     const all = [...ages];
     for (let at = 0; at < all.length; at += CHUNK)
-      await KEEP_REVOKED.run(redis, keys, key, this.#options, all.slice(at, at + CHUNK));
+      await STORE_REVOKED.run(redis, keys, key, this.#options, all.slice(at, at + CHUNK));
   }
 
   async #load(key: string): Promise<[string, number][]> {

@@ -8,48 +8,48 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { bindingMember } from '../routing/bindings.ts';
 
 /** The reply address of a client that waits for remote-control replies. */
-export interface Asker {
+export interface Requester {
   readonly exchange: string;
   readonly routingKey: string;
 }
 
 /** Returns the name of a reply queue, which kombu builds from the routing key and the exchange. */
-function replyQueueOf({ exchange, routingKey }: Asker): string {
+function replyQueueOf({ exchange, routingKey }: Requester): string {
   return `${routingKey}.${exchange}`;
 }
 
-export function replyListOf(keys: BrokerKeys, asker: Asker): string {
-  return keys.list(replyQueueOf(asker), 0);
+export function replyListOf(keys: BrokerKeys, requester: Requester): string {
+  return keys.list(replyQueueOf(requester), 0);
 }
 
-export function replyBindingOf(keys: BrokerKeys, asker: Asker): string {
-  return bindingMember(keys, { routingKey: asker.routingKey, pattern: '', queue: replyQueueOf(asker) });
+export function replyBindingOf(keys: BrokerKeys, requester: Requester): string {
+  return bindingMember(keys, { routingKey: requester.routingKey, pattern: '', queue: replyQueueOf(requester) });
 }
 
 /** Sends a remote-control reply. @returns false if the requester is gone */
 export const REPLY = defineScript({
   file: 'broker/control/lua/reply.lua',
-  call: (keys: BrokerKeys, asker: Asker, envelope: string, ttlSeconds: number) => ({
-    keys: [keys.binding(asker.exchange), replyListOf(keys, asker)],
-    args: [replyBindingOf(keys, asker), envelope, Math.ceil(ttlSeconds)],
+  call: (keys: BrokerKeys, requester: Requester, envelope: string, ttlSeconds: number) => ({
+    keys: [keys.binding(requester.exchange), replyListOf(keys, requester)],
+    args: [replyBindingOf(keys, requester), envelope, Math.ceil(ttlSeconds)],
   }),
   reply: reply.flag,
 });
 
 export const OPEN_REPLY_QUEUE = defineScript({
   file: 'broker/control/lua/open-reply-queue.lua',
-  call: (keys: BrokerKeys, asker: Asker, ttlSeconds: number) => ({
-    keys: [keys.binding(asker.exchange), keys.asker(asker.routingKey)],
-    args: [replyBindingOf(keys, asker), asker.exchange, keys.bindingDeadlines, ttlSeconds],
+  call: (keys: BrokerKeys, requester: Requester, ttlSeconds: number) => ({
+    keys: [keys.binding(requester.exchange), keys.requester(requester.routingKey)],
+    args: [replyBindingOf(keys, requester), requester.exchange, keys.bindingDeadlines, ttlSeconds],
   }),
   reply: reply.ignored,
 });
 
 export const CLOSE_REPLY_QUEUE = defineScript({
   file: 'broker/control/lua/close-reply-queue.lua',
-  call: (keys: BrokerKeys, asker: Asker) => ({
-    keys: [keys.binding(asker.exchange), keys.asker(asker.routingKey), replyListOf(keys, asker)],
-    args: [replyBindingOf(keys, asker)],
+  call: (keys: BrokerKeys, requester: Requester) => ({
+    keys: [keys.binding(requester.exchange), keys.requester(requester.routingKey), replyListOf(keys, requester)],
+    args: [replyBindingOf(keys, requester)],
   }),
   reply: reply.ignored,
 });
@@ -60,7 +60,7 @@ export const SWEEP_REPLY_QUEUES = defineScript({
   call: (keys: BrokerKeys, exchange: string, bound: readonly { routingKey: string; member: string }[]) => ({
     keys: [
       keys.binding(exchange),
-      ...bound.flatMap(({ routingKey }) => [keys.asker(routingKey), replyListOf(keys, { exchange, routingKey })]),
+      ...bound.flatMap(({ routingKey }) => [keys.requester(routingKey), replyListOf(keys, { exchange, routingKey })]),
     ],
     args: bound.map(({ member }) => member),
   }),
@@ -76,20 +76,20 @@ export const REMEMBER = defineScript({
   reply: reply.ignored,
 });
 
-export const ALL_REMEMBERED = defineScript({
+export const LIST_REMEMBERED = defineScript({
   file: 'broker/control/lua/list-remembered.lua',
   call: (sets: readonly string[]) => ({ keys: sets }),
   reply: reply.list(reply.text),
 });
 
 /** Returns the subset of `names` that are in the set and have not expired. */
-export const REMEMBERED = defineScript({
+export const FILTER_REMEMBERED = defineScript({
   file: 'broker/control/lua/filter-remembered.lua',
   call: (set: string, names: readonly string[]) => ({ keys: [set], args: names }),
   reply: reply.list(reply.text),
 });
 
-export const KEEP_REVOKED = defineScript({
+export const STORE_REVOKED = defineScript({
   file: 'broker/control/lua/store-revoked.lua',
   call: (
     keys: BrokerKeys,

@@ -12,7 +12,7 @@ import type { PlaceSettings } from '../places/place.ts';
 import { Places } from '../places/places.ts';
 
 /** The pending call for a debounce name. */
-export interface WaitingCall {
+export interface PendingCall {
   readonly id: string;
   /**
    * The list that contains the call's message, and the message itself. Set only if the message is queued instead of
@@ -22,14 +22,14 @@ export interface WaitingCall {
 }
 
 /** The debounce parameters of a call, and the pending call that it replaces. */
-export interface DebouncePlace {
+export interface DebounceRequest {
   readonly name: string;
   /** Seconds that must pass without another call before the task runs. */
   readonly wait: number;
   /** Maximum delay in seconds, measured from the first call. */
   readonly maxWait?: number | undefined;
   /** The call that this one replaces. */
-  readonly waiting: WaitingCall | null;
+  readonly waiting: PendingCall | null;
 }
 
 function keysOf(keys: BrokerKeys, name: string, queue: string): string[] {
@@ -44,7 +44,7 @@ const FIND_DEBOUNCED = defineScript({
 
 const DEBOUNCE = defineScript({
   file: 'broker/debounce/lua/debounce.lua',
-  call: (keys: BrokerKeys, { name, wait, maxWait, waiting }: DebouncePlace, queue: string, envelope: Envelope) => ({
+  call: (keys: BrokerKeys, { name, wait, maxWait, waiting }: DebounceRequest, queue: string, envelope: Envelope) => ({
     keys: [...keysOf(keys, name, queue), keys.unacked, keys.expiry, ...(waiting?.queued ? [waiting.queued.list] : [])],
     args: [
       String(envelope.headers['id']),
@@ -66,7 +66,7 @@ export class Debounced {
     this.#settings = settings;
   }
 
-  async find(name: string, queue: string): Promise<WaitingCall | null> {
+  async find(name: string, queue: string): Promise<PendingCall | null> {
     const last = await FIND_DEBOUNCED.run(this.#redis, this.#settings.keys, name, queue);
     if (last === null || last.isParked) return last;
     const { found } = await new Places(this.#redis, this.#settings).find([last.id], {
@@ -81,7 +81,7 @@ export class Debounced {
    * Parks a call in place of the pending one. Returns false, and writes nothing, if the pending call has changed since
    * `find`.
    */
-  park(envelope: Envelope, queue: string, place: DebouncePlace): Promise<boolean> {
-    return DEBOUNCE.run(this.#redis, this.#settings.keys, place, queue, envelope);
+  park(envelope: Envelope, queue: string, request: DebounceRequest): Promise<boolean> {
+    return DEBOUNCE.run(this.#redis, this.#settings.keys, request, queue, envelope);
   }
 }

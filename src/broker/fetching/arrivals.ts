@@ -6,7 +6,7 @@ import type { Envelope } from '../../protocol/envelope.ts';
 import type { Sources } from '../base/sources.ts';
 import { Claim } from '../holding/claim.ts';
 import { Delivery } from '../holding/delivery.ts';
-import type { InHand } from '../holding/in-flight.ts';
+import type { InFlight } from '../holding/in-flight.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import type { FilledInboxes } from './blocking-waits.ts';
 import type { Inboxes } from './inboxes.ts';
@@ -16,7 +16,7 @@ export interface ArrivalsOptions {
   readonly filled: FilledInboxes;
   readonly inboxes: Inboxes;
   readonly sources: Sources;
-  readonly inHand: InHand;
+  readonly inFlight: InFlight;
   readonly maxMessageBytes: number;
   readonly deliver: (deliveries: Delivery[]) => void;
   /** Returns false if the task may have to wait for a limit, or if this worker leaves it to other workers. */
@@ -54,7 +54,7 @@ export class Arrivals {
    * @returns the number of messages delivered
    */
   receive(unacked: Unacked, free: number): number {
-    const { filled, inboxes, sources, inHand, deliver, mayStartAtOnce, maxMessageBytes } = this.#options;
+    const { filled, inboxes, sources, inFlight, deliver, mayStartAtOnce, maxMessageBytes } = this.#options;
     if (filled.size === 0 || filled.size > free) return 0;
     const arrivals: Arrival[] = [];
     for (const [inbox, { list, message }] of filled) {
@@ -67,7 +67,7 @@ export class Arrivals {
       const claim = new Claim(unacked, envelope);
       // This message was requeued while its task is still running here. That run's ack could delete the new delivery's
       // entry.
-      if (inHand.has(claim.field)) return 0;
+      if (inFlight.has(claim.field)) return 0;
       arrivals.push({ inbox, claim, delivery: new Delivery(claim, claim.field, queue, message) });
     }
     deliver(arrivals.map(({ delivery }) => delivery));
@@ -76,25 +76,27 @@ export class Arrivals {
   }
 
   async #claim(unacked: Unacked, arrivals: readonly Arrival[]): Promise<boolean> {
-    const { inboxes, sources, inHand, onLost } = this.#options;
+    const { inboxes, sources, inFlight, onLost } = this.#options;
     const messages = arrivals.map(({ inbox, claim, delivery: { queue, raw } }) => {
       claim.markSent();
       return { inbox, queue, raw, tag: claim.field, isAcknowledged: claim.isAcknowledged };
     });
     try {
-      const { fields, isMore } = await inboxes.emptying(inboxes.filled(), () => unacked.claim(messages, sources.lists));
+      const { fields, hasMore } = await inboxes.emptying(inboxes.filled(), () =>
+        unacked.claim(messages, sources.lists),
+      );
       const lost: string[] = [];
       arrivals.forEach(({ claim, delivery }, i) => {
         const field = fields[i] ?? null;
-        claim.markAnswered(field);
+        claim.markReplied(field);
         if (claim.isAcknowledged) return;
         if (field === null) lost.push(claim.field);
-        else inHand.keep(delivery);
+        else inFlight.add(delivery);
       });
       if (lost.length > 0) onLost(lost);
-      return isMore;
+      return hasMore;
     } catch (error) {
-      for (const { claim } of arrivals) claim.markAnswered(null);
+      for (const { claim } of arrivals) claim.markReplied(null);
       throw error;
     }
   }

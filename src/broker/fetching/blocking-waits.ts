@@ -10,7 +10,7 @@
 import { RedisReplyError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import type { Nudge } from '../../util/async/wakeup.ts';
+import type { Wakeup } from '../../util/async/wakeup.ts';
 import { sleep } from '../../util/async/sleep.ts';
 
 export interface BlockingWaitsOptions {
@@ -25,7 +25,7 @@ export interface BlockingWaitsOptions {
   /** A non-blocking connection, used to send CLIENT UNBLOCK. */
   readonly commands: RedisPort;
   /** Signal that interrupts `wait`. This class triggers it when a pop returns a message. */
-  readonly nudge: Nudge;
+  readonly wakeup: Wakeup;
 }
 
 interface Watch {
@@ -44,9 +44,9 @@ interface Watch {
 }
 
 /** `wait` returns immediately if its timeout is shorter than this. */
-export const SHORTEST_WAIT_MS = 5;
+export const MIN_WAIT_MS = 5;
 /** Minimum and maximum BLMOVE timeout on a list that has traffic. */
-const [SHORTEST_POP_MS, FAIR_POP_MS] = [500, 1500];
+const [MIN_POP_MS, FAIR_POP_MS] = [500, 1500];
 /**
  * A list counts as quiet after this long without a message. Quiet lists use longer timeouts, because some Redis
  * providers bill per command.
@@ -58,7 +58,7 @@ const QUIET_AFTER_MS = 30_000;
  * cut off. It must time out before other workers recover that process, or it could move a message into an inbox that is
  * never read again.
  */
-export function longestPopMs(leaseSeconds: number): number {
+export function maxPopMs(leaseSeconds: number): number {
   return Math.max(FAIR_POP_MS, Math.min(5500, (leaseSeconds * 1000) / 3));
 }
 
@@ -76,7 +76,7 @@ export class BlockingWaits {
   /** The watches that the current `wait` call needs. Their pops are reissued when they time out. */
   #wanted: readonly Watch[] = [];
   /** Incremented whenever inboxes are requeued, so that a pop can detect that its reply may be stale. */
-  #givenBack = 0;
+  #requeueCount = 0;
 
   constructor(options: BlockingWaitsOptions) {
     this.#options = options;
@@ -94,10 +94,10 @@ export class BlockingWaits {
     const watches = lists.map((list) => this.#watch(list));
     const areOpen = (): boolean => watches.every((watch) => watch.clientId !== undefined);
     const ms = Math.min(maxMs, areOpen() ? Infinity : 1000);
-    if (ms < SHORTEST_WAIT_MS) return false;
+    if (ms < MIN_WAIT_MS) return false;
     this.#wanted = watches;
     for (const watch of watches) watch.pending ??= this.#pop(watch);
-    const wasWoken = this.filled.size > 0 || (await this.#options.nudge.wait(ms));
+    const wasWoken = this.filled.size > 0 || (await this.#options.wakeup.wait(ms));
     this.#wanted = [];
     // Cancel the other pops only after the message is delivered. If one returns a message before it is canceled, that
     // message is requeued.
@@ -109,9 +109,9 @@ export class BlockingWaits {
    * Discards the cached inbox messages after inboxes were requeued. A BLMOVE reply may predate the requeue, so the
    * message must be read from Redis again.
    */
-  doubt(): void {
+  invalidate(): void {
     for (const [inbox, { list }] of this.filled) this.filled.set(inbox, { list });
-    this.#givenBack += 1;
+    this.#requeueCount += 1;
   }
 
   /** Restarts the pops of the current wait that stopped because no slot was free. */
@@ -197,20 +197,20 @@ export class BlockingWaits {
       if (watch.clientId === undefined) watch.clientId = await clientIdOf(port);
       while (this.#wanted.includes(watch) && !watch.isDropped && this.#options.mayPop()) {
         inbox = this.#options.inboxOf(list);
-        const givenBack = this.#givenBack;
+        const requeueCount = this.#requeueCount;
         watch.blockingMs = this.#popMs(watch);
         const moved = await port.command('BLMOVE', list, inbox, 'RIGHT', 'LEFT', (watch.blockingMs / 1000).toFixed(3));
         watch.blockingMs = 0;
         if (moved === null) continue;
         watch.usedAt = performance.now();
-        this.#markFilled(inbox, list, this.#givenBack === givenBack ? (moved as string) : undefined);
+        this.#markFilled(inbox, list, this.#requeueCount === requeueCount ? (moved as string) : undefined);
         return;
       }
     } catch (error) {
       // Possible causes: the connection broke, the Redis user may not run BLMOVE, or the key is not a list (the next
       // TAKE logs that).
       this.#options.logger.debug(`Waiting on ${JSON.stringify(list)} was cut short`, { error });
-      await this.#lookUntilEnded(inbox, watch, error instanceof RedisReplyError ? 0 : watch.blockingMs);
+      await this.#pollUntilTimeout(inbox, watch, error instanceof RedisReplyError ? 0 : watch.blockingMs);
     } finally {
       watch.blockingMs = 0;
       watch.pending = undefined;
@@ -223,26 +223,26 @@ export class BlockingWaits {
    */
   #popMs({ usedAt }: Watch): number {
     const isQuiet = performance.now() - usedAt > QUIET_AFTER_MS;
-    const longest = isQuiet ? longestPopMs(this.#options.leaseSeconds) : FAIR_POP_MS;
-    return longest - Math.random() * (FAIR_POP_MS - SHORTEST_POP_MS);
+    const maxMs = isQuiet ? maxPopMs(this.#options.leaseSeconds) : FAIR_POP_MS;
+    return maxMs - Math.random() * (FAIR_POP_MS - MIN_POP_MS);
   }
 
   /**
    * Keeps checking the inbox after a failed pop, until the pop's timeout must have passed. The pop's reply may have
    * been lost. Also, the pop can still move a message until Redis notices that the connection is gone.
    */
-  async #lookUntilEnded(inbox: string, watch: Watch, popMs: number): Promise<void> {
+  async #pollUntilTimeout(inbox: string, watch: Watch, popMs: number): Promise<void> {
     watch.blockingMs = 0;
     this.#markFilled(inbox, watch.list);
-    for (let waitedMs = 0; waitedMs <= popMs; waitedMs += SHORTEST_POP_MS) {
-      await sleep(SHORTEST_POP_MS);
+    for (let waitedMs = 0; waitedMs <= popMs; waitedMs += MIN_POP_MS) {
+      await sleep(MIN_POP_MS);
       this.#markFilled(inbox, watch.list);
     }
   }
 
   #markFilled(inbox: string, list: string, message?: string): void {
     this.filled.set(inbox, { list, message: this.filled.has(inbox) ? undefined : message });
-    this.#options.nudge.give();
+    this.#options.wakeup.notify();
   }
 }
 

@@ -39,7 +39,7 @@ export interface FanoutConsumerOptions {
 }
 
 /** Maximum number of broadcasts kept in memory. Pub/sub has no backpressure, so further broadcasts are dropped. */
-const MAX_KEPT = 10_000;
+const MAX_PENDING = 10_000;
 
 interface Copy {
   readonly queue: string;
@@ -54,7 +54,7 @@ export class FanoutConsumer implements Holder {
   readonly #names: ReadonlySet<string>;
   /** The queues for each subscribed pattern. */
   readonly #subscriptions = new Map<string, string[]>();
-  readonly #kept = new Map<string, Copy>();
+  readonly #pending = new Map<string, Copy>();
   #count = 0;
   #dropped = 0;
   #isStopped = false;
@@ -90,26 +90,26 @@ export class FanoutConsumer implements Holder {
   /** Unsubscribes, and drops the broadcasts that are waiting for their ETA. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    const parked = [...this.#kept.entries()].filter(([, copy]) => copy.timer !== undefined);
+    const parked = [...this.#pending.entries()].filter(([, copy]) => copy.timer !== undefined);
     for (const [field, copy] of parked) {
       clearTimeout(copy.timer);
-      this.#kept.delete(field);
+      this.#pending.delete(field);
     }
-    this.#warnOfDropped(parked.length);
+    this.#warnDropped(parked.length);
     await this.#options.subscriber.close();
   }
 
   /** Closes the subscriber connection immediately. */
   destroy(): void {
     this.#isStopped = true;
-    for (const copy of this.#kept.values()) clearTimeout(copy.timer);
+    for (const copy of this.#pending.values()) clearTimeout(copy.timer);
     this.#options.subscriber.destroy();
   }
 
   /** Discards broadcasts whose tasks will not run, and logs a warning. */
   drop(deliveries: readonly Delivery[]): void {
-    for (const delivery of deliveries) this.#kept.delete(delivery.release());
-    this.#warnOfDropped(deliveries.length);
+    for (const delivery of deliveries) this.#pending.delete(delivery.release());
+    this.#warnDropped(deliveries.length);
   }
 
   isOwn(delivery: Delivery): boolean {
@@ -133,11 +133,11 @@ export class FanoutConsumer implements Holder {
       this.#options.logger.debug(`Dropped a broadcast in queue "${queue}" that another worker had restored`);
       return;
     }
-    this.#keep(queue, raw);
+    this.#deliver(queue, raw);
   }
 
   ack(field: string): Promise<boolean> {
-    return Promise.resolve(this.#kept.delete(field));
+    return Promise.resolve(this.#pending.delete(field));
   }
 
   requeue(field: string, crashes?: Crashes): Promise<boolean> {
@@ -145,17 +145,17 @@ export class FanoutConsumer implements Holder {
     if (copy === undefined) return Promise.resolve(false);
     // Redeliver in a later event loop iteration, so that a task that always requeues cannot starve other work.
     const again = markReturned(copy.raw, crashes);
-    setImmediate(() => this.#keep(copy.queue, again));
+    setImmediate(() => this.#deliver(copy.queue, again));
     return Promise.resolve(true);
   }
 
   park(field: string, _queue: string, etaSeconds: number): Promise<boolean> {
-    const copy = this.#kept.get(field);
+    const copy = this.#pending.get(field);
     if (copy === undefined || this.#isStopped) return Promise.resolve(false);
     const wait = Math.max(0, etaSeconds * 1000 - Date.now());
     copy.timer = setTimeout(() => {
-      this.#kept.delete(field);
-      this.#keep(copy.queue, copy.raw);
+      this.#pending.delete(field);
+      this.#deliver(copy.queue, copy.raw);
     }, wait);
     return Promise.resolve(true);
   }
@@ -163,11 +163,11 @@ export class FanoutConsumer implements Holder {
   async deadLetter(field: string, queue: string, reason: string): Promise<boolean> {
     const copy = this.#forget(field);
     if (copy === undefined) return false;
-    await this.#keepBytes(queue, copy.raw, reason);
+    await this.#storeDeadLetter(queue, copy.raw, reason);
     return true;
   }
 
-  async keepFailed(field: string | null, failed: FailedMessage): Promise<boolean> {
+  async deadLetterFailed(field: string | null, failed: FailedMessage): Promise<boolean> {
     if (field !== null && this.#forget(field) === undefined) return false;
     await this.#addToQuarantine(failedEntry(failed));
     return true;
@@ -176,48 +176,48 @@ export class FanoutConsumer implements Holder {
   #receive(queue: string, payload: Buffer): void {
     const { maxMessageBytes, logger } = this.#options;
     if (payload.length <= maxMessageBytes) {
-      this.#keep(queue, payload.toString());
+      this.#deliver(queue, payload.toString());
       return;
     }
     const reason = `it has ${payload.length} bytes, more than celeriac_max_message_bytes (${maxMessageBytes})`;
     logger.critical(`Can't read a broadcast of queue "${queue}": ${reason}`);
-    this.#keepBytes(queue, payload, reason).catch((error: unknown) => {
+    this.#storeDeadLetter(queue, payload, reason).catch((error: unknown) => {
       logger.error('Could not store the broadcast as a dead letter', { error });
     });
   }
 
-  #keep(queue: string, raw: string): void {
+  #deliver(queue: string, raw: string): void {
     if (this.#isStopped) {
-      this.#warnOfDropped(1);
+      this.#warnDropped(1);
       return;
     }
-    if (this.#kept.size >= MAX_KEPT) {
-      this.#refuse(queue);
+    if (this.#pending.size >= MAX_PENDING) {
+      this.#dropOverflow(queue);
       return;
     }
     this.#count += 1;
     const field = `${queue}#${this.#count}`;
-    this.#kept.set(field, { queue, raw });
+    this.#pending.set(field, { queue, raw });
     this.#options.deliver([new Delivery(this, field, queue, raw)]);
   }
 
-  #refuse(queue: string): void {
+  #dropOverflow(queue: string): void {
     this.#dropped += 1;
     // Drops come in floods, so log only the first and then every thousandth.
     if (this.#dropped % 1000 !== 1) return;
     this.#options.logger.error(
-      `${MAX_KEPT} broadcasts are waiting for a slot: new broadcasts of queue "${queue}" are dropped (${this.#dropped} so far). ` +
+      `${MAX_PENDING} broadcasts are waiting for a slot: new broadcasts of queue "${queue}" are dropped (${this.#dropped} so far). ` +
         'Raise the concurrency, or use a regular queue for messages that must not be lost',
     );
   }
 
   #forget(field: string): Copy | undefined {
-    const copy = this.#kept.get(field);
-    this.#kept.delete(field);
+    const copy = this.#pending.get(field);
+    this.#pending.delete(field);
     return copy;
   }
 
-  #keepBytes(queue: string, message: string | Buffer, reason: string): Promise<void> {
+  #storeDeadLetter(queue: string, message: string | Buffer, reason: string): Promise<void> {
     return this.#addToQuarantine(['queue', queue, 'reason', reason, 'message', message]);
   }
 
@@ -227,7 +227,7 @@ export class FanoutConsumer implements Holder {
     await redis.command('XADD', keys.quarantine, 'MAXLEN', '~', quarantineMaxLength, '*', ...fields);
   }
 
-  #warnOfDropped(count: number): void {
+  #warnDropped(count: number): void {
     if (count > 0)
       this.#options.logger.warn(
         `Dropped ${count} broadcast(s) that had not finished: broadcasts are not stored for redelivery`,

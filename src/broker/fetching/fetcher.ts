@@ -6,22 +6,22 @@
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { backoffMs } from '../../util/async/backoff.ts';
-import { LastingTrouble } from '../../util/async/outage-log.ts';
-import { Nudge } from '../../util/async/wakeup.ts';
-import { explainWithKey, kindOf, REFUSAL_BACKOFF } from '../base/error-hints.ts';
-import type { Waiting } from '../base/waiting.ts';
+import { OutageLog } from '../../util/async/outage-log.ts';
+import { Wakeup } from '../../util/async/wakeup.ts';
+import { explainWithKey, errorKind, RETRY_BACKOFF } from '../base/error-hints.ts';
+import type { WaitListSource } from '../base/waiting.ts';
 import { Delivery } from '../holding/delivery.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import { Arrivals } from './arrivals.ts';
 import { BlockingWaits } from './blocking-waits.ts';
 import { MAX_BATCH, type Demand } from './demand.ts';
-import { FromLines } from './from-wait-lists.ts';
+import { FromWaitLists } from './from-wait-lists.ts';
 import { FromLists, type FromListsOptions } from './from-lists.ts';
 import { FromParked } from './from-parked.ts';
 import { Inboxes } from './inboxes.ts';
 import { Intake, type IntakeOptions } from './intake.ts';
 import { NO_MEMBER } from './scripts.ts';
-import { SideLook } from './list-poller.ts';
+import { ListPoller } from './list-poller.ts';
 
 export interface FetcherOptions extends IntakeOptions, FromListsOptions {
   readonly openBlocking: () => RedisPort;
@@ -30,23 +30,23 @@ export interface FetcherOptions extends IntakeOptions, FromListsOptions {
   /**
    * Called when Redis no longer has this instance's membership. The process must rejoin before it can take messages.
    */
-  readonly onBuried: (instance: string) => void;
+  readonly onMembershipLost: (instance: string) => void;
 }
 
 export class Fetcher {
   readonly #options: FetcherOptions;
-  readonly #nudge = new Nudge();
+  readonly #wakeup = new Wakeup();
   readonly #stop = new AbortController();
   readonly #intake: Intake;
   readonly #waits: BlockingWaits;
-  readonly #sideLook: SideLook;
+  readonly #poller: ListPoller;
   readonly #inboxes: Inboxes;
   readonly #arrivals: Arrivals;
   readonly #lists: FromLists;
   readonly #parked: FromParked;
-  readonly #lines: FromLines;
-  #isTurnOfParked = true;
-  #isTurnOfRefill = true;
+  readonly #waitLists: FromWaitLists;
+  #isParkedNext = true;
+  #isRefillNext = true;
   /**
    * True if the last iteration's wait timed out with a blocking pop on every list, so the next TAKE call can be
    * skipped.
@@ -67,9 +67,9 @@ export class Fetcher {
       mayPop: () => options.demand().free > 0,
       open: options.openBlocking,
       commands: redis,
-      nudge: this.#nudge,
+      wakeup: this.#wakeup,
     });
-    this.#sideLook = new SideLook({ redis, logger, found: () => this.look() });
+    this.#poller = new ListPoller({ redis, logger, onFound: () => this.wake() });
     const { filled } = this.#waits;
     this.#inboxes = new Inboxes({
       redis,
@@ -77,18 +77,18 @@ export class Fetcher {
       sources,
       filled,
       instance: () => this.#intake.unacked.instance,
-      onGivenBack: () => this.#waits.doubt(),
+      onRequeued: () => this.#waits.invalidate(),
     });
     this.#arrivals = new Arrivals({
       ...options,
       filled,
       inboxes: this.#inboxes,
-      inHand: this.#intake.inHand,
+      inFlight: this.#intake.inFlight,
       mayStartAtOnce: ({ headers: { task } }, queue) => this.#mayStartAtOnce(task, queue),
     });
     this.#lists = new FromLists(options, this.#intake, this.#inboxes);
     this.#parked = new FromParked(options, this.#intake);
-    this.#lines = new FromLines(options, this.#intake);
+    this.#waitLists = new FromWaitLists(options, this.#intake);
     redis.on('ready', () => this.recheck());
   }
 
@@ -100,14 +100,14 @@ export class Fetcher {
    * Called when the worker's capacity may have changed. Does not interrupt a blocking wait for messages unless a wait
    * list is due.
    */
-  changed(): void {
-    if (this.#isWaitingForDemand ? this.#hasDemand() : this.#lines.dueInMs <= 0) this.#nudge.give();
+  demandChanged(): void {
+    if (this.#isWaitingForDemand ? this.#hasDemand() : this.#waitLists.dueInMs <= 0) this.#wakeup.notify();
     else if (!this.#isWaitingForDemand) this.#waits.resume();
   }
 
   /** Wakes the loop, because the queues may contain a message that no blocking pop would return. */
-  look(): void {
-    this.#nudge.give();
+  wake(): void {
+    this.#wakeup.notify();
   }
 
   /**
@@ -116,7 +116,7 @@ export class Fetcher {
    */
   recheck(): void {
     this.#mustReconcile = true;
-    this.#nudge.give();
+    this.#wakeup.notify();
   }
 
   /**
@@ -136,12 +136,12 @@ export class Fetcher {
   async drop(lists: readonly string[]): Promise<void> {
     await this.#waits.drop(lists);
     await this.#arrivals.claiming.catch(() => undefined);
-    await this.#inboxes.giveBack(this.#inboxes.from(lists));
+    await this.#inboxes.requeue(this.#inboxes.from(lists));
   }
 
   /** Ensures that the loop wakes up at the ETA of a message that this worker has just parked. */
-  noteParked(etaSeconds: number): void {
-    if (this.#parked.lookBy(etaSeconds * 1000)) this.#nudge.give();
+  wakeAt(etaSeconds: number): void {
+    if (this.#parked.pollBy(etaSeconds * 1000)) this.#wakeup.notify();
   }
 
   /** Delivers messages that this instance took ownership of outside the fetch loop. */
@@ -151,71 +151,74 @@ export class Fetcher {
 
   /** Stops tracking a delivery, after Redis has confirmed that `instance` no longer holds the message. */
   forget(field: string, instance: string): void {
-    this.#intake.inHand.forget(field, instance);
+    this.#intake.inFlight.forget(field, instance);
   }
 
   /** Stops the loop and requeues the messages in the inboxes. Resolves when nothing more can be delivered. */
   async stop(): Promise<void> {
     this.#stop.abort();
-    this.#nudge.give();
+    this.#wakeup.notify();
     await this.#done;
     await this.#waits.close();
-    await this.#inboxes.giveBack(this.#inboxes.all());
+    await this.#inboxes.requeue(this.#inboxes.all());
   }
 
   /** Stops immediately. Other workers recover any messages that were being fetched. */
   destroy(): void {
     this.#stop.abort();
-    this.#nudge.give();
+    this.#wakeup.notify();
     this.#waits.destroy();
   }
 
   async #loop(): Promise<void> {
-    const { redis, keys, logger, onBuried } = this.#options;
-    const trouble = new LastingTrouble(logger);
+    const { redis, keys, logger, onMembershipLost } = this.#options;
+    const outageLog = new OutageLog(logger);
     let failures = 0;
     while (!this.#stop.signal.aborted) {
       try {
         if (this.#mustReconcile) await this.#reconcile();
-        await this.#turn();
+        await this.#iterate();
         failures = 0;
-        trouble.over((seconds) => `Messages can be taken again, after ${seconds} s`);
+        outageLog.recovered((seconds) => `Messages can be taken again, after ${seconds} s`);
       } catch (error) {
-        this.#parked.lookBy(0);
+        this.#parked.pollBy(0);
         if (error instanceof RedisReplyError && error.reply === NO_MEMBER) {
-          onBuried(this.#intake.unacked.instance);
+          onMembershipLost(this.#intake.unacked.instance);
           continue;
         }
         failures += 1;
-        const pauseMs = backoffMs(REFUSAL_BACKOFF, failures);
+        const pauseMs = backoffMs(RETRY_BACKOFF, failures);
         const reason = await explainWithKey(error, keys, redis);
-        trouble.met(kindOf(error), `Cannot take messages: ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`);
+        outageLog.failed(
+          errorKind(error),
+          `Cannot take messages: ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`,
+        );
         this.#mustReconcile = true;
         // A reconnect or a rejoin cuts this backoff short.
-        await this.#nudge.wait(pauseMs);
+        await this.#wakeup.wait(pauseMs);
       }
     }
   }
 
   async #reconcile(): Promise<void> {
     this.#mustReconcile = false;
-    await this.#inboxes.giveBack(this.#inboxes.all());
+    await this.#inboxes.requeue(this.#inboxes.all());
     await this.#intake.reconcile();
     await this.#lists.takeAside();
   }
 
-  async #turn(): Promise<void> {
+  async #iterate(): Promise<void> {
     const areListsEmpty = this.#areListsEmpty;
     this.#areListsEmpty = false;
     const waiting = this.#options.waiting();
-    const sorted = waiting === undefined ? 0 : await this.#sortIntoLines(waiting);
+    const sorted = waiting === undefined ? 0 : await this.#drainFairQueues(waiting);
     const demand = this.#options.demand();
-    if (waiting !== undefined && (await this.#lines.take(waiting, demand)) > 0) return;
-    if (demand.free <= 0 && this.#waits.filled.size > 0) return this.#inboxes.giveBack();
+    if (waiting !== undefined && (await this.#waitLists.take(waiting, demand)) > 0) return;
+    if (demand.free <= 0 && this.#waits.filled.size > 0) return this.#inboxes.requeue();
     if (demand.free <= 0 && demand.room <= 0) return sorted > 0 ? undefined : this.#waitForDemand(demand);
 
-    const refill = this.#isTurnOfRefill ? this.#options.throttled.next() : undefined;
-    this.#isTurnOfRefill = refill === undefined;
+    const refill = this.#isRefillNext ? this.#options.throttled.next() : undefined;
+    this.#isRefillNext = refill === undefined;
     if (refill !== undefined) return this.#lists.refill(refill, demand);
 
     let taken = this.#arrivals.receive(this.#intake.unacked, demand.free);
@@ -223,16 +226,16 @@ export class Fetcher {
       if (await this.#arrivals.claiming) return;
     } else {
       const limit = demand.free > 0 ? demand.free : demand.room;
-      if (this.#isTurnOfParked && this.#parked.dueInMs <= 0 && (await this.#parked.take(limit)) > 0) {
-        this.#isTurnOfParked = false;
+      if (this.#isParkedNext && this.#parked.dueInMs <= 0 && (await this.#parked.take(limit)) > 0) {
+        this.#isParkedNext = false;
         return;
       }
-      const hasSorted = waiting !== undefined && waiting.sorted.size > 0;
+      const hasFairQueues = waiting !== undefined && waiting.fairQueues.size > 0;
       if (!areListsEmpty)
-        taken = await this.#lists.take(demand, hasSorted ? (queue) => !waiting.sorted.has(queue) : undefined);
+        taken = await this.#lists.take(demand, hasFairQueues ? (queue) => !waiting.fairQueues.has(queue) : undefined);
       // With no free slot, prefetch due parked messages only while the queues are long. Otherwise a peer has a free
       // slot for them.
-      this.#isTurnOfParked = demand.free > 0 || taken > 0;
+      this.#isParkedNext = demand.free > 0 || taken > 0;
       if (sorted > 0) return;
     }
     // Getting fewer messages than there are free slots means that the queues are empty.
@@ -242,17 +245,17 @@ export class Fetcher {
   }
 
   /** Drains the queues that use fair scheduling, even if no slot is free, so that their messages enter wait lists. */
-  async #sortIntoLines({ sorted, sorting }: Waiting): Promise<number> {
-    if (sorted.size === 0 || sorting >= MAX_BATCH) return 0;
-    return this.#lists.take({ free: MAX_BATCH / 2, room: 0, ahead: 0 }, (queue) => sorted.has(queue));
+  async #drainFairQueues({ fairQueues, fairPending }: WaitListSource): Promise<number> {
+    if (fairQueues.size === 0 || fairPending >= MAX_BATCH) return 0;
+    return this.#lists.take({ free: MAX_BATCH / 2, room: 0, ahead: 0 }, (queue) => fairQueues.has(queue));
   }
 
   async #waitForMessages(free: number): Promise<void> {
     // The messages that were just delivered may have filled all slots.
     if (this.#options.demand().free <= 0) return;
     const { blocked, polled, takeInMs } = this.#lists.idlePlan();
-    const wait = this.#waits.wait(blocked, Math.min(this.#parked.dueInMs, this.#lines.dueInMs, takeInMs), free);
-    const wasQuiet = await (polled.length === 0 ? wait : this.#sideLook.during(wait, polled));
+    const wait = this.#waits.wait(blocked, Math.min(this.#parked.dueInMs, this.#waitLists.dueInMs, takeInMs), free);
+    const wasQuiet = await (polled.length === 0 ? wait : this.#poller.during(wait, polled));
     this.#areListsEmpty = wasQuiet && takeInMs === Infinity;
   }
 
@@ -266,7 +269,7 @@ export class Fetcher {
     const { free, room } = this.#options.demand();
     if (free > before.free || room > before.room) return;
     this.#isWaitingForDemand = true;
-    await this.#nudge.wait(Math.min(1000, this.#lines.dueInMs));
+    await this.#wakeup.wait(Math.min(1000, this.#waitLists.dueInMs));
     this.#isWaitingForDemand = false;
   }
 
@@ -285,9 +288,9 @@ export class Fetcher {
    * returns false for a message without a task name.
    */
   #mayStartAtOnce(task: unknown, queue: string): boolean {
-    const { passedBy, waiting } = this.#options;
+    const { skippedTasks, waiting } = this.#options;
     const limits = waiting();
-    if (passedBy.text === '' && limits === undefined) return true;
-    return typeof task === 'string' && !passedBy.has(queue, task) && limits?.holdsUp(task, queue) !== true;
+    if (skippedTasks.text === '' && limits === undefined) return true;
+    return typeof task === 'string' && !skippedTasks.has(queue, task) && limits?.mayDelay(task, queue) !== true;
   }
 }

@@ -3,13 +3,13 @@
  * (arrivals.ts).
  */
 import type { SourceLists, Sources } from '../base/sources.ts';
-import type { Waiting } from '../base/waiting.ts';
+import type { WaitListSource } from '../base/waiting.ts';
 import { Delivery } from '../holding/delivery.ts';
 import { AsideCheck, type AsideCheckOptions } from './aside-check.ts';
 import { MAX_BATCH, MAX_BATCH_BYTES, type Demand } from './demand.ts';
 import type { Inbox, Inboxes } from './inboxes.ts';
 import type { Intake } from './intake.ts';
-import type { PassedBy } from './skipped-tasks.ts';
+import type { SkippedTasks } from './skipped-tasks.ts';
 import { TAKE } from './scripts.ts';
 import { CommonShape } from './shape.ts';
 import type { Refill, ThrottledTasks } from './throttled-tasks.ts';
@@ -18,18 +18,18 @@ import type { Refill, ThrottledTasks } from './throttled-tasks.ts';
  * Delay before the next TAKE call if the last one hit its limit for scanning past skipped messages. It leaves Redis
  * time for other clients.
  */
-const REST_MS = 20;
+const SCAN_PAUSE_MS = 20;
 /** Polling interval for lists that contain messages that this worker skips. */
-const CROWDED_MS = 250;
+const SKIPPING_POLL_MS = 250;
 /** Polling interval for lists that have no blocking pop. */
-const UNWATCHED_MS = 1000;
+const UNWATCHED_POLL_MS = 1000;
 
 export interface FromListsOptions extends AsideCheckOptions {
   readonly sources: Sources;
   /** Tasks that this worker skips. Their messages stay in the lists. */
-  readonly passedBy: PassedBy;
+  readonly skippedTasks: SkippedTasks;
   readonly throttled: ThrottledTasks;
-  readonly waiting: () => Waiting | undefined;
+  readonly waiting: () => WaitListSource | undefined;
 }
 
 /** How an idle worker watches its lists. */
@@ -53,7 +53,7 @@ export class FromLists {
    * Lists in which the last TAKE call skipped messages. They get no blocking pop, because it would return a skipped
    * message.
    */
-  #crowded = new Set<string>();
+  #listsWithSkips = new Set<string>();
   #isCutShort = false;
   #served = 1;
 
@@ -79,12 +79,12 @@ export class FromLists {
     const wanted = Math.min(refill.wanted(), free + room);
     const taken = await this.#take({ free: wanted, room: 0, ahead: 0 }, [], sources.withInboxes([]), refill);
     if (taken < wanted && !this.#isCutShort) throttled.end(refill);
-    else if (taken === 0) refill.restsUntil = Date.now() + REST_MS;
+    else if (taken === 0) refill.pausedUntil = Date.now() + SCAN_PAUSE_MS;
   }
 
   async #take(demand: Demand, inboxes: readonly Inbox[], lists: SourceLists, refill?: Refill): Promise<number> {
     if (lists.keys.length === 0) return 0;
-    const { redis, keys, sources, passedBy, waiting, maxMessageBytes } = this.#options;
+    const { redis, keys, sources, skippedTasks, waiting, maxMessageBytes } = this.#options;
     const { unacked } = this.#intake;
     const request = {
       free: Math.min(demand.free, MAX_BATCH),
@@ -95,9 +95,9 @@ export class FromLists {
       served: this.#served,
       shape: this.#shape.current,
     };
-    const { text, marks } = refill ?? passedBy;
+    const { text, marks } = refill ?? skippedTasks;
     const filters = {
-      passedBy: text,
+      skipped: text,
       marks: marks.text,
       limited: refill === undefined ? (waiting()?.limited ?? '') : '',
     };
@@ -107,17 +107,17 @@ export class FromLists {
     this.#served = reply.served;
     this.#shape.learn(reply.taken, reply.matched);
     this.#isCutShort = reply.isCutShort;
-    this.#noteWrongTypes(reply.wrongType.map((list) => lists.keys[list] as string));
+    this.#logWrongTypes(reply.wrongType.map((list) => lists.keys[list] as string));
 
     const count = this.#intake.deliver(
       reply.taken.map(({ list, field, raw }) => {
-        sources.seen(lists.keys[list] as string);
+        sources.markSeen(lists.keys[list] as string);
         return new Delivery(unacked, field, lists.queues[list] as string, raw);
       }),
     );
-    const isInboxCrowded = this.#noteCrowded(reply.crowded, lists, new Map(inboxes), refill);
+    const hasSkipInInbox = this.#recordSkips(reply.crowded, lists, new Map(inboxes), refill);
     // Requeue messages that are left in an inbox, either because no slot was free or because their task is skipped.
-    if (inboxes.length > demand.free || isInboxCrowded) await this.#inboxes.giveBack(inboxes);
+    if (inboxes.length > demand.free || hasSkipInInbox) await this.#inboxes.requeue(inboxes);
     return count + (reply.setAside > 0 ? await this.takeAside() : 0);
   }
 
@@ -131,15 +131,17 @@ export class FromLists {
   idlePlan(): IdlePlan {
     const { sources } = this.#options;
     const watched = sources.watched();
-    const blocked = watched.filter((list) => !this.#crowded.has(list));
-    const polled = sources.beyond(watched).filter((list) => !this.#crowded.has(list) && !this.#wrongType.has(list));
+    const blocked = watched.filter((list) => !this.#listsWithSkips.has(list));
+    const polled = sources
+      .polled(watched)
+      .filter((list) => !this.#listsWithSkips.has(list) && !this.#wrongType.has(list));
     return { blocked, polled, takeInMs: this.#takeInMs(blocked.length + polled.length) };
   }
 
   #takeInMs(coveredLists: number): number {
-    if (this.#isCutShort || this.#options.throttled.isWanting) return REST_MS;
-    if (this.#crowded.size > 0) return CROWDED_MS;
-    return coveredLists === this.#options.sources.lists.length ? Infinity : UNWATCHED_MS;
+    if (this.#isCutShort || this.#options.throttled.needsRefill) return SCAN_PAUSE_MS;
+    if (this.#listsWithSkips.size > 0) return SKIPPING_POLL_MS;
+    return coveredLists === this.#options.sources.lists.length ? Infinity : UNWATCHED_POLL_MS;
   }
 
   /**
@@ -148,25 +150,25 @@ export class FromLists {
    * @param listOfInbox - maps each inbox in `lists` to its source list
    * @returns true if a message in an inbox was skipped
    */
-  #noteCrowded(
+  #recordSkips(
     crowded: readonly { list: number; mark: string }[],
     lists: SourceLists,
     listOfInbox: ReadonlyMap<string, string>,
     refill?: Refill,
   ): boolean {
-    this.#crowded = new Set();
-    let isInboxCrowded = false;
+    this.#listsWithSkips = new Set();
+    let hasSkipInInbox = false;
     for (const { list, mark } of crowded) {
       const key = lists.keys[list] as string;
-      isInboxCrowded ||= listOfInbox.has(key);
-      this.#crowded.add(listOfInbox.get(key) ?? key);
-      if (refill === undefined) this.#options.passedBy.seen(lists.queues[list] as string, key, mark);
+      hasSkipInInbox ||= listOfInbox.has(key);
+      this.#listsWithSkips.add(listOfInbox.get(key) ?? key);
+      if (refill === undefined) this.#options.skippedTasks.recordSkip(lists.queues[list] as string, key, mark);
       else refill.marks.set(key, mark);
     }
-    return isInboxCrowded;
+    return hasSkipInInbox;
   }
 
-  #noteWrongTypes(lists: readonly string[]): void {
+  #logWrongTypes(lists: readonly string[]): void {
     for (const list of lists) {
       if (this.#wrongType.has(list)) continue;
       this.#options.logger.error(

@@ -6,7 +6,7 @@ import type { Sources } from '../base/sources.ts';
 import { Delivery } from '../holding/delivery.ts';
 import { MAX_BATCH, MAX_BATCH_BYTES } from './demand.ts';
 import type { Intake } from './intake.ts';
-import { DUE } from './scripts.ts';
+import { TAKE_DUE } from './scripts.ts';
 
 /** Polling interval for messages that other processes have parked. */
 const POLL_MS = 1000;
@@ -25,10 +25,10 @@ export interface FromParkedOptions {
 export class FromParked {
   readonly #options: FromParkedOptions;
   readonly #intake: Intake;
-  #lookAt = 0;
+  #pollAt = 0;
   /** When a poll last found any parked message, due or not, as a `performance.now()` value. */
   #usedAt = -Infinity;
-  #turn = 0;
+  #round = 0;
 
   constructor(options: FromParkedOptions, intake: Intake) {
     this.#options = options;
@@ -37,15 +37,15 @@ export class FromParked {
 
   /** Milliseconds until `take` should be called. */
   get dueInMs(): number {
-    return this.#lookAt - Date.now();
+    return this.#pollAt - Date.now();
   }
 
   /**
    * Schedules the next poll no later than `timeMs` (Unix milliseconds). @returns true if that moved the poll earlier
    */
-  lookBy(timeMs: number): boolean {
-    const isSooner = timeMs < this.#lookAt;
-    if (isSooner) this.#lookAt = timeMs;
+  pollBy(timeMs: number): boolean {
+    const isSooner = timeMs < this.#pollAt;
+    if (isSooner) this.#pollAt = timeMs;
     return isSooner;
   }
 
@@ -53,11 +53,11 @@ export class FromParked {
   async take(limit: number): Promise<number> {
     const { redis, keys, sources } = this.#options;
     const { unacked } = this.#intake;
-    const queues = sources.inTurn((this.#turn += 1));
+    const queues = sources.rotated((this.#round += 1));
     // Reset the poll time before the call, not after. A message parked during the call may be missing from the reply,
     // and its ETA must not be overwritten.
-    this.#lookAt = Infinity;
-    const { taken, secondsToNext } = await DUE.run(
+    this.#pollAt = Infinity;
+    const { taken, secondsToNext } = await TAKE_DUE.run(
       redis,
       keys,
       unacked.instance,
@@ -67,7 +67,7 @@ export class FromParked {
     );
     if (taken.length > 0 || secondsToNext !== null) this.#usedAt = performance.now();
     const pollMs = performance.now() - this.#usedAt > QUIET_AFTER_MS ? QUIET_POLL_MS : POLL_MS;
-    this.lookBy(Date.now() + Math.min(pollMs, (secondsToNext ?? Infinity) * 1000));
+    this.pollBy(Date.now() + Math.min(pollMs, (secondsToNext ?? Infinity) * 1000));
     return this.#intake.deliver(
       taken.map(({ queue: index, field, entry }) => {
         const queue = queues[index] as string;

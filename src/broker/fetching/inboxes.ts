@@ -5,7 +5,7 @@
 import type { FilledInboxes } from './blocking-waits.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { GIVE_BACK } from '../holding/scripts.ts';
+import { REQUEUE_INBOXES } from '../holding/scripts.ts';
 import type { Sources } from '../base/sources.ts';
 
 export type Inbox = readonly [inbox: string, list: string];
@@ -18,7 +18,7 @@ export interface InboxesOptions {
   readonly instance: () => string;
   /** Inboxes that may contain a message. */
   readonly filled: FilledInboxes;
-  readonly onGivenBack: () => void;
+  readonly onRequeued: () => void;
 }
 
 export class Inboxes {
@@ -45,7 +45,7 @@ export class Inboxes {
     const own: Inbox[] = [];
     const others: Inbox[] = [];
     for (const pair of this.filled()) (pair[0] === this.of(pair[1]) ? own : others).push(pair);
-    await this.giveBack(others);
+    await this.requeue(others);
     return own;
   }
 
@@ -63,10 +63,10 @@ export class Inboxes {
     return this.filled().filter(([, list]) => lists.includes(list));
   }
 
-  async giveBack(inboxes: readonly Inbox[] = this.filled()): Promise<void> {
+  async requeue(inboxes: readonly Inbox[] = this.filled()): Promise<void> {
     if (inboxes.length === 0) return;
-    await this.emptying(inboxes, () => GIVE_BACK.run(this.#options.redis, inboxes));
-    this.#options.onGivenBack();
+    await this.emptying(inboxes, () => REQUEUE_INBOXES.run(this.#options.redis, inboxes));
+    this.#options.onRequeued();
   }
 
   /**

@@ -6,7 +6,7 @@ import { parseEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { Delivery } from '../holding/delivery.ts';
-import { InHand } from '../holding/in-flight.ts';
+import { InFlight } from '../holding/in-flight.ts';
 import type { Unacked } from '../holding/unacked.ts';
 
 export interface IntakeOptions {
@@ -20,7 +20,7 @@ export interface IntakeOptions {
 }
 
 export class Intake {
-  readonly inHand = new InHand();
+  readonly inFlight = new InFlight();
   /**
    * The current instance's holds. Replaced when the process rejoins, so read it before a Redis call and create the
    * resulting deliveries with that same value.
@@ -35,7 +35,7 @@ export class Intake {
 
   /** Tracks the deliveries and passes them to the worker. @returns their number */
   deliver(deliveries: Delivery[]): number {
-    for (const delivery of deliveries) this.inHand.keep(delivery);
+    for (const delivery of deliveries) this.inFlight.add(delivery);
     if (deliveries.length > 0) this.#options.deliver(deliveries);
     return deliveries.length;
   }
@@ -49,7 +49,7 @@ export class Intake {
     const { redis, keys, logger, onLost } = this.#options;
     const { unacked } = this;
     const fields = (await redis.command('ZRANGE', keys.held(unacked.instance), 0, -1)) as string[];
-    const { lost, unknown } = this.inHand.compare(unacked.instance, fields);
+    const { lost, unknown } = this.inFlight.compare(unacked.instance, fields);
     if (lost.length > 0) onLost(lost);
     if (unknown.length === 0) return;
     const entries = (await redis.command('HMGET', keys.unacked, ...unknown)) as (string | null)[];

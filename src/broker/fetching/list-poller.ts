@@ -6,40 +6,40 @@ import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { setInterval } from '../../util/async/timers.ts';
 
-const LOOK_MS = 150;
+const POLL_MS = 150;
 
-export interface SideLookOptions {
+export interface ListPollerOptions {
   readonly redis: RedisPort;
   readonly logger: Logger;
   /** Called when one of the polled lists contains a message. */
-  readonly found: () => void;
+  readonly onFound: () => void;
 }
 
-export class SideLook {
-  readonly #options: SideLookOptions;
-  #isAsking = false;
+export class ListPoller {
+  readonly #options: ListPollerOptions;
+  #isPolling = false;
 
-  constructor(options: SideLookOptions) {
+  constructor(options: ListPollerOptions) {
     this.#options = options;
   }
 
   /** Polls `lists` until `wait` settles. */
   async during<T>(wait: Promise<T>, lists: readonly string[]): Promise<T> {
-    const timer = setInterval(() => void this.#look(lists), LOOK_MS);
+    const timer = setInterval(() => void this.#poll(lists), POLL_MS);
     return wait.finally(() => clearInterval(timer));
   }
 
-  async #look(lists: readonly string[]): Promise<void> {
-    const { redis, logger, found } = this.#options;
-    if (this.#isAsking || !redis.isReady) return;
-    this.#isAsking = true;
+  async #poll(lists: readonly string[]): Promise<void> {
+    const { redis, logger, onFound } = this.#options;
+    if (this.#isPolling || !redis.isReady) return;
+    this.#isPolling = true;
     try {
-      if (Number(await redis.command('EXISTS', ...lists)) > 0) found();
+      if (Number(await redis.command('EXISTS', ...lists)) > 0) onFound();
     } catch (error) {
       // Debug level is enough, because the next TAKE call gets the same error and logs it.
       logger.debug('Polling the queues failed', { error });
     } finally {
-      this.#isAsking = false;
+      this.#isPolling = false;
     }
   }
 }

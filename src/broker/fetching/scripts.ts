@@ -27,7 +27,7 @@ export interface TakeRequest {
 
 /** Task filters and scan positions for the TAKE script. Each value is JSON, or '' if unused. */
 export interface TakeFilters {
-  readonly passedBy: string;
+  readonly skipped: string;
   readonly marks: string;
   readonly limited: string;
 }
@@ -47,7 +47,7 @@ export const TAKE = defineScript({
         width: lists.width,
         inboxPrefix: keys.inbox(instance, ''),
       }),
-      filters.passedBy,
+      filters.skipped,
       filters.marks,
       filters.limited,
       ...lists.queuesJson,
@@ -65,7 +65,7 @@ export const TAKE = defineScript({
 });
 
 /** In the reply, `queue` is an index into `queues`. */
-export const DUE = defineScript({
+export const TAKE_DUE = defineScript({
   file: 'broker/fetching/lua/take-due.lua',
   call: (keys: BrokerKeys, instance: string, queues: readonly string[], maxCount: number, maxBytes: number) => ({
     keys: [...holdKeys(keys, instance), keys.member(instance), ...queues.map((queue) => keys.parked(queue))],

@@ -9,14 +9,14 @@ import type { Delivery } from '../holding/delivery.ts';
 /**
  * Maximum number of task names kept per queue. An evicted name costs one extra round trip when that task arrives again.
  */
-const MOST_NAMES = 5000;
+const MAX_NAMES = 5000;
 /** Maximum number of delivery tags kept. Tags identify messages in which the TAKE script cannot find a task name. */
-const MOST_TAGS = 100;
+const MAX_TAGS = 100;
 /**
  * Saved scan positions expire after this time, because other workers may have requeued more messages than TAKE rechecks
  * at the front of a list.
  */
-const MARKS_MS = 30_000;
+const MARK_TTL_MS = 30_000;
 
 /**
  * Special keys in the TAKE filter. They cannot collide with real names, because queue keys are quoted and task keys are
@@ -39,7 +39,7 @@ export class Marks {
 
   /** The marks as a JSON argument for the TAKE script, or '' if there are none. */
   get text(): string {
-    if (Date.now() - this.#since > MARKS_MS) this.clear();
+    if (Date.now() - this.#since > MARK_TTL_MS) this.clear();
     return this.#marks.size === 0 ? '' : JSON.stringify(Object.fromEntries(this.#marks));
   }
 
@@ -58,11 +58,11 @@ export class Marks {
   }
 }
 
-export class PassedBy {
+export class SkippedTasks {
   readonly marks = new Marks();
   readonly #throttled = new Set<string>();
   readonly #queues = new Map<string, Names>();
-  #text: string | undefined = '';
+  #json: string | undefined = '';
 
   get queues(): string[] {
     return [...this.#queues.keys()];
@@ -80,7 +80,7 @@ export class PassedBy {
   get text(): string {
     if (this.#queues.size === 0 && this.#throttled.size === 0) return '';
     const throttled = [...this.#throttled];
-    this.#text ??= JSON.stringify({
+    this.#json ??= JSON.stringify({
       ...Object.fromEntries(
         [...this.#queues].map(([queue, { tasks, tags }]) => [
           JSON.stringify(queue),
@@ -89,17 +89,17 @@ export class PassedBy {
       ),
       ...(throttled.length === 0 ? {} : { [OTHER_QUEUES]: tableOf(throttled) }),
     });
-    return this.#text;
+    return this.#json;
   }
 
   throttle(task: string): void {
-    if (!this.#throttled.has(task)) this.#text = undefined;
+    if (!this.#throttled.has(task)) this.#json = undefined;
     this.#throttled.add(task);
   }
 
   unthrottle(task: string): void {
     this.#throttled.delete(task);
-    this.#text = undefined;
+    this.#json = undefined;
     this.marks.clear();
   }
 
@@ -111,9 +111,9 @@ export class PassedBy {
     const names = this.#queues.get(queue) ?? { seenAt: 0, tasks: new Set<string>(), tags: new Set<string>() };
     this.#queues.set(queue, names);
     names.seenAt = Date.now();
-    if (names.tasks.has(task)) put(names.tags, field, MOST_TAGS);
-    else put(names.tasks, task, MOST_NAMES);
-    this.#text = undefined;
+    if (names.tasks.has(task)) addBounded(names.tags, field, MAX_TAGS);
+    else addBounded(names.tasks, task, MAX_NAMES);
+    this.#json = undefined;
   }
 
   /** Stops skipping these tasks in the queue. */
@@ -123,12 +123,12 @@ export class PassedBy {
     for (const task of tasks) names.tasks.delete(task);
     names.tags.clear();
     if (names.tasks.size === 0) this.#queues.delete(queue);
-    this.#text = undefined;
+    this.#json = undefined;
     this.marks.clear();
   }
 
   /** Records that TAKE skipped messages in one of the queue's lists, up to the message `mark`. */
-  seen(queue: string, list: string, mark: string): void {
+  recordSkip(queue: string, list: string, mark: string): void {
     const names = this.#queues.get(queue);
     if (names !== undefined) names.seenAt = Date.now();
     this.marks.set(list, mark);
@@ -142,8 +142,8 @@ export class PassedBy {
   }
 }
 
-function put(names: Set<string>, name: string, most: number): void {
-  if (names.size >= most && !names.has(name)) names.delete(names.values().next().value as string);
+function addBounded(names: Set<string>, name: string, max: number): void {
+  if (names.size >= max && !names.has(name)) names.delete(names.values().next().value as string);
   names.add(name);
 }
 
@@ -153,7 +153,7 @@ export function onlyTask(task: string): string {
 }
 
 /** Returns true if the TAKE script's string search would find this task name in the raw message. */
-export function showsTask(raw: string, task: string): boolean {
+export function hasVisibleTaskName(raw: string, task: string): boolean {
   const shown = /"task":\s*"([^"]*)"/u.exec(raw);
   return shown?.index === raw.indexOf('"task":') && spellings(task).includes(shown[1] as string);
 }

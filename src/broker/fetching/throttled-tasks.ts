@@ -9,15 +9,15 @@
  */
 import { Batcher } from '../../util/async/batcher.ts';
 import type { Delivery } from '../holding/delivery.ts';
-import { Marks, onlyTask, showsTask, type PassedBy } from './skipped-tasks.ts';
+import { Marks, onlyTask, hasVisibleTaskName, type SkippedTasks } from './skipped-tasks.ts';
 
 export interface ThrottledTasksOptions {
-  readonly passedBy: PassedBy;
+  readonly skippedTasks: SkippedTasks;
   readonly isBroadcast: (delivery: Delivery) => boolean;
   /** Requeues messages in the given order, without marking them as redelivered. */
-  readonly giveBack: (deliveries: readonly Delivery[], end: 'front' | 'back') => Promise<void>;
+  readonly requeue: (deliveries: readonly Delivery[], end: 'front' | 'back') => Promise<void>;
   /** Wakes the fetcher. */
-  readonly look: () => void;
+  readonly wake: () => void;
 }
 
 export interface Refill {
@@ -28,24 +28,24 @@ export interface Refill {
   /** Returns how many messages of the task the worker can accept now, or Infinity if the rate limit was removed. */
   readonly wanted: () => number;
   /** Number of this task's messages that are being requeued. Refills wait for them, to keep the messages in order. */
-  returning: number;
+  requeuing: number;
   /** No refill runs before this time (Unix milliseconds). This spaces out the steps of a long scan. */
-  restsUntil: number;
+  pausedUntil: number;
 }
 
 export class ThrottledTasks {
   readonly #options: ThrottledTasksOptions;
   readonly #refills = new Map<string, Refill>();
-  readonly #returns: Batcher<Delivery, undefined>;
+  readonly #requeues: Batcher<Delivery, undefined>;
 
   constructor(options: ThrottledTasksOptions) {
     this.#options = options;
-    this.#returns = new Batcher({ maxItems: 10_000, maxInFlight: 1, run: (batch) => this.#giveBackAll(batch) });
+    this.#requeues = new Batcher({ maxItems: 10_000, maxInFlight: 1, run: (batch) => this.#requeueAll(batch) });
   }
 
   /** True if the worker can accept more messages of any throttled task. */
-  get isWanting(): boolean {
-    for (const { returning, wanted } of this.#refills.values()) if (returning === 0 && wanted() > 0) return true;
+  get needsRefill(): boolean {
+    for (const { requeuing, wanted } of this.#refills.values()) if (requeuing === 0 && wanted() > 0) return true;
     return false;
   }
 
@@ -59,26 +59,26 @@ export class ThrottledTasks {
    * (protocol 1) and would fetch it again immediately.
    */
   throttle(delivery: Delivery, task: string, wanted: () => number): Promise<void> | undefined {
-    const { passedBy, isBroadcast, look } = this.#options;
-    if (isBroadcast(delivery) || !showsTask(delivery.raw, task)) return undefined;
+    const { skippedTasks, isBroadcast, wake } = this.#options;
+    if (isBroadcast(delivery) || !hasVisibleTaskName(delivery.raw, task)) return undefined;
     const refill = this.#refills.get(task) ?? {
       ...{ task, text: onlyTask(task), marks: new Marks(), wanted },
-      ...{ returning: 0, restsUntil: 0 },
+      ...{ requeuing: 0, pausedUntil: 0 },
     };
     this.#refills.set(task, refill);
-    passedBy.throttle(task);
-    refill.returning += 1;
-    return this.#returns.add(delivery).finally(() => {
-      refill.returning -= 1;
+    skippedTasks.throttle(task);
+    refill.requeuing += 1;
+    return this.#requeues.add(delivery).finally(() => {
+      refill.requeuing -= 1;
       if (!delivery.isDue) refill.marks.clear();
-      if (refill.returning === 0) look();
+      if (refill.requeuing === 0) wake();
     });
   }
 
   /** Returns the next throttled task that needs more messages, in round-robin order, or undefined if there is none. */
   next(): Refill | undefined {
     for (const refill of this.#refills.values()) {
-      if (refill.returning > 0 || refill.restsUntil > Date.now()) continue;
+      if (refill.requeuing > 0 || refill.pausedUntil > Date.now()) continue;
       const wanted = refill.wanted();
       if (wanted === Infinity) this.end(refill);
       else if (wanted > 0) {
@@ -91,17 +91,17 @@ export class ThrottledTasks {
   }
 
   /** Stops throttling a task, unless some of its messages are still being requeued. */
-  end({ task, returning }: Refill): void {
-    if (returning > 0) return;
+  end({ task, requeuing }: Refill): void {
+    if (requeuing > 0) return;
     this.#refills.delete(task);
-    this.#options.passedBy.unthrottle(task);
+    this.#options.skippedTasks.unthrottle(task);
   }
 
-  async #giveBackAll(deliveries: readonly Delivery[]): Promise<undefined[]> {
+  async #requeueAll(deliveries: readonly Delivery[]): Promise<undefined[]> {
     // Messages that came from the list go to the front. Parked messages that became due were never ahead of the others,
     // so they go to the back.
     const [taken, due] = [deliveries.filter(({ isDue }) => !isDue), deliveries.filter(({ isDue }) => isDue)];
-    await Promise.all([this.#options.giveBack(taken, 'front'), this.#options.giveBack(due, 'back')]);
+    await Promise.all([this.#options.requeue(taken, 'front'), this.#options.requeue(due, 'back')]);
     return deliveries.map(() => undefined);
   }
 }

@@ -20,10 +20,10 @@ export class Claim implements Holder {
   field: string;
   /** True if the message was acknowledged before the claim was sent. */
   isAcknowledged = false;
-  isAnswered = false;
+  hasReply = false;
   readonly #unacked: Unacked;
   readonly #sent = deferred<true>();
-  readonly #answer = deferred<boolean>();
+  readonly #reply = deferred<boolean>();
   #isSent = false;
 
   constructor(unacked: Unacked, envelope: Envelope) {
@@ -43,8 +43,8 @@ export class Claim implements Holder {
   /**
    * Resolves when Redis replies to the claim. The value is false if another worker had already requeued the message.
    */
-  get whenAnswered(): Promise<boolean> {
-    return this.#answer.promise;
+  get whenReplied(): Promise<boolean> {
+    return this.#reply.promise;
   }
 
   markSent(): void {
@@ -53,31 +53,31 @@ export class Claim implements Holder {
   }
 
   /** Records Redis' reply to the claim. @param field - the message's field in `unacked`, or null if the claim failed */
-  markAnswered(field: string | null): void {
-    this.isAnswered = true;
+  markReplied(field: string | null): void {
+    this.hasReply = true;
     this.field = field ?? this.field;
-    this.#answer.resolve(field !== null);
+    this.#reply.resolve(field !== null);
   }
 
   async ack(): Promise<boolean> {
-    if (this.#isSent) return (await this.whenAnswered) && this.#unacked.ack(this.field);
+    if (this.#isSent) return (await this.whenReplied) && this.#unacked.ack(this.field);
     this.isAcknowledged = true;
-    return this.whenAnswered;
+    return this.whenReplied;
   }
 
   async requeue(_field: string, crashes?: Crashes): Promise<boolean> {
-    return (await this.whenAnswered) && this.#unacked.requeue(this.field, crashes);
+    return (await this.whenReplied) && this.#unacked.requeue(this.field, crashes);
   }
 
   async park(_field: string, queue: string, etaSeconds: number): Promise<boolean> {
-    return (await this.whenAnswered) && this.#unacked.park(this.field, queue, etaSeconds);
+    return (await this.whenReplied) && this.#unacked.park(this.field, queue, etaSeconds);
   }
 
   async deadLetter(_field: string, queue: string, reason: string): Promise<boolean> {
-    return (await this.whenAnswered) && this.#unacked.deadLetter(this.field, queue, reason);
+    return (await this.whenReplied) && this.#unacked.deadLetter(this.field, queue, reason);
   }
 
-  async keepFailed(field: string | null, failed: FailedMessage): Promise<boolean> {
-    return (await this.whenAnswered) && this.#unacked.keepFailed(field === null ? null : this.field, failed);
+  async deadLetterFailed(field: string | null, failed: FailedMessage): Promise<boolean> {
+    return (await this.whenReplied) && this.#unacked.deadLetterFailed(field === null ? null : this.field, failed);
   }
 }

@@ -6,16 +6,16 @@ import type { FailedMessage, Holder } from '../base/holder.ts';
 import { Claim } from './claim.ts';
 import type { Unacked } from './unacked.ts';
 
-const notOurs = (): Promise<boolean> => Promise.resolve(false);
+const notOwned = (): Promise<boolean> => Promise.resolve(false);
 
 /** A no-op holder for a delivery that was superseded by a newer delivery of the same message. */
 const SUPERSEDED: Holder = {
   instance: '',
-  ack: notOurs,
-  requeue: notOurs,
-  park: notOurs,
-  deadLetter: notOurs,
-  keepFailed: notOurs,
+  ack: notOwned,
+  requeue: notOwned,
+  park: notOwned,
+  deadLetter: notOwned,
+  deadLetterFailed: notOwned,
 };
 
 type Settlement = 'acknowledged' | 'requeued' | 'parked' | 'quarantined' | 'kept as failed' | 'put back';
@@ -34,11 +34,11 @@ export class Delivery {
    * The permit to release when the task finishes. '' if there is nothing to release, and null if no limit has admitted
    * the task.
    */
-  slot: string | null = null;
+  permit: string | null = null;
   /**
    * True while a limit check for this message is in flight. Redis may already have moved the message to a wait list.
    */
-  isAsking = false;
+  isCheckingLimit = false;
   /**
    * The object that settles this delivery. For a queue message it is `Unacked`, or a `Claim` that forwards to
    * `Unacked`.
@@ -70,7 +70,7 @@ export class Delivery {
   }
 
   /** True if the message arrived through a blocking pop, which means that it spent no time in its queue. */
-  get cameAtOnce(): boolean {
+  get arrivedWhileIdle(): boolean {
     return this.#claim !== undefined;
   }
 
@@ -79,7 +79,7 @@ export class Delivery {
    * Other code that runs scripts on the entry must await `whenHeld`.
    */
   get isArriving(): boolean {
-    return this.#claim?.isAnswered === false;
+    return this.#claim?.hasReply === false;
   }
 
   get isSettled(): boolean {
@@ -101,7 +101,7 @@ export class Delivery {
 
   /** Resolves to true once the message is in `unacked`, or to false if another worker requeued it first. */
   whenHeld(): Promise<boolean> {
-    return this.#claim?.whenAnswered ?? Promise.resolve(true);
+    return this.#claim?.whenReplied ?? Promise.resolve(true);
   }
 
   /**
@@ -135,10 +135,10 @@ export class Delivery {
   }
 
   /** Stores the dead letter of a task that failed permanently, even if its message was acknowledged early. */
-  keepFailed(failed: FailedMessage): Promise<boolean> {
-    if (this.#settled === 'acknowledged') return this.#holder.keepFailed(null, failed);
+  deadLetterFailed(failed: FailedMessage): Promise<boolean> {
+    if (this.#settled === 'acknowledged') return this.#holder.deadLetterFailed(null, failed);
     this.#settle('kept as failed');
-    return this.#holder.keepFailed(this.field, failed);
+    return this.#holder.deadLetterFailed(this.field, failed);
   }
 
   /**

@@ -10,7 +10,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { Bindings } from '../routing/bindings.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { priorityStep } from '../base/priorities.ts';
-import { READ_ENTRIES, type PutBack } from './scripts.ts';
+import { READ_ENTRIES, type RequeueRequest } from './scripts.ts';
 
 export interface RestorableEntry {
   readonly field: string;
@@ -34,9 +34,9 @@ export type Rewrite = (raw: string, field: string) => string;
 export interface EntryReport {
   readonly restorable: RestorableEntry[];
   /** Fields that no longer exist in `unacked`. */
-  readonly vanished: string[];
+  readonly missing: string[];
   /** Entries that cannot be requeued, because they would crash a Python worker or have no destination queue. */
-  readonly poisonous: { readonly field: string; readonly entry: Buffer; readonly reason: string }[];
+  readonly unrestorable: { readonly field: string; readonly entry: Buffer; readonly reason: string }[];
   /** Fields that were not read because the MAX_BYTES limit was reached. */
   readonly rest: readonly string[];
 }
@@ -45,7 +45,7 @@ export interface EntryReport {
  * Converts entries to the input of the requeue script, using each entry's first list. Entries that celeriac wrote have
  * exactly one list. Broadcasts have none and are omitted.
  */
-export function toFirstList(entries: readonly RestorableEntry[]): PutBack['messages'] {
+export function toFirstList(entries: readonly RestorableEntry[]): RequeueRequest['messages'] {
   return entries.flatMap(({ field, lists: [list], message }) => (list === undefined ? [] : [{ field, list, message }]));
 }
 
@@ -71,14 +71,14 @@ export class EntryReader {
   }
 
   async read(fields: readonly string[], rewrite: Rewrite = markRedelivered): Promise<EntryReport> {
-    if (fields.length === 0) return { restorable: [], vanished: [], poisonous: [], rest: [] };
+    if (fields.length === 0) return { restorable: [], missing: [], unrestorable: [], rest: [] };
     const entries = await READ_ENTRIES.run(this.#redis, this.#keys, MAX_BYTES, fields);
-    const report: EntryReport = { restorable: [], vanished: [], poisonous: [], rest: fields.slice(entries.length) };
-    const sound = new Set<string>();
+    const report: EntryReport = { restorable: [], missing: [], unrestorable: [], rest: fields.slice(entries.length) };
+    const checkedLists = new Set<string>();
     for (const [i, entry] of entries.entries()) {
       const field = fields[i] as string;
       if (entry === null) {
-        report.vanished.push(field);
+        report.missing.push(field);
         continue;
       }
       try {
@@ -87,12 +87,12 @@ export class EntryReader {
         const step = priorityStep(envelope.properties['priority'], this.#steps);
         const queues = await this.#queuesFor(exchange, routingKey);
         const lists = queues.map((queue) => this.#keys.list(queue, step));
-        await this.#requireLists(lists, sound);
+        await this.#requireLists(lists, checkedLists);
         report.restorable.push({ field, lists, message: Buffer.from(rewrite(raw, field), 'latin1') });
       } catch (error) {
         // A Redis failure is not the message's fault, so do not report the entry as invalid.
         if (error instanceof RedisReplyError || error instanceof BrokerConnectionError) throw error;
-        report.poisonous.push({ field, entry, reason: error instanceof Error ? error.message : String(error) });
+        report.unrestorable.push({ field, entry, reason: error instanceof Error ? error.message : String(error) });
       }
     }
     return report;
@@ -102,16 +102,16 @@ export class EntryReader {
    * Throws DecodeError if a destination key is not a list. The entry is then reported as invalid, and cannot block the
    * requeuing of other queues' messages.
    */
-  async #requireLists(lists: readonly string[], sound: Set<string>): Promise<void> {
+  async #requireLists(lists: readonly string[], checkedLists: Set<string>): Promise<void> {
     for (const list of lists) {
-      if (sound.has(list)) continue;
+      if (checkedLists.has(list)) continue;
       try {
         await this.#redis.command('LLEN', list);
       } catch (error) {
         if (!(error instanceof RedisReplyError) || error.reply !== 'WRONGTYPE') throw error;
         throw new DecodeError(`the key ${JSON.stringify(list)} of its queue holds something that is no list`);
       }
-      sound.add(list);
+      checkedLists.add(list);
     }
   }
 

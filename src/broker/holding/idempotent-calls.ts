@@ -7,15 +7,15 @@ import { BrokerConnectionError, RedisReplyError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { TypedScript } from '../../redis/scripting/script.ts';
-import { mayBeMended } from '../../redis/base/classify-error.ts';
+import { isFixableReply } from '../../redis/base/classify-error.ts';
 import { backoffMs } from '../../util/async/backoff.ts';
-import { LastingTrouble } from '../../util/async/outage-log.ts';
+import { OutageLog } from '../../util/async/outage-log.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { CallId } from '../base/once.ts';
-import { explainWithKey, kindOf, REFUSAL_BACKOFF } from '../base/error-hints.ts';
+import { explainWithKey, errorKind, RETRY_BACKOFF } from '../base/error-hints.ts';
 
-export interface AnsweredCallsOptions {
+export interface IdempotentCallsOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
   readonly logger: Logger;
@@ -24,18 +24,18 @@ export interface AnsweredCallsOptions {
   readonly closed: AbortSignal;
 }
 
-export class AnsweredCalls {
-  readonly #options: AnsweredCallsOptions;
+export class IdempotentCalls {
+  readonly #options: IdempotentCallsOptions;
   readonly #answersKey: string;
-  readonly #trouble: LastingTrouble;
+  readonly #outageLog: OutageLog;
   /** Fields of the reply cache `answers:<instance>` that can be reused, because their call has completed. */
   readonly #freeFields: string[] = [];
   #fields = 0;
   #calls = 0;
 
-  constructor(options: AnsweredCallsOptions) {
+  constructor(options: IdempotentCallsOptions) {
     this.#options = options;
-    this.#trouble = new LastingTrouble(options.logger);
+    this.#outageLog = new OutageLog(options.logger);
     this.#answersKey = options.keys.answers(options.instance);
   }
 
@@ -47,27 +47,27 @@ export class AnsweredCalls {
     const field = this.#freeFields.pop() ?? `answer:${this.#fields++}`;
     const id = { answersKey: this.#answersKey, field, number: (this.#calls += 1) };
     try {
-      return await this.persist(script.name, () => script.run(redis, id, keys, ...input));
+      return await this.retry(script.name, () => script.run(redis, id, keys, ...input));
     } finally {
       this.#freeFields.push(field);
     }
   }
 
   /** Retries `call` with backoff until it succeeds. Rejects on a non-retryable error, or once `closed` is aborted. */
-  async persist<T>(what: string, call: () => Promise<T>): Promise<T> {
+  async retry<T>(label: string, call: () => Promise<T>): Promise<T> {
     const { keys, redis, closed } = this.#options;
     for (let attempt = 1; ; attempt += 1) {
       try {
-        const answer = await call();
-        if (attempt > 1) this.#trouble.over((seconds) => `Redis accepts "${what}" again, after ${seconds} s`);
-        return answer;
+        const result = await call();
+        if (attempt > 1) this.#outageLog.recovered((seconds) => `Redis accepts "${label}" again, after ${seconds} s`);
+        return result;
       } catch (error) {
-        if (closed.aborted || !isOfServer(error)) throw error;
-        const pauseMs = backoffMs(REFUSAL_BACKOFF, attempt);
+        if (closed.aborted || !isRetryable(error)) throw error;
+        const pauseMs = backoffMs(RETRY_BACKOFF, attempt);
         const reason = await explainWithKey(error, keys, redis);
-        this.#trouble.met(
-          kindOf(error),
-          `Redis did not accept "${what}": ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`,
+        this.#outageLog.failed(
+          errorKind(error),
+          `Redis did not accept "${label}": ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`,
         );
         await sleep(pauseMs, closed);
       }
@@ -79,7 +79,7 @@ export class AnsweredCalls {
  * Returns true for errors that are worth retrying, because an operator can fix them: Redis is unreachable, temporarily
  * cannot write, or is configured to reject the call.
  */
-function isOfServer(error: unknown): boolean {
+function isRetryable(error: unknown): boolean {
   if (error instanceof BrokerConnectionError) return true;
-  return error instanceof RedisReplyError && (mayBeMended(error.reply) || error.reply === 'WRONGTYPE');
+  return error instanceof RedisReplyError && (isFixableReply(error.reply) || error.reply === 'WRONGTYPE');
 }

@@ -1,7 +1,7 @@
 /** Tracks this process's deliveries, keyed by their field in `unacked`, until Redis confirms that they are settled. */
 import type { Delivery } from './delivery.ts';
 
-export class InHand {
+export class InFlight {
   readonly #deliveries = new Map<string, Delivery>();
 
   has(field: string): boolean {
@@ -9,7 +9,7 @@ export class InHand {
   }
 
   /** Adds a delivery. It supersedes an earlier one with the same field. */
-  keep(delivery: Delivery): void {
+  add(delivery: Delivery): void {
     this.#deliveries.get(delivery.field)?.supersede();
     this.#deliveries.set(delivery.field, delivery);
   }
@@ -31,7 +31,7 @@ export class InHand {
     const held = new Set(fields);
     const lost = [...this.#deliveries].filter(
       ([field, delivery]) =>
-        delivery.instance === instance && !delivery.isSettled && !delivery.isAsking && !held.has(field),
+        delivery.instance === instance && !delivery.isSettled && !delivery.isCheckingLimit && !held.has(field),
     );
     return {
       lost: lost.map(([field]) => field),

@@ -5,7 +5,7 @@
 import { envelopeIn } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import { LOOK_AT_PARKED, READ_SMALL_ENTRIES } from './scripts.ts';
+import { READ_PARKED, READ_SMALL_ENTRIES } from './scripts.ts';
 
 export interface ScheduledMessages {
   /** The parked messages that this worker reports, in ETA order within each queue. */
@@ -15,11 +15,11 @@ export interface ScheduledMessages {
 }
 
 /** Maximum number of parked messages considered per queue. */
-const MOST_FIELDS = 50_000;
-const MOST_BYTES = 1_048_576;
+const MAX_FIELDS = 50_000;
+const MAX_BYTES = 1_048_576;
 const CHUNK = 100;
 
-export async function lookAtScheduled(
+export async function readScheduled(
   redis: RedisPort,
   keys: BrokerKeys,
   queues: readonly string[],
@@ -28,11 +28,11 @@ export async function lookAtScheduled(
   const messages: { queue: string; raw: string }[] = [];
   const counts: Record<string, number> = {};
   for (const queue of queues) {
-    const { living, count, fields } = await LOOK_AT_PARKED.run(redis, keys, queue, MOST_FIELDS);
+    const { living, count, fields } = await READ_PARKED.run(redis, keys, queue, MAX_FIELDS);
     counts[queue] = count;
-    const own = fields.filter((field) => tellerOf(field, living) === instance).slice(0, limit - messages.length);
+    const own = fields.filter((field) => reporterOf(field, living) === instance).slice(0, limit - messages.length);
     for (let at = 0; at < own.length; at += CHUNK) {
-      const entries = await READ_SMALL_ENTRIES.run(redis, keys, MOST_BYTES, own.slice(at, at + CHUNK));
+      const entries = await READ_SMALL_ENTRIES.run(redis, keys, MAX_BYTES, own.slice(at, at + CHUNK));
       for (const entry of entries) messages.push({ queue, raw: envelopeIn(entry, queue) });
     }
   }
@@ -43,13 +43,13 @@ export async function lookAtScheduled(
  * Returns the instance that reports a message. Rendezvous hashing ensures that an instance joining or leaving affects
  * only its own share.
  */
-export function tellerOf(field: string, living: readonly string[]): string | undefined {
+export function reporterOf(field: string, living: readonly string[]): string | undefined {
   let best: string | undefined;
-  let most = -1;
+  let bestScore = -1;
   for (const instance of living) {
     const score = hash(instance + field);
-    if (score <= most) continue;
-    most = score;
+    if (score <= bestScore) continue;
+    bestScore = score;
     best = instance;
   }
   return best;

@@ -26,7 +26,7 @@ export const ACK = defineScript({
   reply: indexes,
 });
 
-export interface Parking {
+export interface ParkRequest {
   readonly field: string;
   readonly queue: string;
   readonly etaSeconds: number;
@@ -35,7 +35,7 @@ export interface Parking {
 /** Parks messages until their ETA. @returns the indexes of the messages that the instance no longer owns */
 export const PARK = defineScript({
   file: 'broker/holding/lua/park.lua',
-  call: (id: CallId, keys: BrokerKeys, instance: string, parkings: readonly Parking[]) => {
+  call: (id: CallId, keys: BrokerKeys, instance: string, parkings: readonly ParkRequest[]) => {
     const queues = [...new Set(parkings.map(({ queue }) => queue))];
     return once(id, {
       keys: [keys.unackedIndex, keys.held(instance), ...queues.map((queue) => keys.parked(queue))],
@@ -49,7 +49,7 @@ export const PARK = defineScript({
   reply: indexes,
 });
 
-export interface PutBack {
+export interface RequeueRequest {
   /** Key of the sorted set that owns the entries: `held:<instance>`, `parked:<queue>` or `waiting:<queue>`. */
   readonly owner: string;
   readonly to: 'front' | 'back';
@@ -59,9 +59,9 @@ export interface PutBack {
   readonly messages: readonly { readonly field: string; readonly list: string; readonly message: Buffer }[];
 }
 
-export const PUT_BACK = defineScript({
+export const REQUEUE = defineScript({
   file: 'broker/holding/lua/requeue.lua',
-  call: (id: CallId, keys: BrokerKeys, { owner, to, deadInstance = '', messages }: PutBack) =>
+  call: (id: CallId, keys: BrokerKeys, { owner, to, deadInstance = '', messages }: RequeueRequest) =>
     once(id, {
       keys: [keys.unacked, keys.unackedIndex, owner, keys.members],
       args: [
@@ -73,14 +73,14 @@ export const PUT_BACK = defineScript({
   reply: reply.record({ count: reply.integer, isAlive: reply.flag }),
 });
 
-export const TAKE_BACK = defineScript({
+export const UNDO_ACK = defineScript({
   file: 'broker/holding/lua/undo-ack.lua',
   call: (id: CallId, keys: BrokerKeys, instance: string, list: string, message: string) =>
     once(id, { keys: [list, keys.held(instance)], args: [message] }),
   reply: reply.ignored,
 });
 
-interface Refusal {
+interface DeadLetterRequest {
   readonly field: string;
   /** The message's queue, or null if it is unknown. With null, the dead letter stores the whole `unacked` entry. */
   readonly queue: string | null;
@@ -89,7 +89,13 @@ interface Refusal {
 
 export const DEAD_LETTER = defineScript({
   file: 'broker/holding/lua/make-dead-letter.lua',
-  call: (id: CallId, keys: BrokerKeys, instance: string, maxLength: number, { field, queue, reason }: Refusal) =>
+  call: (
+    id: CallId,
+    keys: BrokerKeys,
+    instance: string,
+    maxLength: number,
+    { field, queue, reason }: DeadLetterRequest,
+  ) =>
     once(id, {
       keys: [...holdKeys(keys, instance), keys.quarantine],
       args: [
@@ -110,7 +116,7 @@ export function failedEntry({ queue, reason, message, deadLetterQueue }: FailedM
   return ['queue', queue, 'reason', reason, 'message', message, ...name];
 }
 
-export const KEEP_FAILED = defineScript({
+export const DEAD_LETTER_FAILED = defineScript({
   file: 'broker/holding/lua/dead-letter-failed.lua',
   call: (
     id: CallId,
@@ -168,14 +174,14 @@ export const CLAIM = defineScript({
 });
 
 /** Requeues the messages in the given inboxes. @returns the number requeued */
-export const GIVE_BACK = defineScript({
+export const REQUEUE_INBOXES = defineScript({
   file: 'broker/holding/lua/requeue-inboxes.lua',
   call: (inboxes: readonly (readonly [inbox: string, list: string])[]) => ({ keys: inboxes.flat() }),
   reply: reply.integer,
 });
 
 /** Requeues the messages that an instance had set aside for validation. @returns the number requeued */
-export const GIVE_BACK_ASIDE = defineScript({
+export const REQUEUE_ASIDE = defineScript({
   file: 'broker/holding/lua/give-back-aside.lua',
   call: (keys: BrokerKeys, instance: string) => ({ keys: [keys.aside(instance)] }),
   reply: reply.integer,
@@ -200,7 +206,7 @@ export const READ_SMALL_ENTRIES = defineScript({
   reply: reply.list(reply.text),
 });
 
-export const LOOK_AT_PARKED = defineScript({
+export const READ_PARKED = defineScript({
   file: 'broker/holding/lua/read-parked.lua',
   call: (keys: BrokerKeys, queue: string, maxFields: number) => ({
     keys: [keys.parked(queue), keys.consumers(queue)],
@@ -209,16 +215,16 @@ export const LOOK_AT_PARKED = defineScript({
   reply: reply.record({ living: reply.list(reply.text), count: reply.integer, fields: reply.list(reply.text) }),
 });
 
-export const READ_LINES = defineScript({
+export const READ_WAIT_LISTS = defineScript({
   file: 'broker/holding/lua/read-wait-lists.lua',
   call: (keys: BrokerKeys, queue: string, names: readonly string[], first: number, last: number) => ({
-    keys: [keys.waiting(queue), ...names.map((name) => keys.line(queue, name))],
+    keys: [keys.waiting(queue), ...names.map((name) => keys.waitList(queue, name))],
     args: [first, last],
   }),
   reply: reply.record({ hasMore: reply.flag, fields: reply.list(reply.text) }),
 });
 
-export const OTHER_CONSUMERS = defineScript({
+export const COUNT_OTHER_CONSUMERS = defineScript({
   file: 'broker/holding/lua/count-other-consumers.lua',
   call: (keys: BrokerKeys, queue: string, instance: string) => ({ keys: [keys.consumers(queue)], args: [instance] }),
   reply: reply.integer,

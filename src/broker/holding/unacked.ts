@@ -10,18 +10,18 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import type { FailedMessage, Holder } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import { AnsweredCalls } from './idempotent-calls.ts';
+import { IdempotentCalls } from './idempotent-calls.ts';
 import { toFirstList, unmarked, type EntryReader, type Rewrite } from './entries.ts';
 import {
   ACK,
   CLAIM,
-  KEEP_FAILED,
+  DEAD_LETTER_FAILED,
   PARK,
-  PUT_BACK,
+  REQUEUE,
   DEAD_LETTER,
-  TAKE_BACK,
+  UNDO_ACK,
   type InboxMessage,
-  type Parking,
+  type ParkRequest,
 } from './scripts.ts';
 
 export interface UnackedOptions {
@@ -49,16 +49,16 @@ const MAX_BATCH = 500;
 export class Unacked implements Holder {
   readonly instance: string;
   readonly #options: UnackedOptions;
-  readonly #calls: AnsweredCalls;
+  readonly #calls: IdempotentCalls;
   readonly #acks = new Batcher({ maxItems: MAX_BATCH, run: (fields: string[]) => this.#ackAll(fields) });
-  readonly #parkings = new Batcher({ maxItems: MAX_BATCH, run: (parkings: Parking[]) => this.#parkAll(parkings) });
+  readonly #parkings = new Batcher({ maxItems: MAX_BATCH, run: (parkings: ParkRequest[]) => this.#parkAll(parkings) });
   #parking = 0;
   #claimed = 0;
 
   constructor(options: UnackedOptions) {
     this.instance = options.instance;
     this.#options = options;
-    this.#calls = new AnsweredCalls(options);
+    this.#calls = new IdempotentCalls(options);
   }
 
   /** Number of messages whose park call has not completed yet. */
@@ -86,7 +86,7 @@ export class Unacked implements Holder {
     }
   }
 
-  async #parkAll(parkings: Parking[]): Promise<boolean[]> {
+  async #parkAll(parkings: ParkRequest[]): Promise<boolean[]> {
     const fields = parkings.map(({ field }) => field);
     return this.#ended(fields, await this.#calls.run(PARK, this.instance, parkings));
   }
@@ -104,16 +104,16 @@ export class Unacked implements Holder {
   }
 
   /** Stores the dead letter of a failed task. @param field - null if the message was already acknowledged */
-  async keepFailed(field: string | null, failed: FailedMessage): Promise<boolean> {
+  async deadLetterFailed(field: string | null, failed: FailedMessage): Promise<boolean> {
     const { quarantineMaxLength, onEnded } = this.#options;
-    const { wasOurs } = await this.#calls.run(KEEP_FAILED, this.instance, quarantineMaxLength, field, failed);
+    const { wasOurs } = await this.#calls.run(DEAD_LETTER_FAILED, this.instance, quarantineMaxLength, field, failed);
     if (field !== null) onEnded(field, wasOurs);
     return wasOurs;
   }
 
   /** Requeues one message at the back of its queue, marked as redelivered. */
   async requeue(field: string, crashes?: Crashes): Promise<boolean> {
-    const wasOurs = (await this.#return([field], 'back', (raw) => markReturned(raw, crashes))) === 1;
+    const wasOurs = (await this.#requeue([field], 'back', (raw) => markReturned(raw, crashes))) === 1;
     this.#options.onEnded(field, wasOurs);
     return wasOurs;
   }
@@ -124,24 +124,24 @@ export class Unacked implements Holder {
    * @param redelivered - whether to mark the messages as redelivered
    * @returns the number requeued, which excludes messages that this instance no longer owned
    */
-  async putBack(fields: readonly string[], redelivered = true): Promise<number> {
+  async requeueFront(fields: readonly string[], redelivered = true): Promise<number> {
     let count = 0;
     for (let end = fields.length; end > 0; end -= MAX_BATCH) {
       const batch = fields.slice(Math.max(0, end - MAX_BATCH), end).reverse();
-      count += await this.#return(batch, 'front', redelivered ? markRedelivered : unmarked);
+      count += await this.#requeue(batch, 'front', redelivered ? markRedelivered : unmarked);
     }
     return count;
   }
 
   /** Requeues messages at the back of their queues, in order, without marking them as redelivered. */
-  async putLast(fields: readonly string[]): Promise<void> {
+  async requeueBack(fields: readonly string[]): Promise<void> {
     for (let start = 0; start < fields.length; start += MAX_BATCH)
-      await this.#return(fields.slice(start, start + MAX_BATCH), 'back', unmarked);
+      await this.#requeue(fields.slice(start, start + MAX_BATCH), 'back', unmarked);
   }
 
   /** Requeues an already acknowledged message at the front of a list. */
-  takeBack(list: string, raw: string): Promise<void> {
-    return this.#calls.run(TAKE_BACK, this.instance, list, markRedelivered(raw));
+  undoAck(list: string, raw: string): Promise<void> {
+    return this.#calls.run(UNDO_ACK, this.instance, list, markRedelivered(raw));
   }
 
   /**
@@ -155,7 +155,7 @@ export class Unacked implements Holder {
   async claim(
     messages: readonly InboxMessage[],
     lists: readonly string[],
-  ): Promise<{ fields: (string | null)[]; isMore: boolean }> {
+  ): Promise<{ fields: (string | null)[]; hasMore: boolean }> {
     const claims = messages.map((message) => ({
       ...message,
       spare: `${message.tag}:${this.instance}:${(this.#claimed += 1)}`,
@@ -166,7 +166,7 @@ export class Unacked implements Holder {
       if (isAcknowledged) this.#options.onEnded(tag, isOurs);
       return isOurs ? (outcomes[i] === 'spare' ? spare : tag) : null;
     });
-    return { fields, isMore: queued > 0 };
+    return { fields, hasMore: queued > 0 };
   }
 
   /** Resolves when Redis has replied to all pending ack and park calls. */
@@ -175,15 +175,15 @@ export class Unacked implements Holder {
     await this.#parkings.idle();
   }
 
-  async #return(fields: readonly string[], to: 'front' | 'back', rewrite: Rewrite): Promise<number> {
+  async #requeue(fields: readonly string[], to: 'front' | 'back', rewrite: Rewrite): Promise<number> {
     const { keys, entries } = this.#options;
     const owner = keys.held(this.instance);
     let count = 0;
-    for (let left = fields; left.length > 0;) {
-      const { restorable, rest } = await this.#calls.persist('read', () => entries.read(left, rewrite));
-      left = rest;
+    for (let remaining = fields; remaining.length > 0;) {
+      const { restorable, rest } = await this.#calls.retry('read', () => entries.read(remaining, rewrite));
+      remaining = rest;
       const messages = toFirstList(restorable);
-      if (messages.length > 0) count += (await this.#calls.run(PUT_BACK, { owner, to, messages })).count;
+      if (messages.length > 0) count += (await this.#calls.run(REQUEUE, { owner, to, messages })).count;
     }
     return count;
   }

@@ -16,7 +16,7 @@ export class LeaseLosses {
   }
 
   /** Records that Redis no longer lists these messages as held by this worker. */
-  found(fields: ReadonlySet<string>): void {
+  record(fields: ReadonlySet<string>): void {
     this.#logger.warn(
       `Lease lost: ${fields.size} message(s) held here were restored by another worker, or Redis lost them`,
     );

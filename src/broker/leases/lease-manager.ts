@@ -14,7 +14,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { RedisTarget } from '../../redis/address/url.ts';
 import { siblingModule } from '../../util/system/sibling-module.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
-import { LeaseRenewal, type LeaseKeys, type LeaseReport, type LeaseTerms } from './lease-renewal.ts';
+import { LeaseRenewal, type LeaseKeys, type LeaseReport, type LeaseConfig } from './lease-renewal.ts';
 
 export interface LeaseConnection {
   readonly target: RedisTarget;
@@ -25,35 +25,35 @@ export interface LeaseConnection {
  * Describes the thread that responds to remote control while the event loop is blocked: its module URL, and its
  * `workerData` (which must be structured-cloneable).
  */
-export interface LeaseDeputy {
+export interface FallbackResponderSpec {
   readonly module: string;
   readonly data: unknown;
 }
 
 /** The lease thread's `workerData`. It must be structured-cloneable. */
-export interface LeaseThreadData extends LeaseTerms {
+export interface LeaseThreadData extends LeaseConfig {
   readonly connection: LeaseConnection;
   readonly intervalSeconds: number;
   /** Shared heartbeat counter at index 0, which the main event loop increments. */
-  readonly beat: Int32Array;
+  readonly heartbeat: Int32Array;
   readonly blockLimitSeconds: number;
-  readonly deputy: LeaseDeputy | undefined;
+  readonly fallbackResponder: FallbackResponderSpec | undefined;
 }
 
-export type LeaseOrder = { readonly kind: 'update'; readonly lease: LeaseKeys } | { readonly kind: 'stop' };
+export type LeaseCommand = { readonly kind: 'update'; readonly lease: LeaseKeys } | { readonly kind: 'stop' };
 
-export interface LeaseKeeperOptions {
+export interface LeaseManagerOptions {
   /** The main thread's connection, used for renewals when the lease thread is not renewing. */
   readonly redis: RedisPort;
   /** Settings for the lease thread's own Redis connection. */
   readonly connection: LeaseConnection;
   readonly logger: Logger;
-  readonly keys: LeaseTerms['keys'];
+  readonly keys: LeaseConfig['keys'];
   readonly leaseSeconds: number;
   readonly intervalSeconds: number;
   readonly loopBlockLimitSeconds: number;
   /** The fallback responder for remote control. The lease thread runs it only while the event loop is blocked. */
-  readonly deputy?: LeaseDeputy | undefined;
+  readonly fallbackResponder?: FallbackResponderSpec | undefined;
   readonly onLost: (fields: readonly string[]) => void;
   readonly onMembershipLost: (instance: string) => void;
   /** Called when the lease is renewed after it had already expired by the local clock. */
@@ -62,7 +62,7 @@ export interface LeaseKeeperOptions {
   readonly onRenewal: (isFailing: boolean) => void;
 }
 
-const BEAT_MS = 500;
+const HEARTBEAT_MS = 500;
 /** A lease thread that ran for this long counts as having started successfully, so its next failure is logged again. */
 const STARTED_MS = 60_000;
 /**
@@ -76,11 +76,11 @@ const YOUNG_MEBIBYTES = 1;
  */
 const LATE_AFTER = 1.5;
 
-export class LeaseKeeper {
-  readonly #options: LeaseKeeperOptions;
-  readonly #beat = new Int32Array(new SharedArrayBuffer(4));
+export class LeaseManager {
+  readonly #options: LeaseManagerOptions;
+  readonly #heartbeat = new Int32Array(new SharedArrayBuffer(4));
   readonly #confirmed = new BigInt64Array(new SharedArrayBuffer(8));
-  #sureUntilMs = 0;
+  #validUntilMs = 0;
   /** Renews the lease from the main thread. */
   #renewal: LeaseRenewal | undefined;
   #renewalTimer: NodeJS.Timeout | undefined;
@@ -89,7 +89,7 @@ export class LeaseKeeper {
    * The last thread failure that was logged. Used to suppress repeats, because a system that cannot start one thread
    * usually cannot start the next.
    */
-  #told: string | undefined;
+  #lastLoggedError: string | undefined;
   #timer: NodeJS.Timeout | undefined;
   #lease: LeaseKeys | undefined;
   #stopping = false;
@@ -97,9 +97,9 @@ export class LeaseKeeper {
   /** The lease thread's latest connection error, or null if no attempt has failed since it last connected. */
   #connectionFailure: string | null = null;
   /** True after logging that the main thread renews the lease because the lease thread cannot connect. */
-  #isStandingIn = false;
+  #isFallbackLogged = false;
 
-  constructor(options: LeaseKeeperOptions) {
+  constructor(options: LeaseManagerOptions) {
     this.#options = options;
   }
 
@@ -107,22 +107,22 @@ export class LeaseKeeper {
    * True if the lease has not expired by the local clock. Otherwise other workers may already be recovering this
    * worker's messages.
    */
-  get isLeaseSure(): boolean {
+  get isLeaseValid(): boolean {
     const now = Date.now();
     // This getter runs several times per message, so read the shared memory only after the cached expiry time has
     // passed.
-    if (now >= this.#sureUntilMs)
-      this.#sureUntilMs = Number(Atomics.load(this.#confirmed, 0)) + this.#options.leaseSeconds * 1000;
-    return now < this.#sureUntilMs;
+    if (now >= this.#validUntilMs)
+      this.#validUntilMs = Number(Atomics.load(this.#confirmed, 0)) + this.#options.leaseSeconds * 1000;
+    return now < this.#validUntilMs;
   }
 
   /**
    * Records that Redis confirmed a lease requested at the given time (Unix milliseconds). Pass 0 to mark the lease as
    * lost.
    */
-  confirm(askedAtMs: number): void {
-    Atomics.store(this.#confirmed, 0, BigInt(askedAtMs));
-    this.#sureUntilMs = 0;
+  confirm(requestedAtMs: number): void {
+    Atomics.store(this.#confirmed, 0, BigInt(requestedAtMs));
+    this.#validUntilMs = 0;
   }
 
   start(lease: LeaseKeys): void {
@@ -137,7 +137,7 @@ export class LeaseKeeper {
   /** Starts the thread. Call it before a task can block the event loop. Idempotent. */
   renewInThread(): void {
     if (this.#timer !== undefined || this.#lease === undefined || this.#stopping) return;
-    this.#timer = setInterval(() => Atomics.add(this.#beat, 0, 1), BEAT_MS);
+    this.#timer = setInterval(() => Atomics.add(this.#heartbeat, 0, 1), HEARTBEAT_MS);
     this.#timer.unref();
     this.#spawn(this.#lease);
   }
@@ -159,22 +159,21 @@ export class LeaseKeeper {
     }
     // Warn only if the main connection works. During an outage both are down, and the main connection already logs
     // that.
-    if (this.#connectionFailure !== null && this.#options.redis.isReady)
-      this.#tellOfStandingIn(this.#connectionFailure);
+    if (this.#connectionFailure !== null && this.#options.redis.isReady) this.#logFallback(this.#connectionFailure);
     await renewal.renew();
     this.#renewLater(renewal, intervalMs);
   }
 
-  #tellOfStandingIn(failure: string): void {
-    if (this.#isStandingIn) return;
-    this.#isStandingIn = true;
+  #logFallback(failure: string): void {
+    if (this.#isFallbackLogged) return;
+    this.#isFallbackLogged = true;
     const { logger, leaseSeconds } = this.#options;
     logger.warn(
       `The lease thread cannot connect to Redis: ${failure}. Until it can, the main thread renews the lease, and a task that blocks the event loop for ${leaseSeconds} s may run twice`,
     );
   }
 
-  #terms(lease: LeaseKeys): LeaseTerms {
+  #terms(lease: LeaseKeys): LeaseConfig {
     const { keys, leaseSeconds } = this.#options;
     return { keys, lease, leaseSeconds, confirmed: this.#confirmed };
   }
@@ -182,7 +181,7 @@ export class LeaseKeeper {
   update(lease: LeaseKeys): void {
     this.#lease = lease;
     if (this.#renewal !== undefined) this.#renewal.lease = lease;
-    this.#order({ kind: 'update', lease });
+    this.#send({ kind: 'update', lease });
   }
 
   async stop(): Promise<void> {
@@ -192,21 +191,21 @@ export class LeaseKeeper {
     clearInterval(this.#timer);
     if (thread === undefined) return;
     const exited = new Promise<void>((resolve) => thread.once('exit', () => resolve()));
-    this.#order({ kind: 'stop' });
+    this.#send({ kind: 'stop' });
     const timer = setTimeout(() => void thread.terminate(), 2000);
     await exited;
     clearTimeout(timer);
   }
 
-  #order(order: LeaseOrder): void {
-    this.#thread?.postMessage(order);
+  #send(command: LeaseCommand): void {
+    this.#thread?.postMessage(command);
   }
 
   #spawn(lease: LeaseKeys): void {
-    const { connection, intervalSeconds, deputy } = this.#options;
+    const { connection, intervalSeconds, fallbackResponder } = this.#options;
     const workerData: LeaseThreadData = {
       ...this.#terms(lease),
-      ...{ connection, intervalSeconds, deputy, beat: this.#beat },
+      ...{ connection, intervalSeconds, fallbackResponder, heartbeat: this.#heartbeat },
       blockLimitSeconds: Math.ceil(this.#options.loopBlockLimitSeconds),
     };
     const startedAt = Date.now();
@@ -219,7 +218,7 @@ export class LeaseKeeper {
       });
     } catch (error) {
       // Node's permission model or a system limit can prevent the thread from starting.
-      this.#goOnWithoutThread(error);
+      this.#onThreadFailure(error);
       return;
     }
     this.#thread = thread;
@@ -229,8 +228,8 @@ export class LeaseKeeper {
     thread.on('error', (error) => (failure = error));
     thread.on('exit', () => {
       this.#thread = undefined;
-      if (Date.now() - startedAt > STARTED_MS) this.#told = undefined;
-      if (!this.#stopping) this.#goOnWithoutThread(failure);
+      if (Date.now() - startedAt > STARTED_MS) this.#lastLoggedError = undefined;
+      if (!this.#stopping) this.#onThreadFailure(failure);
     });
   }
 
@@ -238,10 +237,10 @@ export class LeaseKeeper {
    * Handles a failed lease thread. Renews from the main thread, so that other workers do not recover this worker's
    * messages, and restarts the thread after a delay.
    */
-  #goOnWithoutThread(error: unknown): void {
+  #onThreadFailure(error: unknown): void {
     const { logger, leaseSeconds, intervalSeconds } = this.#options;
-    if (this.#told !== String(error)) {
-      this.#told = String(error);
+    if (this.#lastLoggedError !== String(error)) {
+      this.#lastLoggedError = String(error);
       logger.critical(
         `The lease thread failed. Until another one runs, a task that blocks the event loop for ${leaseSeconds} s may run twice`,
         { error },
@@ -274,8 +273,8 @@ export class LeaseKeeper {
         break;
       case 'connection':
         this.#connectionFailure = report.failure;
-        if (report.failure !== null || !this.#isStandingIn) break;
-        this.#isStandingIn = false;
+        if (report.failure !== null || !this.#isFallbackLogged) break;
+        this.#isFallbackLogged = false;
         this.#options.logger.info('The lease thread is connected to Redis, and renews the lease again');
         break;
     }

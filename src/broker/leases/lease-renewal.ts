@@ -8,7 +8,7 @@ import { RENEW, type LeaseKeys } from './scripts.ts';
 export type { LeaseKeys };
 
 /** The keys and settings needed to renew a lease. */
-export interface LeaseTerms {
+export interface LeaseConfig {
   readonly keys: { readonly unackedIndex: string; readonly members: string; readonly expiry: string };
   readonly lease: LeaseKeys;
   readonly leaseSeconds: number;
@@ -30,21 +30,21 @@ export type LeaseReport =
 export class LeaseRenewal {
   lease: LeaseKeys;
   readonly #redis: RedisPort;
-  readonly #terms: LeaseTerms;
+  readonly #config: LeaseConfig;
   readonly #report: (report: LeaseReport) => void;
 
-  constructor(redis: RedisPort, terms: LeaseTerms, report: (report: LeaseReport) => void) {
+  constructor(redis: RedisPort, config: LeaseConfig, report: (report: LeaseReport) => void) {
     this.#redis = redis;
-    this.#terms = terms;
+    this.#config = config;
     this.#report = report;
-    this.lease = terms.lease;
+    this.lease = config.lease;
   }
 
   /** Renews the lease once. Never rejects: errors go to the `report` callback. */
   async renew(): Promise<void> {
-    const { keys, leaseSeconds, confirmed } = this.#terms;
+    const { keys, leaseSeconds, confirmed } = this.#config;
     const { instance } = this.lease;
-    const askedAtMs = Date.now();
+    const requestedAtMs = Date.now();
     try {
       const lost = await RENEW.run(this.#redis, keys, this.lease, leaseSeconds);
       this.#report({ kind: 'renewing' });
@@ -58,7 +58,7 @@ export class LeaseRenewal {
       const before = Number(Atomics.load(confirmed, 0));
       // Keep a newer time that the other thread stored during this call, unless it is in the future because the clock
       // was set back.
-      if (before < askedAtMs || before > Date.now()) Atomics.store(confirmed, 0, BigInt(askedAtMs));
+      if (before < requestedAtMs || before > Date.now()) Atomics.store(confirmed, 0, BigInt(requestedAtMs));
       if (Date.now() >= before + leaseSeconds * 1000) this.#report({ kind: 'renewed-late', instance });
     } catch (error) {
       this.#report({ kind: 'trouble', message: error instanceof Error ? error.message : String(error) });

@@ -6,40 +6,40 @@
 import { writeSync } from 'node:fs';
 import { parentPort, Worker, workerData } from 'node:worker_threads';
 import { openRedis } from '../../redis/connection/connection.ts';
-import { untiring } from '../../redis/base/options.ts';
+import { withUnlimitedRetries } from '../../redis/base/options.ts';
 import { endProcess } from '../../util/system/end-process.ts';
-import type { LeaseOrder, LeaseThreadData } from './lease-manager.ts';
+import type { LeaseCommand, LeaseThreadData } from './lease-manager.ts';
 import { LeaseRenewal, type LeaseReport } from './lease-renewal.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
 const data = workerData as LeaseThreadData;
-const { leaseSeconds, intervalSeconds, beat, blockLimitSeconds: limit } = data;
+const { leaseSeconds, intervalSeconds, heartbeat, blockLimitSeconds: limit } = data;
 // Reconnect forever, with short delays. After an outage the lease is expired and must be renewed before peers recover
 // this worker.
 const redis = openRedis(data.connection.target, {
-  ...untiring(data.connection.options),
+  ...withUnlimitedRetries(data.connection.options),
   backoff: { startMs: 0, stepMs: 500, maxMs: 2000, jitter: 0.25 },
   // Probe early, so that a silently dropped connection is replaced before the lease expires.
   probeAfterMs: Math.min(5000, (leaseSeconds * 1000) / 6),
 });
-const report = (what: LeaseReport): void => parentPort?.postMessage(what);
+const report = (message: LeaseReport): void => parentPort?.postMessage(message);
 redis.on('retrying', (_delayMs, _attempt, error) => {
   report({ kind: 'connection', failure: error?.message ?? 'the server closed the connection' });
 });
 redis.on('ready', () => report({ kind: 'connection', failure: null }));
 const renewal = new LeaseRenewal(redis, data, report);
 let isStopped = false;
-let lastBeat = Atomics.load(beat, 0);
+let lastBeat = Atomics.load(heartbeat, 0);
 let lastBeatAt = Date.now();
 let watchedAt = Date.now();
 let timer: NodeJS.Timeout | undefined;
-let deputy: Worker | undefined;
+let responder: Worker | undefined;
 /** The fallback responder for remote control starts after two missed heartbeats, which are 500 ms apart. */
-const DEPUTY_AFTER_MS = 1000;
+const RESPONDER_AFTER_MS = 1000;
 
 function watchLoop(): void {
   const now = Date.now();
-  const current = Atomics.load(beat, 0);
+  const current = Atomics.load(heartbeat, 0);
   // If this thread stalled too, the whole process was suspended (SIGSTOP, machine sleep), and the event loop is not at
   // fault.
   const wholeProcessStopped = now - watchedAt > 5000;
@@ -47,11 +47,11 @@ function watchLoop(): void {
   if (current !== lastBeat || wholeProcessStopped) {
     lastBeat = current;
     lastBeatAt = now;
-    void deputy?.terminate();
-    deputy = undefined;
+    void responder?.terminate();
+    responder = undefined;
     return;
   }
-  if (now - lastBeatAt >= DEPUTY_AFTER_MS) startDeputy();
+  if (now - lastBeatAt >= RESPONDER_AFTER_MS) startResponder();
   const blocked = (now - lastBeatAt) / 1000;
   if (blocked <= limit) return;
   // Write directly to stderr's file descriptor, because the main thread's streams and logger may be blocked.
@@ -71,15 +71,18 @@ function watchLoop(): void {
 }
 
 /** Starts the thread that responds to remote control while the event loop is blocked. */
-function startDeputy(): void {
-  if (deputy !== undefined || data.deputy === undefined || isStopped) return;
-  const started = new Worker(new URL(data.deputy.module), { workerData: data.deputy.data, name: 'celeriac-deputy' });
-  deputy = started;
+function startResponder(): void {
+  if (responder !== undefined || data.fallbackResponder === undefined || isStopped) return;
+  const started = new Worker(new URL(data.fallbackResponder.module), {
+    workerData: data.fallbackResponder.data,
+    name: 'celeriac-deputy',
+  });
+  responder = started;
   // If the responder thread fails, only some remote-control replies are missed. The next event loop check starts a new
   // one.
   started.on('error', () => undefined);
   started.on('exit', () => {
-    if (deputy === started) deputy = undefined;
+    if (responder === started) responder = undefined;
   });
   started.unref();
 }
@@ -98,13 +101,13 @@ function hasStopped(): boolean {
 async function stop(): Promise<void> {
   isStopped = true;
   clearTimeout(timer);
-  void deputy?.terminate();
+  void responder?.terminate();
   await redis.close();
   parentPort?.close();
 }
 
-parentPort?.on('message', (order: LeaseOrder) => {
-  if (order.kind === 'update') renewal.lease = order.lease;
+parentPort?.on('message', (command: LeaseCommand) => {
+  if (command.kind === 'update') renewal.lease = command.lease;
   else void stop();
 });
 

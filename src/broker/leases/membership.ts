@@ -9,10 +9,18 @@
 import { v7 as uuidv7 } from 'uuid';
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import type { LifeNotes, Trial } from './crash-suspects.ts';
+import type { RunState, IsolationRun } from './crash-suspects.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import { LeaseKeeper, type LeaseConnection, type LeaseDeputy } from './lease-manager.ts';
-import { BIND_MEMBER, JOIN, LEAVE, NOTE, REHEARSE, type LeaseKeys, type MemberBinding } from './scripts.ts';
+import { LeaseManager, type LeaseConnection, type FallbackResponderSpec } from './lease-manager.ts';
+import {
+  BIND_MEMBER,
+  JOIN,
+  LEAVE,
+  SET_MEMBER_FIELD,
+  CHECK_PERMISSIONS,
+  type LeaseKeys,
+  type MemberBinding,
+} from './scripts.ts';
 import { sleep } from '../../util/async/sleep.ts';
 
 export interface MembershipOptions {
@@ -26,7 +34,7 @@ export interface MembershipOptions {
   readonly visibilityTimeoutSeconds: number;
   /** The process is killed if its event loop is blocked for longer than this. */
   readonly loopBlockLimitSeconds: number;
-  readonly deputy?: LeaseDeputy | undefined;
+  readonly fallbackResponder?: FallbackResponderSpec | undefined;
   /** Connection settings for the lease thread. They must be plain data, because they are sent to the thread. */
   readonly connection: LeaseConnection;
   /**
@@ -37,7 +45,7 @@ export interface MembershipOptions {
   /** Called after the process has rejoined with a new instance id. */
   readonly onRejoined: (instance: string) => void;
   /** Called when the lease is renewed after it had already expired by the local clock. */
-  readonly onSure: () => void;
+  readonly onRenewedLate: () => void;
   /** Called when renewals start failing, and when they succeed again. */
   readonly onRenewal: (isFailing: boolean) => void;
   /** Called with the fields of messages that other workers requeued although this process is alive. */
@@ -53,7 +61,7 @@ const OUTLIVED = 'outlived';
  * Minimum time between rejoins. A Redis at maxmemory may evict the member record right after each join, which would
  * cause a busy loop.
  */
-const LEAST_BETWEEN_JOINS_MS = 2_000;
+const MIN_REJOIN_INTERVAL_MS = 2_000;
 
 /**
  * Returns the renewal interval. It allows three renewals per lease, and refreshes message timestamps well within the
@@ -65,7 +73,7 @@ export function renewalSeconds(leaseSeconds: number, visibilityTimeoutSeconds: n
 
 export class Membership {
   readonly #options: MembershipOptions;
-  readonly #keeper: LeaseKeeper;
+  readonly #leaseManager: LeaseManager;
   #instance = uuidv7();
   #queues: readonly string[] = [];
   #lists: readonly string[] = [];
@@ -84,12 +92,12 @@ export class Membership {
       leaseSeconds,
       visibilityTimeoutSeconds,
       loopBlockLimitSeconds,
-      deputy,
+      fallbackResponder,
       connection,
       onLost,
       onRenewal,
     } = options;
-    this.#keeper = new LeaseKeeper({
+    this.#leaseManager = new LeaseManager({
       redis: options.redis,
       connection,
       logger,
@@ -97,11 +105,11 @@ export class Membership {
       leaseSeconds,
       intervalSeconds: renewalSeconds(leaseSeconds, visibilityTimeoutSeconds),
       loopBlockLimitSeconds,
-      deputy,
+      fallbackResponder,
       onLost,
       onRenewal,
-      onMembershipLost: (instance) => this.buried(instance),
-      onRenewedLate: options.onSure,
+      onMembershipLost: (instance) => this.onMembershipLost(instance),
+      onRenewedLate: options.onRenewedLate,
     });
   }
 
@@ -118,8 +126,8 @@ export class Membership {
    * this is false (after a suspension or during a Redis outage). Peers may have recovered this instance, and would
    * never recover messages that it takes afterward.
    */
-  get isSure(): boolean {
-    return this.#state === 'member' && this.#keeper.isLeaseSure;
+  get hasValidLease(): boolean {
+    return this.#state === 'member' && this.#leaseManager.isLeaseValid;
   }
 
   /**
@@ -130,15 +138,15 @@ export class Membership {
     this.#queues = queues;
     this.#lists = lists;
     const { redis, keys } = this.#options;
-    await REHEARSE.run(redis, keys, this.#instance);
+    await CHECK_PERMISSIONS.run(redis, keys, this.#instance);
     await this.#join();
     this.#state = 'member';
-    this.#keeper.start(this.#leaseKeys());
+    this.#leaseManager.start(this.#leaseKeys());
   }
 
   /** Moves lease renewal to a thread. Call it when a message is taken, because a task may then block the event loop. */
   renewInThread(): void {
-    this.#keeper.renewInThread();
+    this.#leaseManager.renewInThread();
   }
 
   /**
@@ -150,7 +158,7 @@ export class Membership {
     this.#queues = queues;
     this.#lists = lists;
     await this.#join();
-    this.#keeper.update(this.#leaseKeys());
+    this.#leaseManager.update(this.#leaseKeys());
     for (const queue of abandoned)
       await this.#options.redis.command('ZREM', this.#options.keys.consumers(queue), this.#instance);
   }
@@ -162,55 +170,55 @@ export class Membership {
   }
 
   /** Records that the worker is shutting down, so that no task is blamed if the process dies from now on. */
-  async noteStop(): Promise<void> {
+  async recordStop(): Promise<void> {
     this.#isStopping = true;
-    await this.#note('state', 'stops');
+    await this.#setField('state', 'stops');
   }
 
   /** Records the start of an isolation run (see crash-suspects.ts), or its end if passed null. */
-  async noteTrial(trial: Trial | null): Promise<void> {
-    await this.#note('trial', trial === null ? '' : JSON.stringify(trial));
+  async recordIsolationRun(isolationRun: IsolationRun | null): Promise<void> {
+    await this.#setField('trial', isolationRun === null ? '' : JSON.stringify(isolationRun));
   }
 
   /** Records the ids of the queue pauses that this worker has applied, which confirms them to the pause command. */
-  async notePauses(ids: readonly string[]): Promise<void> {
+  async confirmPauses(ids: readonly string[]): Promise<void> {
     this.#pauses = JSON.stringify(ids);
-    await this.#note('pauses', this.#pauses);
+    await this.#setField('pauses', this.#pauses);
   }
 
   /** Returns the subset of `instances` that were declared dead although their process was still alive. */
-  async outlived(instances: readonly string[]): Promise<string[]> {
+  async falselyDeclaredDead(instances: readonly string[]): Promise<string[]> {
     const { redis, keys } = this.#options;
-    const notes = await Promise.all(instances.map((each) => redis.command('HEXISTS', keys.answers(each), OUTLIVED)));
-    return instances.filter((_, i) => notes[i] === 1);
+    const flags = await Promise.all(instances.map((each) => redis.command('HEXISTS', keys.answers(each), OUTLIVED)));
+    return instances.filter((_, i) => flags[i] === 1);
   }
 
   /**
    * Rejoins after other workers have declared `instance` dead. Does nothing if `instance` is not the current instance
    * id.
    */
-  buried(instance: string): void {
+  onMembershipLost(instance: string): void {
     if (this.#state === 'member' && instance === this.#instance) void this.#rejoin();
   }
 
   /** Stops renewing without deregistering. Other workers recover the messages when the lease expires. */
   abandon(): void {
     this.#state = 'left';
-    void this.#keeper.stop();
+    void this.#leaseManager.stop();
   }
 
   /** Deregisters this process. Returns false if it still holds messages, which other workers will recover later. */
   async leave(): Promise<boolean> {
     if (this.#state !== 'member') return true;
     this.#state = 'left';
-    await this.#keeper.stop();
+    await this.#leaseManager.stop();
     const { redis, keys } = this.#options;
     return LEAVE.run(redis, keys, { instance: this.#instance, queues: this.#queues, lists: this.#lists });
   }
 
   async #join(): Promise<void> {
     const { redis, keys, nodename, leaseSeconds, bindings = [], runsTasks = false } = this.#options;
-    const askedAtMs = Date.now();
+    const requestedAtMs = Date.now();
     await JOIN.run(redis, keys, { instance: this.#instance, queues: this.#queues }, leaseSeconds, {
       node: nodename,
       pid: process.pid,
@@ -221,34 +229,34 @@ export class Membership {
     });
     // Write the bindings on every join, because peers remove them when they declare this process dead.
     await this.bind();
-    this.#keeper.confirm(askedAtMs);
+    this.#leaseManager.confirm(requestedAtMs);
   }
 
   async #rejoin(): Promise<void> {
     const { redis, keys, logger, onRejoined } = this.#options;
     const answers = keys.answers(this.#instance);
     this.#instance = uuidv7();
-    this.#keeper.confirm(0);
+    this.#leaseManager.confirm(0);
     logger.warn(
       'This worker is no longer registered in Redis: its lease expired and other workers recovered its messages (was the process suspended?), or Redis lost its data; rejoining',
     );
-    await sleep(Math.max(0, this.#rejoinedAt + LEAST_BETWEEN_JOINS_MS - performance.now()));
+    await sleep(Math.max(0, this.#rejoinedAt + MIN_REJOIN_INTERVAL_MS - performance.now()));
     if (this.#state === 'left') return;
     this.#rejoinedAt = performance.now();
     try {
       await this.#join();
-      await NOTE.run(redis, keys, answers, OUTLIVED, 1);
+      await SET_MEMBER_FIELD.run(redis, keys, answers, OUTLIVED, 1);
     } catch (error) {
       // No retry is needed here. The next renewal detects the missing membership and triggers another rejoin.
       logger.error('Could not rejoin', { error });
     }
-    this.#keeper.update(this.#leaseKeys());
+    this.#leaseManager.update(this.#leaseKeys());
     onRejoined(this.#instance);
   }
 
-  async #note(field: keyof LifeNotes | 'pauses', value: string): Promise<void> {
+  async #setField(field: keyof RunState | 'pauses', value: string): Promise<void> {
     const { redis, keys } = this.#options;
-    await NOTE.run(redis, keys, keys.member(this.#instance), field, value);
+    await SET_MEMBER_FIELD.run(redis, keys, keys.member(this.#instance), field, value);
   }
 
   #leaseKeys(): LeaseKeys {

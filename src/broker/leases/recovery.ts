@@ -10,11 +10,11 @@ import type { Logger } from '../../log.ts';
 import { changeCrashes } from '../../protocol/crashes.ts';
 import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { blame, type Blame, type LifeNotes } from './crash-suspects.ts';
+import { blame, type Blame, type RunState } from './crash-suspects.ts';
 import { toFirstList, type EntryReader, type Rewrite } from '../holding/entries.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { repeatable } from '../base/once.ts';
-import { GIVE_BACK, GIVE_BACK_ASIDE, PUT_BACK, DEAD_LETTER } from '../holding/scripts.ts';
+import { REQUEUE_INBOXES, REQUEUE_ASIDE, REQUEUE, DEAD_LETTER } from '../holding/scripts.ts';
 import { DEAD_MEMBERS, LEAVE } from './scripts.ts';
 
 export interface RecoveryOptions {
@@ -25,18 +25,18 @@ export interface RecoveryOptions {
   readonly instance: string;
   readonly quarantineMaxLength: number;
   /** If true, records the crash in each requeued message, for `celeriac_max_crashes`. @defaultValue false */
-  readonly tellsCrashes?: boolean;
+  readonly recordsCrashes?: boolean;
   /**
    * Returns true if an expired lease can be trusted to mean a dead worker (see outage-clock.ts). @defaultValue always
    * true
    */
-  readonly isSureOfOthers?: () => boolean;
+  readonly canTrustLeases?: () => boolean;
   /** Requeues the parked messages of a queue, unless a live celeriac worker consumes that queue. */
-  readonly handBackParked: (queue: string) => Promise<number>;
+  readonly requeueParked: (queue: string) => Promise<number>;
 }
 
 /** The fields of the `member:<instance>` hash, as the JOIN script writes them. All values are strings. */
-export interface MemberRecord extends LifeNotes {
+export interface MemberRecord extends RunState {
   readonly node: string;
   readonly pid: string;
   /** JSON array of the full keys of the lists that the worker consumes. The worker may have an inbox for each. */
@@ -63,10 +63,10 @@ export class Recovery {
    * during the outage could not record that.
    */
   async run(isCauseKnown = true): Promise<number> {
-    const { redis, keys, instance, isSureOfOthers = () => true } = this.#options;
+    const { redis, keys, instance, canTrustLeases = () => true } = this.#options;
     const dead = await DEAD_MEMBERS.run(redis, keys);
     // Check after the call, because an outage may have delayed the reply.
-    if (!isSureOfOthers()) return 0;
+    if (!canTrustLeases()) return 0;
     let messages = 0;
     // Skip this process's own instance. It is listed if the process was suspended for too long, and its next renewal
     // handles that.
@@ -82,18 +82,18 @@ export class Recovery {
     member: string,
     { lists = [], isCauseKnown = true }: { readonly lists?: readonly string[]; readonly isCauseKnown?: boolean } = {},
   ): Promise<number> {
-    const { redis, keys, logger, tellsCrashes = false } = this.#options;
+    const { redis, keys, logger, recordsCrashes = false } = this.#options;
     const record = toRecord((await redis.command('HGETALL', keys.member(member))) as string[]);
     const allLists = [...new Set([...parseList(record.lists), ...lists])];
     const inboxes = allLists.map((list) => [keys.inbox(member, list), list] as const);
     const held = Number(await redis.command('ZCARD', keys.held(member)));
-    let returned = await this.#putBackHeld(member, tellsCrashes && isCauseKnown ? blame(record, member, held) : null);
+    let returned = await this.#requeueHeld(member, recordsCrashes && isCauseKnown ? blame(record, member, held) : null);
     if (returned === 'alive') return 0;
-    if (inboxes.length > 0) returned += await GIVE_BACK.run(redis, inboxes);
-    returned += await GIVE_BACK_ASIDE.run(redis, keys, member);
+    if (inboxes.length > 0) returned += await REQUEUE_INBOXES.run(redis, inboxes);
+    returned += await REQUEUE_ASIDE.run(redis, keys, member);
     const queues = parseList(record.queues);
     // The dead worker may have been the queue's last celeriac worker, and Python workers do not read parked messages.
-    for (const queue of queues) returned += await this.#options.handBackParked(queue);
+    for (const queue of queues) returned += await this.#options.requeueParked(queue);
     // Deregister the dead worker last. If this process dies earlier, another worker still finds it and finishes the
     // recovery.
     const dead = { bindings: parsePairs(record.bindings) };
@@ -105,7 +105,7 @@ export class Recovery {
     return returned;
   }
 
-  async #putBackHeld(member: string, blamed: Blame | null): Promise<number | 'alive'> {
+  async #requeueHeld(member: string, blamed: Blame | null): Promise<number | 'alive'> {
     const { redis, keys, entries } = this.#options;
     const heldKey = keys.held(member);
     const rewrite: Rewrite = (raw, field) => {
@@ -117,12 +117,12 @@ export class Recovery {
       // Push to the front, newest first, so that the oldest message is consumed next. A message that was in an
       // isolation run is pushed last, so that a restarted worker takes it first and runs it alone.
       const latest = (await redis.command('ZREVRANGE', heldKey, 0, CHUNK)) as string[];
-      const isTried = (field: string): number => Number(field === blamed?.tried);
-      const fields = latest.toSorted((a, b) => isTried(a) - isTried(b)).slice(0, CHUNK);
+      const isIsolated = (field: string): number => Number(field === blamed?.isolatedField);
+      const fields = latest.toSorted((a, b) => isIsolated(a) - isIsolated(b)).slice(0, CHUNK);
       if (fields.length === 0) return returned;
-      const { restorable, vanished, poisonous } = await entries.read(fields, rewrite);
+      const { restorable, missing, unrestorable } = await entries.read(fields, rewrite);
       const unroutable = restorable.filter((entry) => entry.lists.length === 0).map((entry) => entry.field);
-      const { count, isAlive } = await PUT_BACK.run(redis, repeatable(keys), keys, {
+      const { count, isAlive } = await REQUEUE.run(redis, repeatable(keys), keys, {
         owner: heldKey,
         to: 'front',
         deadInstance: member,
@@ -130,13 +130,13 @@ export class Recovery {
       });
       if (isAlive) return 'alive';
       returned += count;
-      for (const { field, reason } of poisonous) await this.#condemn(member, field, reason);
-      const leftover = [...vanished, ...unroutable];
+      for (const { field, reason } of unrestorable) await this.#deadLetter(member, field, reason);
+      const leftover = [...missing, ...unroutable];
       if (leftover.length > 0) await redis.command('ZREM', heldKey, ...leftover);
     }
   }
 
-  async #condemn(member: string, field: string, reason: string): Promise<void> {
+  async #deadLetter(member: string, field: string, reason: string): Promise<void> {
     const { redis, keys, quarantineMaxLength, logger } = this.#options;
     logger.error(`Entry ${field} of a dead worker cannot be restored and becomes a dead letter: ${reason}`);
     await DEAD_LETTER.run(redis, repeatable(keys), keys, member, quarantineMaxLength, { field, queue: null, reason });

@@ -58,7 +58,7 @@ export const RENEW = defineScript({
 });
 
 /** Sets a field in an existing hash. `hash` is the key `member:<instance>` or `answers:<instance>`. */
-export const NOTE = defineScript({
+export const SET_MEMBER_FIELD = defineScript({
   file: 'broker/leases/lua/set-member-field.lua',
   call: (keys: BrokerKeys, hash: string, field: string, value: RedisArgument) => ({
     keys: [hash, keys.members],
@@ -67,7 +67,7 @@ export const NOTE = defineScript({
   reply: reply.ignored,
 });
 
-export interface Leaving extends Member {
+export interface LeaveRequest extends Member {
   /** Full keys of the lists for which the instance may have inboxes. */
   readonly lists: readonly string[];
   /** Set when deregistering another worker. The script then verifies that it is dead, and removes these bindings. */
@@ -77,7 +77,7 @@ export interface Leaving extends Member {
 /** Deregisters an instance. @returns false if it still has messages, or if it should be dead but is alive */
 export const LEAVE = defineScript({
   file: 'broker/leases/lua/leave.lua',
-  call: (keys: BrokerKeys, { instance, queues, lists, dead }: Leaving) => {
+  call: (keys: BrokerKeys, { instance, queues, lists, dead }: LeaveRequest) => {
     const bindings = dead?.bindings ?? [];
     return {
       keys: [
@@ -105,7 +105,7 @@ export const DEAD_MEMBERS = defineScript({
   reply: reply.list(reply.text),
 });
 
-export const SURVEY = defineScript({
+export const CHECK_MAINTENANCE = defineScript({
   file: 'broker/leases/lua/check-maintenance.lua',
   call: (keys: BrokerKeys, queues: readonly string[]) => ({
     keys: [keys.members, keys.paused, ...queues.flatMap((queue) => [keys.waiting(queue), keys.backlog(queue)])],
@@ -126,7 +126,7 @@ export const BIND_MEMBER = defineScript({
  * Verifies the Redis user's permissions. `instance` must not be a member yet, because its record key is used as scratch
  * space.
  */
-export const REHEARSE = defineScript({
+export const CHECK_PERMISSIONS = defineScript({
   file: 'broker/leases/lua/check-permissions.lua',
   call: (keys: BrokerKeys, instance: string) => ({ keys: [keys.member(instance)] }),
   reply: reply.ignored,

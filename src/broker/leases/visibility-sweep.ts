@@ -24,7 +24,7 @@ export interface VisibilitySweepOptions {
   readonly limit: number | null;
   readonly quarantineMaxLength: number;
   /** Returns true if live workers have had time to refresh their messages' timestamps since the last Redis outage. */
-  readonly isSureOfOthers: () => boolean;
+  readonly canTrustLeases: () => boolean;
 }
 
 const CHUNK = 200;
@@ -57,7 +57,7 @@ export class VisibilitySweep {
   }
 
   async #sweep(): Promise<number> {
-    const { redis, keys, visibilityTimeoutSeconds, limit, isSureOfOthers } = this.#options;
+    const { redis, keys, visibilityTimeoutSeconds, limit, canTrustLeases } = this.#options;
     // kombu writes scores using each worker's local clock, so compare with the local clock, as kombu does.
     const ceiling = Date.now() / 1000 - visibilityTimeoutSeconds;
     const range = limit === null ? [] : ['LIMIT', 0, limit];
@@ -70,28 +70,28 @@ export class VisibilitySweep {
       ...range,
     )) as string[];
     // Check after the call, because an outage may have delayed the reply.
-    if (!isSureOfOthers()) return 0;
+    if (!canTrustLeases()) return 0;
     const scores = new Map<string, string>();
     for (let i = 0; i + 1 < listed.length; i += 2) scores.set(listed[i] as string, listed[i + 1] as string);
     const newestFirst = [...scores.keys()].reverse();
     let restored = 0;
     for (let start = 0; start < newestFirst.length; start += CHUNK) {
-      for (let left: readonly string[] = newestFirst.slice(start, start + CHUNK); left.length > 0;) {
-        const report = await this.#options.entries.read(left);
+      for (let remaining: readonly string[] = newestFirst.slice(start, start + CHUNK); remaining.length > 0;) {
+        const report = await this.#options.entries.read(remaining);
         restored += await this.#restore(report, scores);
-        left = report.rest;
+        remaining = report.rest;
       }
     }
     return restored;
   }
 
   async #restore(
-    { restorable, vanished, poisonous }: EntryReport,
+    { restorable, missing, unrestorable }: EntryReport,
     scores: ReadonlyMap<string, string>,
   ): Promise<number> {
     const { redis, keys, logger, quarantineMaxLength } = this.#options;
     const scoreOf = (field: string): string => scores.get(field) ?? '';
-    for (const { field, entry, reason } of poisonous) {
+    for (const { field, entry, reason } of unrestorable) {
       logger.error(`Entry ${field} of unacked cannot be restored and becomes a dead letter: ${reason}`);
       await DEAD_LETTER_LISTED.run(redis, keys, quarantineMaxLength, { field, score: scoreOf(field), reason, entry });
     }
@@ -99,7 +99,7 @@ export class VisibilitySweep {
       ...restorable.map((entry) => ({ ...entry, score: scoreOf(entry.field) })),
       // Remove index entries whose message is gone. The score check still applies, because a worker may have just taken
       // the message again.
-      ...vanished.map((field) => ({ field, score: scoreOf(field), message: '' as const, lists: [] })),
+      ...missing.map((field) => ({ field, score: scoreOf(field), message: '' as const, lists: [] })),
     ];
     return listed.length === 0 ? 0 : RESTORE_LISTED.run(redis, keys, listed);
   }

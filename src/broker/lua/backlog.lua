@@ -4,7 +4,7 @@
 --
 -- Creates the list only if `may_create` is true. Errors on the list are ignored, because it is only a gauge. One call
 -- adds at most 5,000 items. Returns true if the list is still too short.
-local function show_backlog(backlog_key, waiting_key, may_create)
+local function sync_backlog(backlog_key, waiting_key, may_create)
   local max_count = 5000
   local shown = redis.pcall('LLEN', backlog_key)
   if type(shown) ~= 'number' or (shown == 0 and not may_create) then return false end

@@ -8,16 +8,16 @@ local function key_consumers(own, queue) return own .. 'consumers:' .. queue end
 local function key_parked(own, queue) return own .. 'parked:' .. queue end
 local function key_revoked(own) return own .. 'revoked' end
 
--- Keys for concurrency and rate limits. `line_name` is a queue name with `%` and `:` percent-encoded.
+-- Keys for concurrency and rate limits. `escaped_queue` is a queue name with `%` and `:` percent-encoded.
 local function key_limits(own) return own .. 'limits' end
-local function key_running(own, counted) return own .. 'running:' .. counted end
-local function key_rate(own, counted) return own .. 'rate:' .. counted end
-local function key_queues_of(own, counted) return own .. 'queues:' .. counted end
-local function key_line(own, line_name, counted) return own .. 'line:' .. line_name .. ':' .. counted end
-local function key_lines(own, line_name) return own .. 'lines:' .. line_name end
-local function key_kept(own) return own .. 'kept' end
-local function key_kept_checks(own) return own .. 'kept-checks' end
-local function key_waiting(own, line_name) return own .. 'waiting:' .. line_name end
+local function key_running(own, limit_key) return own .. 'running:' .. limit_key end
+local function key_rate(own, limit_key) return own .. 'rate:' .. limit_key end
+local function key_queues_of(own, limit_key) return own .. 'queues:' .. limit_key end
+local function key_wait_list(own, escaped_queue, limit_key) return own .. 'line:' .. escaped_queue .. ':' .. limit_key end
+local function key_wait_lists(own, escaped_queue) return own .. 'lines:' .. escaped_queue end
+local function key_retained(own) return own .. 'kept' end
+local function key_retained_checks(own) return own .. 'kept-checks' end
+local function key_waiting(own, escaped_queue) return own .. 'waiting:' .. escaped_queue end
 
 -- Keys for the `unique` task option.
 local function key_uniques(own) return own .. 'uniques' end

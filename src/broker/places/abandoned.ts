@@ -5,7 +5,7 @@
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { globSafe } from '../../util/values/glob.ts';
+import { escapeGlob } from '../../util/values/glob.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { BrokerSettings } from '../base/settings.ts';
 import { correctBacklog } from '../holding/backlog.ts';
@@ -24,21 +24,21 @@ export interface AbandonedOptions {
 }
 
 /** Requeues the abandoned messages. @returns the number requeued */
-export async function giveBackAbandoned({ redis, settings, ...options }: AbandonedOptions): Promise<number> {
+export async function requeueAbandoned({ redis, settings, ...options }: AbandonedOptions): Promise<number> {
   const { keys, prioritySteps, deadletterQueue } = settings;
   const entries = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps, deadletterQueue);
   const places = new Places(redis, settings);
-  const handBackParked = (queue: string): Promise<number> => places.giveBack('parked', queue);
-  const recovery = new Recovery({ redis, keys, entries, instance: '', handBackParked, ...options });
+  const requeueParked = (queue: string): Promise<number> => places.requeue('parked', queue);
+  const recovery = new Recovery({ redis, keys, entries, instance: '', requeueParked, ...options });
   let messages = await recovery.run();
-  const ownKeys = await scanKeys(redis, `${globSafe(keys.own)}*`);
+  const ownKeys = await scanKeys(redis, `${escapeGlob(keys.own)}*`);
   const members = new Set((await readMembers(redis, keys)).map(({ instance }) => instance));
   for (const [instance, lists] of ownersIn(ownKeys, keys)) {
     if (!members.has(instance)) messages += await recovery.recover(instance, { lists });
   }
-  for (const queue of namesAfter(keys.parked(''), ownKeys)) messages += await places.giveBack('parked', queue);
-  for (const lineName of namesAfter(keys.waiting(''), ownKeys))
-    messages += await places.giveBack('limited', decodeURIComponent(lineName));
+  for (const queue of namesAfter(keys.parked(''), ownKeys)) messages += await places.requeue('parked', queue);
+  for (const escapedQueue of namesAfter(keys.waiting(''), ownKeys))
+    messages += await places.requeue('limited', decodeURIComponent(escapedQueue));
   for (const queue of namesAfter(keys.backlog(''), ownKeys)) await correctBacklog(redis, keys, queue);
   return messages;
 }

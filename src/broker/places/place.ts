@@ -1,6 +1,6 @@
 /** Defines the places where a message can be in Redis, and the details that a search returns for each place. */
 import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
-import { idText } from '../../protocol/typed-ids.ts';
+import { idString } from '../../protocol/typed-ids.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 
@@ -101,6 +101,6 @@ export function readMessage(raw: string): Message | null {
   }
   const { headers, properties } = envelope;
   // Protocol 1 has no `id` header, so fall back to the correlation id, which is the task id.
-  const taskId = textOrNull(idText(headers['id'])) ?? textOrNull(idText(properties['correlation_id']));
+  const taskId = textOrNull(idString(headers['id'])) ?? textOrNull(idString(properties['correlation_id']));
   return { raw, envelope, taskId, taskName: textOrNull(headers['task']) };
 }

@@ -9,10 +9,10 @@ import { randomUUID } from 'node:crypto';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { envelopeIn } from '../../protocol/redelivery.ts';
 import { repeatable } from '../base/once.ts';
-import { linedUp } from '../holding/wait-list-reader.ts';
-import { OTHER_CONSUMERS } from '../holding/scripts.ts';
+import { readWaitLists } from '../holding/wait-list-reader.ts';
+import { COUNT_OTHER_CONSUMERS } from '../holding/scripts.ts';
 import { countAll, countQueues, type QueueCounts } from './count.ts';
-import { giveBackDeferred } from './requeue-deferred.ts';
+import { requeueDeferred } from './requeue-deferred.ts';
 import { readMembers, type Member } from './members.ts';
 import {
   readMessage,
@@ -33,7 +33,7 @@ import {
 } from './scripts.ts';
 import { Search, type SearchOptions, type SearchProgress } from './search.ts';
 
-export interface Findings {
+export interface FindResult {
   readonly found: readonly Found[];
   /** The places where the search stopped at its scan limit. They may contain more matches. */
   readonly gaveUp: readonly SearchProgress[];
@@ -112,7 +112,7 @@ export class Places {
    * Finds all messages with these task ids. One id can have several messages, such as a retry, a second call or a dead
    * letter.
    */
-  async find(taskIds: Iterable<string>, options: Omit<SearchOptions, 'containing'>): Promise<Findings> {
+  async find(taskIds: Iterable<string>, options: Omit<SearchOptions, 'containing'>): Promise<FindResult> {
     const wanted = new Set(taskIds);
     // With many ids, decoding every message is faster than a substring search for each id.
     const search = this.scan(wanted.size > 100 ? options : { ...options, containing: [...wanted].map(literalPartOf) });
@@ -127,7 +127,7 @@ export class Places {
    */
   async *fieldsInOrder(place: DeferredPlace, queue: string): AsyncGenerator<readonly string[]> {
     const { keys } = this.#settings;
-    if (place === 'limited') yield* linedUp(this.#redis, keys, queue, 'first');
+    if (place === 'limited') yield* readWaitLists(this.#redis, keys, queue, 'first');
     else yield (await this.#redis.command('ZRANGE', keys.parked(queue), 0, -1)) as string[];
   }
 
@@ -164,9 +164,9 @@ export class Places {
    * Requeues all parked or limited messages of a queue at the front of its lists. Does nothing if a live celeriac
    * worker other than `instance` consumes the queue. Returns the number requeued.
    */
-  async giveBack(place: DeferredPlace, queue: string, instance = ''): Promise<number> {
-    if ((await OTHER_CONSUMERS.run(this.#redis, this.#settings.keys, queue, instance)) > 0) return 0;
-    return giveBackDeferred(this.#redis, this.#settings, { place, queue });
+  async requeue(place: DeferredPlace, queue: string, instance = ''): Promise<number> {
+    if ((await COUNT_OTHER_CONSUMERS.run(this.#redis, this.#settings.keys, queue, instance)) > 0) return 0;
+    return requeueDeferred(this.#redis, this.#settings, { place, queue });
   }
 
   /**
@@ -207,7 +207,7 @@ export class Places {
 
   async #purgeDetached(list: string, { containing: texts, onPurged }: PurgeWatch): Promise<void> {
     for (let cursor = '', hasMore = texts.length > 0; hasMore; hasMore = cursor !== '') {
-      const page = await SEARCH_LIST.run(this.#redis, { keys: [list], cursor, most: BATCH, texts });
+      const page = await SEARCH_LIST.run(this.#redis, { keys: [list], cursor, maxCount: BATCH, texts });
       for (const message of page.hits.flatMap(({ raw }) => readMessage(raw) ?? [])) await onPurged(message);
       cursor = page.cursor;
     }

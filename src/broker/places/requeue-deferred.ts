@@ -6,8 +6,8 @@ import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { repeatable } from '../base/once.ts';
 import { EntryReader, unmarked } from '../holding/entries.ts';
-import { linedUp } from '../holding/wait-list-reader.ts';
-import { PUT_BACK } from '../holding/scripts.ts';
+import { readWaitLists } from '../holding/wait-list-reader.ts';
+import { REQUEUE } from '../holding/scripts.ts';
 import { Bindings } from '../routing/bindings.ts';
 import { deferredKey, type PlaceSettings } from './place.ts';
 import type { Origin } from './scripts.ts';
@@ -18,7 +18,7 @@ const CHUNK = 500;
  * Requeues the messages. Parked messages keep their ETA order, and each wait list keeps its order. @returns the number
  * requeued
  */
-export async function giveBackDeferred(
+export async function requeueDeferred(
   redis: RedisPort,
   { keys, prioritySteps }: PlaceSettings,
   { place, queue }: Origin,
@@ -28,28 +28,28 @@ export async function giveBackDeferred(
   const rewrite = place === 'parked' ? markRedelivered : unmarked;
   let returned = 0;
 
-  const putBack = async (fields: readonly string[]): Promise<void> => {
-    for (let left = fields; left.length > 0;) {
-      const { restorable, vanished, poisonous, rest } = await entries.read(left, rewrite);
-      left = rest;
+  const requeue = async (fields: readonly string[]): Promise<void> => {
+    for (let remaining = fields; remaining.length > 0;) {
+      const { restorable, missing, unrestorable, rest } = await entries.read(remaining, rewrite);
+      remaining = rest;
       const messages = restorable.map(({ field, lists, message }) => ({
         field,
         list: lists[0] ?? keys.list(queue, 0),
         message,
       }));
-      returned += (await PUT_BACK.run(redis, repeatable(keys), keys, { owner, to: 'front', messages })).count;
+      returned += (await REQUEUE.run(redis, repeatable(keys), keys, { owner, to: 'front', messages })).count;
       // Remove only the fields that could not be requeued. A new worker may already have taken a requeued message and
       // parked it again.
-      const leftover = [...vanished, ...poisonous.map(({ field }) => field)];
+      const leftover = [...missing, ...unrestorable.map(({ field }) => field)];
       if (leftover.length > 0) await redis.command('ZREM', owner, ...leftover);
     }
   };
 
   // Messages are pushed to the front of the queue, so iterate backward to preserve their order.
-  if (place === 'limited') for await (const fields of linedUp(redis, keys, queue, 'last')) await putBack(fields);
+  if (place === 'limited') for await (const fields of readWaitLists(redis, keys, queue, 'last')) await requeue(fields);
   for (;;) {
     const fields = (await redis.command('ZREVRANGE', owner, 0, CHUNK - 1)) as string[];
     if (fields.length === 0) return returned;
-    await putBack(fields);
+    await requeue(fields);
   }
 }

@@ -19,7 +19,7 @@ interface PageRequest {
   readonly keys: readonly string[];
   /** The cursor returned with the previous page, or '' for the first page. */
   readonly cursor: string;
-  readonly most: number;
+  readonly maxCount: number;
   readonly texts: readonly string[];
 }
 
@@ -32,8 +32,8 @@ interface Page<Hit> {
 
 export type SearchScript<Hit> = TypedScript<[PageRequest], Page<Hit>>;
 
-function searchCall({ keys, cursor, most, texts }: PageRequest): ScriptCall {
-  return { keys, args: [cursor, most, ...texts] };
+function searchCall({ keys, cursor, maxCount, texts }: PageRequest): ScriptCall {
+  return { keys, args: [cursor, maxCount, ...texts] };
 }
 
 function pageOf<Hit>(hit: reply.Reader<Hit>): reply.Reader<Page<Hit>> {

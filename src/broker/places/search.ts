@@ -32,7 +32,7 @@ export interface SearchOptions {
   /**
    * Maximum number of messages to scan in each list, in `unacked` and in the dead letter stream. @defaultValue no limit
    */
-  readonly most?: number | undefined;
+  readonly maxCount?: number | undefined;
   /** Called after each page. */
   readonly onProgress?: ((progress: SearchProgress) => void) | undefined;
 }
@@ -48,9 +48,9 @@ export interface SearchProgress {
 
 type Source = Omit<SearchProgress, 'looked'>;
 
-const PAGE = 1000;
+const PAGE_SIZE = 1000;
 /** With more search strings than this, matching them in Redis is slower than returning every message. */
-const MOST_TEXTS = 16;
+const MAX_TERMS = 16;
 
 export class Search {
   /** The places where the search stopped early because it reached the scan limit. */
@@ -72,13 +72,13 @@ export class Search {
   async *[Symbol.asyncIterator](): AsyncGenerator<Found, void, undefined> {
     const { queues, otherQueues = false, containing } = this.#options;
     if (containing?.length === 0) return;
-    for await (const found of this.#everywhere()) {
+    for await (const found of this.#inAllPlaces()) {
       const hasText = containing?.some((text) => found.raw.includes(text)) ?? true;
       if (hasText && this.#places.includes(found.place) && (otherQueues || queues.includes(found.queue))) yield found;
     }
   }
 
-  async *#everywhere(): AsyncGenerator<Found> {
+  async *#inAllPlaces(): AsyncGenerator<Found> {
     if (this.#places.includes('queued')) yield* this.#inLists();
     if (this.#places.includes('arriving')) yield* this.#inInboxes();
     if (await this.#needsUnacked()) yield* this.#inUnacked();
@@ -204,16 +204,21 @@ export class Search {
     keys: readonly string[],
     source: Source,
   ): AsyncGenerator<readonly Hit[]> {
-    const { containing = [], most = Infinity, onProgress } = this.#options;
-    const texts = containing.length > MOST_TEXTS ? [] : containing;
+    const { containing = [], maxCount = Infinity, onProgress } = this.#options;
+    const texts = containing.length > MAX_TERMS ? [] : containing;
     for (let cursor = '', looked = 0; ;) {
-      const page = await script.run(this.#redis, { keys, cursor, most: Math.min(PAGE, most - looked), texts });
+      const page = await script.run(this.#redis, {
+        keys,
+        cursor,
+        maxCount: Math.min(PAGE_SIZE, maxCount - looked),
+        texts,
+      });
       cursor = page.cursor;
       looked += page.looked;
       onProgress?.({ ...source, looked });
       yield page.hits;
       if (cursor === '') return;
-      if (looked >= most) {
+      if (looked >= maxCount) {
         this.gaveUp.push({ ...source, looked });
         return;
       }

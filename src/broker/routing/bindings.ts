@@ -176,7 +176,7 @@ export class Bindings {
     const bindings = members.map((member) => parseBinding(this.#keys, member)).filter((b) => b !== undefined);
     const type = this.typeOf(exchange);
     const queues = matchBindings(bindings, type, routingKey);
-    const lost = this.#lost(exchange, new Set(members), queues.length > 0).filter(
+    const lost = this.#missing(exchange, new Set(members), queues.length > 0).filter(
       (binding) => matchBindings([binding], type, routingKey).length > 0,
     );
     if (lost.length === 0) return queues;
@@ -188,7 +188,7 @@ export class Bindings {
    * Returns the exchange's bindings that are missing from Redis. It checks the bindings that this process wrote and, if
    * no binding matched the message, those of all known queues.
    */
-  #lost(exchange: string, members: ReadonlySet<string>, isMatched: boolean): StoredBinding[] {
+  #missing(exchange: string, members: ReadonlySet<string>, isMatched: boolean): StoredBinding[] {
     const known = isMatched
       ? []
       : [...this.#queues()].filter((queue) => queue.isBroadcast !== true).flatMap((q) => bindingsOf(this.#keys, q));

@@ -30,7 +30,7 @@ export interface ProducerOptions {
  */
 export type Push = (
   envelope: Envelope,
-  places: readonly { readonly queue: string; readonly list: string }[],
+  targets: readonly { readonly queue: string; readonly list: string }[],
 ) => Promise<boolean>;
 
 export class Producer {
@@ -63,8 +63,8 @@ export class Producer {
     if (queues.length === 0 && deadletterQueue !== undefined) queues.push(deadletterQueue);
     const step = priorityStep(envelope.properties['priority'], prioritySteps);
     if (push !== undefined) {
-      const places = queues.map((queue) => ({ queue, list: keys.list(queue, step) }));
-      if (await push(envelope, places)) return true;
+      const targets = queues.map((queue) => ({ queue, list: keys.list(queue, step) }));
+      if (await push(envelope, targets)) return true;
     }
     const text = encodeEnvelope(envelope);
     await Promise.all(queues.map((queue) => this.#pushes.add(['LPUSH', keys.list(queue, step), text])));

@@ -13,23 +13,23 @@ import type { RedisOptions } from '../../redis/base/options.ts';
 /** How long a client waits for a busy Redis server. This equals the wait for a server that does not respond. */
 const BUSY_LIMIT_MS = 60_000;
 
-const ENSURE = { max_retries: Infinity, interval_start: 1, interval_step: 1, interval_max: 1 } as const;
+const DEFAULT_POLICY = { max_retries: Infinity, interval_start: 1, interval_step: 1, interval_max: 1 } as const;
 
 /**
  * Returns the connection options for publishing. @throws ConfigError if a policy value is not a non-negative number.
  */
 export function publishRetry({ taskPublishRetry, taskPublishRetryPolicy: policy }: Config): RedisOptions {
-  const read = (name: keyof typeof ENSURE): number => {
-    const value = policy[name] ?? ENSURE[name];
+  const read = (name: keyof typeof DEFAULT_POLICY): number => {
+    const value = policy[name] ?? DEFAULT_POLICY[name];
     if (typeof value === 'number' && value >= 0) return value;
     throw new ConfigError(`task_publish_retry_policy: ${name} must be a number from 0, not ${JSON.stringify(value)}`);
   };
-  const tries = read('max_retries');
-  const triesAgain = taskPublishRetry && tries > 0;
+  const maxRetries = read('max_retries');
+  const shouldRetry = taskPublishRetry && maxRetries > 0;
   return {
-    retryOnConnect: triesAgain,
-    retryOnLoss: triesAgain,
-    maxRetries: tries,
+    retryOnConnect: shouldRetry,
+    retryOnLoss: shouldRetry,
+    maxRetries,
     busyLimitMs: BUSY_LIMIT_MS,
     backoff: {
       startMs: read('interval_start') * 1000,

@@ -53,17 +53,17 @@ export function readQueue(entry: unknown, name: string | undefined, defaults: Qu
   const given = readFields(entry, QUEUE_FIELDS, where);
   const own = text(given, 'name', where) ?? name;
   if (own === undefined || own === '') throw new ConfigError(`${where}: a queue in a list needs a name`);
-  const place = `task_queues: queue ${JSON.stringify(own)}`;
+  const context = `task_queues: queue ${JSON.stringify(own)}`;
   // A dict entry with its own `name`, such as a Broadcast, is a complete queue like a kombu Queue, so the dict defaults
   // do not apply.
   const isKeyed = name !== undefined && given['name'] === undefined;
-  const exchange = readExchange(given['exchange'], given['exchangeType'], place);
+  const exchange = readExchange(given['exchange'], given['exchangeType'], context);
   const routingKey = isKeyed
-    ? text(given, 'bindingKey', place) || (text(given, 'routingKey', place) ?? own)
-    : text(given, 'routingKey', place) || text(given, 'bindingKey', place);
-  const alias = text(given, 'alias', place);
-  const deliveryMode = exchange?.deliveryMode ?? readDeliveryMode(given['deliveryMode'], place);
-  const bindings = readBindings(given['bindings'], place);
+    ? text(given, 'bindingKey', context) || (text(given, 'routingKey', context) ?? own)
+    : text(given, 'routingKey', context) || text(given, 'bindingKey', context);
+  const alias = text(given, 'alias', context);
+  const deliveryMode = exchange?.deliveryMode ?? readDeliveryMode(given['deliveryMode'], context);
+  const bindings = readBindings(given['bindings'], context);
   return {
     name: own,
     exchange: exchange?.name ?? defaults.exchange,
@@ -95,10 +95,10 @@ interface ReadExchange {
   readonly deliveryMode: number | undefined;
 }
 
-function readExchange(exchange: unknown, typeBeside: unknown, where: string): ReadExchange | undefined {
+function readExchange(exchange: unknown, siblingType: unknown, where: string): ReadExchange | undefined {
   const given = typeof exchange === 'object' && exchange !== null ? readFields(exchange, EXCHANGE_FIELDS, where) : null;
   const name = given === null ? exchange : given['name'];
-  const type = given?.['type'] ?? typeBeside ?? undefined;
+  const type = given?.['type'] ?? siblingType ?? undefined;
   if (name === undefined || name === null || name === '') {
     // kombu represents "no exchange" as a direct exchange with an empty name.
     if (type === undefined || (given !== null && type === 'direct')) return undefined;
@@ -149,7 +149,9 @@ export function deliveryModeOf(value: unknown): number | undefined {
  */
 function readFields(entry: unknown, known: readonly string[], where: string): Fields {
   if (typeof entry !== 'object' || entry === null || Array.isArray(entry)) {
-    throw new ConfigError(`${where}: must be an object of ${known.slice(0, 5).join(', ')} ..., not ${shown(entry)}`);
+    throw new ConfigError(
+      `${where}: must be an object of ${known.slice(0, 5).join(', ')} ..., not ${describeValue(entry)}`,
+    );
   }
   const fields: Record<string, unknown> = {};
   for (const [key, value] of Object.entries(entry)) {
@@ -184,10 +186,10 @@ function text(fields: Fields, name: string, where: string): string | undefined {
   const value = fields[name];
   if (value === undefined || value === null) return undefined;
   if (typeof value === 'string') return value;
-  throw new ConfigError(`${where}: ${name} must be a string, not ${shown(value)}`);
+  throw new ConfigError(`${where}: ${name} must be a string, not ${describeValue(value)}`);
 }
 
-function shown(value: unknown): string {
+function describeValue(value: unknown): string {
   // JSON.stringify returns undefined for functions and symbols.
   const json = JSON.stringify(value) as string | undefined;
   return json === undefined ? `a ${typeof value}` : json.slice(0, 80);

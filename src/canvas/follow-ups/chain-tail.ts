@@ -9,7 +9,7 @@
 import type { ExtendedMeta } from '../../protocol/result-meta.ts';
 import { type SignatureLike } from '../signature.ts';
 import type { FollowUpPorts, Failed, HeaderTask } from './ports.ts';
-import { unrunTasks, type WireRecord } from './unsent-tasks.ts';
+import { unsentTasks, type WireRecord } from './unsent-tasks.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
 /** Counts a task that will never run as a failed part of its chord. */
@@ -30,7 +30,7 @@ export async function failRest(
   { stores, countFailed, stored }: FailRestOptions,
   { backend, app }: FollowUpPorts,
 ): Promise<void> {
-  const tasks = rest.flatMap((element) => unrunTasks(element, app));
+  const tasks = rest.flatMap((element) => unsentTasks(element, app));
   // Store the failures concurrently, because a long chain that fails early leaves many tasks.
   await Promise.all(
     tasks.map(async ({ id, signature, options, isPart }) => {

@@ -3,7 +3,7 @@
  * Counterpart: on_chord_part_return of celery/backends/redis.py, 5.6.3.
  */
 import { randomUUID } from 'node:crypto';
-import type { ChordPart, PartAnswer } from '../../backend/chords.ts';
+import type { ChordPart, AddPartReply } from '../../backend/chords.ts';
 import { asSignature } from '../signature.ts';
 import { BackendError } from '../../errors.ts';
 import { exceptionRepr, readWireException, toWireException, type WireException } from '../../protocol/exceptions.ts';
@@ -33,16 +33,16 @@ export async function countPart(
   // Counting requires a group id and a result backend. Celery also skips it silently.
   if (groupId === null || groupId === '' || !ports.backend.isEnabled) return;
   const token = randomUUID();
-  let answer: PartAnswer;
+  let reply: AddPartReply;
   try {
-    answer = await ports.backend.chords.add({ groupId, groupIndex, taskId, state, result, isRedelivered }, token);
+    reply = await ports.backend.chords.add({ groupId, groupIndex, taskId, state, result, isRedelivered }, token);
   } catch (error) {
     if (!(error instanceof BackendError)) throw error;
     // The chord's counters are corrupt, so the chord can never complete.
     await inTask(() => fail(task, new ChordError(`Join error: ${reprOf(error)}`), ports));
     return endQuietly(groupId, token, ports);
   }
-  if (answer === 'complete') await inTask(() => complete(task, groupId, token, ports));
+  if (reply === 'complete') await inTask(() => complete(task, groupId, token, ports));
 }
 
 /** Sends the chord's body, or marks it as failed. Called when all header tasks have finished. */

@@ -25,7 +25,7 @@ export async function callErrbacks(request: TaskRequest, failed: Failed, ports: 
     if (signature === null) continue;
     const definition = app.registry.find(signature.task);
     if (definition !== undefined && isNewStyle(definition, signature))
-      await callHere(signature, definition, request, failed, ports);
+      await callLocally(signature, definition, request, failed, ports);
     else sent.push(signature);
   }
   if (sent.length === 0) return;
@@ -70,7 +70,7 @@ function isNewStyle({ options, kind, parameters, isMethod }: TaskDefinition, sig
   return (named === -1 ? open.length : named) > 1;
 }
 
-async function callHere(
+async function callLocally(
   signature: Signature,
   definition: TaskDefinition,
   failedRequest: TaskRequest,

@@ -41,7 +41,7 @@ export async function failChord(
     const id = isPlainObject(body.options) ? body.options['task_id'] : undefined;
     logger.error(`The body ${String(id)} of a chord could not be marked as failed`, { error: thrown });
     // Even an invalid body may have a task id that a caller is waiting for.
-    if (typeof id === 'string' && id !== '') await store(id, failedBy(error), ports);
+    if (typeof id === 'string' && id !== '') await store(id, toFailure(error), ports);
   }
 }
 
@@ -51,10 +51,10 @@ async function failBody(
   countFailed: CountFailed,
   ports: FollowUpPorts,
 ): Promise<void> {
-  const failed = failedBy(error);
+  const failed = toFailure(error);
   const last = body instanceof Chain ? (body.tasks.at(-1) ?? body) : body;
   const id = body.id ?? last.id;
-  await tell(id ?? '', body, errbacksOf(body, error), failed, ports);
+  await callBodyErrbacks(id ?? '', body, errbacksOf(body, error), failed, ports);
   if (id !== null) await store(id, failed, ports);
   await failFollowing(body, failed, id === null ? [] : [id], countFailed, ports);
 }
@@ -64,8 +64,8 @@ async function failBody(
  * called.
  */
 function errbacksOf(body: Signature, { original }: ChordError): WireSignature[] {
-  const isFromWithin = original?.exc_type === 'ChordError' && original.exc_module === 'celery.exceptions';
-  return isFromWithin ? [] : listOf(body.options['link_error']);
+  const isFromNestedChord = original?.exc_type === 'ChordError' && original.exc_module === 'celery.exceptions';
+  return isFromNestedChord ? [] : listOf(body.options['link_error']);
 }
 
 /**
@@ -78,19 +78,19 @@ async function failGroup(
   countFailed: CountFailed,
   ports: FollowUpPorts,
 ): Promise<void> {
-  const failed: Failed = error.original === null ? failedBy(error) : { exception: error.original, traceback: null };
+  const failed: Failed = error.original === null ? toFailure(error) : { exception: error.original, traceback: null };
   const frozen = body.freeze();
   const members = frozen instanceof GroupResult ? frozen.results : [frozen];
-  const ofGroup = errbacksOf(body, error);
-  const ofTasks = new Map(body.tasks.map((task) => errbacksWithin(task)));
+  const groupErrbacks = errbacksOf(body, error);
+  const errbacksById = new Map(body.tasks.map((task) => resultErrbacks(task)));
   for (const { id } of members) {
     try {
-      await tell(id, body, unique([...(ofTasks.get(id) ?? []), ...ofGroup]), failed, ports);
+      await callBodyErrbacks(id, body, unique([...(errbacksById.get(id) ?? []), ...groupErrbacks]), failed, ports);
     } catch (thrown) {
       ports.logger.error(`The errbacks of task ${id} could not be sent`, { error: thrown });
     }
     // Celery stores the chord error's traceback with each member, but not with the group.
-    await store(id, { ...failed, traceback: failedBy(error).traceback }, ports);
+    await store(id, { ...failed, traceback: toFailure(error).traceback }, ports);
   }
   await store(frozen.id, failed, ports);
   await failFollowing(body, failed, [frozen.id, ...members.map(({ id }) => id)], countFailed, ports);
@@ -100,14 +100,14 @@ async function failGroup(
  * Returns the id under which a member of the body stores its result, and its errbacks. A chord uses the id and adds the
  * errbacks of its body. A group adds the errbacks of all its members. Celery: _result_errbacks.
  */
-function errbacksWithin(task: Signature): [string | null, WireSignature[]] {
+function resultErrbacks(task: Signature): [string | null, WireSignature[]] {
   return nested(() => {
     const own = listOf(task.options['link_error']);
     if (task instanceof Chord && task.body !== null) {
-      const [id, errbacks] = errbacksWithin(task.body);
+      const [id, errbacks] = resultErrbacks(task.body);
       return [id, [...own, ...errbacks]];
     }
-    const within = task instanceof Group ? (task as Group).tasks.flatMap((each) => errbacksWithin(each)[1]) : [];
+    const within = task instanceof Group ? (task as Group).tasks.flatMap((each) => resultErrbacks(each)[1]) : [];
     return [task.id, [...own, ...within]];
   });
 }
@@ -130,7 +130,7 @@ async function failFollowing(
   await failRest(rest, { ...failed, traceback: null }, { stores: true, countFailed, stored: new Set(stored) }, ports);
 }
 
-async function tell(
+async function callBodyErrbacks(
   id: string,
   body: Signature,
   errbacks: readonly WireSignature[],
@@ -151,7 +151,7 @@ async function store(taskId: string, { exception, traceback }: Failed, { backend
   await backend.store({ taskId, state: 'FAILURE', result: exception, traceback, children });
 }
 
-function failedBy(error: ChordError): Failed {
+function toFailure(error: ChordError): Failed {
   return { exception: error.failure, traceback: error.stack ?? error.message };
 }
 

@@ -12,7 +12,7 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 export type WireRecord = Readonly<Record<string, unknown>>;
 
 /** A task or group that has an id but will never be sent. */
-export interface Unrun {
+export interface UnsentTask {
   readonly id: string;
   readonly signature: WireRecord;
   readonly options: WireRecord;
@@ -20,36 +20,37 @@ export interface Unrun {
   readonly isPart: boolean;
 }
 
-export function unrunTasks(signature: WireRecord, app: CanvasApp): Unrun[] {
+export function unsentTasks(signature: WireRecord, app: CanvasApp): UnsentTask[] {
   const { subtask_type: subtaskType = null } = signature;
-  if (subtaskType === null) return one(signature, true);
+  if (subtaskType === null) return ownTask(signature, true);
   try {
-    const tasks = within(asSignature(signature, app), true);
-    const [own] = one(signature, false);
+    const tasks = collectTasks(asSignature(signature, app), true);
+    const [own] = ownTask(signature, false);
     // Report the outer signature as it was received, not in its re-serialized form.
     return tasks.map((task) => (task.id === own?.id ? { ...task, signature } : task));
   } catch {
     // The signature contains an invalid part, but a caller may still be waiting for its own id.
-    return one(signature, true);
+    return ownTask(signature, true);
   }
 }
 
 /** @param counts - whether the tasks must be counted in the chord that they belong to. */
-function within(signature: Signature, counts: boolean): Unrun[] {
-  const each = (tasks: readonly Signature[], count: boolean): Unrun[] => tasks.flatMap((task) => within(task, count));
+function collectTasks(signature: Signature, counts: boolean): UnsentTask[] {
+  const each = (tasks: readonly Signature[], count: boolean): UnsentTask[] =>
+    tasks.flatMap((task) => collectTasks(task, count));
   return nested(() => {
     if (signature instanceof Chain) return each((signature as Chain).tasks, counts);
-    const own = (isPart: boolean): Unrun[] => one(signature.toJSON(), isPart);
+    const own = (isPart: boolean): UnsentTask[] => ownTask(signature.toJSON(), isPart);
     // A chord counts the members of a group individually, not the group itself.
     if (signature instanceof Group) return [...own(false), ...each((signature as Group).tasks, counts)];
     if (!(signature instanceof Chord)) return own(counts);
     // The header tasks are not counted, because this chord's body will not run either.
     const { tasks, body } = signature as Chord;
-    return [...own(false), ...each(tasks, false), ...(body === null ? [] : within(body, counts))];
+    return [...own(false), ...each(tasks, false), ...(body === null ? [] : collectTasks(body, counts))];
   });
 }
 
-function one(signature: WireRecord, counts: boolean): Unrun[] {
+function ownTask(signature: WireRecord, counts: boolean): UnsentTask[] {
   const options = isPlainObject(signature['options']) ? signature['options'] : {};
   const id = textOrNull(options['task_id']);
   if (id === null) return [];

@@ -17,7 +17,7 @@ interface Lock {
   readonly python: Fingerprints;
 }
 
-const LOCK = 'adopt.lock';
+const LOCK_FILE = 'adopt.lock';
 
 export class AdoptedFolder {
   readonly #path: string;
@@ -47,8 +47,8 @@ export class AdoptedFolder {
     const lines = Object.entries(files).map(([name, text]) => this.#update(name, text));
     const written = Object.fromEntries(Object.entries(files).map(([name, text]) => [name, fingerprint(text)]));
     this.#write(
-      LOCK,
-      `${JSON.stringify({ files: written, python: fingerprintsOf(adoption) } satisfies Lock, null, 2)}\n`,
+      LOCK_FILE,
+      `${JSON.stringify({ files: written, python: appFingerprints(adoption) } satisfies Lock, null, 2)}\n`,
     );
     return lines;
   }
@@ -58,8 +58,8 @@ export class AdoptedFolder {
    * yet.
    */
   differences(adoption: Adoption): string[] {
-    if (this.#lock === null) return [`${join(this.#path, LOCK)} is missing: nothing was adopted into this folder`];
-    const [before, now] = [this.#lock.python, fingerprintsOf(adoption)];
+    if (this.#lock === null) return [`${join(this.#path, LOCK_FILE)} is missing: nothing was adopted into this folder`];
+    const [before, now] = [this.#lock.python, appFingerprints(adoption)];
     const changes = Object.keys({ ...before, ...now })
       .filter((subject) => before[subject] !== now[subject])
       .map((subject) => `${subject} ${subject in before ? (subject in now ? 'has changed' : 'is gone') : 'is new'}`);
@@ -93,8 +93,8 @@ export class AdoptedFolder {
   }
 
   #readLock(): Lock | null {
-    if (!this.has(LOCK)) return null;
-    const path = join(this.#path, LOCK);
+    if (!this.has(LOCK_FILE)) return null;
+    const path = join(this.#path, LOCK_FILE);
     const text = readFileSync(path, 'utf8');
     try {
       const lock: unknown = JSON.parse(text);
@@ -120,7 +120,7 @@ function fingerprint(text: string): string {
  * Returns the fingerprints of the Python app's settings, tasks and findings. URLs and passwords are excluded, because
  * they differ between development, CI and production. Only the type of the result backend is included.
  */
-function fingerprintsOf({ settings, variables, tasks, findings }: Adoption): Fingerprints {
+function appFingerprints({ settings, variables, tasks, findings }: Adoption): Fingerprints {
   const given = Object.entries(settings).filter(
     ([name]) => !/^celeriac_(?:python_tasks|required_variables)$/u.test(name),
   );

@@ -69,7 +69,7 @@ export function pythonObjectsIn(value: unknown): string[] {
  * or on the PATH
  * @throws CommandError with Python's error output if the app cannot be imported.
  */
-export function askPythonApp(app: string, python = usualPython()): PythonApp {
+export function inspectPythonApp(app: string, python = defaultPython()): PythonApp {
   const { error, status, signal, stdout, stderr } = spawnSync(python, ['-', app, ...SETTING_NAMES], {
     // Pass the script on stdin, not by path: the interpreter may be a wrapper that runs Python in a container.
     input: readFileSync(join(import.meta.dirname, 'describe_app.py')),
@@ -83,8 +83,8 @@ export function askPythonApp(app: string, python = usualPython()): PythonApp {
       `Error: cannot run ${python} (${error.message}). Name the app's Python with --python`,
     );
   }
-  const answer = stdout.trimEnd().split('\n').at(-1) ?? '';
-  if (status === 0 && answer.startsWith('{"name":')) return JSON.parse(answer) as PythonApp;
+  const lastLine = stdout.trimEnd().split('\n').at(-1) ?? '';
+  if (status === 0 && lastLine.startsWith('{"name":')) return JSON.parse(lastLine) as PythonApp;
   const advice = stderr.includes("No module named 'celery'") ? " Name the app's Python with --python." : '';
   const reason = stderr.trimEnd() || `Python exited with ${signal ?? `code ${String(status)}`} and returned no result.`;
   throw new CommandError(
@@ -93,7 +93,7 @@ export function askPythonApp(app: string, python = usualPython()): PythonApp {
   );
 }
 
-function usualPython(): string {
+function defaultPython(): string {
   const local = join('.venv', 'bin', 'python');
   return process.env['VIRTUAL_ENV'] === undefined && existsSync(local) ? local : 'python3';
 }

@@ -56,15 +56,15 @@ const DRIVERS: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Maximum number of tasks or handlers listed per finding. */
-const MOST_DETAILS = 5;
+const MAX_DETAILS = 5;
 
 export function report(adoption: Adoption): string {
   const { name, celery, tasks, findings } = adoption;
   const sections = Object.entries(ADVICE).flatMap(([kind, [title, advice]]) => {
-    const lines = linesOf(findings.filter((finding) => finding.kind === kind));
+    const lines = formatFindings(findings.filter((finding) => finding.kind === kind));
     return lines.length === 0 ? [] : [`### ${title}\n\n${lines.join('\n')}\n\n${advice}`];
   });
-  const steps = stepsOf(adoption);
+  const steps = setupSteps(adoption);
   return `${[
     `# ${name}: ${tasks.length} ${tasks.length === 1 ? 'task' : 'tasks'}, Celery ${celery}`,
     ...(steps.length === 0 ? [] : ['## Before you start a worker', steps.join('\n')]),
@@ -72,7 +72,7 @@ export function report(adoption: Adoption): string {
   ].join('\n\n')}\n`;
 }
 
-function stepsOf({ settings, variables }: Adoption): string[] {
+function setupSteps({ settings, variables }: Adoption): string[] {
   const steps = Object.entries(variables).map(([variable, masked]) => {
     const shown = typeof masked === 'string' ? masked : JSON.stringify(masked);
     return `- Set \`${variable}\`. It has a password, so it is not in settings.json: \`${shown}\``;
@@ -98,13 +98,13 @@ function stepsOf({ settings, variables }: Adoption): string[] {
 }
 
 /** Formats findings as a Markdown list. Findings with the same subject are merged into one line. */
-function linesOf(findings: readonly Finding[]): string[] {
+function formatFindings(findings: readonly Finding[]): string[] {
   const subjects = new Map<string, Set<string>>();
   for (const { subject, details } of findings) {
     subjects.set(subject, new Set([...(subjects.get(subject) ?? []), ...details]));
   }
   return [...subjects].map(([subject, details]) => {
-    const more = details.size > MOST_DETAILS ? ` and ${details.size - MOST_DETAILS} more` : '';
-    return `- \`${subject}\`${details.size === 0 ? '' : `: ${[...details].slice(0, MOST_DETAILS).join(', ')}${more}`}`;
+    const more = details.size > MAX_DETAILS ? ` and ${details.size - MAX_DETAILS} more` : '';
+    return `- \`${subject}\`${details.size === 0 ? '' : `: ${[...details].slice(0, MAX_DETAILS).join(', ')}${more}`}`;
   });
 }

@@ -32,17 +32,17 @@ export interface Adoption {
  * The `worker_` settings that also apply to celeriac workers. The other `worker_` settings configure the size and
  * layout of Python's process pool, and their values would be wrong for celeriac's pools.
  */
-const SHARED_BY_WORKERS =
+const PORTABLE_WORKER_SETTINGS =
   /^worker_(?:send_task_events|enable_remote_control|direct|disable_rate_limits|deduplicate_successful_tasks|(?:task_)?log_(?:format|datefmt))$/u;
 
 /** Settings that are dropped silently: Python module lists, and options of backends that do not apply to celeriac. */
-const MEANINGLESS = /^(?:imports|include|cache_backend.*|database_(?:engine_.*|short_lived_sessions))$/u;
+const IGNORED_SETTINGS = /^(?:imports|include|cache_backend.*|database_(?:engine_.*|short_lived_sessions))$/u;
 
 /**
  * Settings that are never treated as secrets. Their keys are task and queue names, which can look like secrets
  * (`users.reset_password`), and `security_key` is only a file path.
  */
-const WITHOUT_SECRETS = /^(?:task_.*|celeriac_queue_limits|security_key)$/u;
+const NON_SECRET_SETTINGS = /^(?:task_.*|celeriac_queue_limits|security_key)$/u;
 
 const SECRET = { __python__: 'its default looks like a secret, and is left out' };
 
@@ -51,9 +51,9 @@ export function adopt(app: PythonApp): Adoption {
   const settings: Record<string, unknown> = {};
   const variables: Record<string, unknown> = {};
   for (const [name, given] of Object.entries(app.settings).toSorted(([a], [b]) => (a < b ? -1 : 1))) {
-    const value = carriedOver(name, given, findings);
+    const value = convertSetting(name, given, findings);
     if (value === undefined) continue;
-    if (WITHOUT_SECRETS.test(name) || !hasSecret(value, name)) settings[name] = value;
+    if (NON_SECRET_SETTINGS.test(name) || !hasSecret(value, name)) settings[name] = value;
     else variables[environmentVariable(name as SettingName)] = maskSecrets(value, name);
   }
   if (Object.keys(variables).length > 0) settings['celeriac_required_variables'] = Object.keys(variables);
@@ -81,22 +81,23 @@ function hasSecret(given: unknown, name: string): boolean {
 }
 
 /** Returns the value to write to settings.json, or undefined if the setting is omitted. */
-function carriedOver(name: string, given: unknown, findings: Finding[]): unknown {
-  const leaveOut = (kind: Finding['kind'], ...details: string[]): void =>
+function convertSetting(name: string, given: unknown, findings: Finding[]): unknown {
+  const omit = (kind: Finding['kind'], ...details: string[]): void =>
     void findings.push({ kind, subject: name, details });
   const row = (SETTINGS as Readonly<Record<string, Row<unknown> | undefined>>)[name];
-  if (MEANINGLESS.test(name) || row?.isInert === true) return undefined;
-  if (row === undefined) leaveOut('setting', 'celeriac has no such setting');
-  else if (name.startsWith('beat_')) leaveOut('beat');
-  else if (name.startsWith('worker_') && !SHARED_BY_WORKERS.test(name)) leaveOut('workers');
-  else if (name === 'task_always_eager') leaveOut('eager');
+  if (IGNORED_SETTINGS.test(name) || row?.isInert === true) return undefined;
+  if (row === undefined) omit('setting', 'celeriac has no such setting');
+  else if (name.startsWith('beat_')) omit('beat');
+  else if (name.startsWith('worker_') && !PORTABLE_WORKER_SETTINGS.test(name)) omit('workers');
+  else if (name === 'task_always_eager') omit('eager');
   else if (name === 'task_routes') return staticRoutes(given, findings);
   else if (name === 'task_annotations') return staticAnnotations(given, findings);
   else if (!isDefault(name as SettingName, given)) {
-    const value = withoutObjects(given, (object, key) => leaveOut('setting', `${key}${object} is a Python object`));
-    const fault = value === undefined ? undefined : faultOf(() => checkSetting(name as SettingName, value, 'it', []));
-    if (fault === undefined) return value;
-    leaveOut('setting', fault);
+    const value = withoutObjects(given, (object, key) => omit('setting', `${key}${object} is a Python object`));
+    const problem =
+      value === undefined ? undefined : validationError(() => checkSetting(name as SettingName, value, 'it', []));
+    if (problem === undefined) return value;
+    omit('setting', problem);
   }
   return undefined;
 }
@@ -104,10 +105,10 @@ function carriedOver(name: string, given: unknown, findings: Finding[]): unknown
 /**
  * Removes the entries of a dict that contain Python objects. Returns undefined for any other value that contains one.
  */
-function withoutObjects(value: unknown, tell: (object: string, key: string) => void): unknown {
+function withoutObjects(value: unknown, onObject: (object: string, key: string) => void): unknown {
   const isPlain = (item: unknown, key: string): boolean => {
     const objects = pythonObjectsIn(item);
-    for (const object of objects) tell(object, key);
+    for (const object of objects) onObject(object, key);
     return objects.length === 0;
   };
   if (!isObjectNotArray(value) || '__python__' in value) return isPlain(value, '') ? value : undefined;
@@ -134,12 +135,12 @@ function staticRoutes(setting: unknown, findings: Finding[]): unknown {
         isObjectNotArray(given) && isObjectNotArray(given['queue'])
           ? { ...given, queue: given['queue']['name'] }
           : given;
-      const fault = typeof pattern === 'string' ? faultOf(() => new Routes({ [pattern]: route })) : '';
-      if (fault === undefined) return [[pattern as string, route]];
+      const problem = typeof pattern === 'string' ? validationError(() => new Routes({ [pattern]: route })) : '';
+      if (problem === undefined) return [[pattern as string, route]];
       findings.push({
         kind: 'router',
         subject: pythonObjectsIn(pattern)[0] ?? String(pattern),
-        details: fault ? [fault] : [],
+        details: problem ? [problem] : [],
       });
       return [];
     });
@@ -166,14 +167,14 @@ function staticAnnotations(setting: unknown, findings: Finding[]): unknown {
 
 function validOptions(task: string, options: Options, findings: Finding[]): Options {
   const valid = Object.entries(options).filter(([option, value]) => {
-    const isValid = faultOf(() => resolveTaskOptions(task, inCamelCase({ [option]: value }))) === undefined;
+    const isValid = validationError(() => resolveTaskOptions(task, inCamelCase({ [option]: value }))) === undefined;
     if (!isValid) findings.push({ kind: 'option', subject: option, details: [task] });
     return isValid;
   });
   return Object.fromEntries(valid);
 }
 
-function faultOf(check: () => unknown): string | undefined {
+function validationError(check: () => unknown): string | undefined {
   try {
     check();
     return undefined;

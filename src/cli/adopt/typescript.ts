@@ -10,7 +10,7 @@ import { pythonObjectsIn, type PythonParameter, type PythonTask } from './python
 /**
  * Names that generated identifiers must avoid: JavaScript's reserved words, and names that the generated modules use.
  */
-const TAKEN: ReadonlySet<string> = new Set(
+const RESERVED_NAMES: ReadonlySet<string> = new Set(
   `app arguments await break case catch class const continue debugger default delete do else enum eval export extends false
   finally for function if implements import in instanceof interface let new null package private protected public return
   static super switch this throw true try typeof undefined var void while with yield Error`.split(/\s+/u),
@@ -20,7 +20,7 @@ const TAKEN: ReadonlySet<string> = new Set(
  * Options that affect how a task runs. They are shared through settings.json, but a migrated task must also declare
  * them itself.
  */
-const OF_RUNS: ReadonlySet<string> = new Set(['timeLimit', 'softTimeLimit', 'ignoreResult']);
+const EXECUTION_OPTIONS: ReadonlySet<string> = new Set(['timeLimit', 'softTimeLimit', 'ignoreResult']);
 
 export function appModule(name: string): string {
   return `import { existsSync } from 'node:fs';
@@ -58,7 +58,7 @@ export function skeleton(task: PythonTask, all: readonly PythonTask[], appFile: 
   const { parameters, params } = handlerParameters(task);
   const options = Object.entries(task.options).map(([option, value]) => [camelCase(option), value] as const);
   const isShared = ([option]: readonly [string, unknown]): boolean =>
-    SHARED_OPTIONS.has(option) && !OF_RUNS.has(option);
+    SHARED_OPTIONS.has(option) && !EXECUTION_OPTIONS.has(option);
   const lines = [
     ...options.filter(isShared).map(([option, value]) => `// From settings.json: ${option}: ${literal(value)}`),
     ...(task.isBound ? ['bind: true,'] : []),
@@ -81,15 +81,16 @@ ${comment(task.doc)}export const ${name} = app.task(
  * becomes `resize`.
  */
 function exportNames(tasks: readonly PythonTask[]): Map<string, string> {
-  const ending = (name: string, parts: number): string => identifier(name.split('.').slice(-parts).join('_'), 'Task');
+  const suffixName = (name: string, parts: number): string =>
+    identifier(name.split('.').slice(-parts).join('_'), 'Task');
   const names = new Map<string, string>();
   const used = new Set<string>();
   for (const { name } of tasks) {
     const isAmbiguous = (parts: number): boolean =>
-      tasks.some((other) => other.name !== name && ending(other.name, parts) === ending(name, parts));
+      tasks.some((other) => other.name !== name && suffixName(other.name, parts) === suffixName(name, parts));
     let parts = 1;
     while (parts < name.split('.').length && isAmbiguous(parts)) parts += 1;
-    names.set(name, unusedName(ending(name, parts), used));
+    names.set(name, unusedName(suffixName(name, parts), used));
   }
   return names;
 }
@@ -97,7 +98,7 @@ function exportNames(tasks: readonly PythonTask[]): Map<string, string> {
 function identifier(pythonName: string, suffix: string): string {
   const [first = '', ...others] = pythonName.match(/[\p{L}\p{Nd}]+/gu) ?? [];
   const name = first.replace(/^./u, (letter) => letter.toLowerCase()) + others.map(capitalized).join('');
-  return /^\p{L}/u.test(name) ? (TAKEN.has(name) ? name + suffix : name) : `${suffix.toLowerCase()}${name}`;
+  return /^\p{L}/u.test(name) ? (RESERVED_NAMES.has(name) ? name + suffix : name) : `${suffix.toLowerCase()}${name}`;
 }
 
 const capitalized = (word: string): string => word.replace(/^./u, (letter) => letter.toUpperCase());
@@ -152,7 +153,7 @@ function handlerParameters(task: PythonTask): { parameters: string[]; params: st
   }
   return {
     parameters: [...(task.isBound ? [unusedName('task', used)] : []), ...declared.map(({ code }) => code)],
-    params: declared.every(({ isRead }) => isRead) ? null : declared.map(({ param }) => param),
+    params: declared.every(({ isRead: isInferable }) => isInferable) ? null : declared.map(({ param }) => param),
   };
 }
 
@@ -160,7 +161,7 @@ function withDefault(name: string, parameter: PythonParameter): string {
   if (!('default' in parameter)) return `${name}: ${parameter.type}`;
   const [object] = pythonObjectsIn(parameter.default);
   if (object === undefined) return `${name}: ${parameter.type} = ${literal(parameter.default)}`;
-  return `${name}: ${parameter.type} | undefined = undefined /* ${inComment(object)} */`;
+  return `${name}: ${parameter.type} | undefined = undefined /* ${escapeComment(object)} */`;
 }
 
 function imports(tasks: readonly PythonTask[], appFile: string): string {
@@ -175,9 +176,9 @@ function imports(tasks: readonly PythonTask[], appFile: string): string {
   return `${used.length === 0 ? '' : `import type { ${used.join(', ')} } from 'celeriac';\n`}import { app } from '${appFile}';\n`;
 }
 
-const comment = (doc: string): string => (doc === '' ? '' : `/** ${inComment(doc)} */\n`);
+const comment = (doc: string): string => (doc === '' ? '' : `/** ${escapeComment(doc)} */\n`);
 
-const inComment = (text: string): string => text.replace(/\s+/gu, ' ').replaceAll('*/', '*\\/');
+const escapeComment = (text: string): string => text.replace(/\s+/gu, ' ').replaceAll('*/', '*\\/');
 
 /** Formats a value as a single-line JavaScript literal. Simple strings use single quotes. */
 function literal(value: unknown): string {

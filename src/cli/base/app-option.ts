@@ -21,14 +21,14 @@ export interface GlobalOptions {
   readonly color: boolean;
 }
 
-export interface AppNeeds {
+export interface AppRequirements {
   /**
    * Whether the command needs the user's app. If false, the command can run with an empty app, because it needs only
    * the Redis connection settings. @defaultValue true
    */
   readonly isRequired?: boolean;
   /** Whether to search for the project's app if `-A` is not given. @defaultValue the value of `isRequired` */
-  readonly isLookedFor?: boolean;
+  readonly autoDetect?: boolean;
 }
 
 export interface CommandApp {
@@ -45,10 +45,14 @@ export interface CommandApp {
  * @throws CommandError if the app cannot be loaded, with the exit code that Celery uses for an invalid `-A`.
  * @throws ConfigError if the app's settings are invalid.
  */
-export async function appOf(command: Command, cli: Settings = {}, needs: AppNeeds = {}): Promise<CommandApp> {
+export async function loadCommandApp(
+  command: Command,
+  cli: Settings = {},
+  requirements: AppRequirements = {},
+): Promise<CommandApp> {
   const options = command.optsWithGlobals<GlobalOptions>();
-  const { isRequired = true, isLookedFor = isRequired } = needs;
-  const spec = options.app ?? (isLookedFor ? await findApp(process.cwd()) : undefined);
+  const { isRequired = true, autoDetect = isRequired } = requirements;
+  const spec = options.app ?? (autoDetect ? await findApp(process.cwd()) : undefined);
   if (spec === undefined && isRequired) {
     throw new CommandError(
       EX_USAGE,
@@ -68,8 +72,9 @@ export async function appOf(command: Command, cli: Settings = {}, needs: AppNeed
   };
   const opened = await open(source);
   // If no option or variable specifies the broker, fall back to the project's app, which may configure one.
-  const isTold = spec !== undefined || options.broker !== undefined || opened.app.config.brokerUrl !== DEFAULT_BROKER;
-  return (isTold ? undefined : await openProject(source)) ?? opened;
+  const isBrokerSpecified =
+    spec !== undefined || options.broker !== undefined || opened.app.config.brokerUrl !== DEFAULT_BROKER;
+  return (isBrokerSpecified ? undefined : await openProject(source)) ?? opened;
 }
 
 /**
@@ -99,10 +104,10 @@ async function opened(source: AppSource): Promise<SourcedApp> {
     return await openApp(source);
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause);
-    const python = reason.includes('there is no such module') ? pythonOf(source) : undefined;
-    const told =
+    const python = reason.includes('there is no such module') ? findPythonModule(source) : undefined;
+    const hint =
       python && `-A ${source.spec}: ${python} is Python, which celeriac does not run; name a module in JavaScript`;
-    throw new CommandError(EX_USAGE, `Error: ${told ?? reason}`, { cause });
+    throw new CommandError(EX_USAGE, `Error: ${hint ?? reason}`, { cause });
   }
 }
 
@@ -110,8 +115,11 @@ async function opened(source: AppSource): Promise<SourcedApp> {
  * Returns the Python file that `-A` refers to, if it exists. Celery users may type `-A proj` in a directory with
  * proj.py.
  */
-function pythonOf({ spec, cwd }: AppSource): string | undefined {
+function findPythonModule({ spec, cwd }: AppSource): string | undefined {
   const [, path = ''] = /^([\w./-]+?)(?::[\w.]+)?$/u.exec(spec ?? '') ?? [];
-  const places = [path, path.replaceAll('.', '/')].flatMap((place) => [`${place}.py`, `${place}/__init__.py`]);
-  return path === '' ? undefined : places.find((place) => existsSync(resolve(cwd, place)));
+  const candidates = [path, path.replaceAll('.', '/')].flatMap((candidate) => [
+    `${candidate}.py`,
+    `${candidate}/__init__.py`,
+  ]);
+  return path === '' ? undefined : candidates.find((candidate) => existsSync(resolve(cwd, candidate)));
 }

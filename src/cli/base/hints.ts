@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { nearestName } from '../../util/values/nearest.ts';
 
 /** Celery commands that celeriac does not have, each with the suggested alternative. */
-const INSTEAD: Readonly<Record<string, string>> = {
+const ALTERNATIVES: Readonly<Record<string, string>> = {
   multi:
     'Start each worker separately: celeriac worker -n w1@%h --detach --pidfile /run/%n.pid, or use a service manager (docs/run/deploying.md).',
   shell: 'Start node, and import the module of your app.',
@@ -19,20 +19,20 @@ const INSTEAD: Readonly<Record<string, string>> = {
  * @param message - commander's error message.
  * @param args - the command-line arguments.
  */
-export function hintFor(message: string, command: Command, words: readonly string[]): string | undefined {
+export function hintFor(message: string, command: Command, args: readonly string[]): string | undefined {
   if (message.includes("too many arguments for 'call'"))
     return "The task's own arguments go after -a, as in -a '[1, 2]'.";
   const [, kind, given = ''] = /unknown (command|option) '([^']*)'/u.exec(message) ?? [];
-  if (kind === 'command') return Object.hasOwn(INSTEAD, given) ? INSTEAD[given] : undefined;
+  if (kind === 'command') return Object.hasOwn(ALTERNATIVES, given) ? ALTERNATIVES[given] : undefined;
   if (kind !== 'option') return undefined;
   if (command.parent !== null) return message.includes('Did you mean') ? undefined : nearestOption(command, given);
-  const having = command.commands.filter((child) => hasOption(child, given));
-  const meant = having.find((child) => words.includes(child.name()));
-  if (meant === undefined) {
-    const names = having.map((child) => child.name()).join(', ');
-    return having.length === 0 ? undefined : `${given} is an option of a command: put it after ${names}.`;
+  const owners = command.commands.filter((child) => hasOption(child, given));
+  const intended = owners.find((child) => args.includes(child.name()));
+  if (intended === undefined) {
+    const names = owners.map((child) => child.name()).join(', ');
+    return owners.length === 0 ? undefined : `${given} is an option of a command: put it after ${names}.`;
   }
-  return `${given} is an option of ${meant.name()}: put it after the command, as in celeriac -A <module> ${meant.name()} ${given} ...`;
+  return `${given} is an option of ${intended.name()}: put it after the command, as in celeriac -A <module> ${intended.name()} ${given} ...`;
 }
 
 /**

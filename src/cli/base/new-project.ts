@@ -3,14 +3,14 @@
  * content of existing files.
  */
 
-export interface ProjectFacts {
+export interface ProjectInfo {
   /** The app's name. */
   readonly name: string;
   readonly isTypeScript: boolean;
 }
 
 /** Returns a map from file name to content. `package.json` is built separately, by {@link withScripts}. */
-export function projectFiles({ name, isTypeScript }: ProjectFacts): ReadonlyMap<string, string> {
+export function projectFiles({ name, isTypeScript }: ProjectInfo): ReadonlyMap<string, string> {
   const tasks = isTypeScript ? 'tasks.ts' : 'tasks.mjs';
   const files: [string, string][] = [
     [tasks, tasksModule(name, isTypeScript)],
@@ -100,7 +100,7 @@ export interface Manifest {
 const NO_TEST = /no test specified/u;
 
 /** Returns true if package.json lists only dependencies, as it does after `npm install` in an empty folder. */
-function saysNothing(manifest: Manifest): boolean {
+function hasOnlyDependencies(manifest: Manifest): boolean {
   return Object.keys(manifest).every((field) => /dependencies$/iu.test(field));
 }
 
@@ -110,7 +110,7 @@ function saysNothing(manifest: Manifest): boolean {
  */
 export function withScripts(
   manifest: Manifest,
-  { isTypeScript }: ProjectFacts,
+  { isTypeScript }: ProjectInfo,
 ): { readonly manifest: Manifest; readonly added: readonly string[] } {
   const own = manifest.scripts ?? {};
   const missing = Object.entries(scripts(isTypeScript)).filter(
@@ -118,7 +118,7 @@ export function withScripts(
   );
   return {
     manifest: {
-      ...(saysNothing(manifest) ? { type: 'module' } : {}),
+      ...(hasOnlyDependencies(manifest) ? { type: 'module' } : {}),
       ...manifest,
       scripts: { ...own, ...Object.fromEntries(missing) },
     },
@@ -131,7 +131,7 @@ export function withScripts(
  *
  * @param before - the previous file content. Its indentation and line endings are preserved, as npm does.
  */
-export function manifestText(manifest: Manifest, before = ''): string {
+export function serializeManifest(manifest: Manifest, before = ''): string {
   const [indentation = '  '] = /^[ \t]+(?=")/mu.exec(before) ?? [];
   const text = `${JSON.stringify(manifest, null, indentation)}\n`;
   return before.includes('\r\n') ? text.replaceAll('\n', '\r\n') : text;

@@ -1,7 +1,7 @@
 /** Parsers for option values. commander reports the errors they throw as usage errors that name the option. */
 import { InvalidArgumentError, Option } from 'commander';
-import { adviceOnJson, numberIn, quantityIn } from '../../config/env-values.ts';
-import { readWrittenData } from '../../config/lenient-json.ts';
+import { jsonHint, parseNumber, parseQuantity } from '../../config/env-values.ts';
+import { parseLenientJson } from '../../config/lenient-json.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
@@ -25,11 +25,11 @@ export function jsonArray(): Option {
  *
  * @param unit - the unit of the result. If given, the input may include a unit too, as in `200MB`.
  */
-export function wholeNumber(least: number, unit?: string): (text: string) => number {
+export function wholeNumber(min: number, unit?: string): (text: string) => number {
   return (text) => {
-    const value = quantityIn(text, unit) ?? numberIn(text);
-    if (typeof value === 'string' || !Number.isInteger(value) || value < least)
-      throw new InvalidArgumentError(`It must be a whole number from ${least}.`);
+    const value = parseQuantity(text, unit) ?? parseNumber(text);
+    if (typeof value === 'string' || !Number.isInteger(value) || value < min)
+      throw new InvalidArgumentError(`It must be a whole number from ${min}.`);
     return value;
   };
 }
@@ -51,7 +51,7 @@ export function port(text: string): number {
 
 /** Parses a duration in seconds. Accepts fractions, and values with a unit such as `10m`. */
 export function seconds(text: string): number {
-  const value = quantityIn(text, 'seconds') ?? numberIn(text);
+  const value = parseQuantity(text, 'seconds') ?? parseNumber(text);
   if (typeof value === 'number' && Number.isFinite(value) && value >= 0) return value;
   throw new InvalidArgumentError('It must be a number of seconds from 0.');
 }
@@ -74,7 +74,10 @@ export function list(text: string, previous: readonly string[] = []): string[] {
  * Returns a warning if an unknown queue name contains whitespace, `;` or `|`. Only commas separate a {@link list}, so
  * such a name is probably a mistyped list of queues.
  */
-export function adviceOnQueues(names: readonly string[] = [], isKnown: (name: string) => boolean): string | undefined {
+export function queueListWarning(
+  names: readonly string[] = [],
+  isKnown: (name: string) => boolean,
+): string | undefined {
   const name = names.find((each) => /[\s;|]/u.test(each) && !isKnown(each));
   return name && `-Q: "${name}" is one queue; to name several, put commas between them`;
 }
@@ -108,7 +111,7 @@ export function jsonDict(text: string): Record<string, unknown> {
  * Parses an ISO 8601 date and time. As in Celery, a value without a time zone is UTC. A year alone is rejected, because
  * such a number probably means something else.
  */
-export function moment(text: string): Date {
+export function dateTime(text: string): Date {
   // Accept two unambiguous deviations from ISO 8601: a one-digit hour (`7:05`), and a space before the time zone.
   const written = text
     .trim()
@@ -121,9 +124,9 @@ export function moment(text: string): Date {
 }
 
 /** Parses either a number of seconds from now, or an ISO 8601 date and time. */
-export function secondsOrMoment(text: string): number | Date {
-  const value = quantityIn(text, 'seconds') ?? numberIn(text);
-  return typeof value === 'number' && Number.isFinite(value) ? value : moment(text);
+export function secondsOrDateTime(text: string): number | Date {
+  const value = parseQuantity(text, 'seconds') ?? parseNumber(text);
+  return typeof value === 'number' && Number.isFinite(value) ? value : dateTime(text);
 }
 
 /** Parses a umask. As in Celery, a value with a leading 0 is octal, and any other value is decimal. */
@@ -138,10 +141,10 @@ function json(text: string, expected: string): unknown {
   try {
     return JSON.parse(text) as unknown;
   } catch (error) {
-    const written = readWrittenData(text);
+    const written = parseLenientJson(text);
     if (written !== undefined) return written;
-    const why = error instanceof Error ? error.message : String(error);
-    throw new InvalidArgumentError(`It must be ${expected}, but is not valid JSON: ${why}${adviceOnJson(text)}.`);
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new InvalidArgumentError(`It must be ${expected}, but is not valid JSON: ${reason}${jsonHint(text)}.`);
   }
 }
 
@@ -160,18 +163,18 @@ export function range(text: string): { readonly max: number; readonly min: numbe
 }
 
 /** Parses an ISO 8601 date and time, or a duration before now, such as `1h`. */
-export function pastMoment(text: string): Date {
-  return shiftedMoment(text, -1);
+export function pastDateTime(text: string): Date {
+  return relativeDateTime(text, -1);
 }
 
 /** Parses an ISO 8601 date and time, or a duration from now, such as `1h`. */
-export function futureMoment(text: string): Date {
-  return shiftedMoment(text, 1);
+export function futureDateTime(text: string): Date {
+  return relativeDateTime(text, 1);
 }
 
-function shiftedMoment(text: string, direction: 1 | -1): Date {
+function relativeDateTime(text: string, direction: 1 | -1): Date {
   // A duration must have a unit, because a bare number such as 20261231 could be a date.
-  const distance = /[a-z]\s*\d*$/iu.test(text) ? quantityIn(text, 'seconds') : undefined;
+  const distance = /[a-z]\s*\d*$/iu.test(text) ? parseQuantity(text, 'seconds') : undefined;
   const shifted = new Date(Date.now() + direction * (distance ?? NaN) * 1000);
-  return Number.isNaN(shifted.getTime()) ? moment(text) : shifted;
+  return Number.isNaN(shifted.getTime()) ? dateTime(text) : shifted;
 }

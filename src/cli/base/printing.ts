@@ -22,14 +22,14 @@ export function printStyled(text: string): void {
 }
 
 export function printJson(value: unknown): void {
-  print(jsonText(value));
+  print(printableJson(value));
 }
 
 /**
  * Serializes a value as JSON with all control characters escaped. JSON itself escapes only U+0000 to U+001F, but
  * terminals also interpret U+007F to U+009F.
  */
-export function jsonText(value: unknown): string {
+export function printableJson(value: unknown): string {
   return plainJson(value).replace(/[^ -~\xa0-\uffff]/g, (char) => `\\u00${char.charCodeAt(0).toString(16)}`);
 }
 

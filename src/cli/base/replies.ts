@@ -11,14 +11,14 @@ import { isPlainObject } from '../../util/values/objects.ts';
 
 type Style = Parameters<typeof styleText>[0];
 
-export interface Printing {
+export interface PrintOptions {
   /** True to omit the `->` prefix before each reply. */
   readonly isQuiet: boolean;
   /** True if colors are enabled and the terminal supports them. */
   readonly hasColor: boolean;
 }
 
-export function printingOf(options: { readonly quiet?: boolean; readonly color: boolean }): Printing {
+export function getPrintOptions(options: { readonly quiet?: boolean; readonly color: boolean }): PrintOptions {
   const isQuiet = options.quiet === true;
   return { isQuiet, hasColor: options.color && process.stdout.isTTY && process.stdout.hasColors() };
 }
@@ -27,12 +27,16 @@ export function printingOf(options: { readonly quiet?: boolean; readonly color: 
  * Prepares a reply for display. If the raw JSON is available, it is parsed again so that numbers keep Python's
  * formatting (`120.0`).
  */
-export function asShown(reply: NodeReply, text: string | null): Readonly<Record<string, unknown>> {
+export function toDisplayReply(reply: NodeReply, text: string | null): Readonly<Record<string, unknown>> {
   return (text === null ? reply : readWireJson(text, reply)) as Readonly<Record<string, unknown>>;
 }
 
 /** Prints the status line `->  node: OK`, followed by the body of the reply if `showsReply` is true. */
-export function sayReply(shown: Readonly<Record<string, unknown>>, showsReply: boolean, printing: Printing): void {
+export function printReply(
+  shown: Readonly<Record<string, unknown>>,
+  showsReply: boolean,
+  printing: PrintOptions,
+): void {
   const [[node, reply] = ['', null]] = Object.entries(shown);
   const style = (text: string, how: Style): string => (printing.hasColor ? styleText(how, text) : text);
   const [isOk, text] = pretty(reply, style);

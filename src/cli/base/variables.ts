@@ -4,9 +4,9 @@
  */
 import { InvalidArgumentError, type Command, type Option } from 'commander';
 import { flag } from '../../config/kinds.ts';
-import { withBareNames } from '../../config/environment.ts';
+import { withTrimmedNames } from '../../config/environment.ts';
 import { isServiceLink } from '../../config/service-links.ts';
-import { variableText } from '../../config/env-values.ts';
+import { cleanEnvValue } from '../../config/env-values.ts';
 
 /**
  * Global options whose variables do not follow the naming pattern. The first variable that is set wins.
@@ -24,7 +24,7 @@ const GLOBALS: Readonly<Record<string, readonly string[]>> = {
  * Returns the names of the environment variables for an option, such as CELERY_APP, CELERY_WORKER_LOGLEVEL or
  * CELERY_LIST_BINDINGS_JSON.
  */
-export function variablesOf(command: Command, option: Option): readonly string[] {
+export function envVariableNames(command: Command, option: Option): readonly string[] {
   const own = command.parent === null ? GLOBALS[option.attributeName()] : undefined;
   if (own !== undefined) return own;
   const path: string[] = [];
@@ -38,7 +38,7 @@ export function variablesOf(command: Command, option: Option): readonly string[]
  * as `--pidfile=`, counts as missing. An invalid value causes a usage error that names the variable.
  */
 export function readVariables(command: Command, env: NodeJS.ProcessEnv = process.env): void {
-  const given = withBareNames(env);
+  const given = withTrimmedNames(env);
   for (const option of command.options) {
     const name = option.attributeName();
     const source = command.getOptionValueSource(name);
@@ -49,12 +49,12 @@ export function readVariables(command: Command, env: NodeJS.ProcessEnv = process
       if (value !== '') continue;
       command.setOptionValueWithSource(name, option.defaultValue, 'default');
     }
-    const texts = variablesOf(command, option).map(
-      (variable) => [variable, textOf(option, given[variable] ?? '')] as const,
+    const texts = envVariableNames(command, option).map(
+      (variable) => [variable, cleanValue(option, given[variable] ?? '')] as const,
     );
     const [variable, text] = texts.find(([named, value]) => value !== '' && !isServiceLink(named, value)) ?? [];
     if (variable === undefined || text === undefined) continue;
-    command.setOptionValueWithSource(name, valueOf(command, option, variable, text), 'env');
+    command.setOptionValueWithSource(name, parseValue(command, option, variable, text), 'env');
   }
 }
 
@@ -62,12 +62,12 @@ export function readVariables(command: Command, env: NodeJS.ProcessEnv = process
  * Cleans up the value of a variable. A trailing comment is stripped only from values that are parsed further, such as
  * numbers. File, queue and host names are kept whole.
  */
-function textOf(option: Option, text: string): string {
+function cleanValue(option: Option, text: string): string {
   const isName = !option.isBoolean() && (option.parseArg === undefined || /queue/iu.test(option.attributeName()));
-  return isName ? variableText(text, true) : variableText(text);
+  return isName ? cleanEnvValue(text, true) : cleanEnvValue(text);
 }
 
-function valueOf(command: Command, option: Option, variable: string, text: string): unknown {
+function parseValue(command: Command, option: Option, variable: string, text: string): unknown {
   // Any value of a negating variable such as NO_COLOR turns the option off (see no-color.org).
   if (option.negate) return false;
   if (option.isBoolean()) {

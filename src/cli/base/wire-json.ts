@@ -25,7 +25,7 @@ const BIGINT = '\u0000int';
  *
  * @param fallback - the value to return if `JSON.parse` rejects the input, as it does for Python's NaN and Infinity.
  */
-export function readWireJson(text: string, otherwise: unknown): unknown {
+export function readWireJson(text: string, fallback: unknown): unknown {
   const marked = text.replace(TOKEN, (token) => {
     if (token.startsWith('"')) return token;
     if (/[.eE]/u.test(token)) return `{${JSON.stringify(FLOAT)}:${token}}`;
@@ -39,7 +39,7 @@ export function readWireJson(text: string, otherwise: unknown): unknown {
       return typeof int === 'string' ? BigInt(int) : value;
     });
   } catch {
-    return otherwise;
+    return fallback;
   }
 }
 

@@ -5,7 +5,7 @@
 import { Command } from 'commander';
 import { nearestName } from '../../util/values/nearest.ts';
 import { AdoptedFolder } from '../adopt/folder.ts';
-import { askPythonApp, type PythonTask } from '../adopt/python-app.ts';
+import { inspectPythonApp, type PythonTask } from '../adopt/python-app.ts';
 import { report } from '../adopt/report.ts';
 import { adopt, type Adoption } from '../adopt/settings.ts';
 import { appModule, remoteTasksModule, skeleton } from '../adopt/typescript.ts';
@@ -29,8 +29,8 @@ export function adoptCommand(): Command {
     .option('--check', 'write nothing, and exit with 1 if the Python app has changed')
     .addHelpText('after', '\nExample:\n  $ celeriac adopt shop --out worker --task shop.tasks.resize\n')
     .action((app: string, { python, out, task: names = [], check }: AdoptFlags) => {
-      const adoption = adopt(askPythonApp(app, python));
-      const moved = names.map((name) => taskNamed(name, adoption));
+      const adoption = adopt(inspectPythonApp(app, python));
+      const moved = names.map((name) => findTask(name, adoption));
       try {
         const folder = new AdoptedFolder(out);
         if (check === true) compare(folder, adoption);
@@ -46,7 +46,7 @@ function collect(name: string, earlier: readonly string[] | undefined): string[]
   return [...(earlier ?? []), name.trim()];
 }
 
-function taskNamed(name: string, { tasks }: Adoption): PythonTask {
+function findTask(name: string, { tasks }: Adoption): PythonTask {
   const task = tasks.find((each) => each.name === name);
   if (task !== undefined) return task;
   const names = tasks.map((each) => each.name);

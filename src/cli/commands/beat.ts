@@ -14,20 +14,20 @@ import { packageVersion } from '../../util/system/package-version.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
 import { collectWhenIdle } from '../../util/system/idle-memory.ts';
-import { appOf, type GlobalOptions } from '../base/app-option.ts';
+import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { timestamp } from '../worker/banner.ts';
 import { daemonOptions, levelOption, type DaemonFlags } from '../process/daemon.ts';
 import { detach } from '../process/detach.ts';
-import { endOnTermNoMore } from '../process/early-stop.ts';
+import { removeEarlyStop } from '../process/early-stop.ts';
 import { EX_OK } from '../base/exit-codes.ts';
 import { seconds } from '../base/options.ts';
-import { holdPidfile } from '../process/pidfile.ts';
+import { acquirePidfileUntilExit } from '../process/pidfile.ts';
 import { print } from '../base/printing.ts';
-import { becomeUser } from '../process/privileges.ts';
+import { dropPrivileges } from '../process/privileges.ts';
 import { openProcessLog } from '../process/process-log.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { signalled } from '../process/signalled.ts';
-import { guardStrayErrors } from '../process/uncaught-errors.ts';
+import { handleUncaughtErrors } from '../process/uncaught-errors.ts';
 import { readSettings } from '../worker/worker-settings.ts';
 
 interface BeatFlags extends DaemonFlags {
@@ -40,7 +40,7 @@ interface BeatFlags extends DaemonFlags {
 }
 
 /** Maximum time to wait for in-flight messages when beat stops. */
-const CLOSE_PATIENCE_MS = 5_000;
+const CLOSE_TIMEOUT_MS = 5_000;
 
 export function beatCommand(): Command {
   const command = new Command('beat')
@@ -76,7 +76,7 @@ async function runBeat(extra: readonly string[], command: Command): Promise<void
   // Read the options again, because environment variables may have filled in some of them after parsing.
   const flags = command.optsWithGlobals<BeatFlags & GlobalOptions>();
   const { logfile, pidfile, executable } = flags;
-  const { app, source } = await appOf(command, {
+  const { app, source } = await loadCommandApp(command, {
     beat_schedule_filename: flags.schedule,
     beat_scheduler: flags.scheduler,
     beat_max_loop_interval: flags.maxInterval,
@@ -84,12 +84,12 @@ async function runBeat(extra: readonly string[], command: Command): Promise<void
     ...readSettings(extra, 'beat'),
   });
   if (flags.detach === true && (await detach({ logfile, pidfile, executable }))) return;
-  becomeUser(flags);
-  holdPidfile(pidfile);
+  dropPrivileges(flags);
+  acquirePidfileUntilExit(pidfile);
   const logger = await openProcessLog(app.config, flags, logfile);
   app.configure({ logger });
   if (app.config.celeriacCollectWhenIdle) collectWhenIdle();
-  guardStrayErrors(logger);
+  handleUncaughtErrors(logger);
   await loadTaskModules(app, source);
   for (const warning of await settingsWarnings(app)) logger.warn(warning);
   const scheduler = await createScheduler(app);
@@ -100,10 +100,10 @@ async function runBeat(extra: readonly string[], command: Command): Promise<void
 }
 
 async function serve(app: Celeriac, beat: Beat, logger: RootLogger): Promise<void> {
-  const told = signalled('SIGTERM', 'SIGINT', 'SIGHUP');
-  endOnTermNoMore();
+  const stopSignal = signalled('SIGTERM', 'SIGINT', 'SIGHUP');
+  removeEarlyStop();
   try {
-    await Promise.race([told, beat.run()]);
+    await Promise.race([stopSignal, beat.run()]);
   } catch (error) {
     // The CLI prints every error. Unexpected errors, unlike configuration errors, are also written to the log.
     if (!(error instanceof ConfigError)) logger.critical('beat has failed', { error });
@@ -111,7 +111,7 @@ async function serve(app: Celeriac, beat: Beat, logger: RootLogger): Promise<voi
   } finally {
     await beat.stop();
     // `app.close()` may never resolve while the broker is unreachable, so limit the wait.
-    await Promise.race([app.close(), sleep(CLOSE_PATIENCE_MS)]);
+    await Promise.race([app.close(), sleep(CLOSE_TIMEOUT_MS)]);
     await Promise.all([logger.close(), flushTelemetry()]);
   }
 }
@@ -123,7 +123,7 @@ function banner(
   { logfile = '[stderr]', loglevel }: BeatFlags,
   nodename: string | undefined,
 ): string {
-  const { maxIntervalSeconds: longest } = scheduler;
+  const { maxIntervalSeconds: maxInterval } = scheduler;
   return [
     `celeriac beat v${packageVersion()} is starting.`,
     `LocalTime -> ${timestamp(new Date())}`,
@@ -132,7 +132,7 @@ function banner(
     `    . scheduler -> ${scheduler.displayName}`,
     ...(scheduler.info === '' ? [] : scheduler.info.split('\n').map((line) => `    . ${line}`)),
     `    . logfile -> ${logfile}@%${loglevel.toUpperCase()}`,
-    `    . maxinterval -> ${humanDuration(longest)} (${longest}s)`,
+    `    . maxinterval -> ${humanDuration(maxInterval)} (${maxInterval}s)`,
     ...(nodename === undefined ? [] : [`    . remote control -> ${nodename}`]),
   ].join('\n');
 }

@@ -4,9 +4,9 @@ import type { Celeriac } from '../../client/app.ts';
 import type { AsyncResult } from '../../results/async-result.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { sleep } from '../../util/async/sleep.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
-import { jsonDict, jsonList, futureMoment, seconds, secondsOrMoment, wholeNumber } from '../base/options.ts';
+import { jsonDict, jsonList, futureDateTime, seconds, secondsOrDateTime, wholeNumber } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
 import { printResult } from './result.ts';
 
@@ -32,9 +32,13 @@ export function callCommand(): Command {
     .argument('<name>', 'name of the task')
     .option('-a, --args <json>', 'positional arguments, as a JSON list', jsonList, [])
     .option('-k, --kwargs <json>', 'keyword arguments, as a JSON object', jsonDict, {})
-    .option('--eta <time>', 'start at this time (ISO 8601, UTC by default), or after a delay such as 1h', futureMoment)
+    .option(
+      '--eta <time>',
+      'start at this time (ISO 8601, UTC by default), or after a delay such as 1h',
+      futureDateTime,
+    )
     .option('--countdown <seconds>', 'start after this many seconds', seconds)
-    .option('--expires <time>', 'do not start after this time, or this many seconds', secondsOrMoment)
+    .option('--expires <time>', 'do not start after this time, or this many seconds', secondsOrDateTime)
     .option('--serializer <name>', 'how arguments are serialized', 'json')
     .option('--queue <name>', 'queue to send to')
     .option('--exchange <name>', 'exchange to publish through')
@@ -48,12 +52,12 @@ export function callCommand(): Command {
         `\n  $ celeriac -A ./tasks.mjs call tasks.add -a '[2, 2]' --wait\n`,
     )
     .action(async (name: string, flags: CallFlags, command: Command) => {
-      const { app } = await appOf(command, {}, { isRequired: false, isLookedFor: flags.wait !== undefined });
+      const { app } = await loadCommandApp(command, {}, { isRequired: false, autoDetect: flags.wait !== undefined });
       try {
         const { json, wait, ...options } = flags;
         await checkCall(app, name, flags);
         const result = await app.sendTask(name, options);
-        if (wait !== undefined) void tellIfUnserved(app, result);
+        if (wait !== undefined) void warnIfUnserved(app, result);
         if (wait !== undefined) await printResult(result, { timeout: wait === true ? undefined : wait, json });
         else if (json === true) printJson({ task_id: result.id });
         else print(result.id);
@@ -64,10 +68,10 @@ export function callCommand(): Command {
 }
 
 /** Time to wait for the result before checking whether any worker can run the task. */
-const USUAL_MS = 2000;
+const PENDING_CHECK_DELAY_MS = 2000;
 
-async function tellIfUnserved(app: Celeriac, result: AsyncResult): Promise<void> {
-  await sleep(USUAL_MS);
+async function warnIfUnserved(app: Celeriac, result: AsyncResult): Promise<void> {
+  await sleep(PENDING_CHECK_DELAY_MS);
   try {
     if (await result.ready()) return;
     const reason = await app.canvas.results.whyPending?.(result);

@@ -10,13 +10,13 @@ import { printable } from '../../log/celery-log-lines.ts';
 import { bodyBytes, decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { dumps } from '../../protocol/serializers/json.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { jsonArray, jsonObject, wholeNumber } from '../base/options.ts';
 import { readAnyBody } from '../base/message-body.ts';
-import { jsonText, pluralize, print, printJson, warn } from '../base/printing.ts';
-import { ONE_TRY, unavailable } from './remote.ts';
+import { printableJson, pluralize, print, printJson, warn } from '../base/printing.ts';
+import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';
 
 interface JsonFlag {
   readonly json?: boolean;
@@ -29,7 +29,7 @@ interface ListFlags extends JsonFlag {
   readonly cursor?: string;
 }
 
-interface ChoiceFlags extends JsonFlag {
+interface SelectionFlags extends JsonFlag {
   readonly all?: boolean;
   readonly queue?: string;
   readonly force?: boolean;
@@ -37,7 +37,7 @@ interface ChoiceFlags extends JsonFlag {
 
 const EXAMPLE_ID = '1760000000000-0';
 /** Maximum number of body bytes in the human-readable output. `--json` prints the whole message. */
-const MOST_SHOWN = 4096;
+const MAX_SHOWN_BYTES = 4096;
 
 export function deadLetterCommand(): Command {
   return new Command('dead-letter')
@@ -75,14 +75,14 @@ function listCommand(): Command {
     .action(async ({ json, jsonObject: isObject, ...query }: ListFlags, command: Command) => {
       const summaries: Record<string, unknown>[] = [];
       const isJson = json === true || isObject === true;
-      const nextCursor = await withLetters(command, async (app) => {
+      const nextCursor = await withDeadLetters(command, async (app) => {
         let last = '';
         let left = query.limit;
         // Fetch one extra entry to find out whether there is another page.
         for await (const letter of app.deadLetters.each({ ...query, limit: query.limit + 1 })) {
           if (left === 0) return last;
           if (isJson) summaries.push(summaryOf(letter));
-          else print(lineOf(letter));
+          else print(formatLine(letter));
           last = letter.id;
           left -= 1;
         }
@@ -101,10 +101,10 @@ function showCommand(): Command {
     .option('--json', 'print JSON, with the message as base64')
     .addHelpText('after', `\nExample:\n  $ celeriac dead-letter show ${EXAMPLE_ID}\n`)
     .action(async (id: string, { json }: JsonFlag, command: Command) => {
-      const lines = await withLetters(command, async (app) => {
+      const lines = await withDeadLetters(command, async (app) => {
         const letter = await app.deadLetters.get(id);
-        if (letter === null) throw missing([id]);
-        if (json === true) return [jsonText({ ...summaryOf(letter), message: letter.message.toString('base64') })];
+        if (letter === null) throw notFoundError([id]);
+        if (json === true) return [printableJson({ ...summaryOf(letter), message: letter.message.toString('base64') })];
         return describe(letter, app.config.celeriacMaxMessageBytes);
       });
       for (const line of lines) print(line);
@@ -112,7 +112,7 @@ function showCommand(): Command {
 }
 
 function requeueCommand(): Command {
-  return withChoice(new Command('requeue'))
+  return withSelectionOptions(new Command('requeue'))
     .description(
       'Send messages back to their queues. Correct the cause first: a message that still cannot run comes back,' +
         ' and some messages crash Python workers that take them. Tasks that failed run again under their old ids.',
@@ -122,9 +122,9 @@ function requeueCommand(): Command {
       'after',
       `\nExamples:\n  $ celeriac dead-letter requeue ${EXAMPLE_ID}\n  $ celeriac dead-letter requeue --all --queue mails\n`,
     )
-    .action(async (ids: string[], flags: ChoiceFlags, command: Command) => {
-      const choice = choiceOf(ids, flags);
-      const requeued = await withLetters(command, async (app) => {
+    .action(async (ids: string[], flags: SelectionFlags, command: Command) => {
+      const choice = parseSelection(ids, flags);
+      const requeued = await withDeadLetters(command, async (app) => {
         await replaceTaskIds(app, ids);
         return app.deadLetters.requeue(choice);
       });
@@ -135,7 +135,7 @@ function requeueCommand(): Command {
 }
 
 function discardCommand(): Command {
-  return withChoice(new Command('discard'))
+  return withSelectionOptions(new Command('discard'))
     .description('Delete messages. This cannot be undone.')
     .option('-f, --force', 'do not ask for confirmation')
     .option('--json', 'print {"discarded": [...]}; needs -f')
@@ -143,13 +143,13 @@ function discardCommand(): Command {
       'after',
       `\nExamples:\n  $ celeriac dead-letter discard ${EXAMPLE_ID}\n  $ celeriac dead-letter discard -f --all\n`,
     )
-    .action(async (ids: string[], flags: ChoiceFlags, command: Command) => {
-      const choice = choiceOf(ids, flags);
+    .action(async (ids: string[], flags: SelectionFlags, command: Command) => {
+      const choice = parseSelection(ids, flags);
       if (flags.force !== true) {
         const which = ids.length > 0 ? ids.join(', ') : `all of ${flags.queue ?? 'them'}`;
         await confirm(`This will delete dead letters: ${which}.`, 'Are you sure you want to delete them?');
       }
-      const discarded = await withLetters(command, async (app) => {
+      const discarded = await withDeadLetters(command, async (app) => {
         await replaceTaskIds(app, ids);
         return app.deadLetters.discard(choice);
       });
@@ -159,14 +159,14 @@ function discardCommand(): Command {
     });
 }
 
-function withChoice(command: Command): Command {
+function withSelectionOptions(command: Command): Command {
   return command
     .argument('[id...]', 'ids of the messages, as `list` prints them, or of their tasks')
     .option('--all', 'all messages')
     .option('-Q, --queue <name>', 'with --all: only messages of this queue');
 }
 
-function choiceOf(ids: readonly string[], { all = false, queue }: ChoiceFlags): DeadLetterChoice {
+function parseSelection(ids: readonly string[], { all = false, queue }: SelectionFlags): DeadLetterChoice {
   if (all === ids.length > 0) throw new CommandError(EX_USAGE, 'error: give ids, or --all');
   if (!all && queue !== undefined) throw new CommandError(EX_USAGE, 'error: --queue requires --all');
   if (!all) return ids;
@@ -183,10 +183,10 @@ async function replaceTaskIds({ deadLetters }: Celeriac, ids: string[]): Promise
 
 function expectAll(ids: readonly string[], done: readonly string[]): void {
   const left = ids.filter((id) => !done.includes(id));
-  if (left.length > 0) throw missing(left);
+  if (left.length > 0) throw notFoundError(left);
 }
 
-function missing(ids: readonly string[]): CommandError {
+function notFoundError(ids: readonly string[]): CommandError {
   return new CommandError(EX_FAILURE, `Error: not among the dead letters, or cannot be moved: ${ids.join(', ')}`);
 }
 
@@ -195,12 +195,12 @@ function missing(ids: readonly string[]): CommandError {
  *
  * @throws CommandError with exit code 69 if Redis is unreachable.
  */
-async function withLetters<T>(command: Command, use: (app: Celeriac) => Promise<T>): Promise<T> {
-  const { app } = await appOf(command, ONE_TRY, { isRequired: false });
+async function withDeadLetters<T>(command: Command, use: (app: Celeriac) => Promise<T>): Promise<T> {
+  const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
   try {
     return await use(app);
   } catch (error) {
-    throw error instanceof BrokerConnectionError ? unavailable(error, 'dead-letter') : error;
+    throw error instanceof BrokerConnectionError ? unavailableError(error, 'dead-letter') : error;
   } finally {
     await app.close();
   }
@@ -220,14 +220,14 @@ function summaryOf(letter: DeadLetter): Record<string, unknown> {
   return deadLetterQueue === null ? summary : { ...summary, dead_letter_queue: deadLetterQueue };
 }
 
-function lineOf(letter: DeadLetter): string {
+function formatLine(letter: DeadLetter): string {
   const { id, time, queue, reason, deadLetterQueue, message } = letter;
-  return [id, time.toISOString(), (deadLetterQueue ?? queue) || '-', taskOf(letter), `${message.length}b`, reason]
+  return [id, time.toISOString(), (deadLetterQueue ?? queue) || '-', formatTask(letter), `${message.length}b`, reason]
     .map(printable)
     .join('  ');
 }
 
-function taskOf({ taskName, taskId }: DeadLetter): string {
+function formatTask({ taskName, taskId }: DeadLetter): string {
   return `${taskName ?? '-'}${taskId === null ? '' : `[${taskId}]`}`;
 }
 
@@ -238,7 +238,7 @@ async function describe(letter: DeadLetter, maxBytes: number): Promise<string[]>
     `queue: ${letter.queue || '-'}`,
     ...(letter.deadLetterQueue === null ? [] : [`dead letter queue: ${letter.deadLetterQueue}`]),
     `reason: ${letter.reason}`,
-    `task: ${taskOf(letter)}`,
+    `task: ${formatTask(letter)}`,
     `size: ${letter.message.length}b`,
   ];
   let envelope: Envelope;
@@ -246,31 +246,31 @@ async function describe(letter: DeadLetter, maxBytes: number): Promise<string[]>
     envelope = decodeEnvelope(letter.message.toString());
   } catch {
     // The envelope is malformed, so show the raw bytes. The `reason` line already describes the problem.
-    return [...lines, `message: ${shownBytes(letter.message)}`].map(printable);
+    return [...lines, `message: ${formatBytes(letter.message)}`].map(printable);
   }
   lines.push(
     `content type: ${envelope.contentType ?? '-'}`,
     `headers: ${dumps(envelope.headers)}`,
     `properties: ${dumps(envelope.properties)}`,
-    `body: ${await shownBody(envelope, maxBytes)}`,
+    `body: ${await formatBody(envelope, maxBytes)}`,
   );
   return lines.map(printable);
 }
 
-async function shownBody(envelope: Envelope, maxBytes: number): Promise<string> {
+async function formatBody(envelope: Envelope, maxBytes: number): Promise<string> {
   try {
-    return cut(pyRepr(await readAnyBody(envelope, maxBytes)));
+    return truncate(pyRepr(await readAnyBody(envelope, maxBytes)));
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    return `${bytesOf(envelope)} (${reason})`;
+    return `${formatRawBody(envelope)} (${reason})`;
   }
 }
 
-function bytesOf(envelope: Envelope): string {
+function formatRawBody(envelope: Envelope): string {
   try {
-    return shownBytes(bodyBytes(envelope));
+    return formatBytes(bodyBytes(envelope));
   } catch {
-    return shownBytes(Buffer.from(envelope.body));
+    return formatBytes(Buffer.from(envelope.body));
   }
 }
 
@@ -278,11 +278,13 @@ function bytesOf(envelope: Envelope): string {
  * Formats bytes like Python's `repr()`. Non-printable bytes are escaped, so the terminal cannot interpret them as
  * control sequences.
  */
-function shownBytes(bytes: Buffer): string {
-  const rest = bytes.length - MOST_SHOWN;
-  return pyRepr(bytes.subarray(0, MOST_SHOWN)) + (rest > 0 ? `... and ${rest} more` : '');
+function formatBytes(bytes: Buffer): string {
+  const rest = bytes.length - MAX_SHOWN_BYTES;
+  return pyRepr(bytes.subarray(0, MAX_SHOWN_BYTES)) + (rest > 0 ? `... and ${rest} more` : '');
 }
 
-function cut(text: string): string {
-  return text.length > MOST_SHOWN ? `${text.slice(0, MOST_SHOWN)}... and ${text.length - MOST_SHOWN} more` : text;
+function truncate(text: string): string {
+  return text.length > MAX_SHOWN_BYTES
+    ? `${text.slice(0, MAX_SHOWN_BYTES)}... and ${text.length - MAX_SHOWN_BYTES} more`
+    : text;
 }

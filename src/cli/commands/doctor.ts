@@ -3,7 +3,7 @@
  * each. Celery has no such command.
  */
 import { Command } from 'commander';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { examine } from '../doctor/examine.ts';
 import type { Finding } from '../doctor/finding.ts';
 import { EX_FAILURE } from '../base/exit-codes.ts';
@@ -34,7 +34,7 @@ export function doctorCommand(): Command {
     .addOption(jsonArray())
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs doctor\n')
     .action(async ({ timeout, json, jsonObject: isObject }: DoctorFlags, command: Command) => {
-      const { app } = await appOf(command, {}, { isRequired: false, isLookedFor: true });
+      const { app } = await loadCommandApp(command, {}, { isRequired: false, autoDetect: true });
       await app.loadTasks();
       const findings = await examine(app, timeout);
       await app.close();

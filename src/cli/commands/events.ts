@@ -4,23 +4,23 @@
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { Celeriac } from '../../client/app.ts';
-import { readRate, wrongRate } from '../../tasks/context/rate.ts';
+import { readRate, invalidRateMessage } from '../../tasks/context/rate.ts';
 import type { ClusterState } from '../../events/state.ts';
 import { createLogger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { loadModule } from '../../tasks/loader.ts';
 import { periodic } from '../../util/async/periodic.ts';
-import { appOf, type GlobalOptions } from '../base/app-option.ts';
+import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { daemonOptions, levelOption, type DaemonFlags } from '../process/daemon.ts';
 import { detach } from '../process/detach.ts';
 import { EventDump } from '../events/event-dump.ts';
 import { EventView } from '../events/event-view.ts';
 import { CommandError, EX_UNAVAILABLE, EX_USAGE } from '../base/exit-codes.ts';
-import { holdPidfile } from '../process/pidfile.ts';
+import { acquirePidfileUntilExit } from '../process/pidfile.ts';
 import { print, printJson, warn } from '../base/printing.ts';
-import { becomeUser } from '../process/privileges.ts';
-import { ONE_TRY, unavailable } from './remote.ts';
-import { printingOf } from '../base/replies.ts';
+import { dropPrivileges } from '../process/privileges.ts';
+import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';
+import { getPrintOptions } from '../base/replies.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { signalled } from '../process/signalled.ts';
 
@@ -63,15 +63,15 @@ export function eventsCommand(): Command {
         throw new CommandError(EX_USAGE, 'error: --detach requires --camera');
       const { logfile, pidfile, executable } = flags;
       if (flags.detach === true && (await detach({ logfile, pidfile, executable }))) return;
-      const { app } = await appOf(command, ONE_TRY, { isRequired: false });
+      const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
       const isDaemon = flags.dump !== true && flags.camera !== undefined;
       if (!isDaemon) for (const warning of await settingsWarnings(app)) warn(`warning: ${warning}`);
       try {
         if (flags.dump === true) await dump(app, flags.json === true);
-        else if (flags.camera !== undefined) await shoot(app, flags.camera, flags);
+        else if (flags.camera !== undefined) await runCamera(app, flags.camera, flags);
         else await view(app, command);
       } catch (error) {
-        throw error instanceof CommandError ? error : unavailable(error, 'events');
+        throw error instanceof CommandError ? error : unavailableError(error, 'events');
       } finally {
         await app.close();
       }
@@ -88,7 +88,7 @@ async function view(app: Celeriac, command: Command): Promise<void> {
       EX_UNAVAILABLE,
       'Error: Unable to run the `events` command. Reason: the live view needs a terminal; use --dump',
     );
-  const { hasColor } = printingOf(command.optsWithGlobals<GlobalOptions>());
+  const { hasColor } = getPrintOptions(command.optsWithGlobals<GlobalOptions>());
   await new EventView({ app, input, output, hasColor }).run();
 }
 
@@ -103,10 +103,10 @@ async function dump(app: Celeriac, isJson: boolean): Promise<void> {
   await receiver.stop();
 }
 
-async function shoot(app: Celeriac, spec: string, flags: EventFlags): Promise<void> {
+async function runCamera(app: Celeriac, spec: string, flags: EventFlags): Promise<void> {
   const { frequency: given, freq: frequency = given, maxrate, loglevel: level, logfile: file, pidfile } = flags;
-  becomeUser(flags);
-  holdPidfile(pidfile);
+  dropPrivileges(flags);
+  acquirePidfileUntilExit(pidfile);
   app.configure({ logger: createLogger({ level, ...(file === undefined ? {} : { file }) }) });
   for (const warning of await settingsWarnings(app)) app.logger.warn(warning);
   const camera = await loadCamera(spec);
@@ -114,19 +114,19 @@ async function shoot(app: Celeriac, spec: string, flags: EventFlags): Promise<vo
   const receiver = app.events.receiver({ '*': state.event });
   await receiver.start();
   print(`-> evcam: Taking snapshots with ${spec} (every ${frequency} secs.)`);
-  const ending = new AbortController();
+  const stopController = new AbortController();
   const seconds = Math.max(frequency, maxrate === undefined ? 0 : 1 / maxrate);
-  const shooting = periodic(
+  const snapshotLoop = periodic(
     seconds,
-    ending.signal,
+    stopController.signal,
     () => Promise.resolve(camera(state)),
     (error) => {
       app.logger.error(`The camera failed: ${error instanceof Error ? error.message : String(error)}`);
     },
   );
   await signalled('SIGINT', 'SIGTERM');
-  ending.abort();
-  await shooting;
+  stopController.abort();
+  await snapshotLoop;
   // Take a final snapshot, so that the camera sees the events that arrived since the last one.
   await camera(state);
   await receiver.stop();
@@ -153,6 +153,6 @@ function positive(text: string): number {
 /** Parses a rate such as `10/m` into snapshots per second. Counterpart: rate in celery/utils/time.py. */
 function rate(text: string): number {
   const { count, seconds } = readRate(text) ?? { count: 0, seconds: 1 };
-  if (count === 0) throw new InvalidArgumentError(`It ${wrongRate(text)}.`);
+  if (count === 0) throw new InvalidArgumentError(`It ${invalidRateMessage(text)}.`);
   return count / seconds;
 }

@@ -12,7 +12,7 @@ import { decodeText } from '../../config/read-text.ts';
 import { loads } from '../../protocol/serializers/json.ts';
 import { resultGraph } from '../../results/graph.ts';
 import { treeText, type Graph, type TreeNode } from '../../util/values/graph.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
 import { print } from '../base/printing.ts';
 
@@ -38,7 +38,7 @@ function canvasCommand(): Command {
     .addOption(formatOption())
     .addHelpText('after', '\nExample:\n  $ celeriac graph canvas signature.json\n')
     .action((file: string, { format }: GraphFlags) => {
-      const canvas = signature(loads(textOf(file)) as Record<string, unknown>);
+      const canvas = signature(loads(readInput(file)) as Record<string, unknown>);
       draw(format, canvasGraph(canvas), canvasTree(canvas));
     });
 }
@@ -51,7 +51,7 @@ function resultTreeCommand(): Command {
     .addOption(formatOption())
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs graph result 4f1b4c4e-06d5-4d59-9b07-a1a1b3b4f1a5\n')
     .action(async (id: string, flags: GraphFlags & { readonly intermediate?: boolean }, command: Command) => {
-      const { app } = await appOf(command, {}, { isRequired: false });
+      const { app } = await loadCommandApp(command, {}, { isRequired: false });
       try {
         const { graph, tree } = await resultGraph(app.asyncResult(id), flags.intermediate);
         draw(flags.format, graph, tree);
@@ -61,7 +61,7 @@ function resultTreeCommand(): Command {
     });
 }
 
-function textOf(file: string): string {
+function readInput(file: string): string {
   let bytes: Buffer;
   try {
     bytes = readFileSync(file === '-' ? 0 : file);
@@ -70,7 +70,7 @@ function textOf(file: string): string {
   }
   const text = decodeText(bytes);
   if (typeof text === 'string') return text;
-  throw new CommandError(EX_FAILURE, `Error: ${file}, line ${text.wrongLine}: invalid UTF-8`);
+  throw new CommandError(EX_FAILURE, `Error: ${file}, line ${text.invalidLine}: invalid UTF-8`);
 }
 
 function formatOption(): Option {

@@ -7,7 +7,7 @@ import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
-import { manifestText, projectFiles, withScripts, type Manifest, type ProjectFacts } from '../base/new-project.ts';
+import { serializeManifest, projectFiles, withScripts, type Manifest, type ProjectInfo } from '../base/new-project.ts';
 import { print } from '../base/printing.ts';
 
 interface InitFlags {
@@ -21,18 +21,18 @@ export function initCommand(): Command {
     .option('--js', 'in JavaScript (default: TypeScript, unless the folder has a project without it)')
     .addHelpText('after', '\nExample:\n  $ npx celeriac init shop\n')
     .action((folder: string, { js }: InitFlags) => {
-      const home = resolve(folder);
+      const projectDir = resolve(folder);
       try {
-        mkdirSync(home, { recursive: true });
-        const text = textOfManifest(home);
-        const manifest = readManifest(home, text);
-        const facts: ProjectFacts = {
-          name: manifest?.name ?? (basename(home) || 'app'),
-          isTypeScript: js !== true && usesTypeScript(home, manifest),
+        mkdirSync(projectDir, { recursive: true });
+        const text = readManifestFile(projectDir);
+        const manifest = readManifest(projectDir, text);
+        const project: ProjectInfo = {
+          name: manifest?.name ?? (basename(projectDir) || 'app'),
+          isTypeScript: js !== true && usesTypeScript(projectDir, manifest),
         };
-        writeFiles(home, facts);
-        addScripts(home, { text, manifest }, facts);
-        print(nextSteps(folder, home, facts));
+        writeFiles(projectDir, project);
+        addScripts(projectDir, { text, manifest }, project);
+        print(nextSteps(folder, projectDir, project));
       } catch (cause) {
         if (cause instanceof CommandError) throw cause;
         throw new CommandError(EX_CANTCREAT, `Error: ${cause instanceof Error ? cause.message : String(cause)}`, {
@@ -42,47 +42,51 @@ export function initCommand(): Command {
     });
 }
 
-function textOfManifest(home: string): string | undefined {
-  const file = join(home, 'package.json');
+function readManifestFile(projectDir: string): string | undefined {
+  const file = join(projectDir, 'package.json');
   return existsSync(file) ? readFileSync(file, 'utf8') : undefined;
 }
 
-function readManifest(home: string, text: string | undefined): Manifest | undefined {
+function readManifest(projectDir: string, text: string | undefined): Manifest | undefined {
   try {
     // Strip the byte order mark that Windows editors may add. Node.js and npm ignore it too.
     return text === undefined ? undefined : (JSON.parse(text.replace(/^\uFEFF/u, '')) as Manifest);
   } catch (cause) {
-    throw new CommandError(EX_CANTCREAT, `Error: ${join(home, 'package.json')} is not valid JSON: ${String(cause)}`, {
-      cause,
-    });
+    throw new CommandError(
+      EX_CANTCREAT,
+      `Error: ${join(projectDir, 'package.json')} is not valid JSON: ${String(cause)}`,
+      {
+        cause,
+      },
+    );
   }
 }
 
-function usesTypeScript(home: string, manifest: Manifest | undefined): boolean {
+function usesTypeScript(projectDir: string, manifest: Manifest | undefined): boolean {
   const packages = { ...(manifest?.['dependencies'] ?? {}), ...(manifest?.['devDependencies'] ?? {}) };
   const hasPackages = Object.keys(packages).some((name) => name !== 'celeriac');
-  return !hasPackages || 'typescript' in packages || 'tsx' in packages || existsSync(join(home, 'tsconfig.json'));
+  return !hasPackages || 'typescript' in packages || 'tsx' in packages || existsSync(join(projectDir, 'tsconfig.json'));
 }
 
-function writeFiles(home: string, facts: ProjectFacts): void {
-  for (const [name, text] of projectFiles(facts)) {
-    const file = join(home, name);
-    const isThere = existsSync(file);
+function writeFiles(projectDir: string, project: ProjectInfo): void {
+  for (const [name, text] of projectFiles(project)) {
+    const file = join(projectDir, name);
+    const exists = existsSync(file);
     // The "wx" flag prevents overwriting a file that another process has created since the check above.
-    if (!isThere) writeFileSync(file, text, { flag: 'wx' });
-    print(`${isThere ? 'kept   ' : 'written'} ${name}`);
+    if (!exists) writeFileSync(file, text, { flag: 'wx' });
+    print(`${exists ? 'kept   ' : 'written'} ${name}`);
   }
 }
 
-interface Found {
+interface ExistingManifest {
   readonly text: string | undefined;
   readonly manifest: Manifest | undefined;
 }
 
-function addScripts(home: string, { text, manifest }: Found, facts: ProjectFacts): void {
-  const fresh: Manifest = { name: packageName(facts.name), private: true, type: 'module' };
-  const { manifest: changed, added } = withScripts(manifest ?? fresh, facts);
-  if (added.length > 0) writeFileSync(join(home, 'package.json'), manifestText(changed, text));
+function addScripts(projectDir: string, { text, manifest }: ExistingManifest, project: ProjectInfo): void {
+  const fresh: Manifest = { name: packageName(project.name), private: true, type: 'module' };
+  const { manifest: changed, added } = withScripts(manifest ?? fresh, project);
+  if (added.length > 0) writeFileSync(join(projectDir, 'package.json'), serializeManifest(changed, text));
   const how = manifest === undefined ? 'written' : added.length === 0 ? 'kept   ' : 'changed';
   print(`${how} package.json${manifest !== undefined && added.length > 0 ? `: scripts ${added.join(', ')}` : ''}`);
 }
@@ -94,10 +98,10 @@ const packageName = (name: string): string =>
     .replace(/[^a-z\d._-]+/gu, '-')
     .replace(/^[._-]+/u, '') || 'app';
 
-function nextSteps(folder: string, home: string, { isTypeScript }: ProjectFacts): string {
+function nextSteps(folder: string, projectDir: string, { isTypeScript }: ProjectInfo): string {
   const lacks = (name: string) => {
     try {
-      createRequire(join(home, 'package.json')).resolve(name);
+      createRequire(join(projectDir, 'package.json')).resolve(name);
       return false;
     } catch {
       return true;

@@ -7,18 +7,18 @@ import { once } from 'node:events';
 import { open, type FileHandle } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { InputError } from '../../errors.ts';
-import { placeOf, type ArchivePlace, type JobArchive } from '../../manager/archive.ts';
+import { positionOf, type ArchivePosition, type JobArchive } from '../../manager/archive.ts';
 import type { GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { pluralize, print, warn } from '../base/printing.ts';
 import { withJobs } from './with-jobs.ts';
 
-const TELL_EVERY_MS = 1000;
+const PROGRESS_INTERVAL_MS = 1000;
 /** Number of bytes per read when scanning a file backward from its end. */
-const CHUNK = 65_536;
-const LINE_BEGINS = '{"job_id":';
+const CHUNK_BYTES = 65_536;
+const LINE_PREFIX = '{"job_id":';
 /** Number of lines that are imported into Redis concurrently. */
-const AT_ONCE = 20;
+const IMPORT_BATCH_SIZE = 20;
 
 export function exportCommand(): Command {
   return new Command('export')
@@ -31,17 +31,17 @@ export function exportCommand(): Command {
     .action(async ({ output }: { readonly output?: string }, command: Command) => {
       const file = output === undefined ? null : await open(output, 'a+', 0o600);
       try {
-        const after = file === null ? undefined : await lastPlace(file);
-        const tell = progress(command);
+        const after = file === null ? undefined : await resumePosition(file);
+        const reportProgress = progress(command);
         const count = await withJobs(command, async (manager) => {
           const archive = await manager.archive();
           let done = 0;
           let total: number | undefined;
           for await (const line of archive.lines(after)) {
             total ??= await archive.count(after);
-            await (file === null ? toOutput(`${line}\n`) : file.appendFile(`${line}\n`));
+            await (file === null ? writeStdout(`${line}\n`) : file.appendFile(`${line}\n`));
             done += 1;
-            tell(`${done} of ${total} jobs exported`);
+            reportProgress(`${done} of ${total} jobs exported`);
           }
           return done;
         });
@@ -65,7 +65,7 @@ export function importCommand(): Command {
       const file = path === undefined ? null : await open(path);
       const input = file === null ? process.stdin : file.createReadStream();
       const counts = { new: 0, known: 0, bad: 0 };
-      const tell = progress(command);
+      const reportProgress = progress(command);
       await withJobs(command, async (manager) => {
         const archive = await manager.archive();
         let [batch, number]: [Promise<void>[], number] = [[], 0];
@@ -74,10 +74,10 @@ export function importCommand(): Command {
           if (line.trim() === '') continue;
           // Strip the byte order mark that Windows editors may add before the first line.
           batch.push(addLine(archive, line.replace(/^\uFEFF/u, ''), number, counts));
-          if (batch.length < AT_ONCE) continue;
+          if (batch.length < IMPORT_BATCH_SIZE) continue;
           await Promise.all(batch);
           batch = [];
-          tell(`${counts.new} jobs imported, ${counts.known} already existed`);
+          reportProgress(`${counts.new} jobs imported, ${counts.known} already existed`);
         }
         await Promise.all(batch);
       });
@@ -104,15 +104,15 @@ async function addLine(
 /** Returns a function that prints progress to stderr, at most once per second. */
 function progress(command: Command): (text: string) => void {
   const { quiet = false } = command.optsWithGlobals<GlobalOptions>();
-  let toldAt = performance.now();
+  let reportedAt = performance.now();
   return (text) => {
-    if (quiet || performance.now() - toldAt < TELL_EVERY_MS) return;
-    toldAt = performance.now();
+    if (quiet || performance.now() - reportedAt < PROGRESS_INTERVAL_MS) return;
+    reportedAt = performance.now();
     warn(text);
   };
 }
 
-async function toOutput(text: string): Promise<void> {
+async function writeStdout(text: string): Promise<void> {
   if (!process.stdout.write(text)) await once(process.stdout, 'drain');
 }
 
@@ -122,29 +122,29 @@ async function toOutput(text: string): Promise<void> {
  *
  * @throws CommandError if the file is not a job export. The file is left unchanged.
  */
-async function lastPlace(file: FileHandle): Promise<ArchivePlace | undefined> {
+async function resumePosition(file: FileHandle): Promise<ArchivePosition | undefined> {
   const { size } = await file.stat();
   const end = (await newlineBefore(file, size)) + 1;
   const start = end === 0 ? 0 : (await newlineBefore(file, end - 1)) + 1;
-  const last = await textOf(file, start, Math.max(start, end - 1));
-  const begun = await textOf(file, end, Math.min(size, end + LINE_BEGINS.length));
-  const isExport = LINE_BEGINS.startsWith(begun) && (end === 0 || last.startsWith(LINE_BEGINS));
+  const last = await readRange(file, start, Math.max(start, end - 1));
+  const partialLine = await readRange(file, end, Math.min(size, end + LINE_PREFIX.length));
+  const isExport = LINE_PREFIX.startsWith(partialLine) && (end === 0 || last.startsWith(LINE_PREFIX));
   if (!isExport)
     throw new CommandError(EX_USAGE, 'Error: the file exists and is not a job export; it was left unchanged');
-  const place = end === 0 ? undefined : placeOf(last);
+  const position = end === 0 ? undefined : positionOf(last);
   if (end < size) await file.truncate(end);
-  return place;
+  return position;
 }
 
-async function textOf(file: FileHandle, start: number, end: number): Promise<string> {
+async function readRange(file: FileHandle, start: number, end: number): Promise<string> {
   const { buffer } = await file.read(Buffer.alloc(end - start), 0, end - start, start);
   return buffer.toString();
 }
 
 /** Returns the offset of the last newline before the given offset, or -1 if there is none. */
-async function newlineBefore(file: FileHandle, place: number): Promise<number> {
-  for (let end = place; end > 0; end -= CHUNK) {
-    const start = Math.max(0, end - CHUNK);
+async function newlineBefore(file: FileHandle, position: number): Promise<number> {
+  for (let end = position; end > 0; end -= CHUNK_BYTES) {
+    const start = Math.max(0, end - CHUNK_BYTES);
     const { buffer } = await file.read(Buffer.alloc(end - start), 0, end - start, start);
     const at = buffer.lastIndexOf('\n');
     if (at >= 0) return start + at;

@@ -4,8 +4,8 @@ import { JOB_STATUSES, type JobStatus } from '../../jobs/status.ts';
 import type { Job } from '../../manager/job.ts';
 import type { JobLogLine, JobManager } from '../../manager/manager.ts';
 import { printable } from '../../log/celery-log-lines.ts';
-import { pastMoment, oneOf, wholeNumber } from '../base/options.ts';
-import { jsonText, print, printJson } from '../base/printing.ts';
+import { pastDateTime, oneOf, wholeNumber } from '../base/options.ts';
+import { printableJson, print, printJson } from '../base/printing.ts';
 import { exportCommand, importCommand } from './jobs-archive.ts';
 import { withJobs } from './with-jobs.ts';
 
@@ -39,22 +39,24 @@ export function jobsCommand(): Command {
     .addCommand(listCommand())
     .addCommand(showCommand())
     .addCommand(
-      verb('pause', 'Stop a job at its next pause point, or hold it before it starts.', async (manager, id) =>
+      actionCommand('pause', 'Stop a job at its next pause point, or hold it before it starts.', async (manager, id) =>
         manager.pauseJob(id),
       ),
     )
     .addCommand(
-      verb('resume', 'Continue a paused job from its checkpoint, and print the new job.', async (manager, id) =>
-        manager.getJob(await manager.resumeJob(id)),
+      actionCommand(
+        'resume',
+        'Continue a paused job from its checkpoint, and print the new job.',
+        async (manager, id) => manager.getJob(await manager.resumeJob(id)),
       ),
     )
     .addCommand(
-      verb('restart', 'Run a job again from the start, and print the new job.', async (manager, id) =>
+      actionCommand('restart', 'Run a job again from the start, and print the new job.', async (manager, id) =>
         manager.getJob(await manager.restartJob(id)),
       ),
     )
     .addCommand(
-      verb('cancel', 'Cancel a job, and delete its checkpoint.', async (manager, id) => manager.cancelJob(id)),
+      actionCommand('cancel', 'Cancel a job, and delete its checkpoint.', async (manager, id) => manager.cancelJob(id)),
     )
     .addCommand(forgetCommand())
     .addCommand(logsCommand())
@@ -70,8 +72,8 @@ function listCommand(): Command {
     .option('--task <name>', 'only jobs of this task')
     .option('--user <id>', 'only jobs of this user')
     .option('--not-restarted', 'exclude jobs that were restarted after they finished')
-    .option('--since <time>', 'created at this time or later (ISO 8601, or 1h for an hour ago)', pastMoment)
-    .option('--until <time>', 'created before this time (ISO 8601, or 1h)', pastMoment)
+    .option('--since <time>', 'created at this time or later (ISO 8601, or 1h for an hour ago)', pastDateTime)
+    .option('--until <time>', 'created before this time (ISO 8601, or 1h)', pastDateTime)
     .option('--older-than <time>', 'created longer ago than this: 90s, 15m, 12h, 7d', timeAgo)
     .option('--limit <n>', 'how many jobs, at most 1000', wholeNumber(1), 100)
     .option('--cursor <cursor>', 'show the next page: the cursor printed after the previous page')
@@ -97,7 +99,7 @@ function listCommand(): Command {
         printJson({ jobs: page.jobs.map(toJson), next_cursor: page.nextCursor });
         return;
       }
-      for (const job of page.jobs) print(lineOf(job));
+      for (const job of page.jobs) print(formatJob(job));
       if (page.nextCursor !== null) print(`\nmore: --cursor ${printable(page.nextCursor)}`);
     });
 }
@@ -106,9 +108,9 @@ const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600
 
 function timeAgo(text: string): Date {
   const [, count = '', unit = ''] = /^(\d+(?:\.\d+)?)([smhd])$/u.exec(text) ?? [];
-  const moment = new Date(Date.now() - Number(count) * (UNIT_MS[unit] ?? NaN));
-  if (Number.isNaN(moment.getTime())) throw new InvalidArgumentError('It must be a time such as 15m, 12h or 7d.');
-  return moment;
+  const date = new Date(Date.now() - Number(count) * (UNIT_MS[unit] ?? NaN));
+  if (Number.isNaN(date.getTime())) throw new InvalidArgumentError('It must be a time such as 15m, 12h or 7d.');
+  return date;
 }
 
 /** Loads the API schemas lazily, because the other commands do not need them. */
@@ -128,12 +130,16 @@ function showCommand(): Command {
         return;
       }
       for (const [name, value] of Object.entries(toJson(job))) {
-        if (value !== null) print(`${name}: ${typeof value === 'string' ? printable(value) : jsonText(value)}`);
+        if (value !== null) print(`${name}: ${typeof value === 'string' ? printable(value) : printableJson(value)}`);
       }
     });
 }
 
-function verb(name: string, description: string, act: (manager: JobManager, id: string) => Promise<Job>): Command {
+function actionCommand(
+  name: string,
+  description: string,
+  act: (manager: JobManager, id: string) => Promise<Job>,
+): Command {
   return new Command(name)
     .description(description)
     .argument('<job-id>', 'id of the job')
@@ -173,12 +179,12 @@ function logsCommand(): Command {
     .action(async (id: string, { json, tail }: JsonFlag & { readonly tail: number }, command: Command) => {
       for (const line of await withJobs(command, (manager) => manager.getJobLogs(id, { tail }))) {
         if (json === true) printJson(line);
-        else print(logText(line));
+        else print(formatLogLine(line));
       }
     });
 }
 
-function lineOf({ jobId, status, createdAt, taskName, jobType, userId }: Job): string {
+function formatJob({ jobId, status, createdAt, taskName, jobType, userId }: Job): string {
   const more = [jobType === null ? '' : `type=${jobType}`, userId === null ? '' : `user=${userId}`];
   return [jobId, status.padEnd(9), (createdAt ?? '').padEnd(32), taskName ?? '', ...more]
     .map(printable)
@@ -186,6 +192,6 @@ function lineOf({ jobId, status, createdAt, taskName, jobType, userId }: Job): s
     .trimEnd();
 }
 
-function logText({ timestamp, level, message }: JobLogLine): string {
+function formatLogLine({ timestamp, level, message }: JobLogLine): string {
   return printable([timestamp, level, message].filter((part) => part !== null && part !== '').join(' '));
 }

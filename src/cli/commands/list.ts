@@ -4,7 +4,7 @@
 import { Command } from 'commander';
 import { Bindings, parseBinding } from '../../broker/routing/bindings.ts';
 import { printable } from '../../log/celery-log-lines.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { withBroker } from '../base/broker.ts';
 import { jsonArray, jsonObject } from '../base/options.ts';
 import { print, printJson } from '../base/printing.ts';
@@ -48,7 +48,7 @@ export function listCommand(): Command {
 }
 
 async function readBindings(command: Command): Promise<Row[]> {
-  const { app } = await appOf(command, {}, { isRequired: false });
+  const { app } = await loadCommandApp(command, {}, { isRequired: false });
   const queues = app.queues.select({ nodename: '' });
   return withBroker(app, 'read', async (redis, { keys }) => {
     // As in Celery, the app's own queues are declared first, so they are always listed.

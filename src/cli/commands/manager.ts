@@ -4,11 +4,11 @@ import type { Settings } from '../../config/config.ts';
 import { createLogger } from '../../log.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
 import { collectWhenIdle } from '../../util/system/idle-memory.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { wholeNumber } from '../base/options.ts';
 import { examine } from '../doctor/examine.ts';
 import { levelOption, type Level } from '../process/daemon.ts';
-import { endOnTermNoMore } from '../process/early-stop.ts';
+import { removeEarlyStop } from '../process/early-stop.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { signalled } from '../process/signalled.ts';
 
@@ -44,7 +44,7 @@ export function managerCommand(): Command {
         import('../../manager/manager.ts'),
       ]);
       const settings: Settings = flags.openAccess === true ? { celeriac_manager_open_access: true } : {};
-      const { app } = await appOf(command, settings);
+      const { app } = await loadCommandApp(command, settings);
       const { logFormat } = flags;
       const logger = createLogger({ level: flags.loglevel, ...(logFormat === undefined ? {} : { format: logFormat }) });
       app.configure({ logger });
@@ -66,9 +66,9 @@ export function managerCommand(): Command {
         );
         if (app.config.celeriacManagerOpenAccess)
           logger.warn('open access: anyone who can reach this address is an admin');
-        const told = signalled('SIGTERM', 'SIGINT');
-        endOnTermNoMore();
-        const sig = await told;
+        const stopSignal = signalled('SIGTERM', 'SIGINT');
+        removeEarlyStop();
+        const sig = await stopSignal;
         logger.info(`job manager stops (${sig})`);
         await server.stop();
       } finally {

@@ -9,12 +9,12 @@ import { printable } from '../../log/celery-log-lines.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { anonNodename } from '../../protocol/nodename.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { appOf, type GlobalOptions } from '../base/app-option.ts';
+import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { readAnyBody } from '../base/message-body.ts';
-import { adviceOnQueues, list, seconds, wholeNumber } from '../base/options.ts';
+import { queueListWarning, list, seconds, wholeNumber } from '../base/options.ts';
 import { pluralize, print, warn } from '../base/printing.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
-import { ONE_TRY, unavailable } from './remote.ts';
+import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';
 
 interface MigrateFlags {
   readonly limit?: number;
@@ -50,15 +50,15 @@ export function migrateCommand(): Command {
         '\n  $ celeriac migrate -a -Q celery,mails:letters -T tasks.send redis://old/0 redis://new/0\n',
     )
     .action(async (source: string, destination: string, flags: MigrateFlags, command: Command) => {
-      const { app } = await appOf(command, ONE_TRY, { isRequired: false });
+      const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
       const { quiet = false } = command.optsWithGlobals<GlobalOptions>();
       if (flags.forever === true) for (const warning of await settingsWarnings(app)) warn(`warning: ${warning}`);
       // The first signal lets the in-flight message finish. A second signal terminates the process.
-      const ending = new AbortController();
-      for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => ending.abort());
-      const advice = adviceOnQueues(flags.queues, (name) => app.queues.has(name));
+      const stopController = new AbortController();
+      for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stopController.abort());
+      const advice = queueListWarning(flags.queues, (name) => app.queues.has(name));
       if (advice !== undefined) warn(advice);
-      const renamed = readNames(flags.queues);
+      const renamed = parseQueueRenames(flags.queues);
       const { config, logger } = app;
       const maxBytes = config.celeriacMaxMessageBytes;
       try {
@@ -73,17 +73,18 @@ export function migrateCommand(): Command {
           isWanted: (envelope) => flags.tasks === undefined || isOneOf(flags.tasks, envelope, maxBytes),
           limit: flags.limit ?? Infinity,
           idleSeconds: flags.forever === true ? Infinity : flags.timeout,
-          signal: ending.signal,
+          signal: stopController.signal,
           logger,
           nodename: anonNodename(process.pid, hostname()),
           leaseSeconds: config.celeriacLeaseSeconds,
           onArrived: async (envelope, done, total) => {
-            if (!quiet) print(fitted(`Migrating task ${done}/${total}: ${await bodyText(envelope, maxBytes)}`));
+            if (!quiet)
+              print(fitToTerminal(`Migrating task ${done}/${total}: ${await formatBody(envelope, maxBytes)}`));
           },
         });
         print(`${count} ${pluralize(count, 'message')} ${flags.ackMessages === true ? 'moved' : 'copied'}.`);
       } catch (error) {
-        throw error instanceof BrokerConnectionError ? unavailable(error, 'migrate') : error;
+        throw error instanceof BrokerConnectionError ? unavailableError(error, 'migrate') : error;
       } finally {
         await app.close();
       }
@@ -94,7 +95,7 @@ export function migrateCommand(): Command {
  * Parses the `old:new` entries of `--queues` into a map from source queue to destination queue. Counterpart:
  * prepare_queues in celery/contrib/migrate.py.
  */
-function readNames(queues: readonly string[] = []): Map<string, string> {
+function parseQueueRenames(queues: readonly string[] = []): Map<string, string> {
   return new Map(
     queues.map((queue) => {
       const [name = '', other = name] = queue.split(':').map((part) => part.trim());
@@ -125,7 +126,7 @@ async function isOneOf(names: readonly string[], envelope: Envelope, maxBytes: n
   );
 }
 
-async function bodyText(envelope: Envelope, maxBytes: number): Promise<string> {
+async function formatBody(envelope: Envelope, maxBytes: number): Promise<string> {
   try {
     return pyRepr(await readAnyBody(envelope, maxBytes));
   } catch {
@@ -134,7 +135,7 @@ async function bodyText(envelope: Envelope, maxBytes: number): Promise<string> {
 }
 
 /** Truncates a line to the width of the terminal. */
-function fitted(text: string): string {
+function fitToTerminal(text: string): string {
   const line = printable(text);
   const { isTTY, columns } = process.stdout;
   return isTTY && line.length > columns ? `${line.slice(0, columns - 3)}...` : line;

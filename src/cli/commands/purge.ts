@@ -1,8 +1,8 @@
 /** `celeriac purge`: deletes the messages waiting in queues. Counterpart: celery/bin/purge.py, 5.6.3. */
 import { Command } from 'commander';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { confirm } from '../base/confirm.ts';
-import { adviceOnQueues, list } from '../base/options.ts';
+import { queueListWarning, list } from '../base/options.ts';
 import { pluralize, print, printJson, warn } from '../base/printing.ts';
 
 interface PurgeFlags {
@@ -21,12 +21,12 @@ export function purgeCommand(): Command {
     .option('--json', 'print {"purged": ..., "queues": [...]}; needs -f')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs purge -f -Q celery,mails\n')
     .action(async (flags: PurgeFlags, command: Command) => {
-      const { app } = await appOf(command, {}, { isRequired: false });
+      const { app } = await loadCommandApp(command, {}, { isRequired: false });
       const configured = app.queues.select({ nodename: '' }).map(({ name }) => name);
       const excluded = new Set(flags.excludeQueues);
       const names = [...new Set(flags.queues ?? configured)].filter((name) => !excluded.has(name)).sort();
       if (names.length === 0) return;
-      const advice = adviceOnQueues(flags.queues, (name) => app.queues.has(name));
+      const advice = queueListWarning(flags.queues, (name) => app.queues.has(name));
       if (advice !== undefined) warn(advice);
       if (flags.force !== true) {
         const warning = `This will remove all tasks from ${pluralize(names.length, 'queue')}: ${names.join(', ')}.`;

@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
 import type { Celeriac } from '../../client/app.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
 import { jsonArray, jsonObject } from '../base/options.ts';
 import { print, printJson } from '../base/printing.ts';
@@ -35,7 +35,7 @@ export function pythonStubCommand(): Command {
       '\nExample:\n  $ celeriac -A ./tasks.mjs python-stub -o celeriac_tasks.py\n  $ celery -A celeriac_tasks flower\n',
     )
     .action(async ({ output, json, jsonObject: isObject }: StubFlags, command: Command) => {
-      const { app } = await appOf(command);
+      const { app } = await loadCommandApp(command);
       await app.loadTasks();
       const tasks = tasksOf(app);
       if (isObject === true) printJson({ tasks });
@@ -62,7 +62,7 @@ function pythonStub(app: Pick<Celeriac, 'name' | 'config'>, tasks: readonly Stub
     ['task_default_queue', taskDefaultQueue, 'celery'],
     ['control_exchange', controlExchange, 'celery'],
     ['event_exchange', eventExchange, 'celeryev'],
-  ].filter(([, value, usual]) => value !== usual);
+  ].filter(([, value, defaultValue]) => value !== defaultValue);
   // Copy only the key prefix, because other transport options may contain passwords.
   const prefixes = Object.entries({
     broker_transport_options: app.config.brokerTransportOptions['global_keyprefix'],

@@ -5,11 +5,11 @@ import type { PauseReport } from '../../client/operations/pausing.ts';
 import type { QueueStatus } from '../../client/operations/queue-list.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_UNAVAILABLE } from '../base/exit-codes.ts';
 import { seconds } from '../base/options.ts';
 import { print, printJson } from '../base/printing.ts';
-import { ONE_TRY } from './remote.ts';
+import { NO_CONNECT_RETRY } from './remote.ts';
 
 interface QueuesFlags {
   readonly timeout: number;
@@ -41,7 +41,7 @@ function listCommand(): Command {
     .action(async ({ timeout, json = false }: QueuesFlags, command: Command) => {
       const queues = await withApp(command, (app) => app.control.listQueues({ timeout }));
       if (json) printJson({ queues: snakeCaseKeys(queues) });
-      else print(table([COLUMNS, ...queues.map(cellsOf)]));
+      else print(table([COLUMNS, ...queues.map(queueRow)]));
     });
 }
 
@@ -89,7 +89,7 @@ function* resumeLines({ queue, wasPaused, confirmed, told }: PauseReport): Gener
 }
 
 async function withApp<T>(command: Command, use: (app: Celeriac) => Promise<T>): Promise<T> {
-  const { app } = await appOf(command, ONE_TRY, { isRequired: false });
+  const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
   try {
     return await use(app);
   } finally {
@@ -97,7 +97,7 @@ async function withApp<T>(command: Command, use: (app: Celeriac) => Promise<T>):
   }
 }
 
-function cellsOf(queue: QueueStatus): string[] {
+function queueRow(queue: QueueStatus): string[] {
   const { name, queued, scheduled, limited, reserved, deadLetters, oldest, consumers, pausedSince } = queue;
   return [
     printable(pausedSince === null ? name : `${name} (paused)`),

@@ -3,12 +3,12 @@
  * Redis. Celery has no such command.
  */
 import { Command } from 'commander';
-import { giveBackAbandoned } from '../../broker/places/abandoned.ts';
+import { requeueAbandoned } from '../../broker/places/abandoned.ts';
 import { findOrphans, removeOrphans, type Orphan } from '../../broker/admin/orphans.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { printable } from '../../log/celery-log-lines.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { withBroker } from '../base/broker.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 import { seconds } from '../base/options.ts';
@@ -47,9 +47,9 @@ export function recoverCommand(): Command {
     .action(async (flags: RecoverFlags, command: Command) => {
       if (flags.dryRun === true && flags.orphans !== true)
         throw new CommandError(EX_USAGE, 'error: --dry-run requires --orphans');
-      const { app } = await appOf(command, {}, { isRequired: false });
+      const { app } = await loadCommandApp(command, {}, { isRequired: false });
       if (flags.orphans !== true) {
-        await putBack(app, flags);
+        await requeueAndReport(app, flags);
         await app.close();
         return;
       }
@@ -66,11 +66,11 @@ export function recoverCommand(): Command {
     });
 }
 
-async function putBack(app: Celeriac, { json = false }: RecoverFlags): Promise<void> {
+async function requeueAndReport(app: Celeriac, { json = false }: RecoverFlags): Promise<void> {
   const { logger, config } = app;
   const quarantineMaxLength = config.celeriacQuarantineMaxLength;
   const messages = await withBroker(app, 'write', (redis, settings) =>
-    giveBackAbandoned({ redis, settings, logger, quarantineMaxLength }),
+    requeueAbandoned({ redis, settings, logger, quarantineMaxLength }),
   );
   if (json) printJson({ messages });
   else print(`${messages} ${pluralize(messages, 'message')} requeued.`);

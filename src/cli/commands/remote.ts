@@ -8,11 +8,11 @@ import type { CommandInfo, CommandKind } from '../../client/control/commands.ts'
 import type { BroadcastOptions } from '../../client/control/mailbox.ts';
 import { BrokerConnectionError } from '../../errors.ts';
 import { printable } from '../../log/celery-log-lines.ts';
-import { appOf, type GlobalOptions } from '../base/app-option.ts';
+import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_UNAVAILABLE, EX_USAGE } from '../base/exit-codes.ts';
 import { list, seconds } from '../base/options.ts';
 import { pluralize, print } from '../base/printing.ts';
-import { asShown, printingOf, sayReply, type Printing } from '../base/replies.ts';
+import { toDisplayReply, getPrintOptions, printReply, type PrintOptions } from '../base/replies.ts';
 import { dumpJson } from '../base/wire-json.ts';
 
 export interface RemoteFlags {
@@ -21,7 +21,7 @@ export interface RemoteFlags {
   readonly json?: boolean;
 }
 
-type Shown = Readonly<Record<string, unknown>>;
+type DisplayReply = Readonly<Record<string, unknown>>;
 
 export function inspectCommand(): Command {
   return remoteCommand('inspect', 'Ask workers for their tasks, queues and settings.').addHelpText(
@@ -53,7 +53,7 @@ function remoteCommand(kind: CommandKind, description: string): Command {
     .option('--list', 'list the commands');
   return withRemoteOptions(command).action(
     async (name: string | undefined, args: string[], flags: RemoteFlags & { list?: boolean }, self: Command) => {
-      const { app } = await appOf(self, ONE_TRY, { isRequired: false });
+      const { app } = await loadCommandApp(self, NO_CONNECT_RETRY, { isRequired: false });
       const known = app.commands.infos
         .filter((info) => info.kind === kind && info.isHidden !== true)
         .sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -62,14 +62,14 @@ function remoteCommand(kind: CommandKind, description: string): Command {
         return;
       }
       const command = find(kind, known, name, self);
-      const question: Question = {
+      const request: RemoteRequest = {
         method: command.name,
         args: readArguments(command, args, self),
         flags: { ...flags, timeout: timeoutOf(command, self) },
         showsReply: true,
-        counts: kind === 'inspect',
+        showsCount: kind === 'inspect',
       };
-      await askWorkers(app, question, self);
+      await broadcastAndPrint(app, request, self);
     },
   );
 }
@@ -84,9 +84,9 @@ export function timeoutOf({ defaultTimeout }: Pick<CommandInfo, 'defaultTimeout'
 }
 
 /** Settings that make a command fail immediately if the broker is unreachable, instead of retrying for minutes. */
-export const ONE_TRY = { broker_connection_retry_on_startup: false } as const;
+export const NO_CONNECT_RETRY = { broker_connection_retry_on_startup: false } as const;
 
-interface Question {
+interface RemoteRequest {
   readonly method: string;
   readonly args: Readonly<Record<string, unknown>>;
   readonly flags: RemoteFlags;
@@ -95,7 +95,7 @@ interface Question {
    * If true, the number of nodes that replied is printed at the end, and `--json` merges all replies into one object
    * instead of a list.
    */
-  readonly counts: boolean;
+  readonly showsCount: boolean;
 }
 
 /**
@@ -103,24 +103,24 @@ interface Question {
  *
  * @throws CommandError with exit code 69 if no worker replies or the broker is unreachable.
  */
-export async function askWorkers(app: Celeriac, question: Question, command: Command): Promise<void> {
-  const { method, args, flags, showsReply, counts } = question;
-  const printing: Printing = printingOf(command.optsWithGlobals<GlobalOptions>());
-  const replies: Shown[] = [];
+export async function broadcastAndPrint(app: Celeriac, request: RemoteRequest, command: Command): Promise<void> {
+  const { method, args, flags, showsReply, showsCount } = request;
+  const printing: PrintOptions = getPrintOptions(command.optsWithGlobals<GlobalOptions>());
+  const replies: DisplayReply[] = [];
   const options: BroadcastOptions = {
     reply: true,
     timeout: flags.timeout,
     destination: flags.destination ?? null,
     callback: (reply, text) => {
-      const shown = asShown(reply, text);
+      const shown = toDisplayReply(reply, text);
       replies.push(shown);
-      if (flags.json !== true) sayReply(shown, showsReply, printing);
+      if (flags.json !== true) printReply(shown, showsReply, printing);
     },
   };
   try {
     await app.control.broadcast(method, args, options);
   } catch (error) {
-    throw unavailable(error, `${command.name()} ${method}`);
+    throw unavailableError(error, `${command.name()} ${method}`);
   } finally {
     await app.close();
   }
@@ -129,23 +129,23 @@ export async function askWorkers(app: Celeriac, question: Question, command: Com
   const nodes = new Set(names);
   // Warn about duplicate node names, which occur when containers share a host name. Counterpart: Celery's
   // flatten_reply.
-  if (counts && nodes.size < names.length) {
+  if (showsCount && nodes.size < names.length) {
     const shared = [...nodes].filter((node) => names.indexOf(node) !== names.lastIndexOf(node));
     const text = `several workers share the name ${shared.map(printable).join(', ')}: give each a unique name with -n, or a unique host name`;
     process.stderr.write(`Warning: ${text}\n`);
   }
   if (flags.json === true) {
-    print(dumpJson(counts ? Object.assign({}, ...replies) : replies));
+    print(dumpJson(showsCount ? Object.assign({}, ...replies) : replies));
     return;
   }
-  if (!counts || (printing.isQuiet && showsReply)) return;
+  if (!showsCount || (printing.isQuiet && showsReply)) return;
   print(`\n${nodes.size} ${pluralize(nodes.size, 'node')} online.`);
 }
 
 /**
  * Wraps an error in a CommandError with exit code 69 and Celery's wording. Counterpart: handle_remote_command_error.
  */
-export function unavailable(error: unknown, what: string): CommandError {
+export function unavailableError(error: unknown, what: string): CommandError {
   const reason = error instanceof Error ? error.message : String(error);
   const message =
     error instanceof BrokerConnectionError
@@ -175,15 +175,15 @@ function find(
  * worker uses its default or replies with an error.
  */
 function readArguments(info: CommandInfo, given: readonly string[], command: Command): Record<string, unknown> {
-  const places = info.args ?? [];
-  const rest = given.slice(places.length);
-  if (rest.length > 0 && info.variadic === undefined && places.length > 0)
+  const positionals = info.args ?? [];
+  const rest = given.slice(positionals.length);
+  if (rest.length > 0 && info.variadic === undefined && positionals.length > 0)
     throw new CommandError(EX_USAGE, `Error: Command '${info.name}' takes arguments: ${info.signature ?? ''}`);
   const values: Record<string, unknown> = {};
-  places.slice(0, given.length).forEach(([name, type], at) => {
+  positionals.slice(0, given.length).forEach(([name, type], at) => {
     const text = given[at] as string;
     try {
-      values[name] = READERS[type](text);
+      values[name] = PARSERS[type](text);
     } catch (error) {
       if (!(error instanceof InvalidArgumentError)) throw error;
       command.error(`error: command-argument value '${text}' is invalid for argument '${name}'. ${error.message}`);
@@ -193,12 +193,12 @@ function readArguments(info: CommandInfo, given: readonly string[], command: Com
   return values;
 }
 
-const TRUTHS: Readonly<Record<string, boolean>> = {
+const BOOLEAN_WORDS: Readonly<Record<string, boolean>> = {
   ...{ true: true, yes: true, '1': true, on: true },
   ...{ false: false, no: false, '0': false, off: false },
 };
 
-const READERS = {
+const PARSERS = {
   str: (text: string): unknown => text,
   int: (text: string): unknown => {
     if (!/^[+-]?\d+$/u.test(text.trim())) throw new InvalidArgumentError('It must be a whole number.');
@@ -210,7 +210,7 @@ const READERS = {
     return value;
   },
   bool: (text: string): unknown => {
-    const value = TRUTHS[text.toLowerCase()];
+    const value = BOOLEAN_WORDS[text.toLowerCase()];
     if (value === undefined) throw new InvalidArgumentError('It must be true or false.');
     return value;
   },

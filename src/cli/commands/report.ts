@@ -8,21 +8,21 @@ import type { Celeriac } from '../../client/app.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import { evictionWarning, serverInfo } from '../../redis/connection/server-info.ts';
 import { bugReport, bugReportFacts } from '../../client/bug-report.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { print, printJson } from '../base/printing.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 
 /** Maximum time to wait for an unresponsive Redis server. */
-const PATIENCE_MS = 3000;
+const SERVER_TIMEOUT_MS = 3000;
 
 /** Returns warnings about the Redis server's configuration, or an empty list if the broker is unreachable. */
 async function serverWarnings(app: Celeriac): Promise<string[]> {
   const { target, connection } = brokerSettings(app.config, 'read');
   const redis = openRedis(target, {
     ...connection,
-    connectTimeoutMs: PATIENCE_MS,
+    connectTimeoutMs: SERVER_TIMEOUT_MS,
     retryOnConnect: false,
-    busyLimitMs: PATIENCE_MS,
+    busyLimitMs: SERVER_TIMEOUT_MS,
   });
   try {
     const warning = evictionWarning(await serverInfo(redis));
@@ -42,11 +42,11 @@ export function reportCommand(): Command {
     .option('--json', 'print it as JSON')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs report\n')
     .action(async ({ json }: { readonly json?: boolean }, command: Command) => {
-      const { app } = await appOf(command, {}, { isRequired: false });
+      const { app } = await loadCommandApp(command, {}, { isRequired: false });
       await app.loadTasks();
       const known = new Set(app.config.warnings);
-      const ofSettings = (await settingsWarnings(app)).filter((warning) => !known.has(warning));
-      const more = [...ofSettings, ...(await serverWarnings(app))];
+      const configWarnings = (await settingsWarnings(app)).filter((warning) => !known.has(warning));
+      const more = [...configWarnings, ...(await serverWarnings(app))];
       if (json === true) {
         const facts = bugReportFacts(app);
         printJson({ ...facts, warnings: [...facts.warnings, ...more] });

@@ -6,11 +6,11 @@ import { TaskError } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import type { AsyncResult } from '../../results/async-result.ts';
 import { sleep } from '../../util/async/sleep.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
 import { seconds } from '../base/options.ts';
 import { printJson, printValue } from '../base/printing.ts';
-import { inWords } from './why.ts';
+import { formatLocation } from './why.ts';
 
 interface ResultFlags {
   readonly task?: string;
@@ -33,7 +33,7 @@ export function resultCommand(): Command {
     .option('--json', "do not wait; print everything that is stored about the task, under Celery's names")
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs result 4f1b4c4e-06d5-4d59-9b07-a1a1b3b4f1a5\n')
     .action(async (id: string, flags: ResultFlags, command: Command) => {
-      const { app } = await appOf(command, {}, { isRequired: false });
+      const { app } = await loadCommandApp(command, {}, { isRequired: false });
       try {
         if (flags.task !== undefined) app.registry.get(flags.task);
         const result = app.asyncResult(id);
@@ -48,15 +48,15 @@ export function resultCommand(): Command {
     });
 }
 
-const WHY_PATIENCE_MS = 5000;
+const WHY_TIMEOUT_MS = 5000;
 
 /**
  * Appends the explanation from `celeriac why` to a timeout error. Returns the error unchanged if that lookup fails or
  * takes too long.
  */
 async function withReason(app: Celeriac, id: string, error: TimeoutError): Promise<TimeoutError> {
-  const whereabouts = await Promise.race([app.why(id).catch(() => undefined), sleep(WHY_PATIENCE_MS)]);
-  return whereabouts === undefined ? error : new TimeoutError(`${error.message}\n${inWords(whereabouts)}`);
+  const location = await Promise.race([app.why(id).catch(() => undefined), sleep(WHY_TIMEOUT_MS)]);
+  return location === undefined ? error : new TimeoutError(`${error.message}\n${formatLocation(location)}`);
 }
 
 /**

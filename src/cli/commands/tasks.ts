@@ -8,12 +8,12 @@ import type { TaskFilter } from '../../history/query.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
-import { jsonDict, jsonList, pastMoment, wholeNumber } from '../base/options.ts';
+import { jsonDict, jsonList, pastDateTime, wholeNumber } from '../base/options.ts';
 import { pluralize, print, printJson, warn } from '../base/printing.ts';
-import { ONE_TRY, unavailable } from './remote.ts';
+import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';
 
 interface JsonFlag {
   readonly json?: boolean;
@@ -151,18 +151,18 @@ function withFilter(command: Command): Command {
     .option('--name <name>', 'only tasks of this name; * stands for any text')
     .option('-Q, --queue <name>', 'only tasks of this queue')
     .option('--worker <node>', 'only tasks of this worker')
-    .option('--since <time>', 'only tasks that changed since then: 1h, or a time in ISO 8601', pastMoment)
-    .option('--until <time>', 'only tasks that last changed before then', pastMoment)
+    .option('--since <time>', 'only tasks that changed since then: 1h, or a time in ISO 8601', pastDateTime)
+    .option('--until <time>', 'only tasks that last changed before then', pastDateTime)
     .option('--search <text>', 'only tasks with this text in their id, name, arguments, result or error');
 }
 
 async function withApp<T>(command: Command, use: (app: Celeriac) => Promise<T>): Promise<T> {
-  const { app } = await appOf(command, ONE_TRY, { isRequired: false });
+  const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
   try {
     return await use(app);
   } catch (error) {
     if (error instanceof InputError) throw new CommandError(EX_USAGE, `error: ${error.message}`);
-    throw error instanceof BrokerConnectionError ? unavailable(error, 'tasks') : error;
+    throw error instanceof BrokerConnectionError ? unavailableError(error, 'tasks') : error;
   } finally {
     await app.close();
   }

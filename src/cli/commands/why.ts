@@ -1,14 +1,14 @@
 /** `celeriac why`: shows where a task is and what it is waiting for. Celery has no such command. */
 import { Command } from 'commander';
 import type { SearchProgress } from '../../broker/places/search.ts';
-import { searched } from '../../client/operations/explain.ts';
+import { describeProgress } from '../../client/operations/explain.ts';
 import type { Whereabouts } from '../../client/operations/task-location.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { list, seconds, wholeNumber } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
-import { ONE_TRY } from './remote.ts';
+import { NO_CONNECT_RETRY } from './remote.ts';
 
 interface WhyFlags {
   readonly queues?: readonly string[];
@@ -29,18 +29,18 @@ export function whyCommand(): Command {
     .option('--json', 'print {"place": ..., "summary": ..., ...}')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs why 4f1b4c4e-06d5-4d59-9b07-a1a1b3b4f1a5\n')
     .action(async (id: string, { json = false, ...options }: WhyFlags, command: Command) => {
-      const { app } = await appOf(command, ONE_TRY, { isRequired: false });
+      const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
       try {
-        const whereabouts = await app.why(id, { ...options, onProgress: showProgress() });
-        if (json) printJson(snakeCaseKeys(whereabouts));
-        else print(inWords(whereabouts));
+        const location = await app.why(id, { ...options, onProgress: showProgress() });
+        if (json) printJson(snakeCaseKeys(location));
+        else print(formatLocation(location));
       } finally {
         await app.close();
       }
     });
 }
 
-export function inWords({ summary, advice }: Whereabouts): string {
+export function formatLocation({ summary, advice }: Whereabouts): string {
   return advice === null ? printable(summary) : `${printable(summary)}\n${printable(advice)}`;
 }
 
@@ -50,6 +50,6 @@ function showProgress(): (progress: SearchProgress) => void {
   return (progress) => {
     if (performance.now() - shownAt < PROGRESS_MS) return;
     shownAt = performance.now();
-    warn(printable(`Still searching, ${searched(progress)}`));
+    warn(printable(`Still searching, ${describeProgress(progress)}`));
   };
 }

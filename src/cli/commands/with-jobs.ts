@@ -2,15 +2,15 @@
 import type { Command } from 'commander';
 import { BackendError, BrokerConnectionError, InputError } from '../../errors.ts';
 import { JobManager } from '../../manager/manager.ts';
-import { appOf } from '../base/app-option.ts';
+import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
-import { ONE_TRY, unavailable } from './remote.ts';
+import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';
 
 /**
  * @throws CommandError with exit code 69 if Redis is unreachable, or 2 for invalid input such as a bad cursor or limit.
  */
 export async function withJobs<T>(command: Command, use: (manager: JobManager) => Promise<T>): Promise<T> {
-  const { app, file } = await appOf(command, ONE_TRY, { isRequired: false });
+  const { app, file } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
   // Load the tasks, because their options determine how a resumed or restarted job is sent.
   if (file !== null) await app.loadTasks();
   const manager = new JobManager(app);
@@ -20,8 +20,8 @@ export async function withJobs<T>(command: Command, use: (manager: JobManager) =
     return await use(manager);
   } catch (error) {
     if (error instanceof InputError) throw new CommandError(EX_USAGE, `Error: ${error.message}`, { cause: error });
-    const isAway = error instanceof BrokerConnectionError || error instanceof BackendError;
-    throw isAway ? unavailable(error, `jobs ${command.name()}`) : error;
+    const isUnreachable = error instanceof BrokerConnectionError || error instanceof BackendError;
+    throw isUnreachable ? unavailableError(error, `jobs ${command.name()}`) : error;
   } finally {
     await manager.close();
     await app.close();

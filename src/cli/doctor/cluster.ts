@@ -1,12 +1,12 @@
 /** Doctor checks for apps that run on Redis Cluster. See docs/run/redis.md. */
-import { nameOf, slotFor } from '../../redis/dialing/cluster.ts';
+import { nameOf, hashSlotFor } from '../../redis/dialing/cluster.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { RedisTarget } from '../../redis/address/url.ts';
 import { delays, surprises, type Finding } from './finding.ts';
 
 /** @param redis - an open connection to `target` */
 export async function clusterFindings(target: RedisTarget, redis: RedisPort): Promise<Finding[]> {
-  const slot = slotFor(target);
+  const slot = hashSlotFor(target);
   if (slot?.isCluster !== true) return [];
   const owner = slot.owner === null ? '' : `, which ${nameOf(slot.owner)} serves`;
   const [coverage] = await redis.pipeline([['CONFIG', 'GET', 'cluster-require-full-coverage']]);

@@ -5,7 +5,7 @@
 import { ResultKeys } from '../../backend/redis/keys.ts';
 import { resultTarget } from '../../backend/open.ts';
 import { boundQueues } from '../../broker/admin/bound-queues.ts';
-import { explainRefusal } from '../../broker/base/error-hints.ts';
+import { explainError } from '../../broker/base/error-hints.ts';
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { Celeriac } from '../../client/app.ts';
@@ -20,7 +20,7 @@ import { loses, type Finding } from './finding.ts';
 import { machineFacts, machineFindings } from './machine.ts';
 import { otherBackendFindings } from './other-backend.ts';
 import { countWaiting, queueFindings } from './queues.ts';
-import { hearingFindings, resultRightsFindings, rightsFindings } from './permissions.ts';
+import { subscribeFindings, resultPermissionFindings, permissionFindings } from './permissions.ts';
 import { serverFacts, serverFindings } from './server.ts';
 import { settingsFindings } from './settings.ts';
 import { unackedFacts, unackedFindings } from './unacked.ts';
@@ -34,39 +34,39 @@ const CONNECTION = { connectTimeoutMs: 3000, retryOnConnect: false, busyLimitMs:
  *
  * @param replyTimeoutSeconds - how long to wait for replies from workers
  */
-export async function examine(app: Celeriac, answerSeconds: number): Promise<Finding[]> {
+export async function examine(app: Celeriac, replyTimeoutSeconds: number): Promise<Finding[]> {
   const { config } = app;
   const settings = brokerSettings(config, 'write');
   const { target, visibilityTimeoutSeconds } = settings;
   const tasks = [...app.registry].filter(({ name }) => !name.startsWith('celery.'));
-  let brokerRun: string | null = null;
-  const ofBroker = await withServer(target, async (redis) => {
+  let brokerRunId: string | null = null;
+  const brokerFindings = await withServer(target, async (redis) => {
     const facts = await serverFacts(redis, 'tasks');
-    brokerRun = facts.info.runId;
-    const ofServer = serverFindings(facts);
-    if (facts.info.role === 'replica') return ofServer;
-    return [...ofServer, ...(await membersFindings(app, settings, redis, answerSeconds))];
+    brokerRunId = facts.info.runId;
+    const serverIssues = serverFindings(facts);
+    if (facts.info.role === 'replica') return serverIssues;
+    return [...serverIssues, ...(await writableBrokerFindings(app, settings, redis, replyTimeoutSeconds))];
   });
   const results = resultTarget(config);
-  const ofResults =
+  const backendFindings =
     results === null
       ? await otherBackendFindings(app)
       : await withServer(results, async (redis) => {
           const facts = await serverFacts(redis, 'results');
           // Skip the server checks if the result backend is on the broker's server. They apply to all databases of a
           // server.
-          const isTold =
-            results.displayUrl === target.displayUrl || (facts.info.runId !== null && facts.info.runId === brokerRun);
-          const ofServer = isTold ? [] : serverFindings(facts);
-          if (facts.info.role === 'replica') return ofServer;
+          const isSameServer =
+            results.displayUrl === target.displayUrl || (facts.info.runId !== null && facts.info.runId === brokerRunId);
+          const serverIssues = isSameServer ? [] : serverFindings(facts);
+          if (facts.info.role === 'replica') return serverIssues;
           const prefix = config.resultBackendTransportOptions['global_keyprefix'];
           const keys = new ResultKeys(typeof prefix === 'string' ? prefix : '');
-          return [...ofServer, ...(await resultRightsFindings(redis, keys))];
+          return [...serverIssues, ...(await resultPermissionFindings(redis, keys))];
         });
-  const told = new Set(ofBroker.map(({ text }) => text));
+  const reported = new Set(brokerFindings.map(({ text }) => text));
   return [
-    ...ofBroker,
-    ...ofResults.filter(({ text }) => !told.has(text)),
+    ...brokerFindings,
+    ...backendFindings.filter(({ text }) => !reported.has(text)),
     ...settingsFindings({ config, warnings: await settingsWarnings(app), tasks, visibilityTimeoutSeconds }),
     ...machineFindings(machineFacts(config)),
   ];
@@ -75,26 +75,26 @@ export async function examine(app: Celeriac, answerSeconds: number): Promise<Fin
 /**
  * Runs the checks that need a writable broker: permissions, queues, unacknowledged messages and visibility timeouts.
  */
-async function membersFindings(
+async function writableBrokerFindings(
   app: Celeriac,
   settings: BrokerSettings,
   redis: RedisPort,
-  answerSeconds: number,
+  replyTimeoutSeconds: number,
 ): Promise<Finding[]> {
   const { fanout, keys, prioritySteps, target, visibilityTimeoutSeconds } = settings;
   const own = [...app.queues.all].filter(({ isBroadcast }) => isBroadcast !== true).map(({ name }) => name);
-  const refused = await rightsFindings(
+  const permissionIssues = await permissionFindings(
     redis,
     keys,
     own.flatMap((queue) => prioritySteps.map((step) => keys.list(queue, step))),
   );
-  if (refused.length > 0) return refused;
+  if (permissionIssues.length > 0) return permissionIssues;
   const subscriber = openSubscriber(target, CONNECTION);
   const commands = fanout.channel(`${app.config.controlExchange}.pidbox`);
-  const unheard = await hearingFindings(subscriber, commands, redis.displayUrl, keys);
-  if (unheard.length > 0) return unheard;
+  const subscribeIssues = await subscribeFindings(subscriber, commands, redis.displayUrl, keys);
+  if (subscribeIssues.length > 0) return subscribeIssues;
   try {
-    const inspect = app.control.inspect({ timeout: answerSeconds });
+    const inspect = app.control.inspect({ timeout: replyTimeoutSeconds });
     const stats = await inspect.stats();
     const activeQueues = await inspect.activeQueues();
     const queues = [...new Set([...own, ...(await boundQueues(redis, settings.keys, app.config))])];
@@ -107,7 +107,7 @@ async function membersFindings(
       ...visibilityFindings(visibilityTimeouts(stats ?? {}), visibilityTimeoutSeconds),
     ];
   } catch (error) {
-    if (error instanceof RedisReplyError) return [loses(`${redis.displayUrl}: ${explainRefusal(error, keys)}`)];
+    if (error instanceof RedisReplyError) return [loses(`${redis.displayUrl}: ${explainError(error, keys)}`)];
     throw error;
   }
 }

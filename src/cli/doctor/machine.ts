@@ -23,7 +23,7 @@ export interface MachineFacts {
  * Maximum recommended number of child processes or threads per CPU. Above this, CPU-bound tasks mostly wait for CPU
  * time.
  */
-const MOST_FOR_A_CPU = 4;
+const MAX_CHILDREN_PER_CPU = 4;
 const MEBIBYTE = 1024 * 1024;
 
 export function machineFacts(config: Config): MachineFacts {
@@ -33,7 +33,7 @@ export function machineFacts(config: Config): MachineFacts {
     concurrency: config.workerAutoscaleMax ?? config.workerConcurrency ?? defaultConcurrency(pool),
     cpus: usableCpus(),
     memoryBytes: memoryLimit(),
-    processBytes: Math.max(TYPICAL_BYTES, ownBytes()),
+    processBytes: Math.max(TYPICAL_BYTES, anonymousRssBytes()),
     heapLimitBytes: getHeapStatistics().heap_size_limit,
   };
 }
@@ -57,18 +57,18 @@ function poolFindings({ pool, concurrency, cpus, memoryBytes, processBytes }: Ma
   const findings: Finding[] = [];
   // Add one for the worker's main process.
   const needed = (concurrency + 1) * processBytes;
-  const them = `${concurrency} ${pool === 'prefork' ? 'processes' : 'threads'}`;
+  const children = `${concurrency} ${pool === 'prefork' ? 'processes' : 'threads'}`;
   if (memoryBytes !== null && needed > memoryBytes) {
     findings.push(
       loses(
-        `${them} and their worker need about ${mebibytes(needed)} MiB, and the container has ${mebibytes(memoryBytes)}: when memory runs out, the kernel kills them and their running tasks. Lower worker_concurrency, or raise the memory limit`,
+        `${children} and their worker need about ${mebibytes(needed)} MiB, and the container has ${mebibytes(memoryBytes)}: when memory runs out, the kernel kills them and their running tasks. Lower worker_concurrency, or raise the memory limit`,
       ),
     );
   }
-  if (concurrency > cpus * MOST_FOR_A_CPU) {
+  if (concurrency > cpus * MAX_CHILDREN_PER_CPU) {
     findings.push(
       delays(
-        `${them} share ${cpus} CPUs: lower worker_concurrency, or use the async pool if tasks mostly wait for I/O`,
+        `${children} share ${cpus} CPUs: lower worker_concurrency, or use the async pool if tasks mostly wait for I/O`,
       ),
     );
   }
@@ -76,7 +76,7 @@ function poolFindings({ pool, concurrency, cpus, memoryBytes, processBytes }: Ma
 }
 
 /** Returns this process's anonymous resident memory. That excludes the Node.js binary, which all processes share. */
-function ownBytes(): number {
+function anonymousRssBytes(): number {
   try {
     const [, kibibytes] = /^RssAnon:\s+(\d+)/mu.exec(readFileSync('/proc/self/status', 'latin1')) ?? [];
     return Number(kibibytes ?? 0) * 1024;

@@ -5,8 +5,8 @@
 import { randomUUID } from 'node:crypto';
 import type { ResultKeys } from '../../backend/redis/keys.ts';
 import type { BrokerKeys } from '../../broker/base/keys.ts';
-import { explainRefusal } from '../../broker/base/error-hints.ts';
-import { REHEARSE } from '../../broker/leases/scripts.ts';
+import { explainError } from '../../broker/base/error-hints.ts';
+import { CHECK_PERMISSIONS } from '../../broker/leases/scripts.ts';
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import { loses, type Finding } from './finding.ts';
@@ -16,13 +16,17 @@ import { loses, type Finding } from './finding.ts';
  *
  * @param lists - the Redis lists of the app's queues, one per queue and priority
  */
-export async function rightsFindings(redis: RedisPort, keys: BrokerKeys, lists: readonly string[]): Promise<Finding[]> {
-  const refusals: unknown[] = [];
+export async function permissionFindings(
+  redis: RedisPort,
+  keys: BrokerKeys,
+  lists: readonly string[],
+): Promise<Finding[]> {
+  const errors: unknown[] = [];
   try {
-    await REHEARSE.run(redis, keys, randomUUID());
+    await CHECK_PERMISSIONS.run(redis, keys, randomUUID());
   } catch (error) {
     if (!(error instanceof RedisReplyError)) throw error;
-    refusals.push(error);
+    errors.push(error);
   }
   // These keys never have a TTL, so PERSIST tests write permission without changing anything.
   const written = [keys.unacked, keys.unackedIndex, ...lists];
@@ -31,16 +35,16 @@ export async function rightsFindings(redis: RedisPort, keys: BrokerKeys, lists: 
     ['ZCARD', keys.unackedIndex],
     ...written.map((key) => ['PERSIST', key] as const),
   ]);
-  refusals.push(...replies.filter((reply) => reply instanceof Error));
-  const [first] = refusals;
-  return first === undefined ? [] : [loses(`${redis.displayUrl}: ${explainRefusal(first, keys)}`)];
+  errors.push(...replies.filter((reply) => reply instanceof Error));
+  const [first] = errors;
+  return first === undefined ? [] : [loses(`${redis.displayUrl}: ${explainError(first, keys)}`)];
 }
 
 /**
  * Checks that the Redis user may store and publish results. An ACL rule that covers the broker's keys may not cover
  * result keys.
  */
-export async function resultRightsFindings(redis: RedisPort, keys: ResultKeys): Promise<Finding[]> {
+export async function resultPermissionFindings(redis: RedisPort, keys: ResultKeys): Promise<Finding[]> {
   const key = keys.task(randomUUID());
   // The task id is random, so no client receives the published message.
   const replies = await redis.pipeline([
@@ -60,7 +64,7 @@ export async function resultRightsFindings(redis: RedisPort, keys: ResultKeys): 
 }
 
 /** Checks that the Redis user may subscribe to the channel. A worker cannot start without this permission. */
-export async function hearingFindings(
+export async function subscribeFindings(
   subscriber: SubscriberPort,
   channel: string,
   url: string,
@@ -72,7 +76,7 @@ export async function hearingFindings(
     return [];
   } catch (error) {
     if (!(error instanceof RedisReplyError)) throw error;
-    return [loses(`${url}: ${explainRefusal(error, keys)}`)];
+    return [loses(`${url}: ${explainError(error, keys)}`)];
   } finally {
     subscriber.destroy();
   }

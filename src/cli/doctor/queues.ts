@@ -15,8 +15,8 @@ export async function countWaiting(places: Places, queues: readonly string[]): P
 }
 
 export function queueFindings({ waiting, served }: QueueFacts): Finding[] {
-  const left = [...waiting].filter(([queue, count]) => count > 0 && served?.has(queue) !== true);
-  const findings = left.map(([queue, count]) =>
+  const unconsumed = [...waiting].filter(([queue, count]) => count > 0 && served?.has(queue) !== true);
+  const findings = unconsumed.map(([queue, count]) =>
     delays(`${count} tasks wait in queue "${queue}", which no worker consumes: start one with -Q ${queue}`),
   );
   if (served !== null) return findings;

@@ -13,7 +13,7 @@ import { delays, loses, surprises, type Finding } from './finding.ts';
 
 export interface ServerFacts {
   readonly url: string;
-  readonly holds: 'tasks' | 'results';
+  readonly stores: 'tasks' | 'results';
   readonly info: ServerInfo;
   /**
    * How the server persists data (`log` means AOF). Null if the server does not disclose it, like most managed
@@ -27,15 +27,15 @@ export interface ServerFacts {
   /** Used memory as a fraction of `maxmemory`, from 0 to 1. It is 0 if `maxmemory` is not set. */
   readonly usedMemory: number;
   /** The number of seconds by which the local clock is ahead of the server's clock, or 0 if TIME is unavailable. */
-  readonly lead: number;
+  readonly clockSkew: number;
 }
 
 /** The fraction of `maxmemory` above which a burst of tasks may fill the server. */
 const NEARLY_FULL = 0.9;
 /** The clock difference, in seconds, from which the doctor reports that the clocks are not synchronized. */
-const MOST_LEAD = 5;
+const MAX_CLOCK_SKEW_SECONDS = 5;
 
-export async function serverFacts(redis: RedisPort, holds: 'tasks' | 'results'): Promise<ServerFacts> {
+export async function serverFacts(redis: RedisPort, stores: 'tasks' | 'results'): Promise<ServerFacts> {
   const text = await infoText(redis);
   const fields = infoFields(text);
   const [save, replicasToWrite] = await Promise.all([
@@ -45,21 +45,21 @@ export async function serverFacts(redis: RedisPort, holds: 'tasks' | 'results'):
   const maxMemory = Number(fields.get('maxmemory') ?? 0);
   return {
     url: redis.displayUrl,
-    holds,
+    stores,
     info: readInfo(text),
     persistence: fields.get('aof_enabled') === '1' ? 'log' : save === null ? null : save === '' ? 'none' : 'snapshots',
     hasFailedToSave: [fields.get('rdb_last_bgsave_status'), fields.get('aof_last_write_status')].includes('err'),
     replicas: Number(fields.get('connected_slaves') ?? 0),
     replicasToWrite: replicasToWrite === null ? null : Number(replicasToWrite),
     usedMemory: maxMemory === 0 ? 0 : Number(fields.get('used_memory') ?? 0) / maxMemory,
-    lead: await readLead(redis),
+    clockSkew: await readClockSkew(redis),
   };
 }
 
-async function readLead(redis: RedisPort): Promise<number> {
-  const askedAt = Date.now();
+async function readClockSkew(redis: RedisPort): Promise<number> {
+  const sentAt = Date.now();
   const [reply] = await redis.pipeline([['TIME']]);
-  const now = (askedAt + Date.now()) / 2000;
+  const now = (sentAt + Date.now()) / 2000;
   return Array.isArray(reply) ? now - Number(reply[0]) - Number(reply[1]) / 1e6 : 0;
 }
 
@@ -71,7 +71,7 @@ async function readSetting(redis: RedisPort, name: string): Promise<string | nul
 }
 
 export function serverFindings(facts: ServerFacts): Finding[] {
-  const { url, holds, info } = facts;
+  const { url, stores, info } = facts;
   try {
     checkServer(info, url);
   } catch (error) {
@@ -80,14 +80,14 @@ export function serverFindings(facts: ServerFacts): Finding[] {
   }
   if (info.role === 'replica') {
     return [
-      loses(`${url} is a read-only replica and cannot store ${holds}: connect to the master, or through Sentinel`),
+      loses(`${url} is a read-only replica and cannot store ${stores}: connect to the master, or through Sentinel`),
     ];
   }
   if (info.version === null) {
-    const text = `Cannot check whether ${url} may lose ${holds}, because INFO is disabled (rename-command) or not permitted: grant the user +info`;
+    const text = `Cannot check whether ${url} may lose ${stores}, because INFO is disabled (rename-command) or not permitted: grant the user +info`;
     return [surprises(text)];
   }
-  const eviction = evictionWarning(info, holds);
+  const eviction = evictionWarning(info, stores);
   return [
     ...(eviction === undefined ? [] : [loses(`${url}: ${eviction}`)]),
     ...persistenceFindings(facts),
@@ -97,40 +97,42 @@ export function serverFindings(facts: ServerFacts): Finding[] {
       ? []
       : [
           delays(
-            `${url} has used ${Math.round(facts.usedMemory * 100)} % of its memory, and rejects new ${holds} when it is full: raise maxmemory, or start more workers`,
+            `${url} has used ${Math.round(facts.usedMemory * 100)} % of its memory, and rejects new ${stores} when it is full: raise maxmemory, or start more workers`,
           ),
         ]),
   ];
 }
 
-function persistenceFindings({ url, holds, persistence, hasFailedToSave }: ServerFacts): Finding[] {
-  const cure = 'set appendonly to yes';
+function persistenceFindings({ url, stores, persistence, hasFailedToSave }: ServerFacts): Finding[] {
+  const fix = 'set appendonly to yes';
   if (hasFailedToSave) {
-    return [delays(`${url} could not write to its disk, and may reject all ${holds} until it can: free up disk space`)];
+    return [
+      delays(`${url} could not write to its disk, and may reject all ${stores} until it can: free up disk space`),
+    ];
   }
   if (persistence === 'none') {
-    const text = `${url} writes nothing to its disk, so a restart loses all ${holds} in it: ${cure}`;
-    return [holds === 'tasks' ? loses(text) : surprises(text)];
+    const text = `${url} writes nothing to its disk, so a restart loses all ${stores} in it: ${fix}`;
+    return [stores === 'tasks' ? loses(text) : surprises(text)];
   }
   if (persistence !== 'snapshots') return [];
-  return [surprises(`${url} writes snapshots only, so a crash loses the ${holds} since the last one: ${cure}`)];
+  return [surprises(`${url} writes snapshots only, so a crash loses the ${stores} since the last one: ${fix}`)];
 }
 
-function replicaFindings({ url, holds, replicas, replicasToWrite }: ServerFacts): Finding[] {
+function replicaFindings({ url, stores, replicas, replicasToWrite }: ServerFacts): Finding[] {
   if (replicas === 0 || replicasToWrite !== 0) return [];
   return [
     surprises(
-      `${url} accepts ${holds} even while its replicas are disconnected, and a failover loses them: set min-replicas-to-write to 1`,
+      `${url} accepts ${stores} even while its replicas are disconnected, and a failover loses them: set min-replicas-to-write to 1`,
     ),
   ];
 }
 
-function clockFindings({ url, lead }: ServerFacts): Finding[] {
-  if (Math.abs(lead) < MOST_LEAD) return [];
-  const way = lead > 0 ? 'ahead of' : 'behind';
+function clockFindings({ url, clockSkew }: ServerFacts): Finding[] {
+  if (Math.abs(clockSkew) < MAX_CLOCK_SKEW_SECONDS) return [];
+  const direction = clockSkew > 0 ? 'ahead of' : 'behind';
   return [
     surprises(
-      `the clock of this machine is ${Math.round(Math.abs(lead))} s ${way} that of ${url}: tasks with an ETA, a countdown or an expiry start at a wrong time, or are dropped. Synchronize both clocks with NTP`,
+      `the clock of this machine is ${Math.round(Math.abs(clockSkew))} s ${direction} that of ${url}: tasks with an ETA, a countdown or an expiry start at a wrong time, or are dropped. Synchronize both clocks with NTP`,
     ),
   ];
 }

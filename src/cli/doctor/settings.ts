@@ -12,14 +12,14 @@ export interface SettingsFacts {
   readonly visibilityTimeoutSeconds: number;
 }
 
-const MOST_NAMES = 3;
+const MAX_NAMES = 3;
 
 export function settingsFindings({ config, warnings, tasks, visibilityTimeoutSeconds }: SettingsFacts): Finding[] {
   const acksLate = ({ options }: TaskDefinition): boolean => options.acksLate ?? config.taskAcksLate;
   const early = tasks.filter((task) => !acksLate(task)).map(({ name }) => name);
   const findings = warnings.map((warning) => surprises(warning));
   if (early.length > 0) {
-    const names = `${early.slice(0, MOST_NAMES).join(', ')}${early.length > MOST_NAMES ? ' ...' : ''}`;
+    const names = `${early.slice(0, MAX_NAMES).join(', ')}${early.length > MAX_NAMES ? ' ...' : ''}`;
     findings.push(
       surprises(
         `As in Celery, a task is lost if its worker is killed while it runs, unless it has acksLate: enable it for tasks that can safely run twice. Without it: ${names} (${early.length} of ${tasks.length})`,

@@ -21,20 +21,20 @@ export interface UnackedFacts {
  * Grace period before abandoned messages are reported. Running workers check for dead celeriac workers every 30
  * seconds, and for messages of dead Python workers about every two minutes.
  */
-const PATIENCE_SECONDS = 180;
+const GRACE_SECONDS = 180;
 
 export async function unackedFacts(
   redis: RedisPort,
   { keys, visibilityTimeoutSeconds }: BrokerSettings,
 ): Promise<UnackedFacts> {
   const [now] = (await redis.command('TIME')) as [string, string];
-  const latest = Number(now) - PATIENCE_SECONDS;
-  const dead = (await redis.command('ZRANGEBYSCORE', keys.members, '-inf', latest)) as string[];
+  const cutoff = Number(now) - GRACE_SECONDS;
+  const dead = (await redis.command('ZRANGEBYSCORE', keys.members, '-inf', cutoff)) as string[];
   const held = await redis.pipeline(dead.map((member) => ['ZCARD', keys.held(member)] as const));
   return {
     deadWorkers: dead.length,
     heldByDead: held.reduce<number>((sum, count) => sum + Number(count), 0),
-    overdue: Number(await redis.command('ZCOUNT', keys.unackedIndex, '-inf', latest - visibilityTimeoutSeconds)),
+    overdue: Number(await redis.command('ZCOUNT', keys.unackedIndex, '-inf', cutoff - visibilityTimeoutSeconds)),
   };
 }
 

@@ -3,7 +3,7 @@ import type { ByNode, WorkerStats } from '../../client/control/replies.ts';
 import { surprises, type Finding } from './finding.ts';
 
 /** kombu's default visibility timeout, assumed for workers that do not report one. */
-const STANDARD_SECONDS = 3600;
+const DEFAULT_TIMEOUT_SECONDS = 3600;
 
 /** Returns each worker's visibility timeout in seconds, keyed by node name, from the replies to `inspect stats`. */
 export function visibilityTimeouts(stats: ByNode<WorkerStats>): Map<string, number> {
@@ -11,7 +11,7 @@ export function visibilityTimeouts(stats: ByNode<WorkerStats>): Map<string, numb
     Object.entries(stats).flatMap(([node, { broker }]: [string, Partial<WorkerStats>]) => {
       if (broker === undefined) return [];
       const options = broker.transport_options as { readonly visibility_timeout?: unknown } | null | undefined;
-      return [[node, Number(options?.visibility_timeout ?? STANDARD_SECONDS)]];
+      return [[node, Number(options?.visibility_timeout ?? DEFAULT_TIMEOUT_SECONDS)]];
     }),
   );
 }
@@ -21,13 +21,13 @@ export function visibilityFindings(byNode: ReadonlyMap<string, number>, ownSecon
   const all = new Map([['these settings', ownSeconds], ...byNode]);
   const values = [...new Set(all.values())].sort((one, other) => one - other);
   if (values.length < 2) return [];
-  const told = values.map((seconds) => {
-    const who = [...all].filter(([, own]) => own === seconds).map(([name]) => name);
-    return `${seconds} s: ${who.join(', ')}`;
+  const groups = values.map((seconds) => {
+    const nodes = [...all].filter(([, own]) => own === seconds).map(([name]) => name);
+    return `${seconds} s: ${nodes.join(', ')}`;
   });
   return [
     surprises(
-      `Workers have different visibility timeouts (${told.join('; ')}), so workers with a shorter timeout rerun tasks that other workers still hold: set the same visibility_timeout in broker_transport_options everywhere`,
+      `Workers have different visibility timeouts (${groups.join('; ')}), so workers with a shorter timeout rerun tasks that other workers still hold: set the same visibility_timeout in broker_transport_options everywhere`,
     ),
   ];
 }

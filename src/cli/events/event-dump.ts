@@ -20,14 +20,14 @@ export class EventDump {
   line(event: ReceivedEvent): string {
     const { timestamp, type: given, hostname, ...rest } = event;
     const type = given.toLowerCase();
-    const head = `${hostname} [${moment(timestamp)}] ${HUMAN_TYPES[type] ?? type.replaceAll('-', ' ')}`;
+    const head = `${hostname} [${formatTimestamp(timestamp)}] ${HUMAN_TYPES[type] ?? type.replaceAll('-', ' ')}`;
     if (!type.startsWith('task-')) {
-      const fields = fieldsOf(rest, event);
+      const fields = formatFields(rest, event);
       return `${head}${fields === '' ? '' : ':'} ${fields}`;
     }
     const { uuid, ...more } = rest as Record<string, unknown>;
-    const task = this.#nameOf(type, String(uuid), more);
-    const fields = fieldsOf(more, event);
+    const task = this.#taskLabel(type, String(uuid), more);
+    const fields = formatFields(more, event);
     return `${head}${fields === '' ? '' : ':'} ${task} ${fields}`;
   }
 
@@ -35,7 +35,7 @@ export class EventDump {
    * Returns the task's label with its name, id and arguments. Deletes the fields used in the label from `fields`, so
    * that they are not printed twice.
    */
-  #nameOf(type: string, uuid: string, fields: Record<string, unknown>): string {
+  #taskLabel(type: string, uuid: string, fields: Record<string, unknown>): string {
     if (type !== 'task-received' && type !== 'task-sent') return this.#names.get(uuid) ?? '';
     const { name, args, kwargs } = fields;
     for (const shown of ['name', 'args', 'kwargs']) Reflect.deleteProperty(fields, shown);
@@ -49,7 +49,7 @@ export class EventDump {
   }
 }
 
-function fieldsOf(fields: Readonly<Record<string, unknown>>, event: ReceivedEvent): string {
+function formatFields(fields: Readonly<Record<string, unknown>>, event: ReceivedEvent): string {
   return Object.keys(fields)
     .sort()
     .map((key) => `${key}=${shown(key, fields[key], event)}`)
@@ -73,7 +73,7 @@ function float(value: unknown): string {
 }
 
 /** Formats a Unix timestamp like Python's `str()` of a UTC datetime. */
-function moment(seconds: number): string {
+function formatTimestamp(seconds: number): string {
   const whole = Math.floor(seconds);
   // Scale only the fractional part. Scaling the whole timestamp would lose the last digit of precision.
   const microseconds = Math.round((seconds - whole) * 1e6);

@@ -33,7 +33,7 @@ export interface ScreenModel {
 type Style = Parameters<typeof styleText>[0];
 
 const KEYS = 'j:down k:up i:info t:traceback r:result c:revoke l:rate limit q:quit';
-const MOST_WORKERS = 8;
+const MAX_WORKERS = 8;
 const RATES = ['received', 'started', 'succeeded', 'failed', 'retried', 'revoked'];
 const STATE_STYLES: Readonly<Record<string, Style>> = {
   SUCCESS: 'green',
@@ -52,8 +52,8 @@ export function renderScreen(model: ScreenModel): string[] {
 }
 
 /** Returns the number of task rows that fit on the screen. */
-export function roomForTasks({ height, state }: Pick<ScreenModel, 'height' | 'state'>): number {
-  return Math.max(1, height - 9 - Math.min(MOST_WORKERS, Math.max(1, state.workers.size)));
+export function maxTaskRows({ height, state }: Pick<ScreenModel, 'height' | 'state'>): number {
+  return Math.max(1, height - 9 - Math.min(MAX_WORKERS, Math.max(1, state.workers.size)));
 }
 
 function tables(model: ScreenModel): string[] {
@@ -62,19 +62,19 @@ function tables(model: ScreenModel): string[] {
   const counts = `events: ${state.eventCount} (${rates.perSecond(undefined, now).toFixed(1)}/s) tasks: ${state.taskCount} workers: ${alive}/${state.workers.size}`;
   const title = `celeriac events ${version}`;
   const workers = [...state.workers.values()].sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
-  const tasks = state.tasksByTime(roomForTasks(model));
+  const tasks = state.tasksByTime(maxTaskRows(model));
   const perSecond = RATES.map((name) => `${name} ${rates.perSecond(`task-${name}`, now).toFixed(1)}`).join('  ');
-  const room = roomForTasks(model);
+  const taskRows = maxTaskRows(model);
   return [
     `${title}${counts.padStart(Math.max(counts.length + 2, width - title.length))}`,
     '',
     workerRow(width, ['WORKER', 'STATUS', 'ACTIVE', 'PROCESSED', 'LOAD', 'HEARD']),
     ...(workers.length === 0
       ? ['No workers discovered.']
-      : workers.slice(0, MOST_WORKERS).map((worker) => workerRow(width, cellsOf(worker, now)))),
+      : workers.slice(0, MAX_WORKERS).map((worker) => workerRow(width, workerCells(worker, now)))),
     '',
     taskRow(width, ['UUID', 'WORKER', 'TASK', 'TIME', 'STATE']),
-    ...Array.from({ length: room }, (_, at) => (tasks[at] === undefined ? '' : taskLine(width, tasks[at]))),
+    ...Array.from({ length: taskRows }, (_, at) => (tasks[at] === undefined ? '' : taskLine(width, tasks[at]))),
     '',
     `Selected: ${selectedInfo(model)}`,
     `Per second: ${perSecond}`,
@@ -89,12 +89,12 @@ function page({ height }: ScreenModel, { title, lines }: Page): string[] {
 }
 
 function workerRow(width: number, cells: readonly string[]): string {
-  const [name = '', status = '', active = '', processed = '', load = '', heard = ''] = cells;
+  const [name = '', status = '', active = '', processed = '', load = '', lastSeen = ''] = cells;
   const nameWidth = Math.max(15, width - 60);
-  return `${abbreviate(name, nameWidth).padEnd(nameWidth)} ${status.padEnd(8)}${active.padStart(7)} ${processed.padStart(10)}  ${load.padEnd(18)} ${heard}`;
+  return `${abbreviate(name, nameWidth).padEnd(nameWidth)} ${status.padEnd(8)}${active.padStart(7)} ${processed.padStart(10)}  ${load.padEnd(18)} ${lastSeen}`;
 }
 
-function cellsOf(worker: MonitoredWorker, now: number): string[] {
+function workerCells(worker: MonitoredWorker, now: number): string[] {
   const last = worker.heartbeats.at(-1);
   return [
     worker.hostname,

@@ -8,7 +8,7 @@ import type { Celeriac } from '../../client/app.ts';
 import type { NodeReply } from '../../client/control/mailbox.ts';
 import { EventRates } from '../../events/rates.ts';
 import { ClusterState } from '../../events/state.ts';
-import { renderScreen, roomForTasks, type Page } from './event-screen.ts';
+import { renderScreen, maxTaskRows, type Page } from './event-screen.ts';
 import { packageVersion } from '../../util/system/package-version.ts';
 import { pythonStr } from '../base/wire-json.ts';
 import { setInterval } from '../../util/async/timers.ts';
@@ -35,12 +35,12 @@ export interface ViewOptions {
 export class EventView {
   readonly #options: ViewOptions;
   readonly #rates = new EventRates();
-  readonly #state = new ClusterState({ onEvent: (_state, event) => this.#rates.note(event.type) });
+  readonly #state = new ClusterState({ onEvent: (_state, event) => this.#rates.record(event.type) });
   #selected: string | null = null;
   #page: Page | null = null;
   /** The text typed so far at the rate limit prompt, or null if the prompt is closed. */
   #typed: string | null = null;
-  #end: () => void = () => undefined;
+  #quit: () => void = () => undefined;
 
   constructor(options: ViewOptions) {
     this.#options = options;
@@ -49,7 +49,7 @@ export class EventView {
   /** Shows the view. Resolves when the user quits. */
   async run(): Promise<void> {
     const { app, input, output } = this.#options;
-    const ended = new Promise<void>((resolve) => (this.#end = resolve));
+    const ended = new Promise<void>((resolve) => (this.#quit = resolve));
     const receiver = app.events.receiver({ '*': this.#state.event });
     await receiver.start();
     const onKey = (text: string | undefined, key: Key): void => this.#press(key.name ?? text ?? '', key, text);
@@ -65,7 +65,7 @@ export class EventView {
       input.on('keypress', onKey);
       input.resume();
       output.on('resize', onResize);
-      for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, this.#end);
+      for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, this.#quit);
       this.#draw();
       await ended;
     } finally {
@@ -98,7 +98,7 @@ export class EventView {
   }
 
   #press(name: string, key: Key, text: string | undefined): void {
-    if (key.ctrl === true && name === 'c') this.#end();
+    if (key.ctrl === true && name === 'c') this.#quit();
     else if (this.#typed !== null) this.#type(name, text);
     else if (this.#page !== null) this.#page = null;
     else this.#command(name);
@@ -107,7 +107,7 @@ export class EventView {
 
   #command(name: string): void {
     const task = this.#selected === null ? undefined : this.#state.tasks.get(this.#selected);
-    if (name === 'q') this.#end();
+    if (name === 'q') this.#quit();
     else if (name === 'j' || name === 'down') this.#move(1);
     else if (name === 'k' || name === 'up') this.#move(-1);
     else if (task === undefined) return;
@@ -123,7 +123,7 @@ export class EventView {
         title: `Result of ${task.uuid}`,
         lines: [pythonStr(task.get('result') ?? task.get('exception') ?? 'There is none yet.')],
       };
-    else if (name === 'c') this.#ask(this.#options.app.control.revoke(task.uuid, { reply: true }));
+    else if (name === 'c') this.#showReplies(this.#options.app.control.revoke(task.uuid, { reply: true }));
     else if (name === 'l' && task.name !== null) this.#typed = '';
   }
 
@@ -135,16 +135,18 @@ export class EventView {
       const task = this.#state.tasks.get(this.#selected ?? '');
       this.#typed = null;
       if (task?.name != null && typed.trim() !== '')
-        this.#ask(this.#options.app.control.rateLimit(task.name, typed.trim(), { reply: true }));
+        this.#showReplies(this.#options.app.control.rateLimit(task.name, typed.trim(), { reply: true }));
     } else if (text?.length === 1) this.#typed = typed + text;
   }
 
-  #ask(replies: Promise<NodeReply[]>): void {
+  #showReplies(replies: Promise<NodeReply[]>): void {
     const title = 'Replies of the workers';
     this.#page = { title, lines: ['Waiting for replies...'] };
     replies.then(
       (all) => {
-        const lines = all.flatMap((reply) => Object.entries(reply).map(([node, said]) => `${node}: ${sentence(said)}`));
+        const lines = all.flatMap((reply) =>
+          Object.entries(reply).map(([node, body]) => `${node}: ${formatReply(body)}`),
+        );
         this.#page = { title, lines: lines.length === 0 ? ['No replies received in 1s deadline.'] : lines };
         this.#draw();
       },
@@ -156,15 +158,15 @@ export class EventView {
   }
 
   #move(by: number): void {
-    const room = roomForTasks({ height: this.#options.output.rows, state: this.#state });
-    const ids = this.#state.tasksByTime(room).map(({ uuid }) => uuid);
+    const taskRows = maxTaskRows({ height: this.#options.output.rows, state: this.#state });
+    const ids = this.#state.tasksByTime(taskRows).map(({ uuid }) => uuid);
     const at = this.#selected === null ? -1 : ids.indexOf(this.#selected);
     this.#selected = ids[at === -1 ? 0 : Math.min(Math.max(at + by, 0), ids.length - 1)] ?? null;
   }
 }
 
-function sentence(said: unknown): string {
-  if (typeof said !== 'object' || said === null) return pythonStr(said);
-  const { ok, error } = said as Record<string, unknown>;
-  return pythonStr(error ?? ok ?? said);
+function formatReply(body: unknown): string {
+  if (typeof body !== 'object' || body === null) return pythonStr(body);
+  const { ok, error } = body as Record<string, unknown>;
+  return pythonStr(error ?? ok ?? body);
 }

@@ -5,9 +5,9 @@
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { CommandError, EX_CANTCREAT, EX_FAILURE } from '../base/exit-codes.ts';
-import { MARKS_OF_NPM } from './parent-watch.ts';
-import { refuseIfHeld } from './pidfile.ts';
-import { startAgain, startedTo } from './respawn.ts';
+import { NPM_VARIABLES } from './parent-watch.ts';
+import { assertPidfileAvailable } from './pidfile.ts';
+import { respawn, respawnReason } from './respawn.ts';
 
 export interface DetachOptions {
   /** The file that also receives the background process's stdout and stderr. If undefined, that output is discarded. */
@@ -25,14 +25,14 @@ export interface DetachOptions {
  * @throws CommandError for problems that the background process could not report, such as an unwritable log file.
  */
 export async function detach(options: DetachOptions): Promise<boolean> {
-  if (startedTo === 'detach') return false;
-  if (options.pidfile !== undefined) refuseIfHeld(options.pidfile);
+  if (respawnReason === 'detach') return false;
+  if (options.pidfile !== undefined) assertPidfileAvailable(options.pidfile);
   const log = openLog(options.logfile);
   // Remove npm's environment variables, so that the background process does not stop when npm exits.
-  const unmarked = Object.fromEntries(MARKS_OF_NPM.map((name) => [name, undefined]));
-  const child = startAgain(
+  const withoutNpmVariables = Object.fromEntries(NPM_VARIABLES.map((name) => [name, undefined]));
+  const child = respawn(
     'detach',
-    { detached: true, stdio: ['ignore', log, log], env: unmarked },
+    { detached: true, stdio: ['ignore', log, log], env: withoutNpmVariables },
     options.executable,
   );
   try {

@@ -9,7 +9,7 @@ import { stopWithNpm } from './parent-watch.ts';
 /** The commands that run until they are stopped. */
 const SERVICES = ['worker', 'beat', 'manager'];
 
-const end = (): void => process.exit(EX_OK);
+const exitCleanly = (): void => process.exit(EX_OK);
 
 /**
  * Guesses whether the command is a long-running service. This is only a heuristic, because it runs before the command
@@ -19,12 +19,12 @@ export function isService(argv: readonly string[]): boolean {
   return SERVICES.some((name) => argv.includes(name));
 }
 
-export function endOnTerm(): void {
-  process.on('SIGTERM', end);
+export function installEarlyStop(): void {
+  process.on('SIGTERM', exitCleanly);
   stopWithNpm();
 }
 
 /** Removes the early SIGTERM handler. A command calls this after installing its own handler. */
-export function endOnTermNoMore(): void {
-  process.off('SIGTERM', end);
+export function removeEarlyStop(): void {
+  process.off('SIGTERM', exitCleanly);
 }

@@ -6,8 +6,8 @@
  * own setup. Here the receiver returns the logger to use. If it returns nothing, celeriac creates its default logger.
  */
 import type { LogFields, RootLogger } from '../../log.ts';
-import { flushUsersLogger } from '../../log/flush.ts';
-import { adoptLogger, isUsersLogger, type UsersLogger } from '../../log/custom-logger.ts';
+import { flushCustomLogger } from '../../log/flush.ts';
+import { adaptLogger, isCustomLogger, type CustomLogger } from '../../log/custom-logger.ts';
 import { signals, type LoggingPayload } from '../../signals/signals.ts';
 
 export type LoggingOptions = Omit<LoggingPayload, 'sender'>;
@@ -21,13 +21,14 @@ export async function setUpLogging(options: LoggingOptions, create: () => RootLo
   const responses = setupLogging.isListened
     ? await setupLogging.send(payload, { error: (message, fields = {}) => errors.push([message, fields]) })
     : [];
-  const brought = responses.find(isUsersLogger);
-  const logger = brought === undefined ? create() : asRoot(brought);
-  if (responses.some((response) => typeof response === 'object' && response !== null && !isUsersLogger(response)))
+  const userLogger = responses.find(isCustomLogger);
+  const logger = userLogger === undefined ? create() : asRoot(userLogger);
+  if (responses.some((response) => typeof response === 'object' && response !== null && !isCustomLogger(response)))
     logger.error('A receiver of the signal setupLogging returned an object that is not a supported logger');
   for (const line of errors) logger.error(...line);
   // As in Celery, `afterSetupLogger` is not sent if the user supplied the logger.
-  if (brought === undefined && afterSetupLogger.isListened) await afterSetupLogger.send({ ...payload, logger }, logger);
+  if (userLogger === undefined && afterSetupLogger.isListened)
+    await afterSetupLogger.send({ ...payload, logger }, logger);
   return logger;
 }
 
@@ -35,8 +36,8 @@ export async function setUpLogging(options: LoggingOptions, create: () => RootLo
  * Wraps the user's logger as a RootLogger. `close` flushes the user's transports, because the process exits right after
  * that call.
  */
-function asRoot(brought: UsersLogger): RootLogger {
-  const logger = adoptLogger(brought);
+function asRoot(userLogger: CustomLogger): RootLogger {
+  const logger = adaptLogger(userLogger);
   let closed: Promise<void> | undefined;
   return {
     debug: (message, fields) => logger.debug(message, fields),
@@ -47,6 +48,6 @@ function asRoot(brought: UsersLogger): RootLogger {
     child: (fields) => logger.child(fields),
     isEnabled: (level) => logger.isEnabled(level),
     setLevel: () => undefined,
-    close: () => (closed ??= flushUsersLogger(brought)),
+    close: () => (closed ??= flushCustomLogger(userLogger)),
   };
 }

@@ -5,7 +5,7 @@
  */
 import { writeFileSync } from 'node:fs';
 
-export function dieBeforeWorkers(): void {
+export function raiseOomScore(): void {
   try {
     writeFileSync('/proc/self/oom_score_adj', '1000');
   } catch {

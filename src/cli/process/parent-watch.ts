@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { setInterval } from '../../util/async/timers.ts';
 
-const LOOK_EVERY_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 /** Matches the names of the shells that npm uses to run a command. */
 export const SHELLS = /^(?:ba|da|a|z|k)?sh$|^busybox$/u;
 
@@ -14,16 +14,16 @@ export const SHELLS = /^(?:ba|da|a|z|k)?sh$|^busybox$/u;
  * Environment variables that npm, pnpm and yarn set for their child processes. `--detach` removes them, so that a
  * background process outlives npm.
  */
-export const MARKS_OF_NPM = ['npm_command', 'npm_lifecycle_event'] as const;
+export const NPM_VARIABLES = ['npm_command', 'npm_lifecycle_event'] as const;
 
 export function stopWithNpm(env: NodeJS.ProcessEnv = process.env): void {
-  if (MARKS_OF_NPM.every((name) => env[name] === undefined)) return;
-  const before = starters();
+  if (NPM_VARIABLES.every((name) => env[name] === undefined)) return;
+  const before = ancestorPids();
   const timer = setInterval(() => {
-    if (starters() === before) return;
+    if (ancestorPids() === before) return;
     clearInterval(timer);
     process.kill(process.pid, 'SIGTERM');
-  }, LOOK_EVERY_MS);
+  }, POLL_INTERVAL_MS);
   timer.unref();
 }
 
@@ -31,17 +31,17 @@ export function stopWithNpm(env: NodeJS.ProcessEnv = process.env): void {
  * Returns the PIDs of this process's ancestors, up to and including the first that is not a shell. The result changes
  * when one of them exits, because its child is reparented.
  */
-function starters(): string {
+function ancestorPids(): string {
   const pids = [process.ppid];
   for (;;) {
-    const { name, parent } = look(pids.at(-1) ?? 0);
+    const { name, parent } = readProcessStat(pids.at(-1) ?? 0);
     if (parent === undefined || !SHELLS.test(name)) return pids.join(' ');
     pids.push(parent);
   }
 }
 
 /** Reads a process's name and parent PID from /proc. Works only on Linux. */
-function look(pid: number): { readonly name: string; readonly parent?: number } {
+function readProcessStat(pid: number): { readonly name: string; readonly parent?: number } {
   try {
     const [, name = '', parent] = /^\d+ \((.*)\) \S (\d+)/su.exec(readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? [];
     return { name, parent: Number(parent) };

@@ -12,11 +12,11 @@ import { SHELLS } from './parent-watch.ts';
  *
  * @param status - the content of /proc/1/status
  */
-export function adviceOnProcessOne(status = readStatus()): string | undefined {
+export function pid1Warning(status = readStatus()): string | undefined {
   const name = field(status, 'Name');
   // A process that blocks SIGTERM also counts as handling it, because it waits for the signal by other means.
-  const hears = ['SigCgt', 'SigBlk'].some((set) => (BigInt(`0x${field(status, set) || '0'}`) & TERM) !== 0n);
-  if (!SHELLS.test(name) || hears) return undefined;
+  const handlesTerm = ['SigCgt', 'SigBlk'].some((set) => (BigInt(`0x${field(status, set) || '0'}`) & TERM) !== 0n);
+  if (!SHELLS.test(name) || handlesTerm) return undefined;
   return (
     `Process 1 of this container is a shell (${name}) that does not forward signals: when the container is stopped, this worker is not ` +
     'notified, and is killed with its running tasks. In the start script, use `exec celeriac worker`'

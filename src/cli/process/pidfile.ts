@@ -6,7 +6,7 @@
  */
 import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { fileBehind, isSpecial } from '../../util/system/replace-file.ts';
+import { resolveSymlinks, isSpecial } from '../../util/system/replace-file.ts';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
 
 export interface Pidfile {
@@ -20,8 +20,8 @@ export interface Pidfile {
  * @throws CommandError if the file belongs to a running process or cannot be written.
  */
 export function acquirePidfile(given: string, pid = process.pid): Pidfile {
-  const path = fileBehind(resolve(given));
-  refuseIfHeld(given, pid);
+  const path = resolveSymlinks(resolve(given));
+  assertPidfileAvailable(given, pid);
   // A special file such as `/dev/null` means that no pidfile is wanted.
   if (isSpecial(path)) return { release: () => undefined };
   write(path, pid);
@@ -38,7 +38,7 @@ export function acquirePidfile(given: string, pid = process.pid): Pidfile {
  * @param path - the path of the pidfile. If undefined, the function does nothing.
  * @throws CommandError in the same cases as `acquirePidfile`.
  */
-export function holdPidfile(path: string | undefined): void {
+export function acquirePidfileUntilExit(path: string | undefined): void {
   if (path === undefined) return;
   const lock = acquirePidfile(path);
   process.on('exit', () => lock.release());
@@ -49,35 +49,35 @@ export function holdPidfile(path: string | undefined): void {
  *
  * @throws CommandError if the file belongs to a running process.
  */
-export function refuseIfHeld(given: string, pid = process.pid): void {
-  const path = fileBehind(resolve(given));
-  const holder = isSpecial(path) ? null : readPid(path);
-  if (holder === null) return;
+export function assertPidfileAvailable(given: string, pid = process.pid): void {
+  const path = resolveSymlinks(resolve(given));
+  const ownerPid = isSpecial(path) ? null : readPid(path);
+  if (ownerPid === null) return;
   // A file with this process's own PID is stale: a restarted container often reuses the same PID.
-  if (holder !== 'broken' && holder !== pid && isAlive(holder)) {
+  if (ownerPid !== 'broken' && ownerPid !== pid && isAlive(ownerPid)) {
     throw new CommandError(
       EX_CANTCREAT,
-      `ERROR: Pidfile (${given}) already exists.\nSeems we're already running? (pid: ${holder})`,
+      `ERROR: Pidfile (${given}) already exists.\nSeems we're already running? (pid: ${ownerPid})`,
     );
   }
   process.stderr.write(
-    holder === 'broken' ? 'Broken pidfile found - Removing it.\n' : 'Stale pidfile exists - Removing it.\n',
+    ownerPid === 'broken' ? 'Broken pidfile found - Removing it.\n' : 'Stale pidfile exists - Removing it.\n',
   );
-  takeAway(path, holder, pid);
+  removeStale(path, ownerPid, pid);
 }
 
 /**
  * Removes a stale pidfile. Several processes may do this concurrently, so the file is renamed first, and restored if it
  * turns out to be the new pidfile of another process.
  */
-function takeAway(path: string, holder: number | 'broken', pid: number): void {
-  const aside = `${path}.${pid}.old`;
+function removeStale(path: string, ownerPid: number | 'broken', pid: number): void {
+  const renamedPath = `${path}.${pid}.old`;
   try {
-    renameSync(path, aside);
-    if (readPid(aside) !== holder) linkSync(aside, path);
-    rmSync(aside);
+    renameSync(path, renamedPath);
+    if (readPid(renamedPath) !== ownerPid) linkSync(renamedPath, path);
+    rmSync(renamedPath);
   } catch (cause) {
-    rmSync(aside, { force: true });
+    rmSync(renamedPath, { force: true });
     // ENOENT and EEXIST mean that another process has removed the stale file or created its own.
     if (!['ENOENT', 'EEXIST'].includes(codeOf(cause))) throw unwritable(path, cause);
   }
@@ -107,12 +107,12 @@ function isAlive(pid: number): boolean {
 
 /** Creates the pidfile atomically with a hard link. If several processes start at the same time, only one succeeds. */
 function write(path: string, pid: number): void {
-  const own = `${path}.${pid}.new`;
+  const tempPath = `${path}.${pid}.new`;
   const text = `${pid}\n`;
   try {
-    writeFileSync(own, text, { mode: 0o644, flush: true });
+    writeFileSync(tempPath, text, { mode: 0o644, flush: true });
     try {
-      linkSync(own, path);
+      linkSync(tempPath, path);
     } catch (error) {
       if (codeOf(error) === 'EEXIST') throw error;
       // The file system does not support hard links, so fall back to an exclusive write.
@@ -121,7 +121,7 @@ function write(path: string, pid: number): void {
   } catch (cause) {
     throw unwritable(path, cause);
   } finally {
-    rmSync(own, { force: true });
+    rmSync(tempPath, { force: true });
   }
 }
 

@@ -17,7 +17,7 @@ export interface Identity {
  *
  * @throws CommandError if the user or group does not exist, or the process is not permitted to switch.
  */
-export function becomeUser({ uid, gid, umask }: Identity): void {
+export function dropPrivileges({ uid, gid, umask }: Identity): void {
   if (umask !== undefined) process.umask(umask);
   if (uid === undefined && gid === undefined) return;
   const { setuid, setgid } = process;

@@ -5,32 +5,32 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import { basename, dirname, extname, relative } from 'node:path';
-import { endOnTermNoMore } from './early-stop.ts';
+import { removeEarlyStop } from './early-stop.ts';
 import { EX_FAILURE } from '../base/exit-codes.ts';
 import { setTimeout } from '../../util/async/timers.ts';
-import { startAgain } from './respawn.ts';
+import { respawn } from './respawn.ts';
 import { watchTree } from './watch-tree.ts';
 
 export interface ReloadOptions {
   readonly directories: readonly string[];
-  readonly say: (sentence: string) => void;
+  readonly log: (message: string) => void;
 }
 
 const SOURCES = new Set(['.js', '.mjs', '.cjs', '.ts', '.mts', '.cts', '.json', '.yaml', '.yml']);
 /** Debounce delay for file changes, because editors write a file in several steps. */
-const SETTLE_MS = 200;
+const DEBOUNCE_MS = 200;
 
 /** Runs and restarts the worker until a signal stops this process. Resolves to the exit code. */
-export function runReloading({ directories, say }: ReloadOptions): Promise<number> {
+export function runReloading({ directories, log }: ReloadOptions): Promise<number> {
   return new Promise((resolve) => {
     let child: ChildProcess | undefined;
-    let isEnding = false;
+    let isStopping = false;
     let isRestarting = false;
-    let pause: NodeJS.Timeout | undefined;
+    let debounceTimer: NodeJS.Timeout | undefined;
     let watched: readonly (() => void)[] = [];
 
-    const end = (code: number): void => {
-      clearTimeout(pause);
+    const finish = (code: number): void => {
+      clearTimeout(debounceTimer);
       for (const stop of watched) stop();
       resolve(code);
     };
@@ -40,14 +40,14 @@ export function runReloading({ directories, say }: ReloadOptions): Promise<numbe
       child = started;
       started.once('exit', (code, signal) => {
         child = undefined;
-        if (isEnding) end(code ?? (signal === null ? 0 : EX_FAILURE));
+        if (isStopping) finish(code ?? (signal === null ? 0 : EX_FAILURE));
         else if (isRestarting) start();
-        else say(`reload: the worker exited with ${code ?? String(signal)}; it starts again when a file changes`);
+        else log(`reload: the worker exited with ${code ?? String(signal)}; it starts again when a file changes`);
       });
     };
     const restart = (file: string): void => {
-      if (isEnding) return;
-      say(`reload: ${file} has changed, restarting the worker`);
+      if (isStopping) return;
+      log(`reload: ${file} has changed, restarting the worker`);
       if (child === undefined) start();
       else if (!isRestarting) {
         isRestarting = true;
@@ -57,22 +57,22 @@ export function runReloading({ directories, say }: ReloadOptions): Promise<numbe
     watched = directories.map((directory) =>
       watchTree(
         directory,
-        (path) => isOwn(basename(path)),
+        (path) => isProjectEntry(basename(path)),
         (path) => {
           if (!SOURCES.has(extname(path))) return;
-          clearTimeout(pause);
-          pause = setTimeout(() => restart(relative(directory, path)), SETTLE_MS);
+          clearTimeout(debounceTimer);
+          debounceTimer = setTimeout(() => restart(relative(directory, path)), DEBOUNCE_MS);
         },
       ),
     );
     for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT'] as const) {
       process.on(signal, () => {
-        isEnding = true;
-        if (child === undefined) end(0);
+        isStopping = true;
+        if (child === undefined) finish(0);
         else child.kill(signal);
       });
     }
-    endOnTermNoMore();
+    removeEarlyStop();
     process.on('SIGHUP', () => restart('SIGHUP: nothing'));
     start();
   });
@@ -83,7 +83,7 @@ export function directoryOf(file: string): string {
 }
 
 function startChild(): ChildProcess {
-  return startAgain('reload', {
+  return respawn('reload', {
     // Use a separate process group, so that the child receives Ctrl+C only once, forwarded by this process.
     detached: true,
     // The IPC channel lets the child detect that this process has died.
@@ -91,6 +91,6 @@ function startChild(): ChildProcess {
   });
 }
 
-function isOwn(name: string): boolean {
+function isProjectEntry(name: string): boolean {
   return name !== 'node_modules' && !name.startsWith('.');
 }

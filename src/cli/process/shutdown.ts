@@ -25,7 +25,7 @@ export interface ShutdownOptions {
   readonly worker: Stoppable;
   /** The number of seconds that running tasks get to finish before a cold shutdown. 0 disables the soft shutdown. */
   readonly softTimeoutSeconds: number;
-  readonly say: (sentence: string) => void;
+  readonly log: (message: string) => void;
   readonly exit: (code: number) => void;
   readonly env: NodeJS.ProcessEnv;
   readonly signals: Pick<NodeJS.EventEmitter, 'on'>;
@@ -37,14 +37,14 @@ export interface ShutdownOptions {
  */
 const COLD_DEADLINE_MS = 10_000;
 
-export interface Stopping {
+export interface ShutdownHandle {
   readonly failed: Promise<never>;
   /** Starts a warm shutdown, as SIGTERM does: running tasks are allowed to finish. */
   readonly warm: () => void;
 }
 
-export function stopOnSignals(options: ShutdownOptions): Stopping {
-  const { worker, softTimeoutSeconds, say, exit, env, signals } = options;
+export function stopOnSignals(options: ShutdownOptions): ShutdownHandle {
+  const { worker, softTimeoutSeconds, log, exit, env, signals } = options;
   const isRemapped = env['REMAP_SIGTERM'] === 'SIGQUIT';
   /** The shutdown stage: 0 = running, 1 = warm, 2 = soft or cold, 3 = escalated to cold by a further signal. */
   let stage = 0;
@@ -58,7 +58,7 @@ export function stopOnSignals(options: ShutdownOptions): Stopping {
   };
 
   const warm = (signal: NodeJS.Signals | null, code: number): void => {
-    say('worker: Warm shutdown (MainProcess)');
+    log('worker: Warm shutdown (MainProcess)');
     if (stage > 0) return;
     stage = 1;
     exitCode = code;
@@ -68,9 +68,9 @@ export function stopOnSignals(options: ShutdownOptions): Stopping {
   const quit = (signal: NodeJS.Signals): void => {
     if (stage < 2) {
       stage = 2;
-      say('worker: Hitting Ctrl+C again will terminate all running tasks!');
+      log('worker: Hitting Ctrl+C again will terminate all running tasks!');
       // Celery omits this line if the shutdown was triggered by Ctrl+C.
-      if (signal !== 'SIGINT') say('worker: Cold shutdown (MainProcess)');
+      if (signal !== 'SIGINT') log('worker: Cold shutdown (MainProcess)');
       const isSoft = softTimeoutSeconds > 0;
       setTimeout(() => exit(EX_FAILURE), softTimeoutSeconds * 1000 + COLD_DEADLINE_MS).unref();
       stop(isSoft ? 'soft' : 'cold', signal);
@@ -78,7 +78,7 @@ export function stopOnSignals(options: ShutdownOptions): Stopping {
     }
     if (stage === 2) {
       stage = 3;
-      say('Waiting gracefully for cold shutdown to complete...');
+      log('Waiting gracefully for cold shutdown to complete...');
       stop('cold', signal);
       return;
     }
@@ -97,7 +97,7 @@ export function stopOnSignals(options: ShutdownOptions): Stopping {
       quit('SIGINT');
       return;
     }
-    say('worker: Hitting Ctrl+C again will initiate cold shutdown, terminating all running tasks!');
+    log('worker: Hitting Ctrl+C again will initiate cold shutdown, terminating all running tasks!');
     warm('SIGINT', EX_FAILURE);
   });
   return { failed, warm: () => warm(null, EX_OK) };

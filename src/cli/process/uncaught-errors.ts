@@ -14,7 +14,7 @@ import type { RootLogger } from '../../log.ts';
 import { findCurrentTask } from '../../tasks/context/context.ts';
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
 
-export function guardStrayErrors(
+export function handleUncaughtErrors(
   logger: RootLogger,
   exit: (code: number) => void = (code) => process.exit(code),
 ): () => void {

@@ -15,39 +15,39 @@ export function watchTree(
   changed: (path: string) => void,
 ): () => void {
   const watchers = new Map<string, FSWatcher>();
-  const forget = (folder: string): void => {
+  const unwatch = (folder: string): void => {
     watchers.get(folder)?.close();
     watchers.delete(folder);
   };
-  const add = (folder: string, tell: (path: string) => void): void => {
+  const add = (folder: string, onFile: (path: string) => void): void => {
     if (watchers.has(folder)) return;
     try {
       const watcher = watch(folder, (_event, name) => {
-        if (name !== null) look(join(folder, name));
+        if (name !== null) onEvent(join(folder, name));
       });
-      watcher.on('error', () => forget(folder));
+      watcher.on('error', () => unwatch(folder));
       watchers.set(folder, watcher);
       for (const entry of readdirSync(folder, { withFileTypes: true })) {
         const path = join(folder, entry.name);
         if (!isWatched(path)) continue;
-        if (entry.isDirectory()) add(path, tell);
-        else tell(path);
+        if (entry.isDirectory()) add(path, onFile);
+        else onFile(path);
       }
     } catch {
       // The directory was removed in the meantime.
-      forget(folder);
+      unwatch(folder);
     }
   };
-  const look = (path: string): void => {
+  const onEvent = (path: string): void => {
     if (!isWatched(path)) return;
     if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) {
       // If the path was a directory, drop its watcher, so that a recreated directory gets a new one.
-      forget(path);
+      unwatch(path);
       changed(path);
     } else add(path, changed);
   };
   add(root, () => undefined);
   return () => {
-    for (const folder of [...watchers.keys()]) forget(folder);
+    for (const folder of [...watchers.keys()]) unwatch(folder);
   };
 }

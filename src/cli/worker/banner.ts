@@ -9,7 +9,7 @@ import { maskUrl } from '../../util/values/masked-url.ts';
 import { packageVersion } from '../../util/system/package-version.ts';
 import type { AutoscaleRange } from '../../worker/pool/base/autoscale.ts';
 
-export interface BannerFacts {
+export interface BannerInfo {
   readonly app: Celeriac;
   readonly nodename: string;
   readonly pool: string;
@@ -38,7 +38,7 @@ const ART = [
 ];
 const MARGIN = ' '.repeat(16);
 
-export function banner({ app, nodename, pool, concurrency, autoscale, queues, tasks }: BannerFacts): string {
+export function banner({ app, nodename, pool, concurrency, autoscale, queues, tasks }: BannerInfo): string {
   const { config } = app;
   const facts = [
     `${nodename} celeriac v${packageVersion()}`,

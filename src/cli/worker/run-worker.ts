@@ -12,30 +12,30 @@ import { sentences, type LogMethod, type Logger, type RootLogger } from '../../l
 import { nodeFormat, workerNodename } from '../../protocol/nodename.ts';
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
 import { collectWhenIdle } from '../../util/system/idle-memory.ts';
-import { observe, openTally } from '../../worker/observability.ts';
+import { startProbes, createTaskCounters } from '../../worker/observability.ts';
 import { currentLogFields } from '../../worker/request/log-fields.ts';
 import { StateDb } from '../../worker/state-db.ts';
 import { defaultConcurrency, type PoolName } from '../../worker/pool/create.ts';
 import { Worker } from '../../worker/worker.ts';
-import { appOf, type GlobalOptions } from '../base/app-option.ts';
+import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { banner } from './banner.ts';
 import { withBroker } from '../base/broker.ts';
 import type { Level } from '../process/daemon.ts';
 import { detach } from '../process/detach.ts';
-import { endOnTermNoMore } from '../process/early-stop.ts';
+import { removeEarlyStop } from '../process/early-stop.ts';
 import { CommandError, EX_FAILURE, EX_OK, EX_USAGE } from '../base/exit-codes.ts';
-import { adviceOnQueues } from '../base/options.ts';
-import { holdPidfile } from '../process/pidfile.ts';
+import { queueListWarning } from '../base/options.ts';
+import { acquirePidfileUntilExit } from '../process/pidfile.ts';
 import { pluralize } from '../base/printing.ts';
-import { becomeUser } from '../process/privileges.ts';
-import { adviceOnProcessOne } from '../process/pid1.ts';
+import { dropPrivileges } from '../process/privileges.ts';
+import { pid1Warning } from '../process/pid1.ts';
 import { openProcessLog } from '../process/process-log.ts';
-import { keepOriginals, redirectToLog, type Originals } from '../../log/redirect.ts';
+import { saveOriginals, redirectToLog, type Originals } from '../../log/redirect.ts';
 import { directoryOf, runReloading } from '../process/reload.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { stopOnSignals } from '../process/shutdown.ts';
-import { startedTo } from '../process/respawn.ts';
-import { guardStrayErrors } from '../process/uncaught-errors.ts';
+import { respawnReason } from '../process/respawn.ts';
+import { handleUncaughtErrors } from '../process/uncaught-errors.ts';
 import { autoscaleOf, poolOf, settingsOf, umaskOf, type SettingFlags } from './worker-settings.ts';
 
 export interface WorkerFlags extends SettingFlags {
@@ -60,41 +60,42 @@ const METHODS: Readonly<Record<string, LogMethod>> = { WARNING: 'warn', FATAL: '
 export async function runWorker(extra: readonly string[], _parsed: WorkerFlags, command: Command): Promise<void> {
   // Read the options again, because environment variables may have filled in some of them after parsing.
   const flags = command.optsWithGlobals<WorkerFlags & GlobalOptions>();
-  const originals = keepOriginals();
-  const { app, file, source: ofApp } = await appOf(command, settingsOf(flags, extra));
+  const originals = saveOriginals();
+  const { app, file, source: appSource } = await loadCommandApp(command, settingsOf(flags, extra));
   const { config } = app;
   const pool = poolOf(config.workerPool);
   const nodename = workerNodename(flags.hostname ?? null, hostname());
-  const at = (path: string | null): string | undefined => (path === null ? undefined : nodeFormat(path, nodename));
-  const logfile = at(config.workerLogfile);
-  const pidfile = at(config.workerPidfile);
+  const expandPath = (path: string | null): string | undefined =>
+    path === null ? undefined : nodeFormat(path, nodename);
+  const logfile = expandPath(config.workerLogfile);
+  const pidfile = expandPath(config.workerPidfile);
 
   if (flags.detach === true) {
     if (flags.reload === true) throw new CommandError(EX_USAGE, 'error: --reload and --detach cannot be used together');
     if (await detach({ logfile, pidfile, executable: config.workerExecutable ?? undefined })) process.exit(EX_OK);
   }
-  if (flags.reload === true && startedTo !== 'reload') {
+  if (flags.reload === true && respawnReason !== 'reload') {
     const directories = file === null ? [process.cwd()] : [directoryOf(file)];
-    process.exit(await runReloading({ directories, say: (sentence) => originals.stdout(`${sentence}\n`) }));
+    process.exit(await runReloading({ directories, log: (message) => originals.stdout(`${message}\n`) }));
   }
 
-  becomeUser({
+  dropPrivileges({
     uid: config.workerUid ?? undefined,
     gid: config.workerGid ?? undefined,
     umask: umaskOf(config.workerUmask),
   });
-  holdPidfile(pidfile);
+  acquirePidfileUntilExit(pidfile);
   const logger = await openProcessLog(config, flags, logfile, originals.stderr);
   app.configure({ logger });
   if (config.celeriacCollectWhenIdle) collectWhenIdle();
-  const source = { ...ofApp, include: flags.include };
+  const source = { ...appSource, include: flags.include };
   await loadTaskModules(app, source);
   // Log the warnings now, before a bad setting can abort the startup.
   for (const warning of await settingsWarnings(app)) logger.warn(warning);
   await serve({ app, source, flags, pool, nodename, logger, originals });
 }
 
-interface Serving {
+interface ServeOptions {
   readonly app: Celeriac;
   readonly source: AppSource;
   readonly flags: WorkerFlags & GlobalOptions;
@@ -104,14 +105,14 @@ interface Serving {
   readonly originals: Originals;
 }
 
-async function serve({ app, source, flags, pool, nodename, logger, originals }: Serving): Promise<void> {
+async function serve({ app, source, flags, pool, nodename, logger, originals }: ServeOptions): Promise<void> {
   const { config } = app;
   const autoscale = autoscaleOf(config, pool);
   const concurrency = pool === 'solo' ? 1 : (autoscale?.min ?? config.workerConcurrency ?? defaultConcurrency(pool));
-  const redirect = config.workerRedirectStdouts ? methodOf(config.workerRedirectStdoutsLevel) : null;
+  const redirect = config.workerRedirectStdouts ? logMethodFor(config.workerRedirectStdoutsLevel) : null;
   const queues = selectQueues(app, flags, nodename, logger);
   let shutDown: () => void = () => undefined;
-  const tally = openTally(config);
+  const tally = createTaskCounters(config);
   const worker = new Worker(app, {
     observer: tally,
     nodename,
@@ -133,7 +134,7 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
     config.workerStateDb === null
       ? null
       : new StateDb(resolve(nodeFormat(config.workerStateDb, nodename)), worker.state.revoked, logger);
-  guardStrayErrors(logger);
+  handleUncaughtErrors(logger);
   const flush = (): Promise<unknown> => Promise.all([logger.close(), flushTelemetry()]);
   const beat = flags.beat === true ? await (await import('./embedded-beat.ts')).embeddedBeat(app) : null;
   const { failed, warm: shutDownWarm } = stopOnSignals({
@@ -143,7 +144,7 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
       },
     },
     softTimeoutSeconds: config.workerSoftShutdownTimeout,
-    say: (sentence) => originals.stdout(`\n${sentence}\n`),
+    log: (message) => originals.stdout(`\n${message}\n`),
     exit: (code) => {
       stateDb?.stop();
       void flush().finally(() => process.exit(beat?.hasFailed === true ? EX_FAILURE : code));
@@ -151,7 +152,7 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
     env: process.env,
     signals: process,
   });
-  endOnTermNoMore();
+  removeEarlyStop();
   shutDown = shutDownWarm;
   stopWithParent();
   if (flags.purge === true || flags.discard === true) await purge(app, queues, originals);
@@ -159,13 +160,13 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
     const tasks = logger.isEnabled('debug') ? 'all' : logger.isEnabled('info') ? 'own' : 'none';
     originals.stdout(`${banner({ app, nodename, pool, concurrency, autoscale, queues, tasks })}\n`);
   }
-  warnOfIdle(app, pool, logger);
-  const advice = adviceOnProcessOne();
+  warnOfUnusedSettings(app, pool, logger);
+  const advice = pid1Warning();
   if (advice !== undefined) logger.warn(advice);
   const undoRedirect = redirect === null ? () => undefined : redirectToLog(logger, redirect, currentLogFields);
   stateDb?.start();
   try {
-    const probes = await observe(worker, tally, app, logger);
+    const probes = await startProbes(worker, tally, app, logger);
     await worker.start();
     // If a shutdown began during startup, wait here. The shutdown handler exits the process.
     if (worker.isStopping) await failed;
@@ -199,13 +200,13 @@ function selectQueues(
   for (const name of excludeQueues) {
     if (!app.queues.has(name)) logger.warn(`-X: there is no queue "${name}" to exclude`);
   }
-  const advice = adviceOnQueues(queues, (name) => app.queues.has(name));
+  const advice = queueListWarning(queues, (name) => app.queues.has(name));
   if (advice !== undefined) logger.warn(advice);
   return app.queues.select({ include: queues, exclude: excludeQueues, nodename });
 }
 
 /** Warns about settings that have no effect with the selected pool or with autoscaling. */
-function warnOfIdle({ config }: Celeriac, pool: PoolName, logger: Logger): void {
+function warnOfUnusedSettings({ config }: Celeriac, pool: PoolName, logger: Logger): void {
   if (config.workerAutoscaleMax !== null && isGiven(config, 'worker_concurrency')) {
     logger.warn(
       'worker_concurrency (-c) has no effect, as in Celery: worker_autoscale_max (--autoscale) sets the size of the pool',
@@ -228,7 +229,7 @@ async function purge(app: Celeriac, queues: readonly QueueDeclaration[], origina
   if (erased > 0) originals.stdout(`purge: Erased ${erased} ${pluralize(erased, 'message')} from the queue.\n\n`);
 }
 
-function methodOf(level: string): LogMethod {
+function logMethodFor(level: string): LogMethod {
   const upper = level.toUpperCase();
   const method = METHODS[upper] ?? (upper.toLowerCase() as LogMethod);
   if (['debug', 'info', 'warn', 'error', 'critical'].includes(method)) return method;
@@ -237,6 +238,6 @@ function methodOf(level: string): LogMethod {
 
 /** With `--reload`, stops the worker if its parent process dies, which closes the IPC channel. */
 function stopWithParent(): void {
-  if (startedTo !== 'reload' || process.channel === undefined) return;
+  if (respawnReason !== 'reload' || process.channel === undefined) return;
   process.on('disconnect', () => process.kill(process.pid, 'SIGTERM'));
 }

@@ -52,7 +52,10 @@ export class Control {
   /** Returns an object for querying workers, such as `app.control.inspect().active()`. */
   inspect(options: InspectOptions = {}): Inspect {
     const { logger } = this.#ports;
-    return new Inspect({ broadcast: (method, args, how) => this.broadcast(method, args, how), logger }, options);
+    return new Inspect(
+      { broadcast: (method, args, broadcastOptions) => this.broadcast(method, args, broadcastOptions), logger },
+      options,
+    );
   }
 
   /** Sends a command by name, including custom commands that your workers define. */
@@ -74,8 +77,8 @@ export class Control {
    * set.
    */
   revoke(taskId: string | readonly string[], options: RemoteRevokeOptions = {}): Replies {
-    const { terminate = false, signal = 'SIGTERM', ...how } = options;
-    return this.broadcast('revoke', { task_id: taskId, terminate, signal }, how);
+    const { terminate = false, signal = 'SIGTERM', ...broadcastOptions } = options;
+    return this.broadcast('revoke', { task_id: taskId, terminate, signal }, broadcastOptions);
   }
 
   /** Revokes all tasks that have any of the given stamped headers. */
@@ -83,8 +86,8 @@ export class Control {
     headers: Readonly<Record<string, string | readonly string[]>>,
     options: RemoteRevokeOptions = {},
   ): Replies {
-    const { terminate = false, signal = 'SIGTERM', ...how } = options;
-    return this.broadcast('revoke_by_stamped_headers', { headers, terminate, signal }, how);
+    const { terminate = false, signal = 'SIGTERM', ...broadcastOptions } = options;
+    return this.broadcast('revoke_by_stamped_headers', { headers, terminate, signal }, broadcastOptions);
   }
 
   /** Shorthand for `revoke` with `terminate: true`. */
@@ -110,9 +113,9 @@ export class Control {
 
   /** Makes workers start consuming from a queue. */
   addConsumer(queue: string, options: ConsumerOptions = {}): Replies {
-    const { exchange = null, exchangeType = 'direct', routingKey = null, options: more, ...how } = options;
+    const { exchange = null, exchangeType = 'direct', routingKey = null, options: more, ...broadcastOptions } = options;
     const args = { queue, exchange, exchange_type: exchangeType, routing_key: routingKey, ...more };
-    return this.broadcast('add_consumer', args, how);
+    return this.broadcast('add_consumer', args, broadcastOptions);
   }
 
   /** Makes workers stop consuming from a queue. */

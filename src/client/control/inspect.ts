@@ -133,16 +133,16 @@ export class Inspect {
  */
 function flattenReplies(replies: readonly NodeReply[], logger: Logger): Record<string, unknown> {
   const byNode: Record<string, unknown> = {};
-  const twice = new Set<string>();
+  const duplicates = new Set<string>();
   for (const reply of replies) {
     for (const [node, value] of Object.entries(reply)) {
-      if (Object.hasOwn(byNode, node)) twice.add(node);
+      if (Object.hasOwn(byNode, node)) duplicates.add(node);
       byNode[node] = value;
     }
   }
-  if (twice.size > 0) {
+  if (duplicates.size > 0) {
     logger.warn(
-      `Received multiple replies from node ${twice.size === 1 ? 'name' : 'names'}: ${[...twice].sort().join(', ')}.\n` +
+      `Received multiple replies from node ${duplicates.size === 1 ? 'name' : 'names'}: ${[...duplicates].sort().join(', ')}.\n` +
         'Please make sure you give each node a unique nodename using the celery worker `-n` option.',
     );
   }

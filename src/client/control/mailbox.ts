@@ -71,7 +71,7 @@ interface Call {
   readonly replies: NodeReply[];
   readonly settle: (error?: unknown) => void;
   /** Estimated network time for the request and its reply, which is added to the timeout. */
-  lineMs: number;
+  latencyMs: number;
   timer: NodeJS.Timeout | undefined;
 }
 
@@ -79,7 +79,7 @@ interface Call {
  * Redis round trips allowed for latency: one for the request and its reply, and one in case a script must be loaded
  * first.
  */
-const TRIPS = 2;
+const ROUND_TRIPS = 2;
 
 export class Mailbox {
   readonly #ports: MailboxPorts;
@@ -89,10 +89,10 @@ export class Mailbox {
   #reader: RedisPort | undefined;
   #queue: ReplyQueue | undefined;
   /** Promise chain that serializes opening and closing the reply queue. */
-  #turn: Promise<unknown> = Promise.resolve();
+  #lastStep: Promise<unknown> = Promise.resolve();
   #isReading = false;
   /** The reader's last error, or null if its last read succeeded. */
-  #trouble: unknown = null;
+  #readError: unknown = null;
 
   constructor(ports: MailboxPorts) {
     this.#ports = ports;
@@ -122,7 +122,7 @@ export class Mailbox {
    */
   async close(): Promise<void> {
     for (const call of [...this.#calls.values()]) call.settle();
-    await this.#turn;
+    await this.#lastStep;
     this.#reader?.destroy();
     this.#reader = undefined;
     this.#queue = undefined;
@@ -140,38 +140,38 @@ export class Mailbox {
       limit: options.limit ?? (options.destination?.length || Infinity),
       replies: [],
       settle: (error) => (error === undefined ? done.resolve(undefined) : done.reject(asError(error))),
-      lineMs: 0,
+      latencyMs: 0,
       timer: undefined,
     };
     this.#calls.set(ticket, call);
     // Avoid an unhandled rejection if a callback throws while the command is still being published.
     done.promise.catch(() => undefined);
     try {
-      const [queue, openingMs] = await this.#inTurn(() => this.#open());
+      const [queue, openingMs] = await this.#serialize(() => this.#open());
       const publishedAt = performance.now();
       await this.#publish(method, args, options, { ticket, queue });
       // Use the shorter of the two measured round trips, because a brief Redis stall may have inflated one.
-      call.lineMs = TRIPS * Math.min(openingMs, performance.now() - publishedAt);
-      this.#arm(call);
+      call.latencyMs = ROUND_TRIPS * Math.min(openingMs, performance.now() - publishedAt);
+      this.#restartTimeout(call);
       await done.promise;
       return call.replies;
     } finally {
       clearTimeout(call.timer);
       this.#calls.delete(ticket);
-      if (this.#calls.size === 0) await this.#inTurn(() => this.#closeQueue());
+      if (this.#calls.size === 0) await this.#serialize(() => this.#closeQueue());
     }
   }
 
   /** Restarts the call's timeout. As in Celery, each reply gets the full timeout. */
-  #arm(call: Call): void {
+  #restartTimeout(call: Call): void {
     clearTimeout(call.timer);
-    const ms = (call.options.timeout ?? 1) * 1000 + call.lineMs;
-    call.timer = setTimeout(() => call.settle(this.#trouble ?? undefined), ms);
+    const ms = (call.options.timeout ?? 1) * 1000 + call.latencyMs;
+    call.timer = setTimeout(() => call.settle(this.#readError ?? undefined), ms);
   }
 
-  #inTurn<T>(step: () => Promise<T>): Promise<T> {
-    const result = this.#turn.then(step);
-    this.#turn = result.catch(() => undefined);
+  #serialize<T>(step: () => Promise<T>): Promise<T> {
+    const result = this.#lastStep.then(step);
+    this.#lastStep = result.catch(() => undefined);
     return result;
   }
 
@@ -183,14 +183,14 @@ export class Mailbox {
     this.#reader ??= openRedis(target, {
       ...connection,
       resend: false,
-      longestBlockMs: BLOCK_SECONDS * 1000,
+      maxBlockMs: BLOCK_SECONDS * 1000,
       holdsProcess: false,
     });
     const exchange = `reply.${this.#ports.config().controlExchange}.pidbox`;
     this.#queue ??= new ReplyQueue({ exchange, keys, redis, blocking: this.#reader });
-    const askedAt = performance.now();
-    const opened = this.#queue.open().then(() => performance.now() - askedAt);
-    const [ms] = await Promise.all([opened, this.#isReading ? undefined : hears(this.#reader)]);
+    const startedAt = performance.now();
+    const opened = this.#queue.open().then(() => performance.now() - startedAt);
+    const [ms] = await Promise.all([opened, this.#isReading ? undefined : ensureConnected(this.#reader)]);
     if (!this.#isReading) void this.#read(this.#queue);
     return [this.#queue, ms];
   }
@@ -208,18 +208,18 @@ export class Mailbox {
     while (this.#calls.size > 0) {
       try {
         const raw = await queue.take(BLOCK_SECONDS);
-        this.#trouble = null;
+        this.#readError = null;
         if (raw !== null) await this.#receive(raw);
         // Refresh the reply queue's registration, because it could expire during a long call.
         if (Date.now() - openedAt > 10_000) {
           openedAt = Date.now();
           // Do not reopen the queue if the last call has finished and closed it in the meantime.
-          await this.#inTurn(async () => {
+          await this.#serialize(async () => {
             if (this.#calls.size > 0) await queue.open();
           });
         }
       } catch (error) {
-        this.#trouble = error;
+        this.#readError = error;
         await pause(RETRY_MS);
       }
     }
@@ -254,14 +254,14 @@ export class Mailbox {
       return;
     }
     if (call.replies.length >= call.limit) call.settle();
-    else this.#arm(call);
+    else this.#restartTimeout(call);
   }
 
   async #publish(
     method: string,
     args: Readonly<Record<string, unknown>>,
     options: BroadcastOptions,
-    answer: { readonly ticket: string; readonly queue: ReplyQueue } | null,
+    replyTo: { readonly ticket: string; readonly queue: ReplyQueue } | null,
   ): Promise<void> {
     const { config, broker } = this.#ports;
     const { controlExchange, taskSerializer } = config();
@@ -276,11 +276,11 @@ export class Mailbox {
       destination,
       pattern: matched ? pattern : null,
       matcher: matched ? matcher : null,
-      ...(answer === null
+      ...(replyTo === null
         ? {}
         : {
-            ticket: answer.ticket,
-            reply_to: { exchange: `reply.${exchange}`, routing_key: answer.queue.routingKey },
+            ticket: replyTo.ticket,
+            reply_to: { exchange: `reply.${exchange}`, routing_key: replyTo.queue.routingKey },
           }),
     };
     await producer.publishFanout(
@@ -299,7 +299,7 @@ export class Mailbox {
  * Resolves once the reader's connection is usable. A proxy or firewall may have silently dropped it since the last
  * call.
  */
-async function hears(reader: RedisPort): Promise<void> {
+async function ensureConnected(reader: RedisPort): Promise<void> {
   try {
     await reader.command('PING');
   } catch (error) {

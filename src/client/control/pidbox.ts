@@ -49,13 +49,13 @@ export interface PidboxOptions {
   /**
    * Ignores unknown commands instead of replying with an error, leaving them to other recipients. @defaultValue false
    */
-  readonly ignoresOthers?: boolean;
+  readonly ignoresUnknown?: boolean;
   readonly reply: (to: ReplyTo, envelope: Envelope) => Promise<boolean>;
   /**
    * Called for every command that expects replies, even if it is addressed to other nodes, with its reply address and
    * `expires` header.
    */
-  readonly asked?: (to: ReplyTo, expires: unknown) => void;
+  readonly onRequest?: (to: ReplyTo, expires: unknown) => void;
   /** Removes the mailbox's registration, which was created when the process joined the broker. Called on stop. */
   readonly remove?: () => Promise<unknown>;
 }
@@ -105,11 +105,11 @@ export class Pidbox {
   }
 
   async #handle(payload: Buffer): Promise<void> {
-    const { accept, maxBodyBytes, nodename, logger, clock, asked } = this.#options;
+    const { accept, maxBodyBytes, nodename, logger, clock, onRequest } = this.#options;
     const envelope = decodeEnvelope(payload.toString());
     clock.adjust(envelope.headers['clock']);
     const message = readControlMessage(await readBody(envelope, { accept, maxBytes: maxBodyBytes }));
-    if (message.replyTo !== null) asked?.(message.replyTo, envelope.headers['expires']);
+    if (message.replyTo !== null) onRequest?.(message.replyTo, envelope.headers['expires']);
     if (!isAddressed(message, nodename)) return;
     logger.debug(`pidbox received method ${message.method}(${pyRepr(message.args)})`);
     const reply = await this.#execute(message);
@@ -117,9 +117,9 @@ export class Pidbox {
   }
 
   async #execute({ method, args }: ControlMessage): Promise<unknown> {
-    const { commands, logger, ignoresOthers = false } = this.#options;
+    const { commands, logger, ignoresUnknown = false } = this.#options;
     const isKnown = Object.hasOwn(commands, method);
-    if (!isKnown && ignoresOthers) return NO_REPLY;
+    if (!isKnown && ignoresUnknown) return NO_REPLY;
     if (!isObjectNotArray(args))
       return {
         error: `TypeError('argument after ** must be a mapping, not ${Array.isArray(args) ? 'list' : typeof args}')`,

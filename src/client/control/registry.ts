@@ -28,7 +28,7 @@ export interface OwnCommand<App = unknown> {
 }
 
 export class CommandRegistry<App = unknown> {
-  readonly #own = new Map<string, OwnCommand<App>>();
+  readonly #custom = new Map<string, OwnCommand<App>>();
 
   /** Registers a custom command. @throws ConfigError if the name is invalid or belongs to a built-in command. */
   add(kind: CommandKind, name: string, options: CommandOptions, handler: CommandHandler<App>): void {
@@ -44,16 +44,16 @@ export class CommandRegistry<App = unknown> {
     }
     if (typeof handler !== 'function') throw new ConfigError(`remote control command "${name}" has no handler`);
     const command = { info: { help: '', ...options, name, kind }, handler };
-    for (const each of names) this.#own.set(each, command);
+    for (const each of names) this.#custom.set(each, command);
   }
 
   /** Descriptions of all commands, built-in and custom. */
   get infos(): readonly CommandInfo[] {
-    return [...COMMANDS, ...new Set([...this.#own.values()].map(({ info }) => info))];
+    return [...COMMANDS, ...new Set([...this.#custom.values()].map(({ info }) => info))];
   }
 
   /** The custom commands, keyed by name and by alias. */
   get own(): ReadonlyMap<string, OwnCommand<App>> {
-    return this.#own;
+    return this.#custom;
   }
 }

@@ -39,8 +39,8 @@ export class Revoked {
     if (ids.length + stamps.length === 0) return;
     const { store, logger } = this.#ports;
     try {
-      await store()?.keepIds(ids.map((id) => [id, 0]));
-      for (const [name, values] of stamps) await store()?.keepStamps(name, listOf(values));
+      await store()?.storeIds(ids.map((id) => [id, 0]));
+      for (const [name, values] of stamps) await store()?.storeStamps(name, listOf(values));
     } catch (error) {
       if (error instanceof BrokerConnectionError) throw error;
       logger().warn(`This revoke reaches only the running workers, because Redis did not store it: ${String(error)}`);

@@ -57,7 +57,7 @@ interface Sources {
  * newer by more than this to count as later.
  */
 const CLOCK_TOLERANCE_MS = 1000;
-const MOST_RELATIVES = 500;
+const MAX_RELATIVES = 500;
 
 export class TaskHistory {
   readonly #ports: () => HistoryPorts;
@@ -96,7 +96,7 @@ export class TaskHistory {
   async relatives({ id, rootId = id }: PastTask): Promise<PastTask[]> {
     const tasks = await this.#select((task) => (task.rootId ?? task.id) === rootId);
     const firstAt = ({ steps }: PastTask): number => steps[0]?.atMs ?? 0;
-    return structuredClone(tasks.sort((a, b) => firstAt(a) - firstAt(b)).slice(0, MOST_RELATIVES));
+    return structuredClone(tasks.sort((a, b) => firstAt(a) - firstAt(b)).slice(0, MAX_RELATIVES));
   }
 
   /** Returns per-minute task counts and timings for the last `minutes` minutes, up to one day. */

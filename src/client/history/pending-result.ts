@@ -11,7 +11,7 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
  * Resets the tasks to PENDING and calls `send`. If `send` rejects, their previous states are restored. An extended
  * result keeps its arguments throughout, because it may be their only copy.
  */
-export async function withFailuresSetAside(
+export async function withPendingState(
   backend: Backend,
   taskIds: readonly string[],
   send: () => Promise<unknown>,

@@ -21,7 +21,7 @@ import { saferepr } from '../../protocol/values/saferepr.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import { storedResult, type HistoryPorts } from './ports.ts';
-import { withFailuresSetAside } from './pending-result.ts';
+import { withPendingState } from './pending-result.ts';
 
 export interface RerunOptions {
   /** Replaces all positional arguments. */
@@ -59,16 +59,17 @@ export async function rerun(ports: Ports, taskId: string, options: RerunOptions)
   if ((await redis.command('SET', lock, 1, 'NX', 'EX', LOCK_SECONDS)) === null)
     refuse(taskId, 'another client is sending it now');
   try {
-    const [kept, stored] = await Promise.all([ports.failures.read(taskId), storedResult(ports, taskId)]);
+    const [storedFailure, stored] = await Promise.all([ports.failures.read(taskId), storedResult(ports, taskId)]);
     const state = stored?.status ?? PENDING;
     // PENDING is allowed too, because a failed task's result may have been ignored or may have expired.
     if (state !== FAILURE && state !== PENDING)
       refuse(taskId, `its state is ${state}, and only failed tasks run again`);
-    if (kept?.failure.withoutMessage === 'job') refuse(taskId, 'it is a job: use "celeriac jobs restart"');
-    if (kept !== null && kept.message !== null) return await fromMessage(ports, kept.failure, kept.message, options);
+    if (storedFailure?.failure.withoutMessage === 'job') refuse(taskId, 'it is a job: use "celeriac jobs restart"');
+    if (storedFailure !== null && storedFailure.message !== null)
+      return await fromMessage(ports, storedFailure.failure, storedFailure.message, options);
     return (
       (await fromDeadLetter(ports, taskId, options)) ??
-      (await fromResult(ports, taskId, stored, kept?.failure, options))
+      (await fromResult(ports, taskId, stored, storedFailure?.failure, options))
     );
   } finally {
     await redis.command('DEL', lock).catch(() => undefined);
@@ -134,7 +135,7 @@ async function fromResult(
   const shown = failure ?? (await ports.recorded(taskId));
   const sendOptions = {
     taskId,
-    ...changed({ args, kwargs }, options),
+    ...withOverrides({ args, kwargs }, options),
     ...reprsOf(ports, { args, kwargs }, { argsrepr: shown?.args, kwargsrepr: shown?.kwargs }, options),
     ...(queueName === null ? {} : { queue: queueName }),
   };
@@ -154,7 +155,7 @@ async function sendAsPending(
   send: () => Promise<unknown>,
 ): Promise<void> {
   const following = (body?.embed.chain ?? []).flatMap((next) => textOrNull(optionsOf(next)['task_id']) ?? []);
-  await withFailuresSetAside(await ports.backend(), [taskId, ...following], send);
+  await withPendingState(await ports.backend(), [taskId, ...following], send);
 }
 
 function notesOn(body: TaskBody | null): string[] {
@@ -180,7 +181,7 @@ async function bodyOf({ config }: Ports, envelope: Envelope): Promise<TaskBody |
 }
 
 function replaceArguments(ports: Ports, envelope: Envelope, body: TaskBody, options: RerunOptions): void {
-  const { args, kwargs } = changed(body, options);
+  const { args, kwargs } = withOverrides(body, options);
   const { data } = encodePayload([args, kwargs, body.embed], envelope.contentType);
   envelope.body = Buffer.from(data).toString('base64');
   envelope.properties['body_encoding'] = 'base64';
@@ -194,26 +195,31 @@ function replaceArguments(ports: Ports, envelope: Envelope, body: TaskBody, opti
  */
 function reprsOf(
   { config }: Ports,
-  own: Arguments,
+  original: Arguments,
   before: Readonly<Record<string, unknown>>,
   options: RerunOptions,
 ): { argsrepr: string; kwargsrepr: string } {
-  const { args, kwargs } = changed(own, options);
+  const { args, kwargs } = withOverrides(original, options);
   const shown = (text: unknown, isKept: boolean, plain: readonly unknown[], after: unknown): string => {
     if (config.celeriacHideArguments || typeof text !== 'string') return HIDDEN;
     if (isKept) return text;
     return plain.some((value) => saferepr(value) === text) ? saferepr(after) : HIDDEN;
   };
   return {
-    argsrepr: shown(before['argsrepr'], options.args === undefined, [own.args, new Tuple(own.args)], new Tuple(args)),
-    kwargsrepr: shown(before['kwargsrepr'], options.kwargs === undefined, [own.kwargs], kwargs),
+    argsrepr: shown(
+      before['argsrepr'],
+      options.args === undefined,
+      [original.args, new Tuple(original.args)],
+      new Tuple(args),
+    ),
+    kwargsrepr: shown(before['kwargsrepr'], options.kwargs === undefined, [original.kwargs], kwargs),
   };
 }
 
 type Arguments = Pick<TaskBody, 'args' | 'kwargs'>;
 
-function changed(own: Arguments, { args, kwargs }: RerunOptions): Arguments {
-  return { args: args === undefined ? own.args : [...args], kwargs: { ...own.kwargs, ...kwargs } };
+function withOverrides(original: Arguments, { args, kwargs }: RerunOptions): Arguments {
+  return { args: args === undefined ? original.args : [...args], kwargs: { ...original.kwargs, ...kwargs } };
 }
 
 const isChanged = ({ args, kwargs }: RerunOptions): boolean => args !== undefined || kwargs !== undefined;

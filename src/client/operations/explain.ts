@@ -6,7 +6,7 @@ import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
 type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 
 /** Maximum number of a chord's missing header tasks that the summary lists by id. */
-const MOST_NAMED = 5;
+const MAX_LISTED_PARTS = 5;
 
 export function explain(facts: Facts): Pick<Whereabouts, 'summary' | 'advice'> {
   const { taskId, taskName, willBeDiscarded } = facts;
@@ -51,7 +51,7 @@ function health(worker: Facts['worker']): string {
 }
 
 function notFound({ worker, state, gaveUp }: Facts): string {
-  if (gaveUp.length > 0) return `was not found before the search gave up ${gaveUp.map(searched).join(' and ')}`;
+  if (gaveUp.length > 0) return `was not found before the search gave up ${gaveUp.map(describeProgress).join(' and ')}`;
   if (worker !== null)
     return `was started by worker ${worker.name}, which ${worker.isAlive === true ? 'no longer has it' : 'is gone'}`;
   const stored = state === null || state === 'PENDING' ? 'no state is stored' : `its last state was ${state}`;
@@ -59,7 +59,7 @@ function notFound({ worker, state, gaveUp }: Facts): string {
 }
 
 /** Describes how far a search got, such as `after 1,000 messages of queue "celery"`. Also used for progress output. */
-export function searched({ place, queue, looked }: SearchProgress): string {
+export function describeProgress({ place, queue, looked }: SearchProgress): string {
   const among = place === 'dead-letter' ? 'the dead letters' : 'the unacknowledged messages';
   return `after ${count(looked, 'message')} of ${queue === null ? among : `queue "${queue}"`}`;
 }
@@ -102,9 +102,9 @@ function limit({ name, key, concurrency, running, rate }: Of<'limit'>): string {
 }
 
 function chord({ groupId, size, ended, missing }: Of<'chord'>): string {
-  const named = missing.slice(0, MOST_NAMED).map(({ taskId, place }) => `${taskId} (${place})`);
+  const named = missing.slice(0, MAX_LISTED_PARTS).map(({ taskId, place }) => `${taskId} (${place})`);
   const notFoundCount = size === null ? 0 : size - ended - missing.length;
-  if (missing.length > MOST_NAMED) named.push(`${missing.length - MOST_NAMED} more`);
+  if (missing.length > MAX_LISTED_PARTS) named.push(`${missing.length - MAX_LISTED_PARTS} more`);
   if (notFoundCount > 0) named.push(`${count(notFoundCount, 'part')} that cannot be found`);
   const progress = size === null ? '' : ` has ${ended} of ${size} parts and`;
   return `chord ${groupId}${progress} ${named.length === 0 ? 'is being completed' : `waits for ${named.join(', ')}`}`;
@@ -128,17 +128,17 @@ function advice(facts: Facts): string | null {
     case 'slot':
       return 'Wait, or add workers or slots. A rate_limit of the task can also hold it back';
     case 'unique':
-      return waitsFor.holder === null ? null : lookAt(waitsFor.holder);
+      return waitsFor.holder === null ? null : whyAdvice(waitsFor.holder);
     case 'task':
-      return lookAt(waitsFor.taskId);
+      return whyAdvice(waitsFor.taskId);
     case 'chord':
       return waitsFor.missing[0] === undefined
         ? 'A part that cannot be found runs on a Python worker, was not sent yet, or is lost. If it is lost, send the chord again'
-        : lookAt(waitsFor.missing[0].taskId);
+        : whyAdvice(waitsFor.missing[0].taskId);
     default:
   }
   if (deadLetter !== null) return `Remove the cause, then: celeriac dead-letter requeue ${deadLetter.id}`;
-  if (resumedAs !== null) return lookAt(resumedAs);
+  if (resumedAs !== null) return whyAdvice(resumedAs);
   if (place === 'ended') return state === FAILURE ? `See the error: celeriac result ${taskId}` : null;
   if (place !== 'unknown') return null;
   if (gaveUp.length > 0) return 'Search further with a higher --max-messages';
@@ -147,7 +147,7 @@ function advice(facts: Facts): string | null {
   return 'Check the id and the URL of Redis. The task may be purged or lost, or its result may be ignored or expired';
 }
 
-function lookAt(taskId: string): string {
+function whyAdvice(taskId: string): string {
   return `Look at that task: celeriac why ${taskId}`;
 }
 

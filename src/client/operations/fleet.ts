@@ -59,7 +59,7 @@ export class Fleet {
   /**
    * Broadcasts a command and returns the replies by node name. Resolves early once every addressed node has replied.
    */
-  async ask(
+  async request(
     method: string,
     args: Readonly<Record<string, unknown>> = {},
     destination?: readonly string[],
@@ -72,8 +72,8 @@ export class Fleet {
 
   /** Returns the queues of each worker that replies. The workers are queried once, and the result is cached. */
   queuesByNode(): Promise<Map<string, QueueInfo[]>> {
-    this.#queuesByNode ??= this.ask('active_queues').then(
-      (answers) => new Map([...answers].map(([node, answer]) => [node, queuesIn(answer)])),
+    this.#queuesByNode ??= this.request('active_queues').then(
+      (replies) => new Map([...replies].map(([node, reply]) => [node, queuesIn(reply)])),
     );
     return this.#queuesByNode;
   }
@@ -84,10 +84,8 @@ export class Fleet {
    */
   async consumersOf(queue: string): Promise<string[]> {
     const leased = this.members.filter(({ isAlive, queues }) => isAlive && queues.includes(queue));
-    const answering = [...(await this.queuesByNode())].filter(([, queues]) =>
-      queues.some(({ name }) => name === queue),
-    );
-    return [...new Set([...leased.map(({ node }) => node), ...answering.map(([node]) => node)])].sort();
+    const replying = [...(await this.queuesByNode())].filter(([, queues]) => queues.some(({ name }) => name === queue));
+    return [...new Set([...leased.map(({ node }) => node), ...replying.map(([node]) => node)])].sort();
   }
 
   /**
@@ -95,8 +93,8 @@ export class Fleet {
    * busy or dead.
    */
   async silentNodes(): Promise<string[]> {
-    const answers = await this.queuesByNode();
-    return this.#mailboxes.filter((node) => !answers.has(node) && !this.members.some((m) => m.node === node)).sort();
+    const replies = await this.queuesByNode();
+    return this.#mailboxes.filter((node) => !replies.has(node) && !this.members.some((m) => m.node === node)).sort();
   }
 
   /** The queues from the settings, plus those that celeriac workers consume. */
@@ -123,7 +121,7 @@ export class Fleet {
   }
 }
 
-function queuesIn(answer: unknown): QueueInfo[] {
+function queuesIn(reply: unknown): QueueInfo[] {
   const isQueue = (item: unknown): item is QueueInfo => isObjectNotArray(item) && typeof item['name'] === 'string';
-  return Array.isArray(answer) ? answer.filter(isQueue).filter(({ name }) => backlogOwner(name) === null) : [];
+  return Array.isArray(reply) ? reply.filter(isQueue).filter(({ name }) => backlogOwner(name) === null) : [];
 }

@@ -6,7 +6,7 @@ import type { Config } from '../../config/config.ts';
 import { readBody, type Envelope } from '../../protocol/envelope.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
 import { readTaskBody, type TaskEmbed } from '../../protocol/task-message.ts';
-import { idText } from '../../protocol/typed-ids.ts';
+import { idString } from '../../protocol/typed-ids.ts';
 import { MAX_SIGNATURE_DEPTH } from '../../protocol/signature.ts';
 
 /**
@@ -36,7 +36,7 @@ export function relationTo(taskId: string, { chord, chain, callbacks, errbacks }
 
 function mentions(value: unknown, taskId: string, depth: number): boolean {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return false;
-  if ('task_id' in value && idText(value.task_id) === taskId) return true;
+  if ('task_id' in value && idString(value.task_id) === taskId) return true;
   return depth < MAX_SIGNATURE_DEPTH && Object.values(value).some((item) => mentions(item, taskId, depth + 1));
 }
 

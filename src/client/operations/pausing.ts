@@ -37,18 +37,18 @@ export interface PauseReport {
 
 const POLL_MS = 20;
 /** Timeout for a worker's reply, and the interval at which `celeriac_read_pauses` is resent. */
-const ANSWER_SECONDS = 2;
+const REPLY_TIMEOUT_SECONDS = 2;
 
 export async function pauseQueue(
   ports: OperationsPorts,
   queue: string,
   options: PauseOptions = {},
 ): Promise<PauseReport> {
-  const timeout = checked(queue, options);
+  const timeout = validatedTimeout(queue, options);
   const store = new PausedQueues(ports.redis, ports.settings.keys);
   const fresh = { id: randomUUID(), since: Date.now() / 1000, cancelled: {} };
   const pause = await store.add(queue, fresh);
-  const fleet = await Fleet.open(ports, Math.min(timeout, ANSWER_SECONDS));
+  const fleet = await Fleet.open(ports, Math.min(timeout, REPLY_TIMEOUT_SECONDS));
   const [own, others] = await Promise.all([
     confirmations(ports, queue, timeout, (ids) => ids.includes(pause.id)),
     cancelConsumers(fleet, queue, (cancelled) =>
@@ -64,12 +64,12 @@ export async function resumeQueue(
   queue: string,
   options: PauseOptions = {},
 ): Promise<PauseReport> {
-  const timeout = checked(queue, options);
+  const timeout = validatedTimeout(queue, options);
   const store = new PausedQueues(ports.redis, ports.settings.keys);
   const pause = await store.get(queue);
   if (pause === null) return { queue, wasPaused: false, confirmed: [], told: [], unconfirmed: [], silent: [] };
   // Delete the stored pause only after `add_consumer`, so that a resume that fails halfway can be retried.
-  const others = await addConsumers(await Fleet.open(ports, Math.min(timeout, ANSWER_SECONDS)), pause);
+  const others = await addConsumers(await Fleet.open(ports, Math.min(timeout, REPLY_TIMEOUT_SECONDS)), pause);
   await store.delete(queue);
   const own = await confirmations(ports, queue, timeout, (ids) => !ids.includes(pause.id));
   return {
@@ -82,7 +82,7 @@ export async function resumeQueue(
   };
 }
 
-function checked(queue: string, { timeout = 15 }: PauseOptions): number {
+function validatedTimeout(queue: string, { timeout = 15 }: PauseOptions): number {
   if (typeof queue !== 'string' || queue === '') throw new TypeError('a pause or resume needs the name of a queue');
   if (!(timeout >= 0)) throw new TypeError(`timeout must be a number of seconds from 0, not ${String(timeout)}`);
   return timeout;
@@ -102,7 +102,7 @@ async function confirmations(
   for (let nextCommand = 0; ;) {
     const members = (await readMembers(redis, settings.keys)).filter(({ pauses }) => pauses !== null);
     if (members.length > 0 && performance.now() >= nextCommand) {
-      nextCommand = performance.now() + ANSWER_SECONDS * 1000;
+      nextCommand = performance.now() + REPLY_TIMEOUT_SECONDS * 1000;
       await broadcast('celeriac_read_pauses', {}, { destination: nodesOf(members) });
     }
     const consumers = members.filter(({ isAlive, queues }) => isAlive && queues.includes(queue));
@@ -118,15 +118,15 @@ async function cancelConsumers(
   queue: string,
   remember: (cancelled: QueuePause['cancelled']) => Promise<void>,
 ): Promise<Pick<PauseReport, 'told' | 'unconfirmed'>> {
-  const living = fleet.members.filter(({ isAlive }) => isAlive);
-  const knowsPauses = (node: string): boolean =>
-    living.some((member) => member.node === node && member.pauses !== null);
+  const alive = fleet.members.filter(({ isAlive }) => isAlive);
+  const supportsPauses = (node: string): boolean =>
+    alive.some((member) => member.node === node && member.pauses !== null);
   const cancelled = new Map<string, Record<string, unknown>>();
-  for (const { node, queues } of living)
-    if (queues.includes(queue) && !knowsPauses(node)) cancelled.set(node, { queue });
+  for (const { node, queues } of alive)
+    if (queues.includes(queue) && !supportsPauses(node)) cancelled.set(node, { queue });
   for (const [node, queues] of await fleet.queuesByNode()) {
     const info = queues.find(({ name }) => name === queue);
-    if (info === undefined || knowsPauses(node)) continue;
+    if (info === undefined || supportsPauses(node)) continue;
     cancelled.set(node, {
       queue,
       exchange: info.exchange.name || null,
@@ -136,7 +136,7 @@ async function cancelConsumers(
   }
   if (cancelled.size > 0) await remember(Object.fromEntries(cancelled));
   const nodes = [...cancelled.keys()];
-  return byAnswer(nodes, await fleet.ask('cancel_consumer', { queue }, nodes));
+  return partitionByReply(nodes, await fleet.request('cancel_consumer', { queue }, nodes));
 }
 
 async function addConsumers(
@@ -144,24 +144,24 @@ async function addConsumers(
   { cancelled, since }: QueuePause,
 ): Promise<Pick<PauseReport, 'told' | 'unconfirmed'>> {
   const pausedSeconds = Date.now() / 1000 - since;
-  const stats = await fleet.ask(
+  const stats = await fleet.request(
     'stats',
     {},
     Object.keys(cancelled).filter((node) => fleet.hasMailbox(node)),
   );
   // Skip workers that restarted during the pause. They consume the queues from their command line, which may have
   // changed.
-  const isNew = (answer: unknown): boolean => isObjectNotArray(answer) && Number(answer['uptime']) < pausedSeconds - 2;
+  const isNew = (reply: unknown): boolean => isObjectNotArray(reply) && Number(reply['uptime']) < pausedSeconds - 2;
   const nodes = Object.keys(cancelled).filter((node) => fleet.hasMailbox(node) && !isNew(stats.get(node)));
-  const answers = await Promise.all(nodes.map((node) => fleet.ask('add_consumer', cancelled[node], [node])));
-  return byAnswer(nodes, new Map(answers.flatMap((answer) => [...answer])));
+  const replies = await Promise.all(nodes.map((node) => fleet.request('add_consumer', cancelled[node], [node])));
+  return partitionByReply(nodes, new Map(replies.flatMap((reply) => [...reply])));
 }
 
-function byAnswer(
+function partitionByReply(
   nodes: readonly string[],
-  answers: ReadonlyMap<string, unknown>,
+  replies: ReadonlyMap<string, unknown>,
 ): Pick<PauseReport, 'told' | 'unconfirmed'> {
-  const isOk = (node: string): boolean => Object.hasOwn(answers.get(node) ?? {}, 'ok');
+  const isOk = (node: string): boolean => Object.hasOwn(replies.get(node) ?? {}, 'ok');
   return { told: nodes.filter(isOk).sort(), unconfirmed: nodes.filter((node) => !isOk(node)).sort() };
 }
 

@@ -6,7 +6,7 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { Fleet } from './fleet.ts';
 import { base64Forms, embedOf, relationTo } from './followers.ts';
 import type { OperationsPorts } from './ports.ts';
-import { askAbout, type Sighting } from './worker-reports.ts';
+import { queryWorkers, type WorkerReport } from './worker-reports.ts';
 import type { TaskPlace, WaitsFor } from './task-location.ts';
 
 export interface PredecessorPorts extends OperationsPorts {
@@ -15,7 +15,7 @@ export interface PredecessorPorts extends OperationsPorts {
   readonly search: SearchOptions;
 }
 
-type Predecessor = Pick<Sighting, 'taskId' | 'groupId' | 'relation'>;
+type Predecessor = Pick<WorkerReport, 'taskId' | 'groupId' | 'relation'>;
 
 const PLACE_OF_PART: Readonly<Record<Found['place'], TaskPlace>> = {
   queued: 'queued',
@@ -33,10 +33,10 @@ const PLACE_OF_PART: Readonly<Record<Found['place'], TaskPlace>> = {
 export async function predecessorsOf(
   ports: PredecessorPorts,
   id: string,
-  sightings: readonly Sighting[],
+  reports: readonly WorkerReport[],
 ): Promise<WaitsFor | null> {
   if ((await chordSize(ports, id)) !== null) return chordOf(ports, id);
-  const before = sightings.find(({ relation }) => relation !== null) ?? (await messageBefore(ports, id));
+  const before = reports.find(({ relation }) => relation !== null) ?? (await messageBefore(ports, id));
   if (before === null) return null;
   if (before.relation === 'chord' && before.groupId !== null) return chordOf(ports, before.groupId);
   return { kind: 'task', taskId: before.taskId };
@@ -60,7 +60,7 @@ async function chordOf(ports: PredecessorPorts, groupId: string): Promise<WaitsF
     if (taskId !== null && envelope.headers['group'] === groupId && !parts.has(taskId))
       parts.set(taskId, PLACE_OF_PART[place]);
   }
-  for (const { taskId, place, groupId: group } of (await askAbout(fleet, groupId)).all)
+  for (const { taskId, place, groupId: group } of (await queryWorkers(fleet, groupId)).all)
     if (group === groupId) parts.set(taskId, place);
   const size = await chordSize(ports, groupId);
   const ended = size === null ? [] : await (await backend()).chords.read(groupId);

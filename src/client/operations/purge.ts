@@ -17,7 +17,7 @@ import type { OperationsPorts } from './ports.ts';
  * Substrings that identify a message that belongs to a group or has a chain in its body. Python's JSON has a space
  * after the colon and JavaScript's does not.
  */
-const CANVAS_TEXTS = ['', ' '].flatMap((blank) => [`"group":${blank}"`, ...base64Forms(`"chain":${blank}[{`)]);
+const CANVAS_MARKERS = ['', ' '].flatMap((blank) => [`"group":${blank}"`, ...base64Forms(`"chain":${blank}[{`)]);
 
 /** Purges the queues and returns the number of deleted messages. */
 export async function purge(ports: OperationsPorts, queues: readonly string[]): Promise<number> {
@@ -38,7 +38,10 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
       if (!(error instanceof InvalidTaskError)) failure = error;
     }
   };
-  const purged = await new Places(redis, settings).purge(queues, { containing: CANVAS_TEXTS, onPurged: failFollowers });
+  const purged = await new Places(redis, settings).purge(queues, {
+    containing: CANVAS_MARKERS,
+    onPurged: failFollowers,
+  });
   if (failure !== undefined)
     logger.warn('Chords and chains of purged tasks could not be marked as failed, and are still waiting', {
       error: failure,

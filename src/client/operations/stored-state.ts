@@ -20,7 +20,7 @@ export interface StoredState {
   readonly startedBy: string | null;
 }
 
-const NOTHING: StoredState = {
+const NO_STATE: StoredState = {
   state: null,
   taskName: null,
   hasEnded: false,
@@ -31,12 +31,12 @@ const NOTHING: StoredState = {
 
 export async function storedState(ports: OperationsPorts, id: string): Promise<StoredState> {
   const backend = await ports.backend();
-  if (!backend.isEnabled) return NOTHING;
+  if (!backend.isEnabled) return NO_STATE;
   const meta = await backend.fetch(id).catch((error: unknown) => {
     if (error instanceof DecodeError) return null;
     throw error;
   });
-  if (meta === null) return NOTHING;
+  if (meta === null) return NO_STATE;
   const job =
     backend.redis === null
       ? null

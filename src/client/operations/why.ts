@@ -7,7 +7,7 @@ import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import type { ArrivingMessage, DeferredMessage, Found, HeldMessage, QueuedMessage } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
-import { standingOf } from '../../limits/wait-position.ts';
+import { waitPositionOf } from '../../limits/wait-position.ts';
 import { blockerOf } from '../../limits/unique/uniques.ts';
 import { REVOKED, STARTED, SUCCESS } from '../../protocol/states.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
@@ -16,7 +16,7 @@ import { explain } from './explain.ts';
 import { Fleet } from './fleet.ts';
 import type { OperationsPorts } from './ports.ts';
 import { predecessorsOf } from './predecessors.ts';
-import { askAbout, schedulerOf, type Sightings } from './worker-reports.ts';
+import { queryWorkers, schedulerOf, type WorkerReports } from './worker-reports.ts';
 import { storedState, type StoredState } from './stored-state.ts';
 import type { Facts, WaitsFor, Whereabouts, WhyOptions } from './task-location.ts';
 
@@ -26,7 +26,7 @@ type Located = Pick<Facts, 'place'> & Partial<Facts>;
  * Maximum number of search attempts. A task can be missed if it moves between the Redis search and the query to the
  * workers.
  */
-const LOOKS = 3;
+const MAX_ATTEMPTS = 3;
 /** If a task has several messages, the one closest to running is reported. This is their order of precedence. */
 const NEAREST_FIRST: readonly Found['place'][] = ['held', 'arriving', 'queued', 'limited', 'parked', 'dead-letter'];
 
@@ -48,13 +48,13 @@ export async function why(ports: OperationsPorts, taskId: string, options: WhyOp
   if (typeof taskId !== 'string' || taskId === '') throw new TypeError('why() needs the id of a task');
   if (!(Number.isInteger(maxMessages) && maxMessages > 0))
     throw new TypeError(`maxMessages must be a whole number from 1, not ${String(maxMessages)}`);
-  const inquiry = new Inquiry(ports, await Fleet.open(ports, timeout), taskId, { ...options, maxMessages });
-  const located = await inquiry.locate();
-  const facts = { taskId, ...NO_FACTS, ...located, gaveUp: located.place === 'unknown' ? inquiry.gaveUp : [] };
+  const locator = new TaskLocator(ports, await Fleet.open(ports, timeout), taskId, { ...options, maxMessages });
+  const located = await locator.locate();
+  const facts = { taskId, ...NO_FACTS, ...located, gaveUp: located.place === 'unknown' ? locator.gaveUp : [] };
   return { ...facts, ...explain(facts) };
 }
 
-class Inquiry {
+class TaskLocator {
   gaveUp: readonly SearchProgress[] = [];
   readonly #ports: OperationsPorts;
   readonly #places: Places;
@@ -69,18 +69,23 @@ class Inquiry {
     this.#fleet = fleet;
     this.#id = id;
     this.#options = options;
-    const { queues, maxMessages: most, onProgress } = options;
-    this.#search = { queues: queues ?? fleet.knownQueues, otherQueues: queues === undefined, most, onProgress };
+    const { queues, maxMessages, onProgress } = options;
+    this.#search = {
+      queues: queues ?? fleet.knownQueues,
+      otherQueues: queues === undefined,
+      maxCount: maxMessages,
+      onProgress,
+    };
   }
 
   async locate(): Promise<Located> {
-    for (let look = 1; ; look += 1) {
-      const located = await this.#look(look === LOOKS);
+    for (let attempt = 1; ; attempt += 1) {
+      const located = await this.#attempt(attempt === MAX_ATTEMPTS);
       // Search again for a failed task, because it may have been resent to a queue that the first attempt did not
       // cover.
-      const isDoubtful = look === 1 && located?.place === 'ended' && located.state !== SUCCESS;
-      if (located !== null && !isDoubtful) return located;
-      if (look === 1 && this.#options.queues === undefined)
+      const mayBeResent = attempt === 1 && located?.place === 'ended' && located.state !== SUCCESS;
+      if (located !== null && !mayBeResent) return located;
+      if (attempt === 1 && this.#options.queues === undefined)
         this.#search = { ...this.#search, queues: await this.#fleet.allQueues() };
     }
   }
@@ -88,31 +93,31 @@ class Inquiry {
   /**
    * Runs one search attempt. Returns null if the task was not found or has moved, so that another attempt may find it.
    */
-  async #look(isLast: boolean): Promise<Located | null> {
+  async #attempt(isLast: boolean): Promise<Located | null> {
     const { found, gaveUp } = await this.#places.find([this.#id], this.#search);
     this.gaveUp = gaveUp;
     const message = NEAREST_FIRST.flatMap((place) => found.filter((each) => each.place === place))[0];
-    const ofMessage = message === undefined ? {} : { taskName: message.taskName, queue: message.queue || null };
+    const messageFacts = message === undefined ? {} : { taskName: message.taskName, queue: message.queue || null };
     if (message?.place === 'queued' || message?.place === 'parked' || message?.place === 'limited') {
       const stored = await storedState(this.#ports, this.#id);
-      return { ...factsIn(stored), ...ofMessage, ...(await this.#waiting(message, stored)) };
+      return { ...factsIn(stored), ...messageFacts, ...(await this.#waiting(message, stored)) };
     }
-    const sightings = await askAbout(this.#fleet, this.#id);
+    const reports = await queryWorkers(this.#fleet, this.#id);
     const stored = await storedState(this.#ports, this.#id);
     const located =
-      this.#sighted(sightings, message, stored) ??
+      this.#fromReports(reports, message, stored) ??
       ended(message, stored) ??
       (message === undefined || message.place === 'dead-letter'
-        ? await this.#withoutMessage(sightings, stored, isLast)
-        : await this.#taken(message, sightings, stored, isLast));
-    return located && { ...factsIn(stored), ...ofMessage, ...located };
+        ? await this.#withoutMessage(reports, stored, isLast)
+        : await this.#taken(message, reports, stored, isLast));
+    return located && { ...factsIn(stored), ...messageFacts, ...located };
   }
 
   /** Describes a task whose message is waiting in Redis and has not been taken by a worker. */
   async #waiting(message: QueuedMessage | DeferredMessage, stored: StoredState): Promise<Located> {
     const { redis, settings } = this.#ports;
     const [own, consumers, pause, isInRevoked] = await Promise.all([
-      this.#ownReason(message),
+      this.#waitReason(message),
       this.#fleet.consumersOf(message.queue),
       new PausedQueues(redis, settings.keys).get(message.queue),
       this.#isRevoked(message),
@@ -125,7 +130,7 @@ class Inquiry {
     let { waitsFor = null } = own;
     if (!isEarly && pause !== null) waitsFor = { kind: 'queue-resume' };
     else if (!isEarly && consumers.length === 0) waitsFor = { kind: 'consumer' };
-    return { ...own, consumers, waitsFor, willBeDiscarded: fateOf(message, isRevoked) };
+    return { ...own, consumers, waitsFor, willBeDiscarded: discardReason(message, isRevoked) };
   }
 
   /** True if the revokes stored in Redis match the task's id or one of its stamps. */
@@ -136,7 +141,7 @@ class Inquiry {
   }
 
   /** Returns what the message is waiting for, assuming that its queue is not paused and has a consumer. */
-  async #ownReason(message: QueuedMessage | DeferredMessage): Promise<Located> {
+  async #waitReason(message: QueuedMessage | DeferredMessage): Promise<Located> {
     const { redis, settings } = this.#ports;
     switch (message.place) {
       case 'queued': {
@@ -150,15 +155,15 @@ class Inquiry {
         return { place: 'scheduled', waitsFor: { kind: 'time', until: new Date(message.dueAt * 1000) } };
       }
       case 'limited': {
-        const standing = await standingOf(redis, settings.keys, message.queue, message.field);
-        if (standing === null) return { place: 'limited', waitsFor: { kind: 'slot' } };
-        const { ahead, ...limit } = standing;
+        const position = await waitPositionOf(redis, settings.keys, message.queue, message.field);
+        if (position === null) return { place: 'limited', waitsFor: { kind: 'slot' } };
+        const { ahead, ...limit } = position;
         if (limit.concurrency === null && limit.rate === null && limit.name.startsWith('turns/'))
           return { place: 'limited', ahead, waitsFor: { kind: 'turn', key: limit.key } };
         // If the limit has spare capacity or was removed, the message is only in its wait list because no worker slot
         // is free.
-        const hasRoom = limit.rate === null && limit.running < (limit.concurrency ?? Infinity);
-        return { place: 'limited', ahead, waitsFor: hasRoom ? { kind: 'slot' } : { kind: 'limit', ...limit } };
+        const hasCapacity = limit.rate === null && limit.running < (limit.concurrency ?? Infinity);
+        return { place: 'limited', ahead, waitsFor: hasCapacity ? { kind: 'slot' } : { kind: 'limit', ...limit } };
       }
     }
   }
@@ -167,14 +172,14 @@ class Inquiry {
    * Locates the task from the workers' replies. Returns null if no worker lists it, or if the stored state is more
    * recent.
    */
-  #sighted({ all }: Sightings, message: Found | undefined, stored: StoredState): Located | null {
+  #fromReports({ all }: WorkerReports, message: Found | undefined, stored: StoredState): Located | null {
     const own = all.filter(({ taskId }) => taskId === this.#id);
-    const sighting = own.find(({ place }) => place === 'running') ?? own[0];
+    const report = own.find(({ place }) => place === 'running') ?? own[0];
     // Prefer the stored state, because a worker keeps listing a task until its result is stored and its message is
     // acknowledged.
-    if (sighting === undefined || stored.isPaused || (stored.state === SUCCESS && sighting.place === 'running'))
+    if (report === undefined || stored.isPaused || (stored.state === SUCCESS && report.place === 'running'))
       return null;
-    const { place, node, taskName } = sighting;
+    const { place, node, taskName } = report;
     const until = message === undefined ? null : timeIn(message, 'eta');
     const waitsFor: WaitsFor | null =
       place === 'reserved'
@@ -182,14 +187,14 @@ class Inquiry {
         : place === 'scheduled' && until !== null
           ? { kind: 'time', until }
           : null;
-    const willBeDiscarded = place === 'running' ? null : fateOf(message, stored.state === REVOKED);
+    const willBeDiscarded = place === 'running' ? null : discardReason(message, stored.state === REVOKED);
     return { place, taskName, waitsFor, willBeDiscarded, worker: { name: node, isAlive: true } };
   }
 
   /** Locates a task whose message was taken by a worker according to Redis, although no worker lists it. */
   async #taken(
     message: HeldMessage | ArrivingMessage,
-    { answered }: Sightings,
+    { replied }: WorkerReports,
     stored: StoredState,
     isLast: boolean,
   ): Promise<Located | null> {
@@ -198,7 +203,7 @@ class Inquiry {
     if (member !== undefined) {
       const worker = { name: member.node, isAlive: member.isAlive };
       if (!member.isAlive) return { place: 'reserved', worker, waitsFor: { kind: 'recovery' } };
-      return answered.has(member.node) && !isLast ? null : { place, worker };
+      return replied.has(member.node) && !isLast ? null : { place, worker };
     }
     const until = timeIn(message, 'eta');
     const scheduler = until === null ? null : await schedulerOf(this.#fleet, this.#id);
@@ -212,20 +217,20 @@ class Inquiry {
 
   /** Locates a task that has no message, is not listed by any worker and has not finished. */
   async #withoutMessage(
-    sightings: Sightings,
+    reports: WorkerReports,
     { startedBy: name }: StoredState,
     isLast: boolean,
   ): Promise<Located | null> {
-    if (name !== null && !sightings.answered.has(name)) {
+    if (name !== null && !reports.replied.has(name)) {
       if (this.#fleet.members.some(({ node, isAlive }) => node === name && isAlive))
         return { place: 'running', worker: { name, isAlive: true } };
       if ((await this.#fleet.silentNodes()).includes(name))
         return { place: 'running', worker: { name, isAlive: null } };
     }
     if (!isLast) return null;
-    if (name !== null) return { place: 'unknown', worker: { name, isAlive: sightings.answered.has(name) } };
+    if (name !== null) return { place: 'unknown', worker: { name, isAlive: reports.replied.has(name) } };
     const ports = { ...this.#ports, places: this.#places, fleet: this.#fleet, search: this.#search };
-    const waitsFor = await predecessorsOf(ports, this.#id, sightings.all);
+    const waitsFor = await predecessorsOf(ports, this.#id, reports.all);
     return waitsFor === null ? { place: 'unknown' } : { place: 'scheduled', waitsFor };
   }
 }
@@ -246,7 +251,7 @@ function factsIn({ state, taskName, resumedAs }: StoredState): Partial<Facts> {
 }
 
 /** Returns why a task that has not started will be discarded, or null if it can still run. */
-function fateOf(message: Found | undefined, isRevoked: boolean): Facts['willBeDiscarded'] {
+function discardReason(message: Found | undefined, isRevoked: boolean): Facts['willBeDiscarded'] {
   if (isRevoked) return 'revoked';
   const expires = message === undefined ? null : timeIn(message, 'expires');
   return expires !== null && expires.getTime() < Date.now() ? 'expired' : null;

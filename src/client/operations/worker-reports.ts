@@ -2,13 +2,13 @@
  * Queries the workers about a task. A task that was acknowledged early has no message in Redis, so only its worker
  * knows about it.
  */
-import { idText } from '../../protocol/typed-ids.ts';
+import { idString } from '../../protocol/typed-ids.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { Fleet } from './fleet.ts';
 import type { Relation } from './followers.ts';
 
-export interface Sighting {
+export interface WorkerReport {
   readonly taskId: string;
   readonly taskName: string | null;
   readonly node: string;
@@ -21,12 +21,12 @@ export interface Sighting {
   readonly relation: Relation | null;
 }
 
-export interface Sightings {
-  readonly all: readonly Sighting[];
-  readonly answered: ReadonlySet<string>;
+export interface WorkerReports {
+  readonly all: readonly WorkerReport[];
+  readonly replied: ReadonlySet<string>;
 }
 
-const PLACES: ReadonlyMap<unknown, Sighting['place']> = new Map([
+const PLACES: ReadonlyMap<unknown, WorkerReport['place']> = new Map([
   ['active', 'running'],
   ['reserved', 'reserved'],
   ['scheduled', 'scheduled'],
@@ -36,19 +36,19 @@ const PLACES: ReadonlyMap<unknown, Sighting['place']> = new Map([
  * Sends `query_task` to all workers. With `celeriac_related`, celeriac workers also list the tasks that lead to `id` or
  * belong to the group `id`. Python workers ignore that argument.
  */
-export async function askAbout(fleet: Fleet, id: string): Promise<Sightings> {
-  const answers = await fleet.ask('query_task', { ids: [id], celeriac_related: true });
-  const all = [...answers].flatMap(([node, answer]) =>
-    Object.entries(isObjectNotArray(answer) ? answer : {}).flatMap(([taskId, entry]) => {
+export async function queryWorkers(fleet: Fleet, id: string): Promise<WorkerReports> {
+  const replies = await fleet.request('query_task', { ids: [id], celeriac_related: true });
+  const all = [...replies].flatMap(([node, reply]) =>
+    Object.entries(isObjectNotArray(reply) ? reply : {}).flatMap(([taskId, entry]) => {
       const [state, info] = Array.isArray(entry) ? (entry as unknown[]) : [];
       const place = PLACES.get(state);
       if (place === undefined || !isObjectNotArray(info)) return [];
       const relation = info['relation'] === 'chord' || info['relation'] === 'task' ? info['relation'] : null;
       const [taskName, groupId] = [textOrNull(info['type']), textOrNull(info['group'])];
-      return [{ taskId, taskName, node, place, groupId, relation } satisfies Sighting];
+      return [{ taskId, taskName, node, place, groupId, relation } satisfies WorkerReport];
     }),
   );
-  return { all, answered: new Set(answers.keys()) };
+  return { all, replied: new Set(replies.keys()) };
 }
 
 /**
@@ -56,8 +56,8 @@ export async function askAbout(fleet: Fleet, id: string): Promise<Sightings> {
  * omits such tasks before Celery 5.7.
  */
 export async function schedulerOf(fleet: Fleet, id: string): Promise<string | null> {
-  const isIt = (item: unknown): boolean =>
-    isObjectNotArray(item) && isObjectNotArray(item['request']) && idText(item['request']['id']) === id;
-  const answers = [...(await fleet.ask('scheduled'))];
-  return answers.find(([, items]) => Array.isArray(items) && items.some(isIt))?.[0] ?? null;
+  const isTask = (item: unknown): boolean =>
+    isObjectNotArray(item) && isObjectNotArray(item['request']) && idString(item['request']['id']) === id;
+  const replies = [...(await fleet.request('scheduled'))];
+  return replies.find(([, items]) => Array.isArray(items) && items.some(isTask))?.[0] ?? null;
 }

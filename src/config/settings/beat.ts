@@ -1,11 +1,11 @@
 /** Settings for beat, the periodic task scheduler. */
 
 import { amount, count, dict, flag, name, nullable, text } from '../kinds.ts';
-import { NOTHING, SECONDS, row } from '../row.ts';
+import { EMPTY_DICT, SECONDS, row } from '../row.ts';
 
 export const BEAT = {
   // CELERY_BEAT_SCHEDULE cannot be used here, because Celery uses that variable for the file name of `celery beat -s`.
-  beat_schedule: row(dict, NOTHING, 'Periodic tasks by name.', { env: 'CELERIAC_BEAT_SCHEDULE' }),
+  beat_schedule: row(dict, EMPTY_DICT, 'Periodic tasks by name.', { env: 'CELERIAC_BEAT_SCHEDULE' }),
   beat_scheduler: row(
     name,
     'celery.beat:PersistentScheduler',

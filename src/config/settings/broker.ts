@@ -1,7 +1,7 @@
 /** Settings for the broker and its connections. */
 
-import { amount, choice, count, credentials, dict, flag, name, nullable, ssl, text, urls, wholes } from '../kinds.ts';
-import { SECONDS, INERT, NOTHING, row, type OptionKinds } from '../row.ts';
+import { amount, choice, count, credentials, dict, flag, name, nullable, ssl, text, urls, integers } from '../kinds.ts';
+import { SECONDS, INERT, EMPTY_DICT, row, type OptionKinds } from '../row.ts';
 
 const UNREAD = null;
 
@@ -9,7 +9,7 @@ const UNREAD = null;
 export const TRANSPORT_OPTIONS: OptionKinds = {
   visibility_timeout: amount,
   global_keyprefix: text,
-  priority_steps: wholes,
+  priority_steps: integers,
   queue_order_strategy: name,
   deadletter_queue: name,
   sep: text,
@@ -58,7 +58,7 @@ export const BROKER = {
   broker_write_url: row(nullable(urls), null, 'Broker to send to; null: broker_url.'),
   broker_transport_options: row(
     dict,
-    NOTHING,
+    EMPTY_DICT,
     "Options of kombu's Redis transport: visibility_timeout, global_keyprefix, priority_steps ...",
     { options: TRANSPORT_OPTIONS },
   ),

@@ -1,6 +1,6 @@
 /** General settings that apply to the whole app. */
 
-import { flag, nullable, serializers, texts, zone } from '../kinds.ts';
+import { flag, nullable, serializers, strings, zone } from '../kinds.ts';
 import { row } from '../row.ts';
 
 export const GENERAL = {
@@ -16,6 +16,6 @@ export const GENERAL = {
   ),
   enable_utc: row(flag, true, 'Use UTC if `timezone` is null; false: use the system time zone.'),
   timezone: row(nullable(zone), null, 'Time zone of schedules and of `date_done` in Redis; null: see enable_utc.'),
-  imports: row(texts, [], 'Modules with tasks that a worker loads when it starts.'),
-  include: row(texts, [], 'Additional modules to load at startup.', { flag: 'worker -I, --include (adds)' }),
+  imports: row(strings, [], 'Modules with tasks that a worker loads when it starts.'),
+  include: row(strings, [], 'Additional modules to load at startup.', { flag: 'worker -I, --include (adds)' }),
 } as const;

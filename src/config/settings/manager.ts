@@ -1,12 +1,12 @@
 /** Settings for the job manager and its HTTP API. */
 
-import { count, dict, flag, nullable, text, texts } from '../kinds.ts';
-import { NOTHING, row } from '../row.ts';
+import { count, dict, flag, nullable, text, strings } from '../kinds.ts';
+import { EMPTY_DICT, row } from '../row.ts';
 
 export const MANAGER = {
   celeriac_manager_api_keys: row(
     dict,
-    NOTHING,
+    EMPTY_DICT,
     'API keys of the job manager, by name: `{ name: { key, role, user } }`. Instead of `key` you can give `sha256`, its digest in hex. `role` is "admin", "viewer" or "user" (default), `user` is the name by default.',
   ),
   celeriac_manager_jwt_secret: row(nullable(text), null, 'Secret for verifying JSON Web Tokens (HS256, 384, 512).'),
@@ -37,11 +37,11 @@ export const MANAGER = {
     'For development: everyone who can reach the job manager is an admin. Works only on a loopback address.',
   ),
   celeriac_manager_trusted_proxies: row(
-    texts,
+    strings,
     [],
     'Proxies whose `X-Forwarded-For` is trusted: addresses, subnets, `loopback`, `linklocal`, `uniquelocal`.',
   ),
-  celeriac_manager_cors_origins: row(texts, [], 'Origins of web pages that may use the job manager; `*`: any.'),
+  celeriac_manager_cors_origins: row(strings, [], 'Origins of web pages that may use the job manager; `*`: any.'),
   celeriac_manager_rate_limit: row(
     count(),
     30_000,
@@ -58,5 +58,5 @@ export const MANAGER = {
     false,
     'Respond with 400 instead of 409 if the status of a job does not allow a request, as older Python APIs do.',
   ),
-  celeriac_manager_tasks: row(texts, ['*'], 'Tasks that can run as jobs over HTTP: names, or patterns with *.'),
+  celeriac_manager_tasks: row(strings, ['*'], 'Tasks that can run as jobs over HTTP: names, or patterns with *.'),
 } as const;

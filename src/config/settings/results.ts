@@ -6,16 +6,16 @@ import {
   count,
   credentials,
   dict,
-  endless,
+  amountOrInfinity,
   flag,
   name,
   nullable,
   serializer,
   ssl,
   text,
-  whole,
+  integer,
 } from '../kinds.ts';
-import { SECONDS, INERT, NOTHING, row } from '../row.ts';
+import { SECONDS, INERT, EMPTY_DICT, row } from '../row.ts';
 import { TRANSPORT_OPTIONS } from './broker.ts';
 
 export const RESULTS = {
@@ -29,7 +29,7 @@ export const RESULTS = {
   ),
   result_backend_transport_options: row(
     dict,
-    NOTHING,
+    EMPTY_DICT,
     'Options for the result backend: global_keyprefix, master_name, sentinel_kwargs, result_chord_ordered, retry_policy ...',
     // Accept the broker's transport options too, because Python projects often use one dict for both settings.
     {
@@ -74,7 +74,7 @@ export const RESULTS = {
   result_exchange: row(text, 'celeryresults', 'AMQP results.', INERT),
   result_exchange_type: row(text, 'direct', 'AMQP results.', INERT),
   result_cache_max: row(
-    nullable(whole),
+    nullable(integer),
     -1,
     'How many results a client keeps in memory after it has read them; 0 or null: all, -1: none.',
   ),
@@ -85,7 +85,11 @@ export const RESULTS = {
     false,
     'While the result backend is unavailable, workers and clients retry up to result_backend_max_retries times. If false, a worker retries forever and a client 20 times.',
   ),
-  result_backend_max_retries: row(endless, Infinity, 'Maximum number of retries with result_backend_always_retry.'),
+  result_backend_max_retries: row(
+    amountOrInfinity,
+    Infinity,
+    'Maximum number of retries with result_backend_always_retry.',
+  ),
   result_backend_base_sleep_between_retries_ms: row(
     amount,
     10,

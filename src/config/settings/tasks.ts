@@ -5,7 +5,7 @@ import {
   anything,
   count,
   dict,
-  endless,
+  amountOrInfinity,
   flag,
   name,
   nullable,
@@ -75,7 +75,7 @@ export const TASKS = {
     'How many times a client retries sending, and with which delays in seconds, before the call fails. max_retries null: no limit.',
     {
       options: {
-        max_retries: nullable(endless),
+        max_retries: nullable(amountOrInfinity),
         interval_start: amount,
         interval_step: amount,
         interval_max: amount,

@@ -1,6 +1,6 @@
 /** Worker settings that also exist in Celery. */
 
-import { amount, concurrency, count, flag, idText, name, nullable, text } from '../kinds.ts';
+import { amount, concurrency, count, flag, nameOrId, name, nullable, text } from '../kinds.ts';
 import { SECONDS, INERT, row } from '../row.ts';
 
 export const WORKER = {
@@ -108,9 +108,11 @@ export const WORKER = {
       flag: 'worker --pidfile',
     },
   ),
-  worker_uid: row(nullable(idText), null, 'Run as this user.', { flag: 'worker --uid' }),
-  worker_gid: row(nullable(idText), null, 'Run as this group.', { flag: 'worker --gid' }),
-  worker_umask: row(nullable(idText), null, 'umask of the worker, octal with a leading 0.', { flag: 'worker --umask' }),
+  worker_uid: row(nullable(nameOrId), null, 'Run as this user.', { flag: 'worker --uid' }),
+  worker_gid: row(nullable(nameOrId), null, 'Run as this group.', { flag: 'worker --gid' }),
+  worker_umask: row(nullable(nameOrId), null, 'umask of the worker, octal with a leading 0.', {
+    flag: 'worker --umask',
+  }),
   worker_executable: row(nullable(text), null, 'The Node.js executable that --detach starts.', {
     flag: 'worker --executable',
   }),

@@ -1,7 +1,7 @@
 /** Buttons that trigger a change, together with their confirmation dialog and the notice that shows the outcome. */
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Done, Me } from '../documents.ts';
+import type { ActionResult, Me } from '../documents.ts';
 import { Store } from '../store.ts';
 
 export const Caller = createContext<Me>({ user: '', role: 'viewer' });
@@ -11,7 +11,7 @@ interface Notice {
   readonly lines: readonly string[];
 }
 
-interface Question {
+interface Confirmation {
   readonly title: string;
   readonly text: string;
   readonly verb: string;
@@ -25,13 +25,13 @@ export type Values = Readonly<Record<string, string | undefined>>;
 
 const NOTICE_MS = 8000;
 const notice = new Store<Notice | null>(null);
-const question = new Store<Question | null>(null);
+const confirmation = new Store<Confirmation | null>(null);
 
 interface ActionProps {
   readonly label: string;
   /** Name of the action's target, such as a queue. Used in the dialog title and the button's `aria-label`. */
   readonly on: string;
-  readonly run: (values: Values) => Promise<Done>;
+  readonly run: (values: Values) => Promise<ActionResult>;
   /** Text of the confirmation dialog. Set it for actions that cannot be undone. */
   readonly asks?: string;
   readonly isDangerous?: boolean;
@@ -67,7 +67,14 @@ export function Action({ label, on, run, asks, isDangerous = false, isForUsers =
     if (isBusy) return;
     if (asks === undefined) void perform({});
     else
-      question.set({ title: `${label}: ${on}`, text: asks, verb: label, isDangerous, fields: children, run: perform });
+      confirmation.set({
+        title: `${label}: ${on}`,
+        text: asks,
+        verb: label,
+        isDangerous,
+        fields: children,
+        run: perform,
+      });
   };
   return (
     <button
@@ -85,22 +92,22 @@ export function Action({ label, on, run, asks, isDangerous = false, isForUsers =
  * Displays a notice. It disappears after `NOTICE_MS`, except that errors and multi-line notices stay until they are
  * closed.
  */
-function show(shown: Notice): void {
-  notice.set(shown);
-  if (shown.isError || shown.lines.length > 1) return;
+function show(activeNotice: Notice): void {
+  notice.set(activeNotice);
+  if (activeNotice.isError || activeNotice.lines.length > 1) return;
   setTimeout(() => {
-    if (notice.value === shown) notice.set(null);
+    if (notice.value === activeNotice) notice.set(null);
   }, NOTICE_MS);
 }
 
 export function Notices() {
-  const shown = notice.use();
+  const activeNotice = notice.use();
   return (
     <div role="status" class="notices">
-      {shown !== null && (
-        <div class={`notice ${shown.isError ? 'bad' : 'good'}`}>
+      {activeNotice !== null && (
+        <div class={`notice ${activeNotice.isError ? 'bad' : 'good'}`}>
           <div>
-            {shown.lines.map((text) => (
+            {activeNotice.lines.map((text) => (
               <p>{text}</p>
             ))}
           </div>
@@ -111,29 +118,34 @@ export function Notices() {
   );
 }
 
-export function Questions() {
-  const asked = question.use();
+export function ConfirmDialog() {
+  const pending = confirmation.use();
   const dialog = useRef<HTMLDialogElement>(null);
-  useLayoutEffect(() => dialog.current?.showModal(), [asked]);
-  if (asked === null) return null;
+  useLayoutEffect(() => dialog.current?.showModal(), [pending]);
+  if (pending === null) return null;
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     const values = Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Values;
     dialog.current?.close();
-    void asked.run(values);
+    void pending.run(values);
   };
   return (
-    <dialog ref={dialog} aria-labelledby="question" aria-describedby="question-text" onClose={() => question.set(null)}>
+    <dialog
+      ref={dialog}
+      aria-labelledby="question"
+      aria-describedby="question-text"
+      onClose={() => confirmation.set(null)}
+    >
       <form onSubmit={submit}>
-        <h2 id="question">{asked.title}</h2>
-        <p id="question-text">{asked.text}</p>
-        {asked.fields}
+        <h2 id="question">{pending.title}</h2>
+        <p id="question-text">{pending.text}</p>
+        {pending.fields}
         <div class="actions">
           <button type="button" onClick={() => dialog.current?.close()}>
             Back
           </button>
-          <button type="submit" class={asked.isDangerous ? 'primary danger' : 'primary'}>
-            {asked.verb}
+          <button type="submit" class={pending.isDangerous ? 'primary danger' : 'primary'}>
+            {pending.verb}
           </button>
         </div>
       </form>

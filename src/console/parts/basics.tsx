@@ -79,7 +79,7 @@ export const toneOf = (state: string): string => TONES[state.toLowerCase()] ?? '
 
 export const State = ({ of }: { of: string }) => <span class={`state ${toneOf(of)}`}>{of.toLowerCase()}</span>;
 
-export function When({ time }: { time: string | null }) {
+export function RelativeTime({ time }: { time: string | null }) {
   if (time === null) return <>–</>;
   return (
     <time dateTime={time} title={absolute(time)}>
@@ -137,7 +137,7 @@ export function Table<Row>(props: {
 }
 
 /** Renders a list of labeled values. Items that are null or undefined are omitted. */
-export function Facts({ items }: { items: Readonly<Record<string, ComponentChildren>> }) {
+export function DetailList({ items }: { items: Readonly<Record<string, ComponentChildren>> }) {
   return (
     <dl class="facts">
       {Object.entries(items).map(([name, value]) =>
@@ -165,7 +165,7 @@ export function Pager({ cursor, next }: { cursor: string | undefined; next: stri
 }
 
 /** Renders a drop-down filter whose value is stored in the URL. Each item of `options` is a `[value, label]` pair. */
-export function Choice(props: {
+export function SelectFilter(props: {
   name: string;
   label: string;
   value: string | undefined;
@@ -188,7 +188,7 @@ export function Choice(props: {
 /**
  * Renders a text filter whose value is stored in the URL. The filter is applied on Enter or when the input loses focus.
  */
-export function Field({
+export function TextFilter({
   name,
   label,
   value = '',

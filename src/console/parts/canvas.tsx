@@ -4,28 +4,28 @@
  */
 import dagre from '@dagrejs/dagre';
 import { useMemo } from 'preact/hooks';
-import type { Relative } from '../documents.ts';
+import type { RelatedTask } from '../documents.ts';
 import { shortId } from '../format.ts';
 import { link } from '../route.ts';
 import { toneOf } from './basics.tsx';
 
-export interface CanvasTask extends Relative {
+export interface CanvasTask extends RelatedTask {
   /** Ids of the tasks that must finish before this task is sent. */
   readonly waitsFor?: readonly string[];
 }
 
 const WIDTH = 176;
 const HEIGHT = 44;
-const MOST_NAME = 21;
+const MAX_NAME_LENGTH = 21;
 
 /**
  * True if the task blocks the rest of the canvas, meaning that it has not succeeded and is not waiting for another
  * task.
  */
-const holdsUp = ({ state, waitsFor = [] }: CanvasTask): boolean => state !== 'SUCCESS' && waitsFor.length === 0;
+const isBlocking = ({ state, waitsFor = [] }: CanvasTask): boolean => state !== 'SUCCESS' && waitsFor.length === 0;
 
 export function Canvas({ tasks, current }: { tasks: readonly CanvasTask[]; current: string }) {
-  const { width, height, places, arrows } = useMemo(() => layOut(tasks), [JSON.stringify(tasks)]);
+  const { width, height, positions, arrows } = useMemo(() => computeLayout(tasks), [JSON.stringify(tasks)]);
   return (
     <div class="scrolls canvas">
       <svg width={width} height={height} role="group" aria-label="The tasks of this canvas">
@@ -35,10 +35,10 @@ export function Canvas({ tasks, current }: { tasks: readonly CanvasTask[]; curre
         {arrows.map((points) => (
           <polyline points={points} marker-end="url(#tip)" />
         ))}
-        {tasks.map((task, at) => {
-          const { x, y } = places[at] ?? { x: 0, y: 0 };
+        {tasks.map((task, index) => {
+          const { x, y } = positions[index] ?? { x: 0, y: 0 };
           const name = task.name ?? shortId(task.id);
-          const status = `${task.state.toLowerCase()}${holdsUp(task) ? ' · holds up the rest' : ''}`;
+          const status = `${task.state.toLowerCase()}${isBlocking(task) ? ' · holds up the rest' : ''}`;
           return (
             <a
               key={task.id}
@@ -47,12 +47,12 @@ export function Canvas({ tasks, current }: { tasks: readonly CanvasTask[]; curre
               aria-current={task.id === current}
             >
               <g
-                class={`${toneOf(task.state)} ${holdsUp(task) ? 'holds-up' : ''}`}
+                class={`${toneOf(task.state)} ${isBlocking(task) ? 'holds-up' : ''}`}
                 transform={`translate(${x - WIDTH / 2} ${y - HEIGHT / 2})`}
               >
                 <rect width={WIDTH} height={HEIGHT} rx="6" />
                 <text x="10" y="18">
-                  {name.length > MOST_NAME ? `…${name.slice(1 - MOST_NAME)}` : name}
+                  {name.length > MAX_NAME_LENGTH ? `…${name.slice(1 - MAX_NAME_LENGTH)}` : name}
                 </text>{' '}
                 <text x="10" y="34" class="status">
                   {status}
@@ -71,9 +71,14 @@ interface Point {
   readonly y: number;
 }
 
-function layOut(tasks: readonly CanvasTask[]): { width: number; height: number; places: Point[]; arrows: string[] } {
+function computeLayout(tasks: readonly CanvasTask[]): {
+  width: number;
+  height: number;
+  positions: Point[];
+  arrows: string[];
+} {
   // Name the nodes by index, because dagre uses node names as object keys and a task id can be any string.
-  const indexes = new Map(tasks.map(({ id }, at) => [id, String(at)]));
+  const indexes = new Map(tasks.map(({ id }, index) => [id, String(index)]));
   const graph = new dagre.graphlib.Graph().setGraph({
     rankdir: 'LR',
     nodesep: 10,
@@ -81,11 +86,11 @@ function layOut(tasks: readonly CanvasTask[]): { width: number; height: number; 
     marginx: 12,
     marginy: 12,
   });
-  for (const at of indexes.values()) graph.setNode(at, { width: WIDTH, height: HEIGHT });
-  for (const [at, { parent_id: parent, waitsFor = [] }] of tasks.entries()) {
+  for (const index of indexes.values()) graph.setNode(index, { width: WIDTH, height: HEIGHT });
+  for (const [index, { parent_id: parent, waitsFor = [] }] of tasks.entries()) {
     for (const before of [parent ?? '', ...waitsFor]) {
       const from = indexes.get(before);
-      if (from !== undefined && from !== String(at)) graph.setEdge(from, String(at), {});
+      if (from !== undefined && from !== String(index)) graph.setEdge(from, String(index), {});
     }
   }
   dagre.layout(graph);
@@ -93,7 +98,7 @@ function layOut(tasks: readonly CanvasTask[]): { width: number; height: number; 
   return {
     width,
     height,
-    places: tasks.map((_task, at) => graph.node(String(at)) as Point),
+    positions: tasks.map((_task, index) => graph.node(String(index)) as Point),
     arrows: graph
       .edges()
       .map((edge) => (graph.edge(edge) as { points: Point[] }).points.map(({ x, y }) => `${x},${y}`).join(' ')),

@@ -21,7 +21,7 @@ interface ChartProps {
 
 const HEIGHT = 170;
 const FONT = '11px Inter, system-ui, sans-serif';
-const WHOLE_STEPS = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((power) => [1, 2, 5].map((digit) => digit * 10 ** power));
+const INTEGER_STEPS = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((power) => [1, 2, 5].map((digit) => digit * 10 ** power));
 
 export function Chart(props: ChartProps) {
   const frame = useRef<HTMLDivElement>(null);
@@ -31,15 +31,15 @@ export function Chart(props: ChartProps) {
   useLayoutEffect(() => {
     const element = frame.current;
     if (element === null) return undefined;
-    const drawn = (plot.current = new uPlot(optionsOf(props, element), data, element));
-    const sizes = new ResizeObserver(() => drawn.setSize({ width: element.clientWidth, height: HEIGHT }));
-    sizes.observe(element);
+    const chart = (plot.current = new uPlot(optionsOf(props, element), data, element));
+    const resizeObserver = new ResizeObserver(() => chart.setSize({ width: element.clientWidth, height: HEIGHT }));
+    resizeObserver.observe(element);
     const scheme = matchMedia('(prefers-color-scheme: dark)');
-    scheme.onchange = () => drawn.redraw();
+    scheme.onchange = () => chart.redraw();
     return () => {
       scheme.onchange = null;
-      sizes.disconnect();
-      drawn.destroy();
+      resizeObserver.disconnect();
+      chart.destroy();
     };
   }, []);
   useLayoutEffect(() => plot.current?.setData(data));
@@ -48,36 +48,36 @@ export function Chart(props: ChartProps) {
 }
 
 function optionsOf({ series, format, isWhole = false }: ChartProps, element: HTMLElement): uPlot.Options {
-  const colour =
+  const color =
     (name: string, alpha = '') =>
     (): string =>
       getComputedStyle(element).getPropertyValue(`--${name}`).trim() + alpha;
-  const axis = { stroke: colour('quiet'), font: FONT, ticks: { show: false } };
-  const clock = (seconds: number): string =>
+  const axis = { stroke: color('quiet'), font: FONT, ticks: { show: false } };
+  const formatTime = (seconds: number): string =>
     new Date(seconds * 1000).toLocaleTimeString([], { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
   return {
     width: element.clientWidth,
     height: HEIGHT,
     cursor: { y: false, drag: { x: false, y: false } },
-    scales: { y: { range: (_plot, _least, most) => [0, most > 0 ? most * 1.1 : 1] } },
+    scales: { y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] } },
     axes: [
-      { ...axis, size: 26, space: 70, grid: { show: false }, values: (_plot, ticks) => ticks.map(clock) },
+      { ...axis, size: 26, space: 70, grid: { show: false }, values: (_plot, ticks) => ticks.map(formatTime) },
       {
         ...axis,
         size: 56,
-        grid: { stroke: colour('line'), width: 1 },
+        grid: { stroke: color('line'), width: 1 },
         values: (_plot, ticks) => ticks.map(format),
-        ...(isWhole && { incrs: WHOLE_STEPS }),
+        ...(isWhole && { incrs: INTEGER_STEPS }),
       },
     ],
     series: [
-      { label: 'at', value: (_plot, seconds: number | null) => (seconds === null ? '' : clock(seconds)) },
+      { label: 'at', value: (_plot, seconds: number | null) => (seconds === null ? '' : formatTime(seconds)) },
       ...series.map(({ label, tone }): uPlot.Series => ({
         label,
-        stroke: colour(tone),
-        fill: colour(tone, '1c'),
+        stroke: color(tone),
+        fill: color(tone, '1c'),
         width: 1.5,
-        points: { show: !isWhole, size: 3, fill: colour(tone) },
+        points: { show: !isWhole, size: 3, fill: color(tone) },
         value: (_plot, value: number | null) => (value === null ? '' : format(value)),
       })),
     ],

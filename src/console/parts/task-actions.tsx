@@ -1,11 +1,11 @@
 /** Buttons that rerun or revoke one task, or all tasks that match a filter. */
 import { post } from '../api.ts';
-import type { Done } from '../documents.ts';
+import type { ActionResult } from '../documents.ts';
 import { Action, type Values } from './action.tsx';
 
-type Choice = { readonly ids: readonly string[] } | { readonly filter: Values };
+type TaskSelection = { readonly ids: readonly string[] } | { readonly filter: Values };
 
-export const hasEnded = (state: string): boolean => ['SUCCESS', 'FAILURE', 'REVOKED'].includes(state);
+export const isFinalState = (state: string): boolean => ['SUCCESS', 'FAILURE', 'REVOKED'].includes(state);
 
 export function Rerun({ id, on }: { id: string; on: string }) {
   return (
@@ -31,7 +31,7 @@ export function Rerun({ id, on }: { id: string; on: string }) {
  * Reruns a task with the arguments that the user typed. The input is inserted into the request body verbatim, because a
  * round trip through `JSON.parse` would round large integers.
  */
-async function rerun(id: string, values: Values): Promise<Done> {
+async function rerun(id: string, values: Values): Promise<ActionResult> {
   const members = Object.entries(values).flatMap(([name, text = '']) => {
     if (text.trim() === '') return [];
     try {
@@ -44,7 +44,7 @@ async function rerun(id: string, values: Values): Promise<Done> {
   return post('history/rerun', `{${[`"ids": ${JSON.stringify([id])}`, ...members].join(', ')}}`);
 }
 
-export function Revoke({ choice, on, label = 'Revoke' }: { choice: Choice; on: string; label?: string }) {
+export function Revoke({ choice, on, label = 'Revoke' }: { choice: TaskSelection; on: string; label?: string }) {
   return (
     <Action
       label={label}

@@ -2,7 +2,7 @@ import { post, query, useApi } from '../api.ts';
 import type { DeadLetter } from '../documents.ts';
 import { count } from '../format.ts';
 import { Action } from '../parts/action.tsx';
-import { Card, Empty, Facts, Field, Loaded, Page, Pager, When } from '../parts/basics.tsx';
+import { Card, Empty, DetailList, TextFilter, Loaded, Page, Pager, RelativeTime } from '../parts/basics.tsx';
 import { link, type Route } from '../route.ts';
 
 export function DeadLetters({ params: { queue, cursor } }: Route) {
@@ -13,7 +13,7 @@ export function DeadLetters({ params: { queue, cursor } }: Route) {
   return (
     <Page title="Dead letters">
       <div class="filters" role="search">
-        <Field name="queue" label="Queue" value={queue} />
+        <TextFilter name="queue" label="Queue" value={queue} />
       </div>
       <Loaded from={page}>
         {({ dead_letters: letters, next_cursor }) => (
@@ -58,12 +58,12 @@ function Letter({ letter: { id, time, queue, reason, task, task_id, size, messag
   );
   return (
     <Card title={task ?? 'Unreadable message'} aside={actions}>
-      <Facts
+      <DetailList
         items={{
           Reason: <span class="bad">{reason}</span>,
           Arrived: (
             <>
-              <When time={time} /> from {queue || 'an unknown queue'}, {count(size)} bytes
+              <RelativeTime time={time} /> from {queue || 'an unknown queue'}, {count(size)} bytes
             </>
           ),
           Task: task_id && <a href={link('tasks', task_id)}>{task_id}</a>,

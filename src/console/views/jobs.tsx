@@ -1,8 +1,21 @@
 import { path, post, query, useApi } from '../api.ts';
-import type { Done, Job } from '../documents.ts';
-import { absolute, asText, shortId } from '../format.ts';
+import type { ActionResult, Job } from '../documents.ts';
+import { absolute, formatValue, shortId } from '../format.ts';
 import { Action } from '../parts/action.tsx';
-import { Card, Choice, Code, Empty, Facts, Field, Loaded, Page, Pager, State, Table, When } from '../parts/basics.tsx';
+import {
+  Card,
+  SelectFilter,
+  Code,
+  Empty,
+  DetailList,
+  TextFilter,
+  Loaded,
+  Page,
+  Pager,
+  State,
+  Table,
+  RelativeTime,
+} from '../parts/basics.tsx';
 import { link, route, type Route } from '../route.ts';
 
 const STATUSES = ['pending', 'scheduled', 'running', 'paused', 'resumed', 'completed', 'failed', 'cancelled'];
@@ -17,8 +30,8 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
   return (
     <Page title="Jobs">
       <div class="filters" role="search">
-        <Choice name="status" label="Status" value={status} options={STATUS_OPTIONS} />
-        <Field name="task_name" label="Task" value={task_name} hint="the full name" />
+        <SelectFilter name="status" label="Status" value={status} options={STATUS_OPTIONS} />
+        <TextFilter name="task_name" label="Task" value={task_name} hint="the full name" />
       </div>
       <div class="card">
         <Loaded from={page}>
@@ -47,8 +60,12 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
                   },
                   { title: 'Progress', kind: 'wide', cell: (job) => <Progress job={job} /> },
                   { title: 'Owner', kind: 'minor', cell: ({ user_id }) => user_id ?? '–' },
-                  { title: 'Created', kind: 'number minor', cell: ({ created_at }) => <When time={created_at} /> },
-                  { title: 'Actions', kind: 'end', cell: (job) => <Steering job={job} /> },
+                  {
+                    title: 'Created',
+                    kind: 'number minor',
+                    cell: ({ created_at }) => <RelativeTime time={created_at} />,
+                  },
+                  { title: 'Actions', kind: 'end', cell: (job) => <JobActions job={job} /> },
                 ]}
               />
               <Pager cursor={cursor} next={next_cursor} />
@@ -61,19 +78,22 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
 }
 
 export function JobView({ id }: Route) {
-  const shown = useApi<Job>(path`jobs/${id}`, LIVE_MS);
+  const jobResource = useApi<Job>(path`jobs/${id}`, LIVE_MS);
   const checkpoint = useApi<{ saved_at: string | null; data: unknown }>(path`jobs/${id}/checkpoint`);
   const log = useApi<{ logs: { timestamp: string | null; level: string | null; message: string }[] }>(
     path`jobs/${id}/logs?tail=200`,
     2 * LIVE_MS,
   );
   return (
-    <Page title={shown.data?.task_name ?? 'Job'} actions={shown.data && <Steering job={shown.data} />}>
+    <Page
+      title={jobResource.data?.task_name ?? 'Job'}
+      actions={jobResource.data && <JobActions job={jobResource.data} />}
+    >
       <div class="columns">
         <Card title="Details">
-          <Loaded from={shown}>
+          <Loaded from={jobResource}>
             {(job) => (
-              <Facts
+              <DetailList
                 items={{
                   Id: <code>{id}</code>,
                   Status: <State of={job.status} />,
@@ -82,14 +102,14 @@ export function JobView({ id }: Route) {
                   Worker: job.worker,
                   Created: job.created_at && absolute(job.created_at),
                   'Resumed as': job.resumed_as && <a href={link('jobs', job.resumed_as)}>{job.resumed_as}</a>,
-                  Result: job.result === null ? null : <code>{asText(job.result)}</code>,
+                  Result: job.result === null ? null : <code>{formatValue(job.result)}</code>,
                   Error: job.error && <code class="bad">{`${job.error.type}: ${job.error.message}`}</code>,
                 }}
               />
             )}
           </Loaded>
         </Card>
-        <Card title="Checkpoint" aside={checkpoint.data?.saved_at && <When time={checkpoint.data.saved_at} />}>
+        <Card title="Checkpoint" aside={checkpoint.data?.saved_at && <RelativeTime time={checkpoint.data.saved_at} />}>
           <Loaded from={checkpoint}>
             {({ data }) =>
               data === null ? (
@@ -97,7 +117,7 @@ export function JobView({ id }: Route) {
                   No checkpoint is saved. A task saves one with <code>task.checkpoint.save()</code>.
                 </Empty>
               ) : (
-                <Code>{asText(data)}</Code>
+                <Code>{formatValue(data)}</Code>
               )
             }
           </Loaded>
@@ -138,9 +158,9 @@ function Progress({ job: { progress, status } }: { job: Job }) {
   );
 }
 
-function Steering({ job: { job_id: id, task_name, status } }: { job: Job }) {
+function JobActions({ job: { job_id: id, task_name, status } }: { job: Job }) {
   const common = { on: `${task_name ?? 'job'} ${shortId(id)}`, isForUsers: true };
-  const steer = (verb: string, message: string) => async (): Promise<Done> => {
+  const jobAction = (verb: string, message: string) => async (): Promise<ActionResult> => {
     const { new_job_id: next } = await post<Job>(path`jobs/${id}/${verb}`);
     if (next !== undefined && route.value.id === id) location.hash = link('jobs', next);
     return { message };
@@ -148,16 +168,18 @@ function Steering({ job: { job_id: id, task_name, status } }: { job: Job }) {
   const isActive = ['pending', 'scheduled', 'running'].includes(status);
   return (
     <>
-      {isActive && <Action {...common} label="Pause" run={steer('pause', 'The job stops at its next pause point.')} />}
+      {isActive && (
+        <Action {...common} label="Pause" run={jobAction('pause', 'The job stops at its next pause point.')} />
+      )}
       {status === 'paused' && (
-        <Action {...common} label="Resume" run={steer('resume', 'The job resumes from its checkpoint.')} />
+        <Action {...common} label="Resume" run={jobAction('resume', 'The job resumes from its checkpoint.')} />
       )}
       {!isActive && status !== 'resumed' && (
         <Action
           {...common}
           label="Restart"
           asks="The job runs again from its start, as a new job."
-          run={steer('restart', 'The job was restarted.')}
+          run={jobAction('restart', 'The job was restarted.')}
         />
       )}
       {(isActive || status === 'paused') && (
@@ -166,7 +188,7 @@ function Steering({ job: { job_id: id, task_name, status } }: { job: Job }) {
           label="Cancel"
           isDangerous
           asks="A cancelled job cannot be resumed."
-          run={steer('cancel', 'The job is cancelled.')}
+          run={jobAction('cancel', 'The job is cancelled.')}
         />
       )}
     </>

@@ -1,7 +1,7 @@
 import { useApi } from '../api.ts';
 import type { Counts, Queue, Worker } from '../documents.ts';
-import { absolute, count, counted, duration } from '../format.ts';
-import { Card, Choice, Empty, Loaded, Page, State, Table } from '../parts/basics.tsx';
+import { absolute, count, pluralize, duration } from '../format.ts';
+import { Card, SelectFilter, Empty, Loaded, Page, State, Table } from '../parts/basics.tsx';
 import { Chart } from '../parts/chart.tsx';
 import { link, type Route } from '../route.ts';
 
@@ -24,13 +24,16 @@ export function Overview({ params }: Route) {
   const workers = useApi<{ workers: Worker[] }>('cluster/workers', 10_000);
   const warnings = useApi<{ warnings: { cost: string; text: string }[] }>('cluster/warnings', 300_000);
   return (
-    <Page title="Overview" actions={<Choice name="minutes" label="Last" value={params['minutes']} options={SPANS} />}>
+    <Page
+      title="Overview"
+      actions={<SelectFilter name="minutes" label="Last" value={params['minutes']} options={SPANS} />}
+    >
       <Loaded from={counts}>
         {(data) => <Throughput counts={data} since={`${minutes}m`} queues={queues.data?.queues} />}
       </Loaded>
       <div class="columns">
         <Card title="Queues" aside={<a href={link('queues')}>All queues</a>}>
-          <Loaded from={queues}>{(data) => <Depths queues={data.queues} />}</Loaded>
+          <Loaded from={queues}>{(data) => <QueueDepths queues={data.queues} />}</Loaded>
         </Card>
         <Card title="Workers" aside={<a href={link('workers')}>All workers</a>}>
           <Loaded from={workers}>
@@ -124,7 +127,7 @@ function Throughput({
       <div class="columns">
         <Card title="Tasks per minute">
           <Chart
-            summary={`${counted(succeeded, 'task')} succeeded, ${count(failed)} failed, ${count(retried)} were retried`}
+            summary={`${pluralize(succeeded, 'task')} succeeded, ${count(failed)} failed, ${count(retried)} were retried`}
             times={times}
             format={count}
             isWhole
@@ -169,7 +172,7 @@ function Figure({
   );
 }
 
-function Depths({ queues }: { queues: readonly Queue[] }) {
+function QueueDepths({ queues }: { queues: readonly Queue[] }) {
   const deepest = queues.toSorted((a, b) => waitingIn(b) - waitingIn(a)).slice(0, 8);
   return (
     <Table

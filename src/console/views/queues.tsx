@@ -1,6 +1,6 @@
 import { path, post, useApi } from '../api.ts';
 import type { Limit, Queue } from '../documents.ts';
-import { count, counted, duration } from '../format.ts';
+import { count, pluralize, duration } from '../format.ts';
 import { Action, type Values } from '../parts/action.tsx';
 import { Card, Empty, Loaded, Page, State, Table } from '../parts/basics.tsx';
 import { link } from '../route.ts';
@@ -75,7 +75,7 @@ export function Queues() {
 
 function QueueActions({ queue: { name, paused_since, queued, limited } }: { queue: Queue }) {
   const run = (verb: string) => () => post<{ message: string }>(path`cluster/queues/${name}/${verb}`);
-  const asks = `This deletes the messages that are queued or limited, now ${counted(queued + limited, 'message')}. It cannot be undone.`;
+  const asks = `This deletes the messages that are queued or limited, now ${pluralize(queued + limited, 'message')}. It cannot be undone.`;
   return (
     <>
       {paused_since === null ? (

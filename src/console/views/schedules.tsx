@@ -1,7 +1,7 @@
 import { path, post, useApi } from '../api.ts';
-import type { Done, Schedule } from '../documents.ts';
+import type { ActionResult, Schedule } from '../documents.ts';
 import { Action } from '../parts/action.tsx';
-import { Loaded, Page, State, Table, When } from '../parts/basics.tsx';
+import { Loaded, Page, State, Table, RelativeTime } from '../parts/basics.tsx';
 import { link } from '../route.ts';
 
 export function Schedules() {
@@ -34,8 +34,8 @@ export function Schedules() {
                   kind: 'wide minor',
                   cell: ({ schedule }) => <code>{schedule.replace(/^<|>$/gu, '')}</code>,
                 },
-                { title: 'Last run', kind: 'number', cell: ({ last_run }) => <When time={last_run} /> },
-                { title: 'Next run', kind: 'number', cell: ({ next_run }) => <When time={next_run} /> },
+                { title: 'Last run', kind: 'number', cell: ({ last_run }) => <RelativeTime time={last_run} /> },
+                { title: 'Next run', kind: 'number', cell: ({ next_run }) => <RelativeTime time={next_run} /> },
                 { title: 'Actions', kind: 'end', cell: (entry) => <EntryActions entry={entry} /> },
               ]}
             />
@@ -47,7 +47,7 @@ export function Schedules() {
 }
 
 function EntryActions({ entry: { name, task, enabled, can_disable } }: { entry: Schedule }) {
-  const run = (verb: string) => () => post<Done>(path`schedules/${name}/${verb}`);
+  const run = (verb: string) => () => post<ActionResult>(path`schedules/${name}/${verb}`);
   return (
     <>
       {task !== null && (

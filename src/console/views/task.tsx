@@ -1,24 +1,24 @@
 import { path, useApi } from '../api.ts';
-import type { Relative, Step, Task, Whereabouts } from '../documents.ts';
+import type { RelatedTask, Step, Task, Whereabouts } from '../documents.ts';
 import { absolute, duration } from '../format.ts';
-import { Card, Code, Facts, Loaded, Page, State, toneOf } from '../parts/basics.tsx';
+import { Card, Code, DetailList, Loaded, Page, State, toneOf } from '../parts/basics.tsx';
 import { Canvas, type CanvasTask } from '../parts/canvas.tsx';
-import { hasEnded, Rerun, Revoke } from '../parts/task-actions.tsx';
+import { isFinalState, Rerun, Revoke } from '../parts/task-actions.tsx';
 import { link, type Route } from '../route.ts';
 
 export function TaskView({ id }: Route) {
-  const past = useApi<{ task: Task; relatives: Relative[] }>(path`history/tasks/${id}`);
+  const taskHistory = useApi<{ task: Task; relatives: RelatedTask[] }>(path`history/tasks/${id}`);
   // Poll less often, because the `why` route searches Redis for the task and is the most expensive request.
   const why = useApi<Whereabouts>(path`tasks/${id}/why`, 15_000);
-  const task = past.data?.task;
+  const task = taskHistory.data?.task;
   const name = task?.name ?? why.data?.task_name ?? 'Task';
   const state = task?.state ?? why.data?.state ?? 'PENDING';
   const awaited = awaitedIn(why.data);
   // A task that has not been sent yet has no history, so load its canvas from the history of a task that it waits for.
-  const before = useApi<{ relatives: Relative[] }>(
+  const awaitedHistory = useApi<{ relatives: RelatedTask[] }>(
     task === undefined && awaited[0] ? path`history/tasks/${awaited[0].task_id}` : null,
   );
-  const canvas = canvasOf(id, name, (past.data ?? before.data)?.relatives ?? [], awaited);
+  const canvas = canvasOf(id, name, (taskHistory.data ?? awaitedHistory.data)?.relatives ?? [], awaited);
   const isKnown = task !== undefined || (why.data !== undefined && why.data.place !== 'unknown');
   return (
     <Page
@@ -28,7 +28,7 @@ export function TaskView({ id }: Route) {
         (state === 'FAILURE' ? (
           <Rerun id={id} on={name} />
         ) : (
-          !hasEnded(state) && <Revoke choice={{ ids: [id] }} on={name} />
+          !isFinalState(state) && <Revoke choice={{ ids: [id] }} on={name} />
         ))
       }
     >
@@ -43,7 +43,7 @@ export function TaskView({ id }: Route) {
       </Card>
       <div class="columns">
         <Card title="Details">
-          <Facts
+          <DetailList
             items={{
               Id: <code>{id}</code>,
               State: <State of={state} />,
@@ -58,13 +58,13 @@ export function TaskView({ id }: Route) {
           />
         </Card>
         <Card title="Attempts">
-          {past.error?.status === 404 ? (
+          {taskHistory.error?.status === 404 ? (
             <p class="empty">
               No event of this task is recorded. No worker has received it yet, or its worker runs without{' '}
               <code>-E</code>.
             </p>
           ) : (
-            <Loaded from={past}>{(data) => <Timeline steps={data.task.steps} />}</Loaded>
+            <Loaded from={taskHistory}>{(data) => <Timeline steps={data.task.steps} />}</Loaded>
           )}
         </Card>
       </div>
@@ -111,7 +111,7 @@ function awaitedIn(why: Whereabouts | undefined): { task_id: string; place: stri
 function canvasOf(
   id: string,
   name: string,
-  relatives: readonly Relative[],
+  relatives: readonly RelatedTask[],
   awaited: ReturnType<typeof awaitedIn>,
 ): CanvasTask[] {
   const tasks = new Map<string, CanvasTask>(relatives.map((task) => [task.id, task]));

@@ -1,9 +1,9 @@
 import { post, query, useApi } from '../api.ts';
 import type { ErrorGroup, Task } from '../documents.ts';
-import { count, counted, duration, shortId } from '../format.ts';
+import { count, pluralize, duration, shortId } from '../format.ts';
 import { Action } from '../parts/action.tsx';
-import { Card, Choice, Field, Loaded, Page, Pager, State, Table, When } from '../parts/basics.tsx';
-import { hasEnded, Rerun, Revoke } from '../parts/task-actions.tsx';
+import { Card, SelectFilter, TextFilter, Loaded, Page, Pager, State, Table, RelativeTime } from '../parts/basics.tsx';
+import { isFinalState, Rerun, Revoke } from '../parts/task-actions.tsx';
 import { link, setParams, type Route } from '../route.ts';
 
 const STATES = ['FAILURE', 'SUCCESS', 'STARTED', 'RECEIVED', 'PENDING', 'RETRY', 'REVOKED', 'REJECTED'];
@@ -27,12 +27,12 @@ export function Tasks({ params }: Route) {
   return (
     <Page title="Tasks">
       <div class="filters" role="search">
-        <Field name="search" label="Search" value={search} hint="id, argument, result or error" />
-        <Choice name="state" label="State" value={state} options={STATE_OPTIONS} />
-        <Choice name="since" label="Last" value={since} options={SINCE} />
-        <Field name="name" label="Name" value={name} hint="mails.*" />
-        <Field name="queue" label="Queue" value={queue} />
-        <Field name="worker" label="Worker" value={worker} />
+        <TextFilter name="search" label="Search" value={search} hint="id, argument, result or error" />
+        <SelectFilter name="state" label="State" value={state} options={STATE_OPTIONS} />
+        <SelectFilter name="since" label="Last" value={since} options={SINCE} />
+        <TextFilter name="name" label="Name" value={name} hint="mails.*" />
+        <TextFilter name="queue" label="Queue" value={queue} />
+        <TextFilter name="worker" label="Worker" value={worker} />
       </div>
       {error !== undefined && (
         <p class="hint">
@@ -44,21 +44,21 @@ export function Tasks({ params }: Route) {
       <Loaded from={page}>
         {({ tasks, total, next_cursor }) => {
           // Set `until` so that bulk actions exclude tasks that changed after this page was loaded.
-          const shown = { ...filter, until: cursor === undefined ? tasks[0]?.time : undefined };
-          const all = counted(total, 'task');
+          const bulkFilter = { ...filter, until: cursor === undefined ? tasks[0]?.time : undefined };
+          const all = pluralize(total, 'task');
           const aside =
             total > 0 &&
             state !== undefined &&
-            (state === 'FAILURE' || !hasEnded(state)) &&
+            (state === 'FAILURE' || !isFinalState(state)) &&
             (state === 'FAILURE' ? (
               <Action
                 label="Run all again"
                 on={all}
                 asks={`The ${all} that match run again under their ids.`}
-                run={() => post('history/rerun', { filter: shown })}
+                run={() => post('history/rerun', { filter: bulkFilter })}
               />
             ) : (
-              <Revoke label="Revoke all" on={all} choice={{ filter: shown }} />
+              <Revoke label="Revoke all" on={all} choice={{ filter: bulkFilter }} />
             ));
           return (
             <Card title={all} aside={aside}>
@@ -73,7 +73,7 @@ export function Tasks({ params }: Route) {
 }
 
 function TaskTable({ tasks, isFiltered }: { tasks: readonly Task[]; isFiltered: boolean }) {
-  const named = ({ id, name }: Task): string => `${name ?? 'task'} ${shortId(id)}`;
+  const labelOf = ({ id, name }: Task): string => `${name ?? 'task'} ${shortId(id)}`;
   return (
     <Table
       label="Tasks"
@@ -112,15 +112,15 @@ function TaskTable({ tasks, isFiltered }: { tasks: readonly Task[]; isFiltered: 
         },
         { title: 'Worker', kind: 'minor', cell: ({ worker }) => worker ?? '–' },
         { title: 'Ran', kind: 'number minor', cell: ({ runtime }) => duration(runtime) },
-        { title: 'Changed', kind: 'number', cell: ({ time }) => <When time={time} /> },
+        { title: 'Changed', kind: 'number', cell: ({ time }) => <RelativeTime time={time} /> },
         {
           title: 'Actions',
           kind: 'end',
           cell: (task) =>
             task.state === 'FAILURE' ? (
-              <Rerun id={task.id} on={named(task)} />
+              <Rerun id={task.id} on={labelOf(task)} />
             ) : (
-              !hasEnded(task.state) && <Revoke choice={{ ids: [task.id] }} on={named(task)} />
+              !isFinalState(task.state) && <Revoke choice={{ ids: [task.id] }} on={labelOf(task)} />
             ),
         },
       ]}
@@ -150,7 +150,7 @@ function Errors({ filter }: { filter: Route['params'] }) {
             ),
           },
           { title: 'Names', kind: 'name minor', cell: ({ names }) => names.join(', ') },
-          { title: 'Latest', kind: 'number', cell: ({ last }) => <When time={last} /> },
+          { title: 'Latest', kind: 'number', cell: ({ last }) => <RelativeTime time={last} /> },
         ]}
       />
     </Card>

@@ -2,16 +2,16 @@ import { path, post, useApi } from '../api.ts';
 import type { Worker } from '../documents.ts';
 import { count, duration, shortId } from '../format.ts';
 import { Action } from '../parts/action.tsx';
-import { Card, Empty, Facts, Loaded, Page } from '../parts/basics.tsx';
+import { Card, Empty, DetailList, Loaded, Page } from '../parts/basics.tsx';
 import { link } from '../route.ts';
 
-const MOST_SHOWN = 10;
+const MAX_ACTIVE_SHOWN = 10;
 
 export function Workers() {
-  const answer = useApi<{ workers: Worker[] }>('cluster/workers');
+  const response = useApi<{ workers: Worker[] }>('cluster/workers');
   return (
     <Page title="Workers">
-      <Loaded from={answer}>
+      <Loaded from={response}>
         {({ workers }) =>
           workers.length === 0 ? (
             <div class="card">
@@ -65,7 +65,7 @@ function WorkerCard({ worker: { name, pool, concurrency, uptime, accepted, queue
   const running = (
     <>
       {active.length} of {concurrency ?? '?'}
-      {active.slice(0, MOST_SHOWN).map((task) => (
+      {active.slice(0, MAX_ACTIVE_SHOWN).map((task) => (
         <div key={task.id} class="running">
           <a href={link('tasks', task.id)}>
             {task.name} <span class="id">{shortId(task.id)}</span>
@@ -79,7 +79,7 @@ function WorkerCard({ worker: { name, pool, concurrency, uptime, accepted, queue
   );
   return (
     <Card title={name} aside={actions}>
-      <Facts
+      <DetailList
         items={{
           Pool: pool && <code>{pool}</code>,
           Queues: queues.join(', ') || 'none',

@@ -71,7 +71,7 @@ local backlogs = cjson.decode(ARGV[5])
 for queue, scored in pairs(waiting) do
   call_in_batches('ZADD', index_key, scored)
   call_in_batches('ZADD', key_waiting(prefix, queue), scored)
-  if backlogs[queue] then show_backlog(backlogs[queue], key_waiting(prefix, queue), true) end
+  if backlogs[queue] then sync_backlog(backlogs[queue], key_waiting(prefix, queue), true) end
 end
 call_in_batches('ZREM', held_key, released)
 commit()

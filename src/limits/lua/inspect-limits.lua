@@ -20,8 +20,8 @@ for _, packed in ipairs(redis.call('HVALS', KEYS[1])) do
   for _, limit_key in ipairs(cmsgpack.unpack(packed)) do add_waiting(limit_key, 0) end
 end
 for i = 3, #ARGV do
-  for _, name in ipairs(redis.call('ZRANGE', key_lines(prefix, ARGV[i]), 0, max_count - 1)) do
-    add_waiting(parent_limit_of(name) or name, redis.call('LLEN', key_line(prefix, ARGV[i], name)))
+  for _, name in ipairs(redis.call('ZRANGE', key_wait_lists(prefix, ARGV[i]), 0, max_count - 1)) do
+    add_waiting(parent_limit_of(name) or name, redis.call('LLEN', key_wait_list(prefix, ARGV[i], name)))
   end
 end
 

@@ -33,7 +33,7 @@ local leaders = {}
 -- are not searched and are assumed to have one.
 local function has_leader(overflow, limit_key)
   if not leaders[limit_key] then
-    local items = redis.call('LRANGE', key_line(prefix, queue, limit_key), 0, MAX_SCAN_LENGTH - 1)
+    local items = redis.call('LRANGE', key_wait_list(prefix, queue, limit_key), 0, MAX_SCAN_LENGTH - 1)
     leaders[limit_key] = { is_long = #items == MAX_SCAN_LENGTH }
     for _, packed in ipairs(items) do
       leaders[limit_key][overflow_name(cmsgpack.unpack(packed), limit_key) or ''] = true
@@ -47,5 +47,5 @@ for _, name in ipairs(redis.call('ZRANDMEMBER', wait_lists_key, 100)) do
   local limit_key = parent_limit_of(name)
   if not (limit_key and has_leader(name, limit_key)) and reopen(queue, name) then has_opened = 1 end
 end
-local is_short = show_backlog(backlog_key, waiting_key, ARGV[4] == '1')
+local is_short = sync_backlog(backlog_key, waiting_key, ARGV[4] == '1')
 return { (#old == PAGE * 2 or is_short) and 1 or 0, has_opened }

@@ -18,7 +18,7 @@ allow_when_full(permits_key)
 -- Returns true if the permit's task is already at the front of its wait list, which can happen after a requeue.
 -- Retaining the permit would then block the task itself.
 local function is_at_front(taken)
-  local packed = redis.call('LINDEX', key_line(prefix, taken.q, taken.ordered), 0)
+  local packed = redis.call('LINDEX', key_wait_list(prefix, taken.q, taken.ordered), 0)
   return packed and cmsgpack.unpack(packed).id == taken.id
 end
 

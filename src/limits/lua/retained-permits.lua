@@ -13,19 +13,19 @@ local CHECK_SECONDS = 5
 local function retain_permit(id, limit_key, queue, field)
   if not count_of(limit_key).limit.concurrency then return end
   local permit = cjson.encode({ k = limit_key, q = queue, since = now, field = field, in_line = field and true })
-  if redis.call('HSETNX', key_kept(prefix), id, permit) == 0 then return end
-  redis.call('ZADD', key_kept_checks(prefix), now_seconds + CHECK_SECONDS, id)
+  if redis.call('HSETNX', key_retained(prefix), id, permit) == 0 then return end
+  redis.call('ZADD', key_retained_checks(prefix), now_seconds + CHECK_SECONDS, id)
   change_running(limit_key, 1)
 end
 
 -- Releases a task's retained permit. Returns its limit key, or nil if the task had none. If `since` is given, the
 -- permit is released only if it was retained at that time.
 local function release_retained(id, since)
-  local text = redis.call('HGET', key_kept(prefix), id)
+  local text = redis.call('HGET', key_retained(prefix), id)
   local permit = text and cjson.decode(text)
   if not permit or (since and permit.since ~= since) then return nil end
-  redis.call('HDEL', key_kept(prefix), id)
-  redis.call('ZREM', key_kept_checks(prefix), id)
+  redis.call('HDEL', key_retained(prefix), id)
+  redis.call('ZREM', key_retained_checks(prefix), id)
   change_running(permit.k, -1)
   return permit.k
 end

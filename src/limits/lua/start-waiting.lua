@@ -74,7 +74,7 @@ end
 -- Takes up to `share` messages from one wait list. Returns true if the list is open but has only tasks for other
 -- workers. Such a list keeps its position in the round-robin order.
 local function serve(number, queue, limit_key, share)
-  local list_key, waiting_key = key_line(prefix, queue, limit_key), key_waiting(prefix, queue)
+  local list_key, waiting_key = key_wait_list(prefix, queue, limit_key), key_waiting(prefix, queue)
   -- With a concurrency of 1, tasks must run in order. Stop at the first item that this worker cannot take.
   local max_skipped = count_of(limit_key).limit.concurrency == 1 and 1 or MAX_SKIPPED
   local served, skipped = 0, {}
@@ -101,7 +101,7 @@ local function serve(number, queue, limit_key, share)
   call_in_batches('LPUSH', list_key, skipped)
   if #skipped > 0 and served == 0 and opens_at(limit_key) <= soon then return true end
   if redis.call('EXISTS', list_key) == 1 then
-    redis.call('ZADD', key_lines(prefix, queue), wait_list_score((opens_at(limit_key))), limit_key)
+    redis.call('ZADD', key_wait_lists(prefix, queue), wait_list_score((opens_at(limit_key))), limit_key)
   else
     remove_wait_list(queue, limit_key)
   end
@@ -111,7 +111,7 @@ end
 -- Takes messages from the open wait lists of one queue. Returns the number of open lists that were left for other
 -- workers.
 local function serve_queue(number, queue)
-  local wait_lists_key, passed = key_lines(prefix, queue), 0
+  local wait_lists_key, passed = key_wait_lists(prefix, queue), 0
   while has_budget() do
     local page = math.min(max_count - count, 100)
     local open = redis.call('ZRANGEBYSCORE', wait_lists_key, '-inf', string.format('%.6f', soon), 'LIMIT', passed, page)
@@ -137,9 +137,9 @@ local nearest
 for number = 1, #ARGV - 7 do
   local queue = ARGV[7 + number]
   local passed = serve_queue(number, queue)
-  local first = redis.call('ZRANGE', key_lines(prefix, queue), passed, passed, 'WITHSCORES')[2]
+  local first = redis.call('ZRANGE', key_wait_lists(prefix, queue), passed, passed, 'WITHSCORES')[2]
   if first and first ~= 'inf' then nearest = math.min(nearest or math.huge, tonumber(first) - clock) end
-  if backlogs[queue] then show_backlog(backlogs[queue], key_waiting(prefix, queue), true) end
+  if backlogs[queue] then sync_backlog(backlogs[queue], key_waiting(prefix, queue), true) end
 end
 commit()
 write_permits(permits_key)

@@ -44,19 +44,19 @@ end
 local function push(queue, limit_key, packed, command)
   local count = count_of(limit_key)
   count.has_line = true
-  if redis.call(command, key_line(prefix, queue, limit_key), packed) == 1 then
+  if redis.call(command, key_wait_list(prefix, queue, limit_key), packed) == 1 then
     redis.call('SADD', key_queues_of(prefix, limit_key), queue)
   end
   -- NX keeps the round-robin position of a wait list that already exists.
   if count.listed_in ~= queue then
-    redis.call('ZADD', key_lines(prefix, queue), 'NX', wait_list_score((opens_at(limit_key))), limit_key)
+    redis.call('ZADD', key_wait_lists(prefix, queue), 'NX', wait_list_score((opens_at(limit_key))), limit_key)
   end
   count.listed_in = queue
 end
 
 local function remove_wait_list(queue, limit_key)
   if counts[limit_key] then counts[limit_key].listed_in, counts[limit_key].has_line = nil, nil end
-  redis.call('ZREM', key_lines(prefix, queue), limit_key)
+  redis.call('ZREM', key_wait_lists(prefix, queue), limit_key)
   redis.call('SREM', key_queues_of(prefix, limit_key), queue)
 end
 
@@ -79,8 +79,8 @@ end
 -- waiting.
 local function enqueue(queue, limit_key, item, is_first)
   local packed, overflow = cmsgpack.pack(item), not is_first and overflow_name(item, limit_key)
-  if overflow and redis.call('ZADD', key_lines(prefix, queue), 'NX', '+inf', overflow) == 0 then
-    redis.call('RPUSH', key_line(prefix, queue, overflow), packed)
+  if overflow and redis.call('ZADD', key_wait_lists(prefix, queue), 'NX', '+inf', overflow) == 0 then
+    redis.call('RPUSH', key_wait_list(prefix, queue, overflow), packed)
   else
     push(queue, limit_key, packed, is_first and 'LPUSH' or 'RPUSH')
   end
@@ -90,7 +90,7 @@ end
 -- up the key's round-robin share.
 local function promote(queue, limit_key, overflow)
   for left = 99, 0, -1 do
-    local packed = redis.call('LPOP', key_line(prefix, queue, overflow))
+    local packed = redis.call('LPOP', key_wait_list(prefix, queue, overflow))
     if not packed then return remove_wait_list(queue, overflow) end
     if left == 0 or redis.call('ZSCORE', key_waiting(prefix, queue), cmsgpack.unpack(packed)[1]) then
       return push(queue, limit_key, packed, 'RPUSH')
@@ -121,9 +121,9 @@ end
 
 -- Lowers the score of a wait list if its limit now opens earlier than scheduled. Returns true if the score changed.
 local function reopen(queue, limit_key)
-  local score = tonumber(redis.call('ZSCORE', key_lines(prefix, queue), limit_key) or 0)
+  local score = tonumber(redis.call('ZSCORE', key_wait_lists(prefix, queue), limit_key) or 0)
   if score <= soon or opens_at(limit_key) + 0.001 >= score then return false end
-  redis.call('ZADD', key_lines(prefix, queue), wait_list_score((opens_at(limit_key))), limit_key)
+  redis.call('ZADD', key_wait_lists(prefix, queue), wait_list_score((opens_at(limit_key))), limit_key)
   return true
 end
 

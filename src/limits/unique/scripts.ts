@@ -84,47 +84,47 @@ export interface UnseenHolder {
 }
 
 /** How long to park a message: the delay in seconds, and the wake-up time by Redis' clock. */
-export interface Pause {
+export interface ParkDelay {
   readonly seconds: number;
   readonly until: number;
 }
 
-export type Entrance =
+export type EnterResult =
   /** The call holds the key or does not need it. It runs now (`run`) or at its ETA (`later`). */
   | { readonly kind: 'run' | 'later' }
   /** The call is a duplicate with the same task id as the call that runs instead, so it must not store a result. */
   | { readonly kind: 'copy' }
   | { readonly kind: 'duplicate'; readonly of: string }
-  | ({ readonly kind: 'wait'; readonly hasWoken: boolean } & Pause)
+  | ({ readonly kind: 'wait'; readonly hasWoken: boolean } & ParkDelay)
   /**
    * The joined call has finished. If its outcome is not stored yet, check again after `seconds`. If `seconds` is 0, the
    * outcome will never be stored.
    */
-  | ({ readonly kind: 'ended'; readonly of: string; readonly isStored: boolean } & Pause);
+  | ({ readonly kind: 'ended'; readonly of: string; readonly isStored: boolean } & ParkDelay);
 
 type Search = { readonly kind: 'search' } & UnseenHolder;
 
 /** A script that processes a batch of calls, and returns a value or an error for each call. */
-export type BatchScript<Call, Answer> = TypedScript<[BrokerKeys, readonly Call[]], (Answer | Error)[]>;
+export type BatchScript<Call, Result> = TypedScript<[BrokerKeys, readonly Call[]], (Result | Error)[]>;
 
 function withRecords(keys: BrokerKeys, ...args: RedisArgument[]): ScriptCall {
   return { keys: [keys.unacked, keys.unackedIndex, keys.members], args: [keys.own, ...args] };
 }
 
-function defineBatch<Call, Answer>(definition: {
+function defineBatch<Call, Result>(definition: {
   readonly file: string;
   /** Returns a call's arguments in the order of the script's FIELDS. False, null and undefined become nil in Lua. */
   readonly values: (call: Call) => readonly (string | number | boolean | null | undefined)[];
-  readonly answer: (words: readonly string[]) => Answer;
-}): BatchScript<Call, Answer> {
-  const { file, values, answer } = definition;
+  readonly parseReply: (words: readonly string[]) => Result;
+}): BatchScript<Call, Result> {
+  const { file, values, parseReply } = definition;
   return defineScript({
     file,
     call: (keys: BrokerKeys, calls: readonly Call[]) =>
       withRecords(keys, ...calls.flatMap(values).map((value) => (value === true ? '1' : String(value || '')))),
     reply: reply.list((found) => {
       const words = reply.list(reply.text)(found);
-      return words[0] === 'error' ? replyError(new Error(words[1])) : answer(words);
+      return words[0] === 'error' ? replyError(new Error(words[1])) : parseReply(words);
     }),
   });
 }
@@ -143,7 +143,7 @@ export const ENTER_UNIQUE = defineBatch({
     ...[call.isRedelivered, call.isReplacement, call.continues, call.predecessor, call.isUnsure],
     ...[searched?.isFound === true && searched.token, searched?.isFound === false && searched.token, call.hasNoOutcome],
   ],
-  answer: ([kind, first = '', second = '', third = '', fourth]): Entrance | Search => {
+  parseReply: ([kind, first = '', second = '', third = '', fourth]): EnterResult | Search => {
     const pause = { seconds: Number(first), until: Number(second) };
     if (kind === 'run' || kind === 'later' || kind === 'copy') return { kind };
     if (kind === 'duplicate') return { kind, of: first };
@@ -158,20 +158,20 @@ export const ENTER_UNIQUE = defineBatch({
 export const PARKED_UNIQUE = defineBatch({
   file: 'limits/unique/lua/unique-parked.lua',
   values: ({ key, id, tag }: UniqueMessage) => [key, id, tag],
-  answer: ([word]) => word === 'woken',
+  parseReply: ([word]) => word === 'woken',
 });
 
 export const BEGIN_UNIQUE = defineBatch({
   file: 'limits/unique/lua/unique-begin.lua',
   values: (call: BeginningCall) => [...callValues(call), call.isAcknowledged, call.storesOutcome],
-  answer: ([word]) => ({ mayStart: word !== 'lost', isAwaited: word === 'awaited' }),
+  parseReply: ([word]) => ({ mayStart: word !== 'lost', isAwaited: word === 'awaited' }),
 });
 
 /** Releases unique keys. Returns, for each call, whether the key's waiters should be woken. */
 export const RELEASE_UNIQUE = defineBatch({
   file: 'limits/unique/lua/unique-release.lua',
   values: (call: ReleasingCall) => [...callValues(call), call.run, call.storesOutcome],
-  answer: ([word]) => word === 'awaited',
+  parseReply: ([word]) => word === 'awaited',
 });
 
 export const SEND_UNIQUE = defineBatch({
@@ -180,7 +180,7 @@ export const SEND_UNIQUE = defineBatch({
     ...[key, id, tag, queue, list],
     ...[inSeconds(expiresAtMs), head, tail],
   ],
-  answer: () => undefined,
+  parseReply: () => undefined,
 });
 
 /** Wakes one page of a key's waiters. Returns the next cursor. */
@@ -203,7 +203,7 @@ export const SWEEP_UNIQUE = defineScript({
 
 export const UNIQUE_HOLDERS = defineScript({
   file: 'limits/unique/lua/unique-holders.lua',
-  call: (keys: BrokerKeys, most: number) => withRecords(keys, most),
+  call: (keys: BrokerKeys, maxCount: number) => withRecords(keys, maxCount),
   reply: reply.rows({ key: reply.text, id: reply.text }),
 });
 

@@ -13,11 +13,11 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { BEGIN_UNIQUE, ENTER_UNIQUE, PARKED_UNIQUE, RELEASE_UNIQUE } from './scripts.ts';
 import { SWEEP_UNIQUE, UNIQUE_BLOCKER, UNIQUE_HOLDERS, WAKE_UNIQUE } from './scripts.ts';
-import type { BatchScript, EnteringCall, Entrance, UnseenHolder } from './scripts.ts';
+import type { BatchScript, EnteringCall, EnterResult, UnseenHolder } from './scripts.ts';
 
 const MAX_BATCH = 100;
 /** Approximate maximum number of keys that `inspect limits` shows. */
-const MOST_SHOWN = 200;
+const MAX_SHOWN = 200;
 const LIVE_PLACES: readonly Place[] = ['queued', 'arriving', 'held', 'parked', 'limited'];
 
 export class Uniques {
@@ -37,8 +37,8 @@ export class Uniques {
 
   constructor(redis: RedisPort, settings: PlaceSettings) {
     const { keys } = settings;
-    const batched = <Call, Answer>(script: BatchScript<Call, Answer>): ((call: Call) => Promise<Answer>) => {
-      const batcher = new Batcher<Call, Answer>({
+    const batched = <Call, Result>(script: BatchScript<Call, Result>): ((call: Call) => Promise<Result>) => {
+      const batcher = new Batcher<Call, Result>({
         maxItems: MAX_BATCH,
         run: (calls) => script.run(redis, keys, calls),
       });
@@ -55,13 +55,13 @@ export class Uniques {
   }
 
   /** Decides whether a received message runs, waits for its key, or is a duplicate. */
-  async enter(call: EnteringCall): Promise<Entrance> {
-    let answer = await this.#enter(call);
-    while (answer.kind === 'search') {
-      const searched = { token: answer.token, isFound: await this.#search.add(answer) };
-      answer = await this.#enter({ ...call, searched });
+  async enter(call: EnteringCall): Promise<EnterResult> {
+    let result = await this.#enter(call);
+    while (result.kind === 'search') {
+      const searched = { token: result.token, isFound: await this.#search.add(result) };
+      result = await this.#enter({ ...call, searched });
     }
-    return answer;
+    return result;
   }
 
   /**
@@ -87,9 +87,9 @@ export class Uniques {
         unseen.length === 0 ? null : await this.#places.count([...new Set(unseen.map(({ queue }) => queue))]);
       // Search only if the holder is old or its queue is empty. In a non-empty queue the message most likely still
       // exists, and the search would be slow. Holders written by earlier releases have no queue name.
-      const doubtful = unseen.filter(({ queue, isOld }) => isOld || (queue !== '' && counts?.get(queue)?.queued === 0));
-      const exist = await this.#exist(doubtful);
-      const missing = doubtful.filter((_, i) => exist[i] === false);
+      const toSearch = unseen.filter(({ queue, isOld }) => isOld || (queue !== '' && counts?.get(queue)?.queued === 0));
+      const exist = await this.#exist(toSearch);
+      const missing = toSearch.filter((_, i) => exist[i] === false);
       deleted = page.deleted;
       if (missing.length > 0)
         deleted += (await SWEEP_UNIQUE.run(this.#redis, this.#keys, this.#sweepCursor, isUnsure, missing)).deleted;
@@ -130,7 +130,7 @@ export async function takenKeys(
   keys: BrokerKeys,
 ): Promise<Readonly<Record<string, { readonly taken: Readonly<Record<string, string>> }>>> {
   const byTask = new Map<string, [string, string][]>();
-  for (const { key, id } of await UNIQUE_HOLDERS.run(redis, keys, MOST_SHOWN)) {
+  for (const { key, id } of await UNIQUE_HOLDERS.run(redis, keys, MAX_SHOWN)) {
     const [, task = '', value = '*'] = /^([^:]*):?(.+)?$/su.exec(key) ?? [];
     const name = `unique/${decodeURIComponent(task)}`;
     byTask.set(name, [...(byTask.get(name) ?? []), [value, id]]);

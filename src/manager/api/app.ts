@@ -15,16 +15,16 @@ import { setPrincipal, type ApiContext } from './context.ts';
 import { cors } from './cors.ts';
 import { ApiMetrics, healthRoutes, systemRoutes } from './health.ts';
 import { jobRoutes, notAllowed } from './jobs.ts';
-import { limits } from './limits.ts';
-import { isOfThisMachine } from './loopback.ts';
-import { knownForAMoment } from './coalesced-inspect.ts';
+import { createRateLimiters } from './limits.ts';
+import { isLocalRequest } from './loopback.ts';
+import { coalesce } from './coalesced-inspect.ts';
 import { openApiDocument } from './openapi.ts';
 import { consoleRoutes } from './operations/console-page.ts';
 import { operationRoutes } from './operations/routes.ts';
 import { pageRoutes } from './page.ts';
 import { taskRule } from './principal.ts';
 import { problem, problemHandler, sendProblem } from './problem.ts';
-import { Pulse } from './redis-health.ts';
+import { RedisHealth } from './redis-health.ts';
 import { jsonReplacer } from './schemas.ts';
 import { JobStreams } from './stream.ts';
 import { System } from './system.ts';
@@ -38,7 +38,7 @@ export interface Api {
    */
   start(): Promise<void>;
   /** Closes all open server-sent event streams and WebSockets, which otherwise stay open until their job finishes. */
-  hangUp(): void;
+  closeStreams(): void;
   stop(): Promise<void>;
 }
 
@@ -48,7 +48,7 @@ export interface ApiOptions {
 }
 
 /** Matches the health check and documentation paths, which need no authentication. */
-const OPEN = /^\/(?:api\/v1\/)?(?:health-check|docs|openapi\.json)(?:\/|$)/iu;
+const PUBLIC_PATHS = /^\/(?:api\/v1\/)?(?:health-check|docs|openapi\.json)(?:\/|$)/iu;
 
 /**
  * Creates the HTTP API for a job manager.
@@ -57,20 +57,20 @@ const OPEN = /^\/(?:api\/v1\/)?(?:health-check|docs|openapi\.json)(?:\/|$)/iu;
 export async function createApi(manager: JobManager, { examine = async () => [] }: ApiOptions = {}): Promise<Api> {
   const { config, logger } = manager.app;
   const authenticator = new Authenticator(config);
-  authenticator.announce(logger);
+  authenticator.logAudienceWarning(logger);
   const { broker } = manager.app;
-  const hasJobs = await keepsJobs(manager);
+  const hasJobs = await supportsJobs(manager);
   const redis = hasJobs ? (await manager.parts()).store.redis : broker;
   const context: ApiContext = {
     manager,
     hasJobs,
     audit: new Audit(manager, logger),
     system: new System(manager.app, broker),
-    pulse: new Pulse([redis, broker]),
+    redisHealth: new RedisHealth([redis, broker]),
     sockets: new JobSockets(manager),
     streams: new JobStreams(manager),
     mayRun: taskRule(config.celeriacManagerTasks),
-    examine: knownForAMoment(examine),
+    examine: coalesce(examine),
   };
   const metrics = new ApiMetrics(context);
   const app = express();
@@ -78,7 +78,7 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
   app.set('json replacer', jsonReplacer);
   app.set('query parser', 'simple');
   trustProxies(app, config.celeriacManagerTrustedProxies);
-  app.use(measure(metrics), endUnread);
+  app.use(measure(metrics), closeOnUnreadBody);
   app.use(
     helmet({
       contentSecurityPolicy: { directives: { 'upgrade-insecure-requests': null, 'img-src': ["'self'", 'data:'] } },
@@ -94,24 +94,26 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
   });
   if (config.celeriacManagerCorsOrigins.length > 0) app.use(cors(config.celeriacManagerCorsOrigins));
   if (authenticator.isOpen) app.use(loopbackOnly);
-  const { perCaller, perAddress } = limits(config.celeriacManagerRateLimit);
+  const { perCaller, perAddress } = createRateLimiters(config.celeriacManagerRateLimit);
   const document = openApiDocument();
-  const open = Router();
+  const publicRouter = Router();
   const health = healthRoutes(context);
   // Mount the health checks before the rate limiter, because a probe would treat a 429 response as unhealthy.
-  open.use('/', health).use('/api/v1', health);
+  publicRouter.use('/', health).use('/api/v1', health);
   // Limit public routes by IP address in this router only, so that they do not use up the quota of authenticated
   // callers.
-  open.use(perAddress);
+  publicRouter.use(perAddress);
   for (const base of ['/', '/api/v1']) {
-    open.use(base, pageRoutes());
-    open
+    publicRouter.use(base, pageRoutes());
+    publicRouter
       .route(base === '/' ? '/openapi.json' : `${base}/openapi.json`)
       .get((_request: Request, response: Response) => void response.json(document))
       .all(notAllowed('GET'));
   }
   // Test the path once, so that other requests are not matched against each public route.
-  app.use((request, response, next) => (OPEN.test(request.path) ? open(request, response, next) : next()));
+  app.use((request, response, next) =>
+    PUBLIC_PATHS.test(request.path) ? publicRouter(request, response, next) : next(),
+  );
   app.use(consoleRoutes());
   const authenticate = async (request: Request, response: Response, next: NextFunction): Promise<void> => {
     try {
@@ -139,10 +141,10 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
     sendProblem(response, problem(404, 'there is nothing at this path')),
   );
   app.use(problemHandler({ logger, conflictsAs400: config.celeriacManagerLegacyConflicts }));
-  return { app, ...lifeOf(context) };
+  return { app, ...createLifecycle(context) };
 }
 
-function lifeOf({ manager, hasJobs, system, sockets, streams }: ApiContext): Omit<Api, 'app'> {
+function createLifecycle({ manager, hasJobs, system, sockets, streams }: ApiContext): Omit<Api, 'app'> {
   let stopRecording: (() => Promise<void>) | undefined;
   return {
     async start() {
@@ -150,7 +152,7 @@ function lifeOf({ manager, hasJobs, system, sockets, streams }: ApiContext): Omi
       system.workers.start();
       stopRecording = startRecording(manager.app);
     },
-    hangUp() {
+    closeStreams() {
       sockets.close();
       streams.close();
     },
@@ -164,7 +166,7 @@ function lifeOf({ manager, hasJobs, system, sockets, streams }: ApiContext): Omi
  * Returns false if the result backend is not Redis, because jobs are stored in the same Redis as results. Returns true
  * if there is no backend at all, so that `manager.parts()` throws an explanatory error and startup fails.
  */
-async function keepsJobs(manager: JobManager): Promise<boolean> {
+async function supportsJobs(manager: JobManager): Promise<boolean> {
   const { isEnabled, redis } = await manager.app.backend();
   return !isEnabled || redis !== null;
 }
@@ -182,8 +184,8 @@ function trustProxies(app: express.Express, proxies: readonly string[]): void {
   try {
     app.set('trust proxy', [...proxies]);
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause);
-    throw new ConfigError(`celeriac_manager_trusted_proxies: ${why}`, { cause });
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    throw new ConfigError(`celeriac_manager_trusted_proxies: ${reason}`, { cause });
   }
 }
 
@@ -204,19 +206,19 @@ function measure(metrics: ApiMetrics) {
  * Time that a client gets to finish sending its request body after the response was sent. The connection is then
  * closed.
  */
-const REST_MS = 500;
+const UNREAD_BODY_GRACE_MS = 500;
 
-function endUnread(request: Request, response: Response, next: NextFunction): void {
+function closeOnUnreadBody(request: Request, response: Response, next: NextFunction): void {
   response.on('finish', () => {
     if (request.complete) return;
     setTimeout(() => {
       if (!request.complete) request.socket.destroy();
-    }, REST_MS).unref();
+    }, UNREAD_BODY_GRACE_MS).unref();
   });
   next();
 }
 
 function loopbackOnly(request: Request, response: Response, next: NextFunction): void {
-  if (isOfThisMachine(request.headers)) next();
+  if (isLocalRequest(request.headers)) next();
   else sendProblem(response, problem(403, 'open access only allows requests from this machine'));
 }

@@ -7,7 +7,7 @@ import { printable } from '../../log/celery-log-lines.ts';
 import type { JobManager } from '../manager.ts';
 import type { Principal } from './principal.ts';
 
-const KEPT = 100_000;
+const MAX_ENTRIES = 100_000;
 
 export interface AuditEntry {
   readonly principal: Principal;
@@ -33,25 +33,25 @@ export class Audit {
   /**
    * Writes the entry to the log and to the Redis stream. Never throws, because the audited change has already happened.
    */
-  async note(entry: AuditEntry): Promise<void> {
+  async record(entry: AuditEntry): Promise<void> {
     const at = new Date().toISOString();
     this.log(entry, at);
     try {
       const pairs = Object.entries({ at, ...fieldsOf(entry) }).flat();
       const { store } = await this.#manager.parts();
-      await store.redis.command('XADD', store.keys.audit, 'MAXLEN', '~', KEPT, '*', ...pairs);
+      await store.redis.command('XADD', store.keys.audit, 'MAXLEN', '~', MAX_ENTRIES, '*', ...pairs);
     } catch (error) {
-      this.#logger.error(`the audit entry could not be written: ${inWords(entry)}`, { error });
+      this.#logger.error(`the audit entry could not be written: ${formatEntry(entry)}`, { error });
     }
   }
 
   /** Writes the entry to the log only. Call it directly when Redis is unavailable. */
   log(entry: AuditEntry, at = new Date().toISOString()): void {
-    this.#logger.info(`audit: ${inWords(entry)}`, { audit: { at, ...fieldsOf(entry) } });
+    this.#logger.info(`audit: ${formatEntry(entry)}`, { audit: { at, ...fieldsOf(entry) } });
   }
 }
 
-function inWords({ principal, action, jobId, outcome }: AuditEntry): string {
+function formatEntry({ principal, action, jobId, outcome }: AuditEntry): string {
   return printable(`${principal.user} ${action}${jobId === null ? '' : ` job ${jobId}`}: ${outcome}`);
 }
 

@@ -5,36 +5,41 @@ import type { Request } from 'express';
 import { pathId, principalOf, type ApiContext } from './context.ts';
 import { mustNotBeViewer } from './principal.ts';
 import { problemOf } from './problem.ts';
-import type { Change, Handle } from './reply.ts';
+import type { Change, RouteHandler } from './reply.ts';
 
 /**
  * Wraps a mutating route handler with the viewer check and the audit entry.
  * @param isJobRoute - true if the `id` path parameter is a job id.
  */
 export function audited(
-  { audit, pulse }: ApiContext,
+  { audit, redisHealth }: ApiContext,
   action: string,
   work: (request: Request) => Promise<Change>,
-  isOfJob = true,
-): Handle {
+  isJobRoute = true,
+): RouteHandler {
   return async (request) => {
     const base = { principal: principalOf(request), action, address: request.ip ?? '' };
-    let isBegun = false;
+    let hasStarted = false;
     try {
-      await pulse.require();
-      isBegun = true;
+      await redisHealth.assertAvailable();
+      hasStarted = true;
       mustNotBeViewer(base.principal);
       const { reply, ...done } = await work(request);
-      await audit.note({ ...base, ...done, outcome: 'done' });
+      await audit.record({ ...base, ...done, outcome: 'done' });
       return reply;
     } catch (error) {
-      const refusal = problemOf(error);
+      const problemDocument = problemOf(error);
       const id = pathId(request).slice(0, 255);
-      const detail = `${isOfJob ? '' : id} ${refusal?.code ?? ''}`.trim();
-      const entry = { ...base, jobId: (isOfJob && id) || null, outcome: String(refusal?.status ?? 500), detail };
+      const detail = `${isJobRoute ? '' : id} ${problemDocument?.code ?? ''}`.trim();
+      const entry = {
+        ...base,
+        jobId: (isJobRoute && id) || null,
+        outcome: String(problemDocument?.status ?? 500),
+        detail,
+      };
       // If Redis was unavailable from the start, only log the entry. Otherwise stream writes would pile up until Redis
       // is back.
-      if (isBegun) await audit.note(entry);
+      if (hasStarted) await audit.record(entry);
       else audit.log(entry);
       throw error;
     }

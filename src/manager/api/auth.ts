@@ -28,15 +28,15 @@ const PUBLIC_ALGORITHMS = [
   'Ed25519',
 ];
 /** Allowed clock skew, in seconds, when the time claims of a JWT are validated. */
-const TOLERANCE = 30;
+const CLOCK_TOLERANCE_SECONDS = 30;
 /**
  * Minimum interval between fetches of the JWKS. A token signed with an unknown key triggers a fetch, which allows key
  * rotation.
  */
-const KEY_SET_REST_MS = 2000;
+const JWKS_COOLDOWN_MS = 2000;
 /** Minimum length of an API key or JWT secret. Shorter ones are too easy to guess. */
-const SHORTEST_KEY = 16;
-const AUDIENCE = 'celeriac_manager_jwt_audience';
+const MIN_KEY_LENGTH = 16;
+const AUDIENCE_SETTING = 'celeriac_manager_jwt_audience';
 
 interface ApiKey {
   readonly digest: Buffer;
@@ -55,12 +55,12 @@ export class Authenticator {
     this.#config = config;
     this.#keys = Object.entries(config.celeriacManagerApiKeys).map(([name, key]) => readKey(name, key));
     const secret = config.celeriacManagerJwtSecret;
-    if (secret !== null && secret.length < SHORTEST_KEY) {
-      throw new ConfigError(`celeriac_manager_jwt_secret must have ${SHORTEST_KEY} characters or more`);
+    if (secret !== null && secret.length < MIN_KEY_LENGTH) {
+      throw new ConfigError(`celeriac_manager_jwt_secret must have ${MIN_KEY_LENGTH} characters or more`);
     }
     this.#secret = secret === null ? null : new TextEncoder().encode(secret);
     const url = config.celeriacManagerJwksUrl;
-    this.#keySet = url === null ? null : createRemoteJWKSet(urlOf(url), { cooldownDuration: KEY_SET_REST_MS });
+    this.#keySet = url === null ? null : createRemoteJWKSet(urlOf(url), { cooldownDuration: JWKS_COOLDOWN_MS });
     this.#isOpen = config.celeriacManagerOpenAccess;
     if (this.#keys.length === 0 && this.#secret === null && this.#keySet === null && !this.#isOpen) {
       throw new ConfigError(
@@ -79,9 +79,9 @@ export class Authenticator {
    * Logs at startup that tokens with an `aud` claim will be rejected if no audience is configured. With a JWKS this is
    * a warning, because tokens from an identity provider almost always have that claim.
    */
-  announce(logger: Logger): void {
+  logAudienceWarning(logger: Logger): void {
     if (this.#config.celeriacManagerJwtAudience !== null) return;
-    const line = `${AUDIENCE} is not set, so tokens that name an audience ("aud") are refused. Set it to the audience of this manager's tokens`;
+    const line = `${AUDIENCE_SETTING} is not set, so tokens that name an audience ("aud") are refused. Set it to the audience of this manager's tokens`;
     if (this.#keySet !== null) logger.warn(line);
     else if (this.#secret !== null) logger.info(line);
   }
@@ -91,21 +91,21 @@ export class Authenticator {
    * @throws UnauthenticatedError if they are missing or invalid. The error message never contains the credentials.
    */
   async authenticate(headers: IncomingHttpHeaders): Promise<Principal> {
-    const presented = presentedIn(headers);
-    if (presented === null) {
+    const credentials = credentialsIn(headers);
+    if (credentials === null) {
       if (this.#isOpen) return { user: 'development', role: 'admin', via: 'open' };
       throw new UnauthenticatedError('an API key or a token is needed');
     }
-    const digest = digestOf(presented);
+    const digest = digestOf(credentials);
     // Compare against every key without stopping early, to prevent timing attacks.
     let found: Principal | null = null;
     for (const key of this.#keys) if (timingSafeEqual(key.digest, digest)) found = key.principal;
     if (found !== null) return found;
-    if (presented.split('.').length === 3) return this.#byToken(presented);
+    if (credentials.split('.').length === 3) return this.#verifyToken(credentials);
     throw new UnauthenticatedError('the API key is not known');
   }
 
-  async #byToken(token: string): Promise<Principal> {
+  async #verifyToken(token: string): Promise<Principal> {
     const { celeriacManagerJwtIssuer: issuer, celeriacManagerJwtAudience: audience } = this.#config;
     const [secret, keySet] = [this.#secret, this.#keySet];
     if (secret === null && keySet === null) throw invalidToken('token authentication is not configured');
@@ -115,12 +115,12 @@ export class Authenticator {
     try {
       ({ payload } = await jwtVerify(token, keyFor, {
         algorithms: [...(secret === null ? [] : SECRET_ALGORITHMS), ...(keySet === null ? [] : PUBLIC_ALGORITHMS)],
-        clockTolerance: TOLERANCE,
+        clockTolerance: CLOCK_TOLERANCE_SECONDS,
         requiredClaims: ['sub'],
         ...(issuer === null ? {} : { issuer }),
       }));
     } catch (cause) {
-      if (!isKeySetAway(cause)) throw invalidToken((cause as Error).message, cause);
+      if (!isJwksUnavailable(cause)) throw invalidToken((cause as Error).message, cause);
       throw Object.assign(new Error('the keys for verifying tokens (JWKS) cannot be fetched right now', { cause }), {
         status: 503,
       });
@@ -128,9 +128,9 @@ export class Authenticator {
     // RFC 7519, 4.1.3: a token with an `aud` claim is valid only for those audiences, so reject it if we have none
     // configured.
     if (audience === null && payload.aud !== undefined)
-      throw invalidToken(`it names an audience ("aud"), and ${AUDIENCE} is not set`);
+      throw invalidToken(`it names an audience ("aud"), and ${AUDIENCE_SETTING} is not set`);
     if (audience !== null && ![payload.aud].flat().includes(audience))
-      throw invalidToken(`its audience ("aud") is not the one in ${AUDIENCE}`);
+      throw invalidToken(`its audience ("aud") is not the one in ${AUDIENCE_SETTING}`);
     return this.#principalOf(payload);
   }
 
@@ -138,28 +138,32 @@ export class Authenticator {
     const user = userOf(payload.sub);
     if (user === null) throw new UnauthenticatedError('the token names no user');
     const { celeriacManagerJwtRoleClaim: adminClaim, celeriacManagerJwtViewerClaim: viewerClaim } = this.#config;
-    const says = (claim: string | null, name: Role): boolean =>
+    const claimHasRole = (claim: string | null, name: Role): boolean =>
       claim !== null && [payload[claim]].flat().includes(name);
-    const role: Role = says(adminClaim, 'admin') ? 'admin' : says(viewerClaim, 'viewer') ? 'viewer' : 'user';
+    const role: Role = claimHasRole(adminClaim, 'admin')
+      ? 'admin'
+      : claimHasRole(viewerClaim, 'viewer')
+        ? 'viewer'
+        : 'user';
     return { user, role, via: 'jwt' };
   }
 }
 
-function invalidToken(why: string, cause?: unknown): UnauthenticatedError {
-  return new UnauthenticatedError(`the token is not valid: ${why}`, { cause });
+function invalidToken(reason: string, cause?: unknown): UnauthenticatedError {
+  return new UnauthenticatedError(`the token is not valid: ${reason}`, { cause });
 }
 
 /**
  * True if verification failed because the JWKS endpoint was unreachable or returned no key set, not because of the
  * token.
  */
-function isKeySetAway(cause: unknown): boolean {
+function isJwksUnavailable(cause: unknown): boolean {
   if (cause instanceof errors.JWKSTimeout || cause instanceof errors.JWKSInvalid) return true;
   // jose throws its base error class for a non-200 response. A connection failure is not a `JOSEError` at all.
   return !(cause instanceof errors.JOSEError) || cause.code === errors.JOSEError.code;
 }
 
-function presentedIn({ authorization, 'x-api-key': key }: IncomingHttpHeaders): string | null {
+function credentialsIn({ authorization, 'x-api-key': key }: IncomingHttpHeaders): string | null {
   const given = textOrNull(key);
   if (authorization === undefined) return given;
   // Reject requests with two credentials as ambiguous, since one of them may be invalid.
@@ -182,15 +186,15 @@ function readKey(name: string, given: unknown): ApiKey {
   const { key, sha256, role = 'user', user = name } = isObjectNotArray(given) ? given : { key: given };
   if (role !== 'admin' && role !== 'viewer' && role !== 'user')
     throw new ConfigError(`${setting}: role must be "admin", "viewer" or "user"`);
-  const called = userOf(user);
-  if (called === null) throw new ConfigError(`${setting}: user must be a name`);
-  const principal: Principal = { user: called, role, via: `key:${name}` };
+  const userId = userOf(user);
+  if (userId === null) throw new ConfigError(`${setting}: user must be a name`);
+  const principal: Principal = { user: userId, role, via: `key:${name}` };
   if (typeof sha256 === 'string' && /^[0-9a-f]{64}$/iu.test(sha256)) {
     return { digest: Buffer.from(sha256, 'hex'), principal };
   }
   if (sha256 !== undefined) throw new ConfigError(`${setting}: sha256 must be 64 hexadecimal digits`);
-  if (typeof key !== 'string' || key.length < SHORTEST_KEY) {
-    throw new ConfigError(`${setting}: its key must be a string of ${SHORTEST_KEY} characters or more`);
+  if (typeof key !== 'string' || key.length < MIN_KEY_LENGTH) {
+    throw new ConfigError(`${setting}: its key must be a string of ${MIN_KEY_LENGTH} characters or more`);
   }
   return { digest: digestOf(key), principal };
 }

@@ -7,7 +7,7 @@ import type { Readable } from 'node:stream';
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib';
 import type { Request, RequestHandler } from 'express';
 import { decodeText } from '../../config/read-text.ts';
-import { adviceOnJson } from '../../config/env-values.ts';
+import { jsonHint } from '../../config/env-values.ts';
 import { DecodeError, InputError } from '../../errors.ts';
 import { loads } from '../../protocol/serializers/json.ts';
 
@@ -27,7 +27,7 @@ export function jsonBody(limit: number): RequestHandler {
     if (request.is(['json', '+json']) === false)
       throw httpError(415, 'the body must be JSON, with the header Content-Type: application/json');
     if (Number(length) > limit) throw tooLarge(limit);
-    const bytes = await readAll(request, decoded(request), limit);
+    const bytes = await readAll(request, decodedStream(request), limit);
     if (bytes.length > 0) request.body = parse(bytes);
     next();
   };
@@ -41,7 +41,7 @@ function tooLarge(limit: number): Error {
   return httpError(413, `the body is larger than ${limit} bytes`);
 }
 
-function decoded(request: Request): Readable {
+function decodedStream(request: Request): Readable {
   const name = request.headers['content-encoding']?.toLowerCase() ?? 'identity';
   if (name === 'identity') return request;
   if (!Object.hasOwn(DECODERS, name)) throw httpError(415, `the content encoding ${name} is not known`);
@@ -76,22 +76,22 @@ async function readAll(request: Request, source: Readable, limit: number): Promi
 }
 
 /** Number of characters at the start of an invalid JSON body that are checked for common typos. */
-const LOOKED_AT = 10_000;
+const MAX_HINT_SCAN_CHARS = 10_000;
 
 function parse(bytes: Buffer): unknown {
   const text = decodeText(bytes);
-  const refuse = (message: string): never => {
+  const rejectBody = (message: string): never => {
     throw new InputError('the body is not valid JSON', [{ path: '', message }]);
   };
-  if (typeof text !== 'string') return refuse(`line ${text.wrongLine} is not UTF-8`);
+  if (typeof text !== 'string') return rejectBody(`line ${text.invalidLine} is not UTF-8`);
   let value: unknown;
   try {
     value = loads(text);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    return refuse(`${error.message}${adviceOnJson(text.slice(0, LOOKED_AT))}`);
+    return rejectBody(`${error.message}${jsonHint(text.slice(0, MAX_HINT_SCAN_CHARS))}`);
   }
-  const path = unfinite(value);
+  const path = findNonFinite(value);
   if (path !== null) {
     throw new InputError('the body contains an invalid number', [
       { path: path.join('.'), message: 'must be an integer or a finite number that fits into a double' },
@@ -104,11 +104,11 @@ function parse(bytes: Buffer): unknown {
  * Returns the path of the first NaN or infinite number in `value`, or null if there is none. Python parses `1e999` as
  * infinity, which standard JSON cannot represent.
  */
-function unfinite(value: unknown): string[] | null {
+function findNonFinite(value: unknown): string[] | null {
   if (typeof value === 'number') return Number.isFinite(value) ? null : [];
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return null;
   for (const [key, item] of Object.entries(value)) {
-    const path = typeof item === 'object' || typeof item === 'number' ? unfinite(item) : null;
+    const path = typeof item === 'object' || typeof item === 'number' ? findNonFinite(item) : null;
     if (path !== null) return [key, ...path];
   }
   return null;

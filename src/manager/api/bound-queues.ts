@@ -10,13 +10,13 @@ import type { RedisPort } from '../../redis/base/port.ts';
  * A scan result is cached for at least this long, or for `CACHE_FACTOR` times the duration of the scan if that is
  * longer.
  */
-const REST_MS = 5000;
-const SHARE = 50;
+const MIN_CACHE_MS = 5000;
+const CACHE_FACTOR = 50;
 
 export class BoundQueues {
   readonly #redis: RedisPort;
   readonly #config: Config;
-  #found: Promise<readonly string[]> | undefined;
+  #cached: Promise<readonly string[]> | undefined;
   #freshUntil = -Infinity;
 
   constructor(redis: RedisPort, config: Config) {
@@ -26,20 +26,20 @@ export class BoundQueues {
 
   /** Returns the names of the bound queues, from the cache unless it has expired. */
   names(): Promise<readonly string[]> {
-    if (this.#found === undefined || performance.now() > this.#freshUntil) {
+    if (this.#cached === undefined || performance.now() > this.#freshUntil) {
       this.#freshUntil = Infinity;
-      this.#found = this.#look();
-      this.#found.catch(() => (this.#found = undefined));
+      this.#cached = this.#scan();
+      this.#cached.catch(() => (this.#cached = undefined));
     }
-    return this.#found;
+    return this.#cached;
   }
 
-  async #look(): Promise<readonly string[]> {
+  async #scan(): Promise<readonly string[]> {
     const startedAt = performance.now();
     const { keys } = brokerSettings(this.#config, 'read');
     const queues = await boundQueues(this.#redis, keys, this.#config);
     const now = performance.now();
-    this.#freshUntil = now + Math.max(REST_MS, (now - startedAt) * SHARE);
+    this.#freshUntil = now + Math.max(MIN_CACHE_MS, (now - startedAt) * CACHE_FACTOR);
     return queues;
   }
 }

@@ -4,35 +4,35 @@
  */
 import { setTimeout } from '../../util/async/timers.ts';
 
-const KNOWN_FOR_MS = 2000;
+const CACHE_MS = 2000;
 
 /**
  * Wraps an async function so that all calls within `CACHE_MS` share one invocation and its result. Failures are not
  * cached.
  */
-export function knownForAMoment<T>(ask: () => Promise<T>): () => Promise<T> {
-  let asked: Promise<T> | undefined;
-  let askedAt = -Infinity;
+export function coalesce<T>(load: () => Promise<T>): () => Promise<T> {
+  let cached: Promise<T> | undefined;
+  let cachedAt = -Infinity;
   return () => {
-    if (asked === undefined || performance.now() - askedAt > KNOWN_FOR_MS) {
-      askedAt = performance.now();
-      const answer = ask();
-      answer.catch(() => {
-        if (asked === answer) asked = undefined;
+    if (cached === undefined || performance.now() - cachedAt > CACHE_MS) {
+      cachedAt = performance.now();
+      const result = load();
+      result.catch(() => {
+        if (cached === result) cached = undefined;
       });
-      asked = answer;
+      cached = result;
     }
-    return asked;
+    return cached;
   };
 }
 
-export async function within<T>(ms: number, promise: Promise<T>): Promise<T> {
+export async function withTimeout<T>(ms: number, promise: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
+  const timeout = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(new Error(`no reply within ${ms} ms`)), ms);
   });
   try {
-    return await Promise.race([promise, late]);
+    return await Promise.race([promise, timeout]);
   } finally {
     clearTimeout(timer);
   }

@@ -4,7 +4,7 @@ import type { JobManager } from '../manager.ts';
 import type { Audit } from './audit.ts';
 import type { Finding } from './operations/operation.ts';
 import type { Principal, TaskRule } from './principal.ts';
-import type { Pulse } from './redis-health.ts';
+import type { RedisHealth } from './redis-health.ts';
 import type { JobStreams } from './stream.ts';
 import type { System } from './system.ts';
 import type { JobSockets } from './websocket.ts';
@@ -17,7 +17,7 @@ export interface ApiContext {
   readonly hasJobs: boolean;
   readonly audit: Audit;
   readonly system: System;
-  readonly pulse: Pulse;
+  readonly redisHealth: RedisHealth;
   readonly sockets: JobSockets;
   readonly streams: JobStreams;
   readonly mayRun: TaskRule;

@@ -1,12 +1,12 @@
 /** CORS middleware. Sends the headers defined by the Fetch standard to the origins that the settings allow. */
 import type { RequestHandler } from 'express';
 
-const ALLOWED = {
+const PREFLIGHT_HEADERS = {
   'Access-Control-Allow-Methods': 'GET, POST, DELETE',
   'Access-Control-Max-Age': '600',
 };
-const HEADERS = 'Authorization, Content-Type, Idempotency-Key, If-None-Match, Last-Event-ID, X-API-Key';
-const READABLE = 'ETag, Idempotent-Replayed, Location, RateLimit, RateLimit-Policy, Retry-After';
+const ALLOWED_HEADERS = 'Authorization, Content-Type, Idempotency-Key, If-None-Match, Last-Event-ID, X-API-Key';
+const EXPOSED_HEADERS = 'ETag, Idempotent-Replayed, Location, RateLimit, RateLimit-Policy, Retry-After';
 
 /**
  * Returns middleware that allows cross-origin requests.
@@ -17,26 +17,26 @@ export function cors(origins: readonly string[]): RequestHandler {
   return (request, response, next) => {
     const {
       origin,
-      'access-control-request-method': wanted,
-      'access-control-request-headers': further,
+      'access-control-request-method': requestedMethod,
+      'access-control-request-headers': requestedHeaders,
     } = request.headers;
     response.vary('Origin');
     if (origin === undefined || !(isAny || origins.includes(origin))) {
       next();
       return;
     }
-    response.set({ 'Access-Control-Allow-Origin': origin, 'Access-Control-Expose-Headers': READABLE });
+    response.set({ 'Access-Control-Allow-Origin': origin, 'Access-Control-Expose-Headers': EXPOSED_HEADERS });
     // Only preflight requests are handled below. Browsers send them without credentials, so they must skip
     // authentication.
-    if (request.method !== 'OPTIONS' || wanted === undefined) {
+    if (request.method !== 'OPTIONS' || requestedMethod === undefined) {
       next();
       return;
     }
     // Also allow any header that the browser asks for, because tracing tools add their own harmless headers to every
     // request.
-    const headers = further === undefined ? HEADERS : `${HEADERS}, ${further}`;
+    const headers = requestedHeaders === undefined ? ALLOWED_HEADERS : `${ALLOWED_HEADERS}, ${requestedHeaders}`;
     response
-      .set({ ...ALLOWED, 'Access-Control-Allow-Headers': headers })
+      .set({ ...PREFLIGHT_HEADERS, 'Access-Control-Allow-Headers': headers })
       .status(204)
       .end();
   };

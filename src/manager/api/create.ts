@@ -10,37 +10,37 @@ import { dumps } from '../../protocol/serializers/json.ts';
 import { assertRestorable } from '../../protocol/redelivery.ts';
 import type { CreateJobOptions } from '../manager.ts';
 import { locationOf, principalOf, type ApiContext } from './context.ts';
-import { claimKey, jobOfKey, releaseKey, REPLAYED } from './idempotency.ts';
+import { claimKey, findClaim, releaseKey, REPLAYED } from './idempotency.ts';
 import { read } from './input.ts';
 import type { Principal } from './principal.ts';
 import { problemOf } from './problem.ts';
 import type { Change } from './reply.ts';
-import { refuseReserved } from './reserved.ts';
+import { rejectReservedFields } from './reserved.ts';
 import { CreateJob, toJson } from './schemas.ts';
 
-type Given = z.output<typeof CreateJob>;
+type RawBody = z.output<typeof CreateJob>;
 /** The request body with its null fields removed. */
-type Body = { readonly [Name in keyof Given]: Exclude<Given[Name], null> };
+type Body = { readonly [Name in keyof RawBody]: Exclude<RawBody[Name], null> };
 
 export async function create(context: ApiContext, request: Request): Promise<Change> {
   const { manager, system, mayRun } = context;
   const principal = principalOf(request);
-  const given = read(CreateJob, request.body === undefined ? {} : request.body, 'the job');
-  const body = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== null)) as Body;
+  const rawBody = read(CreateJob, request.body === undefined ? {} : request.body, 'the job');
+  const body = Object.fromEntries(Object.entries(rawBody).filter(([, value]) => value !== null)) as Body;
   const key = request.get('idempotency-key');
   const { store } = await manager.parts();
   // Check for a repeated request before validating, so that it returns the existing job even if that job has since
   // expired or its workers have stopped.
-  const earlier = key === undefined ? null : await jobOfKey(store, { principal, key, body: given });
+  const earlier = key === undefined ? null : await findClaim(store, { principal, key, body: rawBody });
   if (earlier !== null && (await manager.findJob(earlier.jobId)) !== null)
-    return repeated(context, earlier.jobId, body);
+    return replayCreation(context, earlier.jobId, body);
   // The earlier job was deleted, so release the key to get a new job id. The old job's message may still be queued and
   // would be mistaken for the new job's.
   if (earlier !== null && (await store.readOne(earlier.jobId)).meta?.forgotten === true)
     await releaseKey(store, earlier);
   const options = optionsOf(body, principal);
-  refuseReserved(body);
-  refuseHopeless(body);
+  rejectReservedFields(body);
+  assertRunnable(body);
   // A queue name is used as a Redis key, so an unknown name could point at unrelated data. Only admins may use unknown
   // queues.
   if (principal.role !== 'admin' && body.queue !== undefined && !(await system.isQueue(body.queue))) {
@@ -48,15 +48,16 @@ export async function create(context: ApiContext, request: Request): Promise<Cha
   }
   mayRun(principal, body.task_name);
   const warnings = await warningsFor(context, body);
-  const [doubt] = warnings;
-  if (body.strict === true && doubt !== undefined) throw new InputError(doubt, [{ path: 'task_name', message: doubt }]);
+  const [warning] = warnings;
+  if (body.strict === true && warning !== undefined)
+    throw new InputError(warning, [{ path: 'task_name', message: warning }]);
   if (key === undefined) return created(context, await manager.createJob(body.task_name, options), warnings);
-  const claim = await claimKey(store, { principal, key, body: given });
+  const claim = await claimKey(store, { principal, key, body: rawBody });
   try {
     await manager.createJob(body.task_name, { ...options, jobId: claim.jobId });
   } catch (error) {
     // A concurrent request with the same idempotency key created the job first.
-    if (error instanceof JobConflictError) return repeated(context, claim.jobId, body);
+    if (error instanceof JobConflictError) return replayCreation(context, claim.jobId, body);
     // Release the idempotency key after a 4xx error, so that the client can correct the request and reuse the key.
     if (!claim.isRepeated && (problemOf(error)?.status ?? 500) < 500) await releaseKey(store, claim);
     throw error;
@@ -68,14 +69,14 @@ export async function create(context: ApiContext, request: Request): Promise<Cha
  * Responds to a repeated request with the job that the first request created. Also sends the job's message if the
  * manager that handled the first request crashed before sending it.
  */
-async function repeated(context: ApiContext, jobId: string, body: Body): Promise<Change> {
+async function replayCreation(context: ApiContext, jobId: string, body: Body): Promise<Change> {
   await context.manager.ensureSent(jobId);
   return created(context, jobId, await warningsFor(context, body), REPLAYED);
 }
 
 async function warningsFor({ system }: ApiContext, { task_name: name }: Body): Promise<readonly string[]> {
-  const doubt = await system.workers.doubtsOf(name).catch(() => null);
-  return doubt === null ? [] : [doubt];
+  const warning = await system.workers.warningFor(name).catch(() => null);
+  return warning === null ? [] : [warning];
 }
 
 async function created(
@@ -92,7 +93,7 @@ async function created(
  * Rejects a job that could never run.
  * @throws InputError if every worker would reject its metadata, or if it would expire before it can start.
  */
-function refuseHopeless({ metadata, countdown = 0, eta, expires }: Body): void {
+function assertRunnable({ metadata, countdown = 0, eta, expires }: Body): void {
   try {
     // The metadata is sent in the message headers, so kombu must be able to parse it when it requeues the message.
     const properties = { delivery_info: {}, delivery_tag: '' };
@@ -139,14 +140,14 @@ function optionsOf(body: Body, principal: Principal): CreateJobOptions {
  * names no owner, or null, the caller is the owner.
  * @throws ForbiddenError if a caller other than an admin names another user.
  */
-function ownerOf({ user_id: asked, metadata }: Body, { role, user }: Principal): string | number | bigint {
-  const named = asked ?? metadata?.['user_id'] ?? user;
-  if (typeof named !== 'string' && typeof named !== 'number' && typeof named !== 'bigint') {
+function ownerOf({ user_id: requested, metadata }: Body, { role, user }: Principal): string | number | bigint {
+  const owner = requested ?? metadata?.['user_id'] ?? user;
+  if (typeof owner !== 'string' && typeof owner !== 'number' && typeof owner !== 'bigint') {
     throw new InputError('the user id is invalid', [
       { path: 'metadata.user_id', message: 'must be a string or an integer' },
     ]);
   }
-  if (role !== 'admin' && String(named) !== user)
+  if (role !== 'admin' && String(owner) !== user)
     throw new ForbiddenError('only admins can create jobs for other users');
-  return named;
+  return owner;
 }

@@ -6,7 +6,7 @@ import { pathId, principalOf, type ApiContext } from './context.ts';
 import { notAllowed } from './jobs.ts';
 import { mustBeAdmin, mustSeeAll } from './principal.ts';
 import { problem, sendProblem } from './problem.ts';
-import { reading, type Handle } from './reply.ts';
+import { toReadMiddleware, type RouteHandler } from './reply.ts';
 
 const MASK = '***';
 
@@ -14,22 +14,22 @@ const MASK = '***';
  * Returns the health check routes. They need no authentication, so they reveal only whether the service works. The
  * fields for URLs and worker names exist for clients that expect them, but their values are masked.
  */
-export function healthRoutes({ system, pulse }: ApiContext): Router {
+export function healthRoutes({ system, redisHealth }: ApiContext): Router {
   const router = Router();
   router
     .route('/health-check/celery')
     .get(async (_request, response) => {
-      const workers = (await pulse.beats()) ? await system.workers.names().catch(() => null) : null;
-      if (workers === null) unwell(response, 'the broker is not responding');
-      else if (workers.length === 0) unwell(response, 'no Celery workers available');
+      const workers = (await redisHealth.isAvailable()) ? await system.workers.names().catch(() => null) : null;
+      if (workers === null) sendUnhealthy(response, 'the broker is not responding');
+      else if (workers.length === 0) sendUnhealthy(response, 'no Celery workers available');
       else response.json({ status: 'healthy', workers: workers.map(() => MASK), timestamp: new Date().toISOString() });
     })
     .all(notAllowed('GET'));
   router
     .route('/health-check/redis')
     .get(async (_request, response) => {
-      if (!(await pulse.beats())) {
-        unwell(response, 'Redis is not responding');
+      if (!(await redisHealth.isAvailable())) {
+        sendUnhealthy(response, 'Redis is not responding');
         return;
       }
       response.json({ status: 'healthy', redis_url: MASK, result_backend: MASK, timestamp: new Date().toISOString() });
@@ -38,7 +38,7 @@ export function healthRoutes({ system, pulse }: ApiContext): Router {
   return router;
 }
 
-function unwell(response: Response, detail: string): void {
+function sendUnhealthy(response: Response, detail: string): void {
   sendProblem(response, problem(503, detail));
 }
 
@@ -92,9 +92,9 @@ export class ApiMetrics {
   }
 }
 
-export function systemRoutes({ manager, system, pulse }: ApiContext, metrics: ApiMetrics): Router {
+export function systemRoutes({ manager, system, redisHealth }: ApiContext, metrics: ApiMetrics): Router {
   const router = Router();
-  const routes: Readonly<Record<string, Handle>> = {
+  const routes: Readonly<Record<string, RouteHandler>> = {
     '/tasks': async () => ({ body: { tasks: await system.tasks() } }),
     '/tasks/:id/why': async (request) => {
       mustSeeAll(principalOf(request), 'searching for a task');
@@ -108,7 +108,7 @@ export function systemRoutes({ manager, system, pulse }: ApiContext, metrics: Ap
     },
   };
   for (const [path, handle] of Object.entries(routes)) {
-    router.route(path).get(reading(pulse, handle)).all(notAllowed('GET'));
+    router.route(path).get(toReadMiddleware(redisHealth, handle)).all(notAllowed('GET'));
   }
   return router;
 }

@@ -9,13 +9,13 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { JobStore } from '../../jobs/store.ts';
 import type { Principal } from './principal.ts';
 
-const KEPT_SECONDS = 86_400;
+const TTL_SECONDS = 86_400;
 
 /** Response header that marks the result as a replay of an earlier request. */
 export const REPLAYED = { 'Idempotent-Replayed': 'true' } as const;
 
 /** Maximum length of the `Idempotency-Key` header. */
-const LONGEST = 255;
+const MAX_KEY_LENGTH = 255;
 
 export interface KeyedRequest {
   readonly principal: Principal;
@@ -26,13 +26,13 @@ export interface KeyedRequest {
 }
 
 /** The Redis key that stores the job id for an idempotency key, and the hash of the request body. */
-interface Place {
-  readonly place: string;
+interface KeyLocation {
+  readonly redisKey: string;
   readonly request: string;
 }
 
 export interface Claim {
-  readonly place: string;
+  readonly redisKey: string;
   readonly jobId: string;
   /** True if an earlier, identical request had already claimed the key. */
   readonly isRepeated: boolean;
@@ -42,48 +42,48 @@ export interface Claim {
  * Returns the claim of an earlier request with this idempotency key, or null if the key is unused.
  * @throws InputError if the key was used with a different request body.
  */
-export async function jobOfKey(store: JobStore, keyed: KeyedRequest): Promise<Claim | null> {
-  const at = placeOf(store, keyed);
-  const jobId = await jobAt(store, at);
-  return jobId === null ? null : { place: at.place, jobId, isRepeated: true };
+export async function findClaim(store: JobStore, keyed: KeyedRequest): Promise<Claim | null> {
+  const location = locateKey(store, keyed);
+  const jobId = await readJobId(store, location);
+  return jobId === null ? null : { redisKey: location.redisKey, jobId, isRepeated: true };
 }
 
 export async function claimKey(store: JobStore, keyed: KeyedRequest): Promise<Claim> {
-  const at = placeOf(store, keyed);
-  const { place, request } = at;
+  const location = locateKey(store, keyed);
+  const { redisKey, request } = location;
   const jobId = randomUUID();
   const text = JSON.stringify({ job_id: jobId, request });
-  const isFirst = (await store.redis.command('SET', place, text, 'NX', 'EX', KEPT_SECONDS)) !== null;
-  const earlier = isFirst ? null : await jobAt(store, at);
-  return { place, jobId: earlier ?? jobId, isRepeated: earlier !== null };
+  const isFirst = (await store.redis.command('SET', redisKey, text, 'NX', 'EX', TTL_SECONDS)) !== null;
+  const earlier = isFirst ? null : await readJobId(store, location);
+  return { redisKey, jobId: earlier ?? jobId, isRepeated: earlier !== null };
 }
 
 /**
  * Stores a job id under the idempotency key. Used for resume and restart, where the new id is known only afterwards.
  */
-export async function keepKey(store: JobStore, keyed: KeyedRequest, jobId: string): Promise<void> {
-  const { place, request } = placeOf(store, keyed);
-  await store.redis.command('SET', place, JSON.stringify({ job_id: jobId, request }), 'EX', KEPT_SECONDS);
+export async function storeKey(store: JobStore, keyed: KeyedRequest, jobId: string): Promise<void> {
+  const { redisKey, request } = locateKey(store, keyed);
+  await store.redis.command('SET', redisKey, JSON.stringify({ job_id: jobId, request }), 'EX', TTL_SECONDS);
 }
 
 /** Deletes the idempotency key so that it can be reused. Called if the request failed or its job was deleted. */
-export async function releaseKey(store: JobStore, { place }: Claim): Promise<void> {
-  await store.redis.command('DEL', place);
+export async function releaseKey(store: JobStore, { redisKey }: Claim): Promise<void> {
+  await store.redis.command('DEL', redisKey);
 }
 
-function placeOf(store: JobStore, { principal, key, body, scope = '' }: KeyedRequest): Place {
-  if (key === '' || key.length > LONGEST) {
+function locateKey(store: JobStore, { principal, key, body, scope = '' }: KeyedRequest): KeyLocation {
+  if (key === '' || key.length > MAX_KEY_LENGTH) {
     throw new InputError('the idempotency key cannot be used', [
-      { path: 'Idempotency-Key', message: `must have 1 to ${LONGEST} characters` },
+      { path: 'Idempotency-Key', message: `must have 1 to ${MAX_KEY_LENGTH} characters` },
     ]);
   }
   const owner = digest(`${principal.role}\0${principal.user}`).slice(0, 16);
   const text = JSON.stringify(body, (_key, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value));
-  return { place: store.keys.idempotency(owner, digest(scope + key)), request: digest(text) };
+  return { redisKey: store.keys.idempotency(owner, digest(scope + key)), request: digest(text) };
 }
 
-async function jobAt(store: JobStore, { place, request }: Place): Promise<string | null> {
-  const stored: unknown = JSON.parse(((await store.redis.command('GET', place)) as string | null) ?? '{}');
+async function readJobId(store: JobStore, { redisKey, request }: KeyLocation): Promise<string | null> {
+  const stored: unknown = JSON.parse(((await store.redis.command('GET', redisKey)) as string | null) ?? '{}');
   if (!isObjectNotArray(stored) || typeof stored['job_id'] !== 'string') return null;
   if (stored['request'] === request) return stored['job_id'];
   throw new InputError('the idempotency key was used with another request', [

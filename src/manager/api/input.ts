@@ -26,9 +26,9 @@ export function read<Schema extends z.ZodType>(schema: Schema, value: unknown, w
 function hintFor([key = '']: readonly string[], schema: z.ZodType): string {
   const known = 'shape' in schema ? Object.keys(schema.shape as object) : [];
   const name = snakeCase(key);
-  const meant =
+  const suggestion =
     known.find((each) => each === name || each.startsWith(`${name}_`)) ??
     known.find((each) => each.endsWith(`_${name}`)) ??
     nearestName(name, known);
-  return meant === null ? '' : `; did you mean "${meant}"?`;
+  return suggestion === null ? '' : `; did you mean "${suggestion}"?`;
 }

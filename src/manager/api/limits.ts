@@ -6,7 +6,7 @@ import type { Request, RequestHandler } from 'express';
 import { maybePrincipal } from './context.ts';
 import { problem, sendProblem } from './problem.ts';
 
-export interface Limits {
+export interface RateLimiters {
   /** Limits requests per user. All API keys and tokens of a user share one quota. */
   readonly perCaller: RequestHandler;
   readonly perAddress: RequestHandler;
@@ -16,7 +16,7 @@ export interface Limits {
  * Creates the rate limiting middleware.
  * @param limit - maximum number of requests per minute, or 0 for no limit.
  */
-export function limits(limit: number): Limits {
+export function createRateLimiters(limit: number): RateLimiters {
   if (limit === 0) return { perCaller: pass, perAddress: pass };
   return { perCaller: limiter(limit, callerOf), perAddress: limiter(limit, addressOf) };
 }

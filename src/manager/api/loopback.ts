@@ -4,10 +4,10 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
-const NAMES: ReadonlySet<string> = new Set(['localhost', '[::1]']);
+const LOOPBACK_NAMES: ReadonlySet<string> = new Set(['localhost', '[::1]']);
 
 export function isLoopback(host: string): boolean {
-  return NAMES.has(host) || host === '::1' || /^127\.\d+\.\d+\.\d+$/u.test(host);
+  return LOOPBACK_NAMES.has(host) || host === '::1' || /^127\.\d+\.\d+\.\d+$/u.test(host);
 }
 
 /**
@@ -15,7 +15,7 @@ export function isLoopback(host: string): boolean {
  * prevents DNS rebinding. The `Origin` check blocks other websites, because browsers send no CORS preflight before they
  * open a WebSocket or send a simple POST.
  */
-export function isOfThisMachine({ host, origin }: IncomingHttpHeaders): boolean {
+export function isLocalRequest({ host, origin }: IncomingHttpHeaders): boolean {
   return [host === undefined ? '' : `http://${host}`, origin].every((url) => url === undefined || isLoopbackUrl(url));
 }
 

@@ -17,24 +17,24 @@ export function openApiDocument(): object {
   registry.registerComponent('securitySchemes', 'bearer', { type: 'http', scheme: 'bearer' });
   registry.registerComponent('securitySchemes', 'apiKey', { type: 'apiKey', in: 'header', name: 'X-API-Key' });
   const security = [{ bearer: [] }, { apiKey: [] }];
-  const refusal = (description: string): Responses[string] => ({
+  const errorResponse = (description: string): Responses[string] => ({
     description,
     content: { 'application/problem+json': { schema: problems } },
   });
   const common: Responses = {
-    400: refusal('The request is invalid. `errors` has the details'),
-    401: refusal('No valid API key or token'),
-    429: refusal('Too many requests'),
-    500: refusal('An internal error'),
-    503: refusal('Redis is unavailable'),
+    400: errorResponse('The request is invalid. `errors` has the details'),
+    401: errorResponse('No valid API key or token'),
+    429: errorResponse('Too many requests'),
+    500: errorResponse('An internal error'),
+    503: errorResponse('Redis is unavailable'),
   };
-  const ofJob: Responses = {
+  const jobErrors: Responses = {
     ...common,
-    403: refusal('The job belongs to another user'),
-    404: refusal('There is no such job'),
+    403: errorResponse('The job belongs to another user'),
+    404: errorResponse('There is no such job'),
   };
   const params = z.object({ id: schemas.JobId.meta({ description: "The job's id" }) });
-  const keyed = z.object({
+  const idempotencyHeader = z.object({
     'Idempotency-Key': z
       .string()
       .min(1)
@@ -54,16 +54,16 @@ export function openApiDocument(): object {
     summary: 'Create a job',
     security,
     request: {
-      headers: keyed,
+      headers: idempotencyHeader,
       body: { required: true, content: { 'application/json': { schema: newJob } } },
     },
     responses: {
       ...common,
       201: json(job, 'The job'),
-      403: refusal('You may not create this job'),
-      409: refusal('A job with this id exists'),
-      413: refusal('The body is too large'),
-      415: refusal('The body must be JSON'),
+      403: errorResponse('You may not create this job'),
+      409: errorResponse('A job with this id exists'),
+      413: errorResponse('The body is too large'),
+      415: errorResponse('The body must be JSON'),
     },
   });
   registry.registerPath({
@@ -73,7 +73,7 @@ export function openApiDocument(): object {
     summary: 'List jobs, the latest first',
     security,
     request: { query: schemas.ListQuery },
-    responses: { ...common, 200: json(jobs, 'One page of jobs'), 403: refusal('You may see only your own jobs') },
+    responses: { ...common, 200: json(jobs, 'One page of jobs'), 403: errorResponse('You may see only your own jobs') },
   });
   for (const [path, operationId] of [
     ['/api/v1/jobs/{id}', 'getJob'],
@@ -86,7 +86,7 @@ export function openApiDocument(): object {
       summary: 'Get a job. With If-None-Match: 304 if it has not changed',
       security,
       request: { params },
-      responses: { ...ofJob, 200: json(job, 'The job'), 304: { description: 'The job has not changed' } },
+      responses: { ...jobErrors, 200: json(job, 'The job'), 304: { description: 'The job has not changed' } },
     });
   }
   const verbs = {
@@ -102,8 +102,12 @@ export function openApiDocument(): object {
       operationId: `${verb}Job`,
       summary,
       security,
-      request: { params, ...(verb === 'resume' || verb === 'restart' ? { headers: keyed } : {}) },
-      responses: { ...ofJob, 200: json(job, 'The job'), 409: refusal('The status of the job does not allow this') },
+      request: { params, ...(verb === 'resume' || verb === 'restart' ? { headers: idempotencyHeader } : {}) },
+      responses: {
+        ...jobErrors,
+        200: json(job, 'The job'),
+        409: errorResponse('The status of the job does not allow this'),
+      },
     });
   }
   registry.registerPath({
@@ -114,9 +118,9 @@ export function openApiDocument(): object {
     security,
     request: { params, query: schemas.DeleteQuery },
     responses: {
-      ...ofJob,
+      ...jobErrors,
       200: json(job, 'The job'),
-      409: refusal('The job has not finished, so it cannot be deleted'),
+      409: errorResponse('The job has not finished, so it cannot be deleted'),
     },
   });
   registry.registerPath({
@@ -127,9 +131,9 @@ export function openApiDocument(): object {
     security,
     request: { params },
     responses: {
-      ...ofJob,
+      ...jobErrors,
       200: json(schemas.CheckpointDocument, 'The checkpoint'),
-      409: refusal('The checkpoint cannot be read'),
+      409: errorResponse('The checkpoint cannot be read'),
     },
   });
   registry.registerPath({
@@ -139,7 +143,7 @@ export function openApiDocument(): object {
     summary: 'Get the log of a job',
     security,
     request: { params, query: schemas.LogQuery },
-    responses: { ...ofJob, 200: json(logs, 'The last lines, the oldest first') },
+    responses: { ...jobErrors, 200: json(logs, 'The last lines, the oldest first') },
   });
   registry.registerPath({
     method: 'get',
@@ -149,7 +153,7 @@ export function openApiDocument(): object {
     security,
     request: { params },
     responses: {
-      ...ofJob,
+      ...jobErrors,
       204: {
         description:
           'The job has finished, and the client already has its final state. An EventSource does not reconnect',
@@ -182,7 +186,7 @@ export function openApiDocument(): object {
     responses: {
       ...common,
       200: json(schemas.WhereaboutsDocument, 'The explanation, even if the task was not found'),
-      403: refusal('For admins and viewers'),
+      403: errorResponse('For admins and viewers'),
     },
   });
   registry.registerPath({
@@ -212,9 +216,12 @@ export function openApiDocument(): object {
       responses: {
         ...common,
         200: json(output, summary),
-        403: refusal(callers),
-        ...(path.includes('{id}') && { 404: refusal('Nothing with this id was found') }),
-        ...(method === 'post' && { 413: refusal('The body is too large'), 415: refusal('The body must be JSON') }),
+        403: errorResponse(callers),
+        ...(path.includes('{id}') && { 404: errorResponse('Nothing with this id was found') }),
+        ...(method === 'post' && {
+          413: errorResponse('The body is too large'),
+          415: errorResponse('The body must be JSON'),
+        }),
       },
     });
   }
@@ -227,7 +234,7 @@ export function openApiDocument(): object {
     responses: {
       ...common,
       200: { description: 'Metrics', content: { 'text/plain': { schema: z.string() } } },
-      403: refusal('For admins'),
+      403: errorResponse('For admins'),
     },
   });
   for (const [path, operationId] of [
@@ -241,9 +248,9 @@ export function openApiDocument(): object {
       summary: path === 'celery' ? 'Check whether workers are online' : 'Check whether Redis is reachable',
       responses: {
         200: json(schemas.HealthDocument, 'Healthy'),
-        429: refusal('Not sent: health checks are not limited'),
-        500: refusal('An internal error'),
-        503: refusal(path === 'celery' ? 'No workers' : 'No Redis'),
+        429: errorResponse('Not sent: health checks are not limited'),
+        500: errorResponse('An internal error'),
+        503: errorResponse(path === 'celery' ? 'No workers' : 'No Redis'),
       },
     });
   }

@@ -32,7 +32,7 @@ export function mustNotBeViewer({ role }: Principal): void {
 }
 
 /** @throws ForbiddenError unless the caller owns the job or is an admin or a viewer. */
-export function mayTouch(principal: Principal, job: Job): void {
+export function assertJobAccess(principal: Principal, job: Job): void {
   if (seesAll(principal) || job.userId === principal.user) return;
   throw new ForbiddenError(`job ${job.jobId} is not yours`);
 }
@@ -49,17 +49,26 @@ export type TaskRule = (principal: Principal, taskName: string) => void;
  * Name prefix of Celery's built-in tasks. They can run any task named in their arguments, so non-admins may use them
  * only through a pattern that starts with this prefix.
  */
-const BUILT_IN = 'celery.';
+const BUILT_IN_PREFIX = 'celery.';
 
 /**
  * Creates the permission check for task names.
  * @param names - glob patterns of the allowed tasks, from the setting `celeriac_manager_tasks`.
  */
 export function taskRule(names: readonly string[]): TaskRule {
-  const patterns = names.map((name) => ({ isOfBuiltIns: name.startsWith(BUILT_IN), regExp: globToRegExp(name) }));
+  const patterns = names.map((name) => ({
+    isOfBuiltIns: name.startsWith(BUILT_IN_PREFIX),
+    regExp: globToRegExp(name),
+  }));
   return ({ role }, taskName) => {
-    const needsName = role !== 'admin' && taskName.startsWith(BUILT_IN);
-    if (patterns.some(({ isOfBuiltIns, regExp }) => (isOfBuiltIns || !needsName) && regExp.test(taskName))) return;
+    const needsBuiltInPattern = role !== 'admin' && taskName.startsWith(BUILT_IN_PREFIX);
+    if (
+      patterns.some(
+        ({ isOfBuiltIns: isBuiltInPattern, regExp }) =>
+          (isBuiltInPattern || !needsBuiltInPattern) && regExp.test(taskName),
+      )
+    )
+      return;
     throw new ForbiddenError(`the task ${taskName} is not allowed by celeriac_manager_tasks`);
   };
 }

@@ -73,7 +73,7 @@ export function problemOf(error: unknown, conflictsAs400 = false): Problem | nul
     return problem(conflictsAs400 ? 400 : 409, error.message, { code: error.code, job_status: error.status });
   }
   if (error instanceof InputError) return problem(400, error.message, { code: error.code, errors: error.issues });
-  if (!(error instanceof CeleriacError)) return ofExpress(error);
+  if (!(error instanceof CeleriacError)) return fromHttpError(error);
   const status =
     error instanceof JobNotFoundError
       ? 404
@@ -92,7 +92,7 @@ export function problemOf(error: unknown, conflictsAs400 = false): Problem | nul
 }
 
 /** Converts errors that have an HTTP `status` property, as thrown by Express, the body parser and JWT verification. */
-function ofExpress(error: unknown): Problem | null {
+function fromHttpError(error: unknown): Problem | null {
   if (!isObjectNotArray(error) && !(error instanceof Error)) return null;
   const { status, message } = error as { status?: unknown; message?: unknown };
   if (status === 503) return problem(503, message as string);

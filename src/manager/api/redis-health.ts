@@ -8,23 +8,23 @@ import { sleep } from '../../util/async/sleep.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
 /** Time to wait for a PING reply before Redis counts as unavailable, if the connection is down. */
-const AWAY_MS = 800;
+const DISCONNECTED_TIMEOUT_MS = 800;
 /**
  * Time to wait for a PING reply if the connection is up. It is longer because Redis or this machine may just be busy.
  */
-const SILENT_MS = 3000;
+const CONNECTED_TIMEOUT_MS = 3000;
 /**
  * Upper bound for the measured round-trip time. A slower link could not connect at all, so a higher measurement means
  * that the PING was waiting for a reconnect.
  */
-const SLOWEST_LINE_MS = 4000;
+const MAX_ROUND_TRIP_MS = 4000;
 /** Interval at which Redis is pinged while a request is still in progress. */
-const LOOK_MS = 200;
+const CHECK_INTERVAL_MS = 200;
 
 /** Interval at which the waiting time of a pending PING is updated and checked. */
-const STEP_MS = 20;
+const TICK_MS = 20;
 
-interface Beat {
+interface Ping {
   readonly ended: Promise<void>;
   hasEnded: boolean;
   isAnswered: boolean;
@@ -35,28 +35,29 @@ interface Beat {
   waitedMs: number;
 }
 
-export class Pulse {
+export class RedisHealth {
   readonly #ports: readonly RedisPort[];
   /**
    * Round-trip time of the last successful PING. It is added to the timeout, so that a slow link is not taken for an
    * outage.
    */
-  #lineMs = 0;
+  #roundTripMs = 0;
   /**
    * The PING in flight, shared by all callers. During an outage it waits for the reconnect, so one per connection is
    * enough.
    */
-  #beat: Beat | undefined;
+  #pendingPing: Ping | undefined;
 
   constructor(ports: readonly RedisPort[]) {
     this.#ports = ports;
   }
 
   /** Pings Redis. Returns false after a short timeout if Redis is unavailable. */
-  async beats(): Promise<boolean> {
-    const beat = (this.#beat ??= this.#send());
+  async isAvailable(): Promise<boolean> {
+    const ping = (this.#pendingPing ??= this.#sendPing());
     return (
-      (await isAnswered(beat, AWAY_MS)) || (this.#isConnected && (await isAnswered(beat, SILENT_MS + this.#lineMs)))
+      (await isAnswered(ping, DISCONNECTED_TIMEOUT_MS)) ||
+      (this.#isConnected && (await isAnswered(ping, CONNECTED_TIMEOUT_MS + this.#roundTripMs)))
     );
   }
 
@@ -64,25 +65,25 @@ export class Pulse {
    * Checks that Redis is available. Call this before starting any work.
    * @throws BackendError if Redis is unavailable.
    */
-  async require(): Promise<void> {
-    const isSure = this.#isConnected && this.#beat === undefined;
-    if (!isSure && !(await this.beats())) throw new BackendError('Redis is not responding');
+  async assertAvailable(): Promise<void> {
+    const isKnownUp = this.#isConnected && this.#pendingPing === undefined;
+    if (!isKnownUp && !(await this.isAvailable())) throw new BackendError('Redis is not responding');
   }
 
   /**
    * Returns the result of `work`, or rejects early with BackendError if Redis becomes unavailable. `work` is not
    * canceled.
    */
-  during<T>(work: Promise<T>): Promise<T> {
+  failOnOutage<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       let timer: NodeJS.Timeout | undefined;
-      const look = async (): Promise<void> => {
-        const isThere = await this.beats();
+      const check = async (): Promise<void> => {
+        const isUp = await this.isAvailable();
         if (timer === undefined) return;
-        if (isThere) timer = setTimeout(() => void look(), LOOK_MS);
+        if (isUp) timer = setTimeout(() => void check(), CHECK_INTERVAL_MS);
         else reject(new BackendError('Redis is not responding; the operation may still complete'));
       };
-      timer = setTimeout(() => void look(), LOOK_MS);
+      timer = setTimeout(() => void check(), CHECK_INTERVAL_MS);
       const end = (): void => {
         clearTimeout(timer);
         timer = undefined;
@@ -95,23 +96,23 @@ export class Pulse {
     return this.#ports.every(({ isReady }) => isReady);
   }
 
-  #send(): Beat {
+  #sendPing(): Ping {
     const sent = Promise.all(this.#ports.map((port) => port.command('PING')));
-    let lookedAt = performance.now();
-    const watching = setInterval(() => {
+    let lastTickAt = performance.now();
+    const ticker = setInterval(() => {
       const now = performance.now();
-      beat.waitedMs += Math.min(now - lookedAt, 2 * STEP_MS);
-      lookedAt = now;
-    }, STEP_MS);
-    watching.unref();
+      ping.waitedMs += Math.min(now - lastTickAt, 2 * TICK_MS);
+      lastTickAt = now;
+    }, TICK_MS);
+    ticker.unref();
     const end = (isAnswered: boolean): void => {
-      clearInterval(watching);
-      beat.isAnswered = isAnswered;
-      if (isAnswered) this.#lineMs = Math.min(beat.waitedMs, SLOWEST_LINE_MS);
-      beat.hasEnded = true;
-      this.#beat = undefined;
+      clearInterval(ticker);
+      ping.isAnswered = isAnswered;
+      if (isAnswered) this.#roundTripMs = Math.min(ping.waitedMs, MAX_ROUND_TRIP_MS);
+      ping.hasEnded = true;
+      this.#pendingPing = undefined;
     };
-    const beat: Beat = {
+    const ping: Ping = {
       hasEnded: false,
       isAnswered: false,
       waitedMs: 0,
@@ -120,14 +121,14 @@ export class Pulse {
         () => end(false),
       ),
     };
-    return beat;
+    return ping;
   }
 }
 
 /** Returns true if the PING gets a reply before its total waiting time reaches `ms`. */
-async function isAnswered(beat: Beat, ms: number): Promise<boolean> {
-  const patience = new AbortController();
-  while (!beat.hasEnded && beat.waitedMs < ms) await Promise.race([beat.ended, sleep(STEP_MS, patience.signal)]);
-  patience.abort();
-  return beat.isAnswered;
+async function isAnswered(ping: Ping, ms: number): Promise<boolean> {
+  const cancelSleep = new AbortController();
+  while (!ping.hasEnded && ping.waitedMs < ms) await Promise.race([ping.ended, sleep(TICK_MS, cancelSleep.signal)]);
+  cancelSleep.abort();
+  return ping.isAnswered;
 }

@@ -3,7 +3,7 @@
  * unless the request has already failed because of a Redis outage.
  */
 import type { Request, RequestHandler, Response } from 'express';
-import type { Pulse } from './redis-health.ts';
+import type { RedisHealth } from './redis-health.ts';
 
 export interface Reply {
   /** HTTP status code. @defaultValue 200 */
@@ -29,20 +29,20 @@ export interface Change {
   readonly reply: Reply;
 }
 
-export type Handle = (request: Request) => Promise<Reply>;
+export type RouteHandler = (request: Request) => Promise<Reply>;
 
 /**
  * Converts a handler to Express middleware that sends its reply, or fails early if Redis becomes unavailable. It does
  * not check Redis beforehand, so the handler must do that itself.
  */
-export function answering(pulse: Pulse, handle: Handle): RequestHandler {
-  return async (request, response) => send(response, await pulse.during(handle(request)));
+export function toMiddleware(redisHealth: RedisHealth, handle: RouteHandler): RequestHandler {
+  return async (request, response) => send(response, await redisHealth.failOnOutage(handle(request)));
 }
 
 /** Converts a read-only handler to Express middleware that first checks that Redis is available. */
-export function reading(pulse: Pulse, handle: Handle): RequestHandler {
-  return answering(pulse, async (request) => {
-    await pulse.require();
+export function toReadMiddleware(redisHealth: RedisHealth, handle: RouteHandler): RequestHandler {
+  return toMiddleware(redisHealth, async (request) => {
+    await redisHealth.assertAvailable();
     return handle(request);
   });
 }

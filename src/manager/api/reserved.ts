@@ -8,26 +8,32 @@ import { CHECKPOINT_KEYWORDS, METADATA_KEYWORD, ORIGINAL_KEYWORD } from '../../j
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const KEYWORDS: readonly string[] = [METADATA_KEYWORD, ORIGINAL_KEYWORD, ...CHECKPOINT_KEYWORDS];
-const IN_METADATA: readonly string[] = [ORIGINAL_KEYWORD, 'resumed_from', 'resumed_at', 'resumed_as', 'restarted_from'];
+const RESERVED_KWARGS: readonly string[] = [METADATA_KEYWORD, ORIGINAL_KEYWORD, ...CHECKPOINT_KEYWORDS];
+const RESERVED_METADATA: readonly string[] = [
+  ORIGINAL_KEYWORD,
+  'resumed_from',
+  'resumed_at',
+  'resumed_as',
+  'restarted_from',
+];
 
 /** @throws ForbiddenError with the path of the field if the request body sets a reserved field. */
-export function refuseReserved(body: {
+export function rejectReservedFields(body: {
   readonly kwargs?: Fields | undefined;
   readonly parameters?: Fields | undefined;
   readonly metadata?: Fields | undefined;
 }): void {
-  const places = [
-    ['kwargs', KEYWORDS],
-    ['parameters', KEYWORDS],
-    ['metadata', IN_METADATA],
+  const sections = [
+    ['kwargs', RESERVED_KWARGS],
+    ['parameters', RESERVED_KWARGS],
+    ['metadata', RESERVED_METADATA],
   ] as const;
-  for (const [place, names] of places) {
-    const given = body[place];
+  for (const [section, names] of sections) {
+    const given = body[section];
     const name = given === undefined ? undefined : names.find((each) => Object.hasOwn(given, each));
     if (name === undefined) continue;
     throw new ForbiddenError(
-      `${place}.${name} is reserved for the job manager; to continue a job, use POST /jobs/{id}/resume or restart`,
+      `${section}.${name} is reserved for the job manager; to continue a job, use POST /jobs/{id}/resume or restart`,
     );
   }
 }

@@ -26,9 +26,9 @@ export interface RunningServer {
 
 /** Maximum time that shutdown waits for requests in progress. */
 const STOP_MS = 5000;
-const IDLE_LOOK_MS = 50;
+const IDLE_CHECK_MS = 50;
 
-const CONNECTIONS = {
+const SERVER_OPTIONS = {
   /**
    * Longer than the 60 s idle timeout of load balancers. If we closed first, a request could be sent on a closing
    * connection.
@@ -58,7 +58,7 @@ export async function serve(
   }
   const api = await createApi(manager, options);
   const { app } = api;
-  const server = createServer(CONNECTIONS, app);
+  const server = createServer(SERVER_OPTIONS, app);
   server.timeout = IDLE_MS;
   serveUpgrades(server, app);
   await listen(server, host, port);
@@ -70,7 +70,7 @@ export async function serve(
     port: address.port,
     url: `http://${isIP(host) === 6 ? `[${host}]` : host}:${address.port}`,
     stop: () => {
-      stopping ??= stop(server, () => api.hangUp()).then(() => api.stop());
+      stopping ??= stop(server, () => api.closeStreams()).then(() => api.stop());
       return stopping;
     },
   };
@@ -90,13 +90,13 @@ async function listen(server: Server, host: string, port: number): Promise<void>
  * Closes the server gracefully, and forcibly after `STOP_MS`.
  * @param closeStreams - closes the event streams and WebSockets, which otherwise stay open until their job finishes.
  */
-async function stop(server: Server, hangUp: () => void): Promise<void> {
+async function stop(server: Server, closeStreams: () => void): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));
-  hangUp();
+  closeStreams();
   // Keep-alive connections stay open after their last response, so close them as they become idle.
-  const looking = setInterval(() => server.closeIdleConnections(), IDLE_LOOK_MS);
+  const idleCheck = setInterval(() => server.closeIdleConnections(), IDLE_CHECK_MS);
   const timer = setTimeout(() => server.closeAllConnections(), STOP_MS);
   await closed;
-  clearInterval(looking);
+  clearInterval(idleCheck);
   clearTimeout(timer);
 }

@@ -10,14 +10,14 @@ import type { JobManager } from '../manager.ts';
 import { jsonReplacer, toJson } from './schemas.ts';
 
 /** Interval of the keep-alive comments that stop proxies from closing an idle stream. */
-const COMMENT_MS = 15_000;
+const KEEP_ALIVE_MS = 15_000;
 /** A client that reads nothing for this long is disconnected, because its unsent events are buffered in memory. */
-const PATIENCE_MS = 30_000;
+const DRAIN_TIMEOUT_MS = 30_000;
 /**
  * Suffix of the final event's id. An `EventSource` reconnects when a stream closes and sends this id in
  * `Last-Event-ID`, which shows that it has already received the final state.
  */
-const ENDED = '-ended';
+const FINAL_SUFFIX = '-ended';
 
 export class JobStreams {
   readonly #manager: JobManager;
@@ -29,11 +29,11 @@ export class JobStreams {
 
   /** Closes all streams. Clients can then reconnect to another manager, or to this one after its restart. */
   close(): void {
-    for (const gone of this.#open) gone.abort();
+    for (const closed of this.#open) closed.abort();
   }
 
-  async tell(job: Job, request: Request, response: Response): Promise<void> {
-    if (FINAL_STATUSES.has(job.status) && request.get('last-event-id')?.endsWith(ENDED) === true) {
+  async stream(job: Job, request: Request, response: Response): Promise<void> {
+    if (FINAL_STATUSES.has(job.status) && request.get('last-event-id')?.endsWith(FINAL_SUFFIX) === true) {
       // Status 204 tells an `EventSource` to stop reconnecting.
       response.status(204).end();
       return;
@@ -47,29 +47,29 @@ export class JobStreams {
       response.end();
       return;
     }
-    const gone = new AbortController();
-    this.#open.add(gone);
-    response.on('close', () => gone.abort());
+    const closed = new AbortController();
+    this.#open.add(closed);
+    response.on('close', () => closed.abort());
     const comments = setInterval(() => {
       if (!response.writableNeedDrain) response.write(': still here\n\n');
-    }, COMMENT_MS);
+    }, KEEP_ALIVE_MS);
     try {
-      await this.#tellAll(job.jobId, response, gone.signal);
+      await this.#writeEvents(job.jobId, response, closed.signal);
     } finally {
       clearInterval(comments);
-      this.#open.delete(gone);
+      this.#open.delete(closed);
       response.end();
     }
   }
 
-  async #tellAll(id: string, response: Response, gone: AbortSignal): Promise<void> {
+  async #writeEvents(id: string, response: Response, closed: AbortSignal): Promise<void> {
     let number = 0;
-    for await (const job of this.#manager.events(id, { signal: gone })) {
-      if (gone.aborted) return;
+    for await (const job of this.#manager.events(id, { signal: closed })) {
+      if (closed.aborted) return;
       number += 1;
-      const eventId = `${number}${FINAL_STATUSES.has(job.status) ? ENDED : ''}`;
+      const eventId = `${number}${FINAL_STATUSES.has(job.status) ? FINAL_SUFFIX : ''}`;
       const data = JSON.stringify(toJson(job), jsonReplacer);
-      if (!response.write(`id: ${eventId}\nevent: job\ndata: ${data}\n\n`)) await drained(response, gone);
+      if (!response.write(`id: ${eventId}\nevent: job\ndata: ${data}\n\n`)) await waitForDrain(response, closed);
     }
   }
 }
@@ -78,17 +78,17 @@ export class JobStreams {
  * Resolves when the response has drained or the client has disconnected. Destroys the connection if that takes too
  * long.
  */
-async function drained(response: Response, gone: AbortSignal): Promise<void> {
-  if (gone.aborted) return;
+async function waitForDrain(response: Response, closed: AbortSignal): Promise<void> {
+  if (closed.aborted) return;
   await new Promise<void>((resolve) => {
-    const timer = setTimeout(() => response.destroy(), PATIENCE_MS);
+    const timer = setTimeout(() => response.destroy(), DRAIN_TIMEOUT_MS);
     const done = (): void => {
       clearTimeout(timer);
-      gone.removeEventListener('abort', done);
+      closed.removeEventListener('abort', done);
       response.off('drain', done);
       resolve();
     };
     response.on('drain', done);
-    gone.addEventListener('abort', done);
+    closed.addEventListener('abort', done);
   });
 }

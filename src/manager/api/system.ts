@@ -38,7 +38,7 @@ export class System {
   async isQueue(name: string): Promise<boolean> {
     if (this.#configured.has(name) || (await this.workers.queues()).has(name)) return true;
     // The cached replies do not include a worker that has just started, so also check the workers' records in Redis.
-    return (await this.#ofMembers()).includes(name);
+    return (await this.#memberQueues()).includes(name);
   }
 
   /** Returns the names of the tasks registered in this app or on any worker, except Celery's built-in tasks. */
@@ -53,9 +53,9 @@ export class System {
    */
   async queues(): Promise<QueueState[]> {
     const [members, consumed, bound] = await Promise.all([
-      this.#ofMembers(),
+      this.#memberQueues(),
       // A late or malformed reply from one worker must not prevent the other queues from being listed.
-      this.workers.latelyKnownQueues().catch(() => []),
+      this.workers.cachedQueues().catch(() => []),
       // The Redis user may lack the ACL permission to scan keys.
       this.#bound.names().catch(() => []),
     ]);
@@ -78,7 +78,7 @@ export class System {
   }
 
   /** Returns the queues that celeriac workers currently consume, according to their records in Redis. */
-  async #ofMembers(): Promise<readonly string[]> {
+  async #memberQueues(): Promise<readonly string[]> {
     return (await this.#places.members()).flatMap(({ queues }) => queues);
   }
 }

@@ -13,7 +13,7 @@ import { setInterval, setTimeout } from '../../util/async/timers.ts';
 /** Interval of the pings that keep proxies from closing an idle connection and that detect dead clients. */
 const PING_MS = 25_000;
 /** A client that reads nothing for this long is disconnected, because its unsent messages are buffered in memory. */
-const PATIENCE_MS = 30_000;
+const SEND_TIMEOUT_MS = 30_000;
 
 /** WebSocket close code for a server that shuts down (RFC 6455, 7.4.1). */
 const GOING_AWAY = 1001;
@@ -40,7 +40,7 @@ export class JobSockets {
   }
 
   accept(id: string, request: Request, { socket, head }: Upgrade): void {
-    this.#server.handleUpgrade(request, socket, head, (client) => void this.#tell(id, client));
+    this.#server.handleUpgrade(request, socket, head, (client) => void this.#streamEvents(id, client));
   }
 
   /** Closes all WebSockets with the code "going away", so that clients do not assume that their job has finished. */
@@ -52,14 +52,14 @@ export class JobSockets {
     this.#server.close();
   }
 
-  async #tell(id: string, client: WebSocket): Promise<void> {
-    const gone = new AbortController();
-    client.on('close', () => gone.abort());
+  async #streamEvents(id: string, client: WebSocket): Promise<void> {
+    const closed = new AbortController();
+    client.on('close', () => closed.abort());
     client.on('error', () => client.terminate());
-    const pings = pinging(client);
+    const pings = startPings(client);
     try {
-      for await (const job of this.#manager.events(id, { signal: gone.signal })) {
-        await sent(client, JSON.stringify(toJson(job), jsonReplacer));
+      for await (const job of this.#manager.events(id, { signal: closed.signal })) {
+        await sendMessage(client, JSON.stringify(toJson(job), jsonReplacer));
       }
       client.close(1000);
     } catch {
@@ -70,15 +70,15 @@ export class JobSockets {
   }
 }
 
-function pinging(client: WebSocket): NodeJS.Timeout {
-  let isThere = true;
-  client.on('pong', () => (isThere = true));
+function startPings(client: WebSocket): NodeJS.Timeout {
+  let isAlive = true;
+  client.on('pong', () => (isAlive = true));
   return setInterval(() => {
-    if (!isThere) {
+    if (!isAlive) {
       client.terminate();
       return;
     }
-    isThere = false;
+    isAlive = false;
     client.ping();
   }, PING_MS);
 }
@@ -86,8 +86,8 @@ function pinging(client: WebSocket): NodeJS.Timeout {
 /**
  * Sends a message and resolves once it is written to the socket, so that at most one message is buffered per client.
  */
-async function sent(client: WebSocket, text: string): Promise<void> {
-  const timer = setTimeout(() => client.terminate(), PATIENCE_MS);
+async function sendMessage(client: WebSocket, text: string): Promise<void> {
+  const timer = setTimeout(() => client.terminate(), SEND_TIMEOUT_MS);
   try {
     await new Promise<void>((resolve, reject) => {
       client.send(text, (error) => (error ? reject(error) : resolve()));

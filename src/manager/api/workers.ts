@@ -10,23 +10,23 @@ import type { EventReceiver } from '../../events/receiver.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { nearestName } from '../../util/values/nearest.ts';
-import { knownForAMoment, within } from './coalesced-inspect.ts';
+import { coalesce, withTimeout } from './coalesced-inspect.ts';
 
 /**
  * A worker with no heartbeat for this long counts as offline. It is generous because Python's solo pool sends none
  * during a task.
  */
-const SILENT_SECONDS = 60;
-const ASK_SECONDS = 0.8;
+const HEARTBEAT_TIMEOUT_SECONDS = 60;
+const REPLY_TIMEOUT_SECONDS = 0.8;
 /**
  * Overall timeout of a broadcast to all workers. It is long because a broadcast takes ten Redis round trips, possibly
  * on a slow link.
  */
-const PATIENCE_MS = 30_000;
+const BROADCAST_TIMEOUT_MS = 30_000;
 /** Age at which the cached tasks and queues are refreshed the next time they are needed. */
-const FRESH_MS = 10_000;
+const CACHE_MS = 10_000;
 
-interface Learned {
+interface WorkerInfo {
   readonly tasks: ReadonlySet<string>;
   readonly queues: ReadonlySet<string>;
 }
@@ -36,37 +36,42 @@ export class Workers {
   readonly #broker: RedisPort;
   #receiver: EventReceiver | undefined;
   /** Time of the last heartbeat by node name, in Unix seconds. */
-  readonly #heard = new Map<string, number>();
+  readonly #lastHeartbeat = new Map<string, number>();
   /** Registered tasks and consumed queues by node name. */
-  readonly #learned = new Map<string, Learned>();
-  #askedAt = -Infinity;
+  readonly #infoByNode = new Map<string, WorkerInfo>();
+  #refreshedAt = -Infinity;
   #isStopping = false;
   /** Returns the node names of all live workers, including Python workers. */
   readonly names: () => Promise<readonly string[]>;
-  readonly #ask: () => Promise<void>;
+  readonly #refresh: () => Promise<void>;
 
   constructor(app: Celeriac, broker: RedisPort) {
     this.#app = app;
     this.#broker = broker;
-    this.names = knownForAMoment(() => this.#find());
-    this.#ask = knownForAMoment(() => this.#learn());
+    this.names = coalesce(() => this.#find());
+    this.#refresh = coalesce(() => this.#inspect());
   }
 
   /** Listens for worker heartbeats until `stop` is called. */
   start(): void {
-    const hear = ({ hostname, local_received: at }: { readonly hostname: string; readonly local_received: number }) =>
-      void this.#heard.set(hostname, at);
-    const renew = (event: Parameters<typeof hear>[0]) => {
+    const onHeartbeat = ({
+      hostname,
+      local_received: at,
+    }: {
+      readonly hostname: string;
+      readonly local_received: number;
+    }) => void this.#lastHeartbeat.set(hostname, at);
+    const onOnline = (event: Parameters<typeof onHeartbeat>[0]) => {
       // A worker that restarted under the same name may have different tasks, so drop its cache entry.
-      this.#learned.delete(event.hostname);
-      hear(event);
+      this.#infoByNode.delete(event.hostname);
+      onHeartbeat(event);
     };
-    const forget = ({ hostname }: { readonly hostname: string }) => {
-      this.#learned.delete(hostname);
-      this.#heard.delete(hostname);
+    const onOffline = ({ hostname }: { readonly hostname: string }) => {
+      this.#infoByNode.delete(hostname);
+      this.#lastHeartbeat.delete(hostname);
     };
     this.#receiver = this.#app.events.receiver(
-      { 'worker-online': renew, 'worker-heartbeat': hear, 'worker-offline': forget },
+      { 'worker-online': onOnline, 'worker-heartbeat': onHeartbeat, 'worker-offline': onOffline },
       { routingKey: 'worker.#' },
     );
     this.#receiver.start().catch((error: unknown) => {
@@ -82,90 +87,93 @@ export class Workers {
 
   /** Returns the names of the tasks that are registered on any worker. */
   async tasks(): Promise<readonly string[]> {
-    await this.#ask();
-    return [...new Set([...this.#learned.values()].flatMap(({ tasks }) => [...tasks]))];
+    await this.#refresh();
+    return [...new Set([...this.#infoByNode.values()].flatMap(({ tasks }) => [...tasks]))];
   }
 
   /** Returns the queues that any celeriac or Python worker consumes. */
   async queues(): Promise<ReadonlySet<string>> {
-    await this.#ask();
-    return this.#learnedQueues();
+    await this.#refresh();
+    return this.#knownQueues();
   }
 
   /**
    * Like `queues`, but if every live worker is already cached, returns the cached queues and refreshes them in the
    * background.
    */
-  async latelyKnownQueues(): Promise<ReadonlySet<string>> {
-    const asked = this.#ask();
-    asked.catch(() => undefined);
-    const there = await this.#there();
-    if (there.length === 0 || there.some((name) => !this.#learned.has(name))) await asked;
-    return this.#learnedQueues();
+  async cachedQueues(): Promise<ReadonlySet<string>> {
+    const pending = this.#refresh();
+    pending.catch(() => undefined);
+    const liveNodes = await this.#liveNodes();
+    if (liveNodes.length === 0 || liveNodes.some((name) => !this.#infoByNode.has(name))) await pending;
+    return this.#knownQueues();
   }
 
-  #learnedQueues(): ReadonlySet<string> {
-    return new Set([...this.#learned.values()].flatMap(({ queues }) => [...queues]));
+  #knownQueues(): ReadonlySet<string> {
+    return new Set([...this.#infoByNode.values()].flatMap(({ queues }) => [...queues]));
   }
 
   /**
    * Returns a warning if no live worker can run this task. Returns null if a worker has registered the task, or if some
    * worker has not replied and might have it.
    */
-  async doubtsOf(task: string): Promise<string | null> {
-    const isKnown = (): boolean => [...this.#learned.values()].some(({ tasks }) => tasks.has(task));
+  async warningFor(task: string): Promise<string | null> {
+    const isKnown = (): boolean => [...this.#infoByNode.values()].some(({ tasks }) => tasks.has(task));
     if (isKnown()) {
-      if (performance.now() - this.#askedAt > FRESH_MS) this.#ask().catch(() => undefined);
+      if (performance.now() - this.#refreshedAt > CACHE_MS) this.#refresh().catch(() => undefined);
       return null;
     }
-    await this.#ask();
+    await this.#refresh();
     if (isKnown()) return null;
     // Read the live workers again without the cache, because a worker that has just started has not been inspected yet.
-    const there = await this.#there();
-    const living = there.length > 0 ? there : await this.names();
-    if (living.length === 0) return `no worker is online to run ${task}`;
-    if (living.some((name) => !this.#learned.has(name))) return null;
+    const liveNodes = await this.#liveNodes();
+    const alive = liveNodes.length > 0 ? liveNodes : await this.names();
+    if (alive.length === 0) return `no worker is online to run ${task}`;
+    if (alive.some((name) => !this.#infoByNode.has(name))) return null;
     const nearest = nearestName(task, await this.tasks());
     return `no running worker knows the task ${task}${nearest === null ? '' : `; did you mean ${nearest}?`}`;
   }
 
-  async #there(): Promise<readonly string[]> {
-    const oldest = Date.now() / 1000 - SILENT_SECONDS;
-    for (const [name, at] of this.#heard) if (at < oldest) this.#heard.delete(name);
-    return [...new Set([...this.#heard.keys(), ...(await this.#leased())])].sort();
+  async #liveNodes(): Promise<readonly string[]> {
+    const oldest = Date.now() / 1000 - HEARTBEAT_TIMEOUT_SECONDS;
+    for (const [name, at] of this.#lastHeartbeat) if (at < oldest) this.#lastHeartbeat.delete(name);
+    return [...new Set([...this.#lastHeartbeat.keys(), ...(await this.#nodesWithLease())])].sort();
   }
 
   async #find(): Promise<readonly string[]> {
-    const found = await this.#there();
+    const found = await this.#liveNodes();
     if (found.length > 0) return found;
     // Fall back to a ping, which finds workers that have heartbeats disabled or have not sent one since we started
     // listening.
-    const answers = await within(PATIENCE_MS, this.#app.control.ping({ timeout: ASK_SECONDS }));
-    return answers.flatMap((answer) => (isObjectNotArray(answer) ? Object.keys(answer) : [])).sort();
+    const replies = await withTimeout(BROADCAST_TIMEOUT_MS, this.#app.control.ping({ timeout: REPLY_TIMEOUT_SECONDS }));
+    return replies.flatMap((reply) => (isObjectNotArray(reply) ? Object.keys(reply) : [])).sort();
   }
 
-  async #leased(): Promise<readonly string[]> {
+  async #nodesWithLease(): Promise<readonly string[]> {
     const { keys } = brokerSettings(this.#app.config, 'read');
     const [time, members] = await this.#broker.pipeline([['TIME'], ['ZRANGE', keys.members, 0, -1, 'WITHSCORES']]);
     if (!Array.isArray(time) || !Array.isArray(members)) return [];
-    const living = members.filter((_, i) => i % 2 === 0 && Number(members[i + 1]) > Number(time[0])).map(String);
-    const names = await this.#broker.pipeline(living.map((id) => ['HGET', keys.member(id), 'node'] as const));
+    const alive = members.filter((_, i) => i % 2 === 0 && Number(members[i + 1]) > Number(time[0])).map(String);
+    const names = await this.#broker.pipeline(alive.map((id) => ['HGET', keys.member(id), 'node'] as const));
     return names.filter((name) => typeof name === 'string');
   }
 
-  async #learn(): Promise<void> {
-    const inspect = this.#app.control.inspect({ timeout: ASK_SECONDS });
-    const asked = Promise.all([inspect.registered(), inspect.activeQueues()]);
-    const [[registered, consumed], living] = await Promise.all([within(PATIENCE_MS, asked), this.names()]);
+  async #inspect(): Promise<void> {
+    const inspect = this.#app.control.inspect({ timeout: REPLY_TIMEOUT_SECONDS });
+    const pending = Promise.all([inspect.registered(), inspect.activeQueues()]);
+    const [[registered, consumed], alive] = await Promise.all([
+      withTimeout(BROADCAST_TIMEOUT_MS, pending),
+      this.names(),
+    ]);
     for (const [node, list] of Object.entries(registered ?? {})) {
       if (!Array.isArray(list)) continue;
       // `inspect registered` may append a rate limit to a task name, after a space. Keep only the name.
       const tasks = new Set(list.map((name) => name.split(' ')[0] ?? ''));
       const names = consumed?.[node]?.map(({ name }) => name).filter((name) => backlogOwner(name) === null);
-      this.#learned.set(node, { tasks, queues: new Set(names ?? this.#learned.get(node)?.queues) });
+      this.#infoByNode.set(node, { tasks, queues: new Set(names ?? this.#infoByNode.get(node)?.queues) });
     }
-    for (const node of this.#learned.keys())
-      if (!living.includes(node) && registered?.[node] === undefined) this.#learned.delete(node);
-    this.#askedAt = performance.now();
+    for (const node of this.#infoByNode.keys())
+      if (!alive.includes(node) && registered?.[node] === undefined) this.#infoByNode.delete(node);
+    this.#refreshedAt = performance.now();
   }
 }

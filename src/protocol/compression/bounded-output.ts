@@ -4,7 +4,7 @@
  */
 import { DecodeError } from '../../errors.ts';
 
-const FIRST_SIZE = 16 * 1024;
+const INITIAL_SIZE = 16 * 1024;
 
 export class BoundedOutput {
   readonly #maxBytes: number;
@@ -13,7 +13,7 @@ export class BoundedOutput {
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
-    this.#buffer = Buffer.allocUnsafe(Math.min(FIRST_SIZE, maxBytes));
+    this.#buffer = Buffer.allocUnsafe(Math.min(INITIAL_SIZE, maxBytes));
   }
 
   /** Appends one byte. @throws DecodeError if the output would exceed `maxBytes`. */

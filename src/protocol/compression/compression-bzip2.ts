@@ -9,7 +9,7 @@ import { BoundedOutput } from './bounded-output.ts';
 
 class Input extends Bunzip.Stream {
   readonly #data: Buffer;
-  at = 0;
+  offset = 0;
 
   constructor(data: Buffer) {
     super();
@@ -18,9 +18,9 @@ class Input extends Bunzip.Stream {
 
   /** Throws at the end of the input, because the decoder would otherwise continue with zeros. */
   override readByte(): number {
-    const byte = this.#data[this.at];
+    const byte = this.#data[this.offset];
     if (byte === undefined) throw new DecodeError('bzip2 content ends too early');
-    this.at += 1;
+    this.offset += 1;
     return byte;
   }
 }
@@ -47,6 +47,6 @@ export function bzip2Decompress(data: Buffer, maxBytes: number): Buffer {
   const output = new BoundedOutput(maxBytes);
   do {
     Bunzip.decode(input, new Output(output));
-  } while (data.toString('latin1', input.at, input.at + 3) === 'BZh');
+  } while (data.toString('latin1', input.offset, input.offset + 3) === 'BZh');
   return output.toBuffer();
 }

@@ -70,7 +70,7 @@ const known = (): string => METHODS.flatMap((method) => [...method.aliases, meth
  * Formats a compression name for an error message. The name may come from a received signature, so it can have any
  * type.
  */
-function shown(name: unknown): string {
+function formatName(name: unknown): string {
   return typeof name === 'string' ? `"${name.slice(0, 80)}"` : saferepr(name, 80);
 }
 
@@ -81,15 +81,15 @@ function shown(name: unknown): string {
  */
 export function compressorOf(name: string): Compressor | Promise<Compressor> {
   const method = BY_NAME.get(name);
-  if (method === undefined) throw new EncodeError(`unknown compression ${shown(name)} (known: ${known()})`);
+  if (method === undefined) throw new EncodeError(`unknown compression ${formatName(name)} (known: ${known()})`);
   const { contentType, aliases } = method;
   if (method.compressor === undefined)
     throw new EncodeError(`${aliases[0]} can be read but not written here; use gzip, brotli or zstd`);
   const ready =
     (compress: Compress): Compressor =>
     (data) => ({ data: compress(typeof data === 'string' ? Buffer.from(data, 'utf8') : data), contentType });
-  const made = method.compressor();
-  return made instanceof Promise ? made.then(ready) : ready(made);
+  const loaded = method.compressor();
+  return loaded instanceof Promise ? loaded.then(ready) : ready(loaded);
 }
 
 /** Compresses a payload. @throws EncodeError if the format is unknown or can only be decompressed. */
@@ -109,7 +109,7 @@ export const isCompression = (name: string): boolean => BY_NAME.has(name);
  */
 export function decompress(data: Buffer, name: string, maxBytes: number): Buffer | Promise<Buffer> {
   const method = BY_NAME.get(name);
-  if (method === undefined) throw new DecodeError(`unknown compression ${shown(name)} (known: ${known()})`);
+  if (method === undefined) throw new DecodeError(`unknown compression ${formatName(name)} (known: ${known()})`);
   const fail = (error: unknown): never => {
     throw toDecodeError(error, method.contentType, maxBytes);
   };

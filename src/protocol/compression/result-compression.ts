@@ -7,8 +7,8 @@
 import { DecodeError } from '../../errors.ts';
 import { compressorOf, decompress } from './compression.ts';
 
-const MARK = Buffer.from('\0celery-compressed\0');
-const END = Buffer.from([0]);
+const PREFIX = Buffer.from('\0celery-compressed\0');
+const SEPARATOR = Buffer.from([0]);
 
 /** Compresses a serialized result and adds the prefix that marks it as compressed. */
 export type ResultCompressor = (payload: Buffer | string) => Buffer;
@@ -18,13 +18,13 @@ export async function resultCompressor(name: string): Promise<ResultCompressor> 
   const compress = await compressorOf(name);
   return (payload) => {
     const { data, contentType } = compress(payload);
-    return Buffer.concat([MARK, Buffer.from(contentType), END, data]);
+    return Buffer.concat([PREFIX, Buffer.from(contentType), SEPARATOR, data]);
   };
 }
 
 export function isCompressed(payload: Buffer): boolean {
   // Fast path: checking the first byte rules out almost all uncompressed results.
-  return payload[0] === 0 && payload.subarray(0, MARK.length).equals(MARK);
+  return payload[0] === 0 && payload.subarray(0, PREFIX.length).equals(PREFIX);
 }
 
 /**
@@ -33,7 +33,7 @@ export function isCompressed(payload: Buffer): boolean {
  * @throws DecodeError if the result is corrupt or too large.
  */
 export async function decompressResult(payload: Buffer, maxBytes: number): Promise<Buffer> {
-  const end = payload.indexOf(0, MARK.length);
+  const end = payload.indexOf(0, PREFIX.length);
   if (end < 0) throw new DecodeError('a compressed result does not say how it was compressed');
-  return decompress(payload.subarray(end + 1), payload.toString('latin1', MARK.length, end), maxBytes);
+  return decompress(payload.subarray(end + 1), payload.toString('latin1', PREFIX.length, end), maxBytes);
 }

@@ -22,22 +22,25 @@ export interface Parts {
   dict(): unknown;
 }
 
-type Row = (parts: Parts) => unknown;
+type Converter = (parts: Parts) => unknown;
 
-const utc: Row = () => new TimeZone(0);
-const namedZone: Row = (parts) => new TimeZone(text(parts.arg(0)));
-const set: Row = (parts) => new Set(list(parts.arg(0) ?? []));
-const dict: Row = (parts) => parts.dict();
-const firstArgument: Row = (parts) => parts.arg(0) ?? {};
-const byteString: Row = (parts) => bytes(parts.arg(0) ?? Buffer.alloc(0));
+const utc: Converter = () => new TimeZone(0);
+const namedZone: Converter = (parts) => new TimeZone(text(parts.arg(0)));
+const set: Converter = (parts) => new Set(list(parts.arg(0) ?? []));
+const dict: Converter = (parts) => parts.dict();
+const firstArgument: Converter = (parts) => parts.arg(0) ?? {};
+const byteString: Converter = (parts) => bytes(parts.arg(0) ?? Buffer.alloc(0));
 
-export const CLASSES: ReadonlyMap<string, Row> = new Map<string, Row>([
+export const CLASSES: ReadonlyMap<string, Converter> = new Map<string, Converter>([
   ['builtins.set', set],
   ['builtins.frozenset', set],
   ['builtins.bytes', byteString],
   ['builtins.bytearray', byteString],
   // Pickle protocol 2 writes bytes as a Latin-1 string.
-  ['_codecs.encode', (parts) => (parts.arg(1) === 'latin1' ? Buffer.from(text(parts.arg(0)), 'latin1') : wrong())],
+  [
+    '_codecs.encode',
+    (parts) => (parts.arg(1) === 'latin1' ? Buffer.from(text(parts.arg(0)), 'latin1') : invalidArguments()),
+  ],
   ['collections.OrderedDict', dict],
   ['collections.defaultdict', dict],
   ['collections.Counter', firstArgument],
@@ -111,27 +114,27 @@ function readDate(packed: Buffer): IsoDate {
 
 function readClock(packed: Buffer): { hour: number; minute: number; second: number; microsecond: number } {
   const microsecond = packed.readUIntBE(3, 3);
-  if (microsecond > 999_999) wrong();
+  if (microsecond > 999_999) invalidArguments();
   return { hour: packed.readUInt8(0) & 0x7f, minute: packed.readUInt8(1), second: packed.readUInt8(2), microsecond };
 }
 
 function zoneOf(parts: Parts): TimeZone | null {
   const zone = parts.arg(1) ?? null;
-  return zone === null || zone instanceof TimeZone ? zone : wrong();
+  return zone === null || zone instanceof TimeZone ? zone : invalidArguments();
 }
 
 const fixedZone = (offset: unknown): TimeZone =>
-  offset instanceof Duration ? new TimeZone(offset.totalSeconds) : wrong();
-const text = (value: unknown): string => (typeof value === 'string' ? value : wrong());
-const list = (value: unknown): unknown[] => (Array.isArray(value) ? (value as unknown[]) : wrong());
-const integer = (value: unknown): number => (Number.isSafeInteger(value) ? (value as number) : wrong());
+  offset instanceof Duration ? new TimeZone(offset.totalSeconds) : invalidArguments();
+const text = (value: unknown): string => (typeof value === 'string' ? value : invalidArguments());
+const list = (value: unknown): unknown[] => (Array.isArray(value) ? (value as unknown[]) : invalidArguments());
+const integer = (value: unknown): number => (Number.isSafeInteger(value) ? (value as number) : invalidArguments());
 const wideInteger = (value: unknown): number | bigint => (typeof value === 'bigint' ? value : integer(value));
-const field = (state: unknown, name: string): unknown => (isPlainObject(state) ? state[name] : wrong());
+const field = (state: unknown, name: string): unknown => (isPlainObject(state) ? state[name] : invalidArguments());
 
 function bytes(value: unknown, size?: number): Buffer {
-  return Buffer.isBuffer(value) && (size === undefined || value.length === size) ? value : wrong();
+  return Buffer.isBuffer(value) && (size === undefined || value.length === size) ? value : invalidArguments();
 }
 
-function wrong(): never {
+function invalidArguments(): never {
   throw new DecodeError('invalid pickle: an object has other arguments than Python gives it');
 }

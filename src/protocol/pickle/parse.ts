@@ -20,7 +20,7 @@ const MAX_INT_BYTES = 1800;
 /**
  * A node of the parsed graph. Lists and tuples are both arrays. Nodes can be shared, and the graph can contain cycles.
  */
-export type Node = null | boolean | number | bigint | string | Buffer | Node[] | Dict | Members | Name | Call;
+export type Node = null | boolean | number | bigint | string | Buffer | Node[] | Dict | SetNode | Name | Call;
 
 export class Dict {
   /** Alternating keys and values. */
@@ -28,7 +28,7 @@ export class Dict {
 }
 
 /** A Python `set` or `frozenset`. */
-export class Members {
+export class SetNode {
   readonly items: Node[];
 
   constructor(items: Node[]) {
@@ -72,7 +72,7 @@ export function parsePickle(data: Buffer): Node {
 
 class Parser {
   readonly #data: Buffer;
-  #at = 0;
+  #offset = 0;
   #stack: Node[] = [];
   /** Outer stacks saved by the MARK opcode, which starts a new stack. */
   readonly #marked: Node[][] = [];
@@ -140,9 +140,9 @@ class Parser {
       case Op.EMPTY_DICT:
         return new Dict();
       case Op.EMPTY_SET:
-        return new Members([]);
+        return new SetNode([]);
       case Op.FROZENSET:
-        return new Members(this.#popToMark());
+        return new SetNode(this.#popToMark());
       case Op.GLOBAL:
         return new Name(this.#textLine(), this.#textLine());
       case Op.STACK_GLOBAL: {
@@ -157,9 +157,9 @@ class Parser {
         return Array.isArray(args) ? new Call(callee, args) : this.#fail('the arguments of a class are not a tuple');
       }
       case Op.BINGET:
-        return this.#recall(this.#uint(1));
+        return this.#memoGet(this.#uint(1));
       case Op.LONG_BINGET:
-        return this.#recall(this.#uint(4));
+        return this.#memoGet(this.#uint(4));
       default:
         this.#change(opcode);
         return undefined;
@@ -216,7 +216,7 @@ class Parser {
 
   #addItems(items: readonly Node[]): void {
     const target = this.#top();
-    const list = target instanceof Members || target instanceof Call ? target.items : target;
+    const list = target instanceof SetNode || target instanceof Call ? target.items : target;
     if (!Array.isArray(list)) this.#fail('items are added to a value that is not a list or a set');
     for (const item of items) list.push(item);
   }
@@ -228,7 +228,7 @@ class Parser {
     for (const entry of entries) target.entries.push(entry);
   }
 
-  #recall(index: number): Node {
+  #memoGet(index: number): Node {
     const node = this.#memo.get(index);
     return node === undefined ? this.#fail(`it refers to the unknown value ${index}`) : node;
   }
@@ -261,9 +261,9 @@ class Parser {
   }
 
   #textLine(): string {
-    const end = this.#data.indexOf(0x0a, this.#at);
+    const end = this.#data.indexOf(0x0a, this.#offset);
     if (end === -1) this.#fail('it ends too early');
-    return decodeUtf8(this.#take(end + 1 - this.#at).subarray(0, -1));
+    return decodeUtf8(this.#take(end + 1 - this.#offset).subarray(0, -1));
   }
 
   #uint(size: 1 | 2 | 4): number {
@@ -275,17 +275,17 @@ class Parser {
   }
 
   #take(size: number): Buffer {
-    return this.#data.subarray(this.#skip(size), this.#at);
+    return this.#data.subarray(this.#skip(size), this.#offset);
   }
 
   /** Advances by `size` bytes and returns the previous offset. */
   #skip(size: number): number {
-    if (size > this.#data.length - this.#at) this.#fail('it ends too early');
-    this.#at += size;
-    return this.#at - size;
+    if (size > this.#data.length - this.#offset) this.#fail('it ends too early');
+    this.#offset += size;
+    return this.#offset - size;
   }
 
   #fail(reason: string): never {
-    throw new DecodeError(`invalid pickle at byte ${this.#at}: ${reason}`);
+    throw new DecodeError(`invalid pickle at byte ${this.#offset}: ${reason}`);
   }
 }

@@ -8,7 +8,7 @@ import { toBuffer } from '../values/bytes.ts';
 import { MAX_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
 import { CLASSES, type Parts } from './classes.ts';
-import { Call, Dict, Members, Name, parsePickle, type Node } from './parse.ts';
+import { Call, Dict, SetNode, Name, parsePickle, type Node } from './parse.ts';
 
 /** Size budget against pickle bombs. A pickle may expand to this many values, plus one for each byte of input. */
 const BASE_BUDGET = 1_000_000;
@@ -79,13 +79,13 @@ class Reader {
     }
     if (Array.isArray(node)) return this.#items(node, depth);
     if (node instanceof Dict) return this.#dict(node.entries, depth);
-    if (node instanceof Members) return new Set(this.#items(node.items, depth));
+    if (node instanceof SetNode) return new Set(this.#items(node.items, depth));
     if (node instanceof Name) return this.#unknown(pathOf(node));
     if (node === this.#exception && !this.#isInException) return this.#readException(node, depth);
-    const call = withoutApp(node);
+    const call = unwrapAppAttr(node);
     const path = pathOf(call.callee);
-    const row = CLASSES.get(path);
-    return row === undefined ? this.#unknown(path) : row(this.#partsOf(call, depth));
+    const convert = CLASSES.get(path);
+    return convert === undefined ? this.#unknown(path) : convert(this.#partsOf(call, depth));
   }
 
   #spend(node: Node): void {
@@ -148,11 +148,11 @@ class Reader {
  * Unwraps Celery's `_unpickle_appattr(name, args)` to a call of `celery.result.<name>`. Each Celery app has its own
  * subclasses of the result classes and pickles them this way.
  */
-function withoutApp(call: Call): Call {
+function unwrapAppAttr(call: Call): Call {
   const [name, args] = call.args;
-  const isOfApp =
+  const isAppAttr =
     typeof name === 'string' && Array.isArray(args) && pathOf(call.callee) === 'celery.app.base._unpickle_appattr';
-  return isOfApp ? new Call(new Name('celery.result', name), args) : call;
+  return isAppAttr ? new Call(new Name('celery.result', name), args) : call;
 }
 
 /** Returns the qualified name `module.Name` of a callee, truncated so that it can be used in an error message. */

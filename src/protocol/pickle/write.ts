@@ -5,7 +5,7 @@
 import { types } from 'node:util';
 import { toBuffer } from '../values/bytes.ts';
 import { Duration, TimeZone } from '../values/durations-and-zones.ts';
-import { describe, enterObject, Refusal, refuseForeign, toEncodeError } from '../values/encodable.ts';
+import { describe, enterObject, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
 import { parseIsoDateTime, type IsoDate, type IsoTime } from '../values/python-iso.ts';
 import { isTooLongInt } from '../values/python-number.ts';
 import { Tuple } from '../values/python-repr.ts';
@@ -164,7 +164,7 @@ class Writer {
   }
 
   #dict(value: object): void {
-    if (!types.isMap(value)) refuseForeign(value);
+    if (!types.isMap(value)) assertEncodable(value);
     this.#byte(Op.EMPTY_DICT);
     this.#byte(Op.MARK);
     for (const [key, item] of types.isMap(value) ? value : Object.entries(value)) {

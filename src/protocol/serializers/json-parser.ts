@@ -36,14 +36,14 @@ const isDigit = (code: number): boolean => code >= 0x30 && code <= 0x39;
 
 class JsonParser {
   readonly #text: string;
-  readonly #ofObject: (object: Record<string, unknown>) => unknown;
+  readonly #objectHook: (object: Record<string, unknown>) => unknown;
   #at = 0;
   // oxlint-disable-next-line no-control-regex -- control characters are exactly what a JSON string must not hold
   readonly #plainRun = /[^"\\\u0000-\u001f]*/y;
 
-  constructor(text: string, ofObject: (object: Record<string, unknown>) => unknown) {
+  constructor(text: string, objectHook: (object: Record<string, unknown>) => unknown) {
     this.#text = text;
-    this.#ofObject = ofObject;
+    this.#objectHook = objectHook;
   }
 
   parse(): unknown {
@@ -141,7 +141,7 @@ class JsonParser {
       const code = this.#text.charCodeAt(this.#at);
       if (code !== COMMA && code !== CLOSE_OBJECT) this.#fail("',' or '}'");
       this.#at += 1;
-      if (code === CLOSE_OBJECT) return this.#ofObject(object);
+      if (code === CLOSE_OBJECT) return this.#objectHook(object);
       this.#skipSpace();
     }
   }

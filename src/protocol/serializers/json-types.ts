@@ -7,18 +7,18 @@
 import { isUtf8 } from 'node:buffer';
 import { types } from 'node:util';
 import { ConfigError, DecodeError, EncodeError } from '../../errors.ts';
-import { oneForAllCopies } from '../../util/values/global-singleton.ts';
+import { globalSingleton } from '../../util/values/global-singleton.ts';
 import { decodeBase64, toBuffer } from '../values/bytes.ts';
 import { dateIsoformat, DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../values/typed-values.ts';
 
-interface OwnType {
+interface CustomType {
   readonly type: abstract new (...given: never[]) => unknown;
   readonly encode: (value: never) => unknown;
   readonly decode: (value: never) => unknown;
 }
 
 /** The custom types registered with `registerType`, keyed by marker. */
-const ownTypes = oneForAllCopies('types', () => new Map<string, OwnType>());
+const customTypes = globalSingleton('types', () => new Map<string, CustomType>());
 
 const BUILT_IN = ['datetime', 'date', 'time', 'decimal', 'uuid', 'bytes', 'base64'];
 
@@ -39,21 +39,21 @@ export function registerType<Type, Encoded>(
 ): void {
   if (BUILT_IN.includes(marker))
     throw new ConfigError(`the marker "${marker}" is reserved for a type built into celeriac`);
-  ownTypes.set(marker, { type, encode, decode });
+  customTypes.set(marker, { type, encode, decode });
 }
 
 /**
  * Returns true if the value has a built-in typed encoding that every receiver understands, such as a Date, a Decimal or
  * bytes.
  */
-export function isOfKnownType(value: object): boolean {
+export function isBuiltInType(value: object): boolean {
   const typed = encodeTyped(value);
   return typed !== null && BUILT_IN.includes(typed.type);
 }
 
 /** Returns the `__type__` and `__value__` for a value with a typed JSON encoding, or null for any other object. */
 export function encodeTyped(value: object): { type: string; value: unknown } | null {
-  for (const [marker, { type, encode }] of ownTypes) {
+  for (const [marker, { type, encode }] of customTypes) {
     if (value instanceof type) return { type: marker, value: encode(value as never) };
   }
   if (types.isDate(value)) {
@@ -118,17 +118,17 @@ export function decodeTyped(type: unknown, value: unknown): unknown {
     case 'base64':
       return decodeBase64(text(type, value));
     default: {
-      const own = typeof type === 'string' ? ownTypes.get(type) : undefined;
-      if (own !== undefined) return decodeOwn(type as string, own, value);
+      const custom = typeof type === 'string' ? customTypes.get(type) : undefined;
+      if (custom !== undefined) return decodeCustom(type as string, custom, value);
       const shown = typeof type === 'string' ? JSON.stringify(type.slice(0, 80)) : `a ${typeof type}`;
       const advice = `register it with registerType(YourClass, ${shown}, encode, decode), as the program that sent it did`;
-      const known = [...BUILT_IN, ...ownTypes.keys()].join(', ');
+      const known = [...BUILT_IN, ...customTypes.keys()].join(', ');
       throw new DecodeError(`unknown __type__ ${shown}: ${advice} (known: ${known})`);
     }
   }
 }
 
-function decodeOwn(marker: string, { decode }: OwnType, value: unknown): unknown {
+function decodeCustom(marker: string, { decode }: CustomType, value: unknown): unknown {
   try {
     return decode(value as never);
   } catch (cause) {

@@ -7,10 +7,10 @@
  */
 import { types } from 'node:util';
 import { DecodeError } from '../../errors.ts';
-import { enterObject, mapKey, MAX_DEPTH, Refusal, refuseForeign, toEncodeError } from '../values/encodable.ts';
+import { enterObject, mapKey, MAX_DEPTH, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
 import { parsePythonJson } from './json-parser.ts';
 import { encodeTyped } from './json-types.ts';
-import { isTooLongInt, numberText } from '../values/python-number.ts';
+import { isTooLongInt, formatNumber } from '../values/python-number.ts';
 
 /**
  * Parses JSON with Python's rules (see json-parser.ts), including kombu's typed values.
@@ -104,7 +104,7 @@ function encode(value: unknown, ancestors: object[]): string {
     case 'string':
       return encodeString(value);
     case 'number':
-      return numberText(value);
+      return formatNumber(value);
     case 'boolean':
       return value ? 'true' : 'false';
     case 'undefined':
@@ -168,7 +168,7 @@ function encodeNonArray(value: object, ancestors: object[]): string {
   }
   if (types.isMap(value)) return encodeMap(value, ancestors);
   if (types.isBoxedPrimitive(value)) return encode(value.valueOf(), ancestors);
-  refuseForeign(value);
+  assertEncodable(value);
   const record = value as Record<string, unknown>;
   // Collect the parts and join them once, because concatenation would allocate a string at every step.
   const parts: string[] = [];
@@ -183,14 +183,14 @@ function encodeNonArray(value: object, ancestors: object[]): string {
 }
 
 /** Cache of encoded keys with their separators, as in `, "key": `. Messages repeat the same keys. */
-const keyTexts = new Map<string, string>();
-const REMEMBERED_KEYS = 1000;
+const keyCache = new Map<string, string>();
+const MAX_CACHED_KEYS = 1000;
 
 export function keyText(key: string): string {
-  let text = keyTexts.get(key);
+  let text = keyCache.get(key);
   if (text === undefined) {
     text = `, ${encodeString(key)}: `;
-    if (keyTexts.size < REMEMBERED_KEYS && key.length < 100) keyTexts.set(key, text);
+    if (keyCache.size < MAX_CACHED_KEYS && key.length < 100) keyCache.set(key, text);
   }
   return text;
 }
@@ -212,7 +212,7 @@ export class EncodedJson {
   /** The JSON string, as produced by `dumps`. */
   readonly text: string;
   #value: unknown;
-  #isRead = false;
+  #isParsed = false;
 
   constructor(text: string) {
     this.text = text;
@@ -220,9 +220,9 @@ export class EncodedJson {
 
   /** The decoded value. It is parsed on first access and then cached. */
   get value(): unknown {
-    if (!this.#isRead) {
+    if (!this.#isParsed) {
       this.#value = loads(this.text);
-      this.#isRead = true;
+      this.#isParsed = true;
     }
     return this.#value;
   }

@@ -8,7 +8,7 @@
 import { types } from 'node:util';
 import type { Packr } from 'msgpackr';
 import { msgpackr } from '../../util/packages.cjs';
-import { describe, enterObject, Refusal, refuseForeign, toEncodeError } from '../values/encodable.ts';
+import { describe, enterObject, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
 import { encodeTyped } from './json-types.ts';
 import { setOwn } from '../values/own-property.ts';
 
@@ -68,7 +68,7 @@ function toPlainNonArray(value: object, ancestors: object[]): unknown {
   }
   if (types.isBoxedPrimitive(value)) return toPlain(value.valueOf(), ancestors);
   const isMap = types.isMap(value);
-  if (!isMap) refuseForeign(value);
+  if (!isMap) assertEncodable(value);
   const plain: Record<string, unknown> = {};
   for (const [key, item] of isMap ? (value as ReadonlyMap<unknown, unknown>) : Object.entries(value)) {
     if (item === undefined) continue;

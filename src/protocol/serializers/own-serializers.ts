@@ -4,7 +4,7 @@
  */
 import { types } from 'node:util';
 import { ConfigError, DecodeError, EncodeError } from '../../errors.ts';
-import { oneForAllCopies } from '../../util/values/global-singleton.ts';
+import { globalSingleton } from '../../util/values/global-singleton.ts';
 import { decodeUtf8, toBuffer } from '../values/bytes.ts';
 import { describe } from '../values/encodable.ts';
 
@@ -21,7 +21,7 @@ export interface SerializerOptions {
   readonly decode: (data: never) => unknown;
 }
 
-export interface OwnSerializer {
+export interface CustomSerializer {
   readonly contentType: string;
   readonly contentEncoding: 'utf-8' | 'binary';
   readonly encode: (value: unknown) => string | Buffer;
@@ -31,7 +31,7 @@ export interface OwnSerializer {
 const BUILT_IN = /^(?:json|yaml|x-yaml|msgpack|text|raw|pickle)$/iu;
 const BUILT_IN_TYPE = /^(?:application\/(?:x-msgpack|x-yaml|data|text|x-python-serialize)|text\/plain)$/iu;
 
-const registered = oneForAllCopies('serializers', () => new Map<string, OwnSerializer>());
+const registered = globalSingleton('serializers', () => new Map<string, CustomSerializer>());
 
 /**
  * Registers a custom serializer for messages and results. This is compatible with Python programs that call
@@ -52,10 +52,10 @@ export function registerSerializer(name: string, options: SerializerOptions): vo
     throw new ConfigError(`serializer "${name}" needs the functions encode and decode`);
   if (BUILT_IN.test(name) || BUILT_IN_TYPE.test(contentType))
     throw new ConfigError(`serializer "${name}" (${contentType}) would replace a built-in serializer`);
-  keepSerializer(name, {
+  addSerializer(name, {
     contentType,
     contentEncoding,
-    encode: (value) => checked(name, contentEncoding, guarded(name, encode, value)),
+    encode: (value) => checkEncoded(name, contentEncoding, callEncoder(name, encode, value)),
     decode: (data) => {
       const given = contentEncoding === 'utf-8' ? asText(data) : asBytes(data);
       try {
@@ -71,21 +71,21 @@ export function registerSerializer(name: string, options: SerializerOptions): vo
  * Registers a serializer without validation. celeriac's internal serializers use this, because they may have a generic
  * content type such as `application/data`.
  */
-export function keepSerializer(name: string, serializer: OwnSerializer): void {
+export function addSerializer(name: string, serializer: CustomSerializer): void {
   registered.set(name, serializer);
 }
 
 /** Finds a custom serializer by name or by content type. */
-export function ownSerializer(name: string): OwnSerializer | undefined {
+export function findCustomSerializer(name: string): CustomSerializer | undefined {
   if (registered.size === 0) return undefined;
   return registered.get(name) ?? [...registered.values()].find(({ contentType }) => contentType === name);
 }
 
-export function ownSerializerNames(): string[] {
+export function customSerializerNames(): string[] {
   return [...registered.keys()];
 }
 
-function guarded(name: string, encode: SerializerOptions['encode'], value: unknown): unknown {
+function callEncoder(name: string, encode: SerializerOptions['encode'], value: unknown): unknown {
   try {
     return encode(value);
   } catch (cause) {
@@ -93,7 +93,7 @@ function guarded(name: string, encode: SerializerOptions['encode'], value: unkno
   }
 }
 
-function checked(name: string, contentEncoding: string, encoded: unknown): string | Buffer {
+function checkEncoded(name: string, contentEncoding: string, encoded: unknown): string | Buffer {
   if (typeof encoded === 'string' && contentEncoding === 'utf-8' && encoded.isWellFormed()) return encoded;
   if (types.isUint8Array(encoded)) return toBuffer(encoded);
   const wanted = contentEncoding === 'utf-8' ? 'a well-formed string' : 'bytes';

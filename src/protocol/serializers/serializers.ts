@@ -13,7 +13,7 @@ import { describe } from '../values/encodable.ts';
 import { dumps, loads } from './json.ts';
 import { unpackMsgpack } from './msgpack-reader.ts';
 import { packMsgpack } from './msgpack.ts';
-import { ownSerializer, ownSerializerNames } from './own-serializers.ts';
+import { findCustomSerializer, customSerializerNames } from './own-serializers.ts';
 import { dumpYaml } from './yaml-dump.ts';
 import { loadYaml } from './yaml.ts';
 
@@ -44,14 +44,14 @@ const CONTENT_TYPES = new Map([
 /** Content types that are always accepted, because their data is never interpreted. */
 const TRUSTED = new Set([DATA_TYPE, 'application/text']);
 
-const known = (): string => [...CONTENT_TYPES.keys(), ...ownSerializerNames()].join(', ');
+const known = (): string => [...CONTENT_TYPES.keys(), ...customSerializerNames()].join(', ');
 
 const unknown = (name: string): string =>
   `unknown serializer "${name}" (known: ${known()}). A custom serializer needs registerSerializer() in the module of the app`;
 
 /** Returns the content type for a serializer name. A MIME type is returned unchanged. */
 export function contentTypeOf(name: string): string | undefined {
-  return name.includes('/') ? name : (CONTENT_TYPES.get(name) ?? ownSerializer(name)?.contentType);
+  return name.includes('/') ? name : (CONTENT_TYPES.get(name) ?? findCustomSerializer(name)?.contentType);
 }
 
 /**
@@ -85,9 +85,9 @@ export function isAccepted(contentType: string | null | undefined, accept: Reado
  * @throws EncodeError
  */
 export function encodePayload(value: unknown, serializer: string | null): EncodedPayload {
-  const own = serializer === null ? undefined : ownSerializer(serializer);
-  if (own !== undefined)
-    return { contentType: own.contentType, contentEncoding: own.contentEncoding, data: own.encode(value) };
+  const custom = serializer === null ? undefined : findCustomSerializer(serializer);
+  if (custom !== undefined)
+    return { contentType: custom.contentType, contentEncoding: custom.contentEncoding, data: custom.encode(value) };
   switch (serializer === null ? defaultTypeOf(value) : contentTypeOf(serializer)) {
     case JSON_TYPE:
       return { contentType: JSON_TYPE, contentEncoding: 'utf-8', data: dumps(value) };
@@ -139,8 +139,8 @@ export function decodePayload(
     throw new ContentDisallowedError(`content type "${type.slice(0, 80)}" is not accepted (accepted: ${accepted})`);
   }
   if (data.length === 0) return data;
-  const own = ownSerializer(type);
-  if (own !== undefined) return own.decode(data);
+  const custom = findCustomSerializer(type);
+  if (custom !== undefined) return custom.decode(data);
   switch (type) {
     case JSON_TYPE:
       return loads(typeof data === 'string' ? data : decodeUtf8(data));

@@ -6,7 +6,7 @@
 import { constants, sign, verify, type KeyObject, type X509Certificate } from 'node:crypto';
 import { ConfigError, DecodeError } from '../../errors.ts';
 import { decodeBase64 } from '../values/bytes.ts';
-import type { OwnSerializer } from './own-serializers.ts';
+import type { CustomSerializer } from './own-serializers.ts';
 import { acceptSet, decodePayload, encodePayload } from './serializers.ts';
 
 export interface SigningOptions {
@@ -30,17 +30,17 @@ export function signingSerializer({
   certificates,
   digest,
   serializer,
-}: SigningOptions): OwnSerializer {
+}: SigningOptions): CustomSerializer {
   const algorithm = digest.toLowerCase().replace('_', '-');
   const known = new Map<string, X509Certificate>();
   for (const each of certificates) {
-    const id = idOf(each);
+    const id = signerId(each);
     if (each.publicKey.asymmetricKeyType !== 'rsa') throw new ConfigError(`the certificate of "${id}" is not RSA`);
     if (hasExpired(each)) throw new ConfigError(`the certificate of "${id}" has expired (${each.validTo})`);
     known.set(id, each);
   }
   if (!certificate.checkPrivateKey(key)) throw new ConfigError('the security key does not match the certificate');
-  const signer = Buffer.from(idOf(certificate)).toString('base64');
+  const signer = Buffer.from(signerId(certificate)).toString('base64');
   const accept = acceptSet(['json', 'msgpack', 'yaml', 'text', 'raw']);
 
   return {
@@ -57,8 +57,8 @@ export function signingSerializer({
       return Buffer.concat([...fields, body]).toString('base64');
     },
     decode: (data) => {
-      const [by, signature, contentType, contentEncoding, body] = fieldsOf(decodeBase64(String(data)));
-      const id = decodeBase64(by.toString()).toString();
+      const [encodedSigner, signature, contentType, contentEncoding, body] = fieldsOf(decodeBase64(String(data)));
+      const id = decodeBase64(encodedSigner.toString()).toString();
       const sender = known.get(id);
       if (sender === undefined)
         throw new DecodeError(`signed by "${id.slice(0, 200)}", whose certificate is not in the store`);
@@ -92,7 +92,7 @@ function fieldsOf(packed: Buffer): Fields {
 const hasExpired = ({ validTo }: X509Certificate): boolean => Date.parse(validTo) <= Date.now();
 
 /** Returns the signer id of a certificate: the values of the issuer's name, followed by the serial number. */
-function idOf({ issuer, serialNumber }: X509Certificate): string {
+function signerId({ issuer, serialNumber }: X509Certificate): string {
   // `issuer` has one name component per line, with ` + ` between multiple values. A plus sign inside a value is
   // escaped.
   const values = [...issuer.matchAll(/=((?:\\.|[^\\\n])*?)(?: \+ |\n|$)/gsu)].map(([, value = '']) => unescaped(value));

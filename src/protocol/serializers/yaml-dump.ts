@@ -7,23 +7,23 @@
  */
 import { types } from 'node:util';
 import { toBuffer } from '../values/bytes.ts';
-import { describe, enterObject, Refusal, refuseForeign, toEncodeError } from '../values/encodable.ts';
+import { describe, enterObject, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
 import { encodeTyped } from './json-types.ts';
-import { isTooLongInt, numberText } from '../values/python-number.ts';
+import { isTooLongInt, formatNumber } from '../values/python-number.ts';
 import { dateIsoformat, PlainDate } from '../values/typed-values.ts';
 import { resolvePlain } from './yaml-scalar.ts';
 
 /**
  * Maximum length of a plain `key:`. PyYAML writes longer keys as `? key`, and includes the `!!str` tag in the length.
  */
-const LONGEST_SIMPLE_KEY = 127 - '!!str'.length;
+const MAX_SIMPLE_KEY_LENGTH = 127 - '!!str'.length;
 const BASE64_LINE = 76;
 
 /**
  * A serialized YAML node. `head` is the text directly after `-` or `key:`, and is empty for an untagged block
  * collection. `lines` are the lines that follow, not yet indented.
  */
-interface Written {
+interface RenderedNode {
   readonly head: string;
   readonly lines: readonly string[];
   readonly isSequence?: boolean;
@@ -44,7 +44,7 @@ export function dumpYaml(value: unknown): string {
   }
 }
 
-function write(value: unknown, ancestors: object[]): Written {
+function write(value: unknown, ancestors: object[]): RenderedNode {
   switch (typeof value) {
     case 'string':
     case 'number':
@@ -64,7 +64,7 @@ function write(value: unknown, ancestors: object[]): Written {
   }
 }
 
-function writeObject(value: object, ancestors: object[]): Written {
+function writeObject(value: object, ancestors: object[]): RenderedNode {
   if (types.isDate(value) || value instanceof PlainDate) return { head: scalar(value), lines: [] };
   if (types.isUint8Array(value)) {
     const base64 = toBuffer(value).toString('base64');
@@ -85,18 +85,18 @@ function writeObject(value: object, ancestors: object[]): Written {
     return write((value as { toJSON(): unknown }).toJSON(), ancestors);
   }
   if (types.isBoxedPrimitive(value)) return write(value.valueOf(), ancestors);
-  refuseForeign(value);
+  assertEncodable(value);
   return writeMapping(Object.entries(value), ancestors);
 }
 
-function writeSequence(items: readonly unknown[], ancestors: object[]): Written {
+function writeSequence(items: readonly unknown[], ancestors: object[]): RenderedNode {
   if (items.length === 0) return { head: '[]', lines: [] };
   const lines: string[] = [];
-  for (const item of items) append(lines, inItem('- ', write(item, ancestors)));
+  for (const item of items) append(lines, withIndicator('- ', write(item, ancestors)));
   return { head: '', lines, isSequence: true };
 }
 
-function writeMapping(entries: readonly (readonly [unknown, unknown])[], ancestors: object[]): Written {
+function writeMapping(entries: readonly (readonly [unknown, unknown])[], ancestors: object[]): RenderedNode {
   const present = entries.filter(([, item]) => item !== undefined);
   if (present.length === 0) return { head: '{}', lines: [] };
   if (present.every(([key]) => typeof key === 'string')) {
@@ -108,7 +108,7 @@ function writeMapping(entries: readonly (readonly [unknown, unknown])[], ancesto
     const value = write(item, ancestors);
     if (!isSimpleKey(key)) {
       lines.push(`? ${keyText}`);
-      append(lines, inItem(': ', value));
+      append(lines, withIndicator(': ', value));
     } else if (value.head !== '') {
       lines.push(`${keyText}: ${value.head}`);
       append(lines, indented(value.lines));
@@ -121,11 +121,11 @@ function writeMapping(entries: readonly (readonly [unknown, unknown])[], ancesto
 }
 
 function isSimpleKey(key: unknown): boolean {
-  return typeof key !== 'string' || (key.length <= LONGEST_SIMPLE_KEY && /^[^\n\u0085\u2028\u2029]+$/.test(key));
+  return typeof key !== 'string' || (key.length <= MAX_SIMPLE_KEY_LENGTH && /^[^\n\u0085\u2028\u2029]+$/.test(key));
 }
 
 /** Returns the lines of a node, prefixed with a two-character indicator such as `- ` or `: `. */
-function inItem(mark: string, { head, lines }: Written): string[] {
+function withIndicator(mark: string, { head, lines }: RenderedNode): string[] {
   if (head !== '') return [mark + head, ...indented(lines)];
   return [mark + (lines[0] ?? ''), ...indented(lines.slice(1))];
 }
@@ -158,7 +158,7 @@ function scalar(value: unknown): string {
 function numberScalar(value: number): string {
   if (Number.isNaN(value)) return '.nan';
   if (!Number.isFinite(value)) return value < 0 ? '-.inf' : '.inf';
-  const text = numberText(value);
+  const text = formatNumber(value);
   return text.includes('.') ? text : text.replace('e', '.0e'); // YAML 1.1 floats require a decimal point
 }
 

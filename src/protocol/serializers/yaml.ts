@@ -11,7 +11,7 @@ import { DecodeError } from '../../errors.ts';
 import { yaml } from '../../util/packages.cjs';
 import { MAX_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
-import { numberText } from '../values/python-number.ts';
+import { formatNumber } from '../values/python-number.ts';
 import { DateTime, PlainDate } from '../values/typed-values.ts';
 import { constructScalar, resolvePlain, type ScalarTag } from './yaml-scalar.ts';
 
@@ -170,12 +170,12 @@ class YamlConstructor {
     const sources: unknown[] = Array.isArray(source) ? [...(source as unknown[])].reverse() : [source];
     const pairs: Pairs = [];
     for (const each of sources) {
-      const theirs = typeof each === 'object' && each !== null ? this.#pairs.get(each) : undefined;
-      if (theirs === undefined) throw new DecodeError('invalid YAML: << takes a mapping or a list of mappings');
-      if (pairs.length + theirs.length > MAX_EXPANDED_NODES) {
+      const sourcePairs = typeof each === 'object' && each !== null ? this.#pairs.get(each) : undefined;
+      if (sourcePairs === undefined) throw new DecodeError('invalid YAML: << takes a mapping or a list of mappings');
+      if (pairs.length + sourcePairs.length > MAX_EXPANDED_NODES) {
         throw new DecodeError(`YAML with its merges has more than ${MAX_EXPANDED_NODES} nodes`);
       }
-      for (const pair of theirs) pairs.push(pair);
+      for (const pair of sourcePairs) pairs.push(pair);
     }
     return { pairs, count: pairs.length };
   }
@@ -189,8 +189,8 @@ function scalarTag(tag: string | undefined, isPlain: boolean, text: string): Sca
   throw unknownTag(tag);
 }
 
-function collectionTag<T extends string>(tag: string | undefined, usual: T, known: readonly T[]): T {
-  if (tag === undefined || tag === '!') return usual;
+function collectionTag<T extends string>(tag: string | undefined, defaultTag: T, known: readonly T[]): T {
+  if (tag === undefined || tag === '!') return defaultTag;
   const found = known.find((name) => tag === TAG_PREFIX + name);
   if (found === undefined) throw unknownTag(tag);
   return found;
@@ -203,7 +203,7 @@ function unknownTag(tag: string): DecodeError {
 function keyText(key: unknown): string {
   if (typeof key === 'string') return key;
   if (key === null || typeof key === 'boolean' || typeof key === 'bigint') return String(key);
-  if (typeof key === 'number') return numberText(key);
+  if (typeof key === 'number') return formatNumber(key);
   if (key instanceof PlainDate) return key.toString();
   if (key instanceof DateTime) return key.isoformat(' ') ?? '';
   throw new DecodeError('invalid YAML: a list, a mapping or bytes cannot be a key');

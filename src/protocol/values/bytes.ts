@@ -29,9 +29,9 @@ export function decodeBase64(text: string): Buffer {
   let padding = 0;
   for (const character of known) {
     if (character === '=') {
-      const place = digits.length % 4;
+      const position = digits.length % 4;
       padding += 1;
-      if (place >= 2 && place + padding >= 4) return Buffer.from(digits, 'base64');
+      if (position >= 2 && position + padding >= 4) return Buffer.from(digits, 'base64');
     } else {
       digits += character;
       padding = 0; // Python ignores a lone = inside a group of four

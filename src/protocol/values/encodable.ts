@@ -4,7 +4,7 @@
  */
 import { types } from 'node:util';
 import { EncodeError } from '../../errors.ts';
-import { isTooLongInt, numberText } from './python-number.ts';
+import { isTooLongInt, formatNumber } from './python-number.ts';
 
 /**
  * Maximum nesting depth of arrays and objects, for both encoding and decoding. Python's recursion limit is not much
@@ -47,7 +47,7 @@ export function toEncodeError(error: unknown, ancestors: readonly object[]): Enc
 export function mapKey(key: unknown): string {
   if (typeof key === 'string') return key;
   if (key === null || typeof key === 'boolean') return String(key);
-  if (typeof key === 'number') return numberText(key);
+  if (typeof key === 'number') return formatNumber(key);
   if (typeof key === 'bigint' && !isTooLongInt(key)) return key.toString();
   throw new Refusal(`a key of a Map must be a string, a number, a boolean or null, not ${describe(key)}`, key);
 }
@@ -56,7 +56,7 @@ export function mapKey(key: unknown): string {
  * Throws for objects that would silently be encoded as `{}` or lose their type, such as promises, sets and errors.
  * kombu rejects the Python equivalents too.
  */
-export function refuseForeign(value: object): void {
+export function assertEncodable(value: object): void {
   if (Object.getPrototypeOf(value) === Object.prototype) return;
   if (types.isPromise(value)) throw new Refusal('a Promise is not serializable (is an await missing?)', value);
   if (types.isSet(value)) throw new Refusal('a Set is not serializable; convert it to an array', value);
@@ -77,8 +77,8 @@ export function refuseForeign(value: object): void {
 /** Describes a value's type for an error message, such as `an object of type Foo` or `a function`. */
 export function describe(value: unknown): string {
   if (typeof value !== 'object' || value === null) return `a ${typeof value}`;
-  const maker = (value as { constructor?: unknown }).constructor;
-  return `an object of type ${typeof maker === 'function' ? maker.name : 'unknown'}`;
+  const ctor = (value as { constructor?: unknown }).constructor;
+  return `an object of type ${typeof ctor === 'function' ? ctor.name : 'unknown'}`;
 }
 
 /**

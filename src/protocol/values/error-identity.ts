@@ -162,10 +162,10 @@ export function identifyError(thrown: unknown): ErrorIdentity {
   if (!isErrorLike(thrown)) {
     return { excType: 'Error', excModule: JS_ERROR_MODULE, excArgs: thrown === undefined ? [] : [thrown] };
   }
-  const maker = read(thrown, 'constructor');
-  const known = typeof maker === 'function' ? shared.get(maker) : undefined;
-  const excType = declared(thrown, maker, 'excType') ?? known?.excType ?? className(thrown, maker);
-  const own = declared(thrown, maker, 'excModule');
+  const ctor = read(thrown, 'constructor');
+  const known = typeof ctor === 'function' ? shared.get(ctor) : undefined;
+  const excType = declared(thrown, ctor, 'excType') ?? known?.excType ?? className(thrown, ctor);
+  const own = declared(thrown, ctor, 'excModule');
   const excModule = own === undefined ? known?.excModule : own;
   return {
     excType,
@@ -178,20 +178,20 @@ export function identifyError(thrown: unknown): ErrorIdentity {
  * Reads a declared property from the error or its class. Returns undefined if it is not declared. An explicit null is
  * returned as is, and means "no module".
  */
-function declared(thrown: object, maker: unknown, property: 'excType' | 'excModule'): string | null | undefined {
-  for (const holder of [thrown, maker]) {
+function declared(thrown: object, ctor: unknown, property: 'excType' | 'excModule'): string | null | undefined {
+  for (const holder of [thrown, ctor]) {
     const value = read(holder, property);
     if (value === null || (typeof value === 'string' && value !== '')) return value;
   }
   return undefined;
 }
 
-function className(thrown: object, maker: unknown): string {
+function className(thrown: object, ctor: unknown): string {
   const name = read(thrown, 'name');
-  const makerName = read(maker, 'name');
+  const ctorName = read(ctor, 'name');
   const isInherited =
     typeof name !== 'string' || name === '' || (JS_BUILTINS.has(name) && !Object.hasOwn(thrown, 'name'));
-  if (isInherited && typeof makerName === 'string' && makerName !== '' && makerName !== 'Object') return makerName;
+  if (isInherited && typeof ctorName === 'string' && ctorName !== '' && ctorName !== 'Object') return ctorName;
   return typeof name === 'string' && name !== '' ? name : 'Error';
 }
 

@@ -144,7 +144,7 @@ export function isoformat(epochMs: number, offsetMinutes: number | null = 0): st
  * Normalizes a message's ETA or expiry the way a Python worker formats it after parsing: always with an offset, which
  * defaults to UTC. A value that is not a valid timestamp is returned unchanged.
  */
-export function awareText<Time extends string | number | null>(time: Time): Time | string {
+export function toAwareIsoString<Time extends string | number | null>(time: Time): Time | string {
   // Fast path: nearly all senders already use the `+00:00` form.
   if (typeof time !== 'string' || time.endsWith('+00:00')) return time;
   const instant = parseIso8601(time);
@@ -164,7 +164,7 @@ interface Zone {
 }
 
 const zones = new Map<string, Zone>();
-const MOST_OFFSETS = 1000;
+const MAX_CACHED_OFFSETS = 1000;
 
 /**
  * Returns the offset of an IANA time zone at an instant, in minutes east of UTC.
@@ -184,7 +184,7 @@ export function zoneOffsetMinutes(timeZone: string, epochMs: number): number {
   let offset = offsets.get(minute);
   if (offset === undefined) {
     offset = offsetIn(format.formatToParts(epochMs));
-    if (offsets.size >= MOST_OFFSETS) offsets.clear();
+    if (offsets.size >= MAX_CACHED_OFFSETS) offsets.clear();
     offsets.set(minute, offset);
   }
   return offset;

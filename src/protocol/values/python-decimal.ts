@@ -13,10 +13,10 @@ const MIN_EXPONENT = -1_999_999_999_999_999_997n;
 function print(sign: string, digits: string, exponent: bigint): string {
   const pointAt = exponent + BigInt(digits.length);
   const isPlain = exponent <= 0n && pointAt > -6n;
-  const place = isPlain ? Number(pointAt) : 1;
-  const whole = place <= 0 ? '0' : digits.slice(0, place);
-  const fraction = place <= 0 ? '0'.repeat(-place) + digits : digits.slice(place);
-  const power = pointAt - BigInt(place);
+  const pointIndex = isPlain ? Number(pointAt) : 1;
+  const whole = pointIndex <= 0 ? '0' : digits.slice(0, pointIndex);
+  const fraction = pointIndex <= 0 ? '0'.repeat(-pointIndex) + digits : digits.slice(pointIndex);
+  const power = pointAt - BigInt(pointIndex);
   const suffix = isPlain || power === 0n ? '' : `E${power < 0n ? '' : '+'}${power}`;
   return `${sign}${whole}${fraction === '' ? '' : `.${fraction}`}${suffix}`;
 }

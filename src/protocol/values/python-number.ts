@@ -55,7 +55,7 @@ export function parseDecimalInt(digits: string): number | bigint | null {
  * Formats a number as Python's JSON encoder does: a safe integer as an int, any other finite number as a float, and the
  * rest as `NaN`, `Infinity` or `-Infinity`.
  */
-export function numberText(value: number): string {
+export function formatNumber(value: number): string {
   if (Number.isSafeInteger(value)) return value === 0 && Object.is(value, -0) ? '-0.0' : String(value);
   return Number.isFinite(value) ? floatRepr(value) : String(value);
 }

@@ -268,8 +268,8 @@ function objectRepr(value: object): string {
     return callRepr(excType.slice(excType.lastIndexOf('.') + 1), excArgs);
   }
   if (isResult(value)) return resultRepr(value);
-  const maker: unknown = value.constructor;
-  return `<${typeof maker === 'function' && maker.name !== '' ? maker.name : 'unknown'} object>`;
+  const ctor: unknown = value.constructor;
+  return `<${typeof ctor === 'function' && ctor.name !== '' ? ctor.name : 'unknown'} object>`;
 }
 
 function datetimeRepr(date: Date): string {
@@ -282,9 +282,9 @@ function datetimeRepr(date: Date): string {
 }
 
 /** Returns hour, minute, second and microsecond without trailing zeros, keeping at least `minFields` values. */
-function clockFields(time: IsoTime, least: number): number[] {
+function clockFields(time: IsoTime, minFields: number): number[] {
   const fields = [time.hour, time.minute, time.second, time.microsecond];
-  while (fields.length > least && fields.at(-1) === 0) fields.pop();
+  while (fields.length > minFields && fields.at(-1) === 0) fields.pop();
   return fields;
 }
 

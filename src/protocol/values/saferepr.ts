@@ -61,7 +61,7 @@ export function saferepr(
     const scalar = scalarRepr(item);
     if (scalar !== null) return print(truncate(scalar, left));
     if (typeof item !== 'object' || item === null) return print(truncate(opaqueRepr(item), left));
-    if (types.isUint8Array(item)) return print(left === null || left > 0 ? bytesText(item, left) : '');
+    if (types.isUint8Array(item)) return print(left === null || left > 0 ? formatBytes(item, left) : '');
 
     // An empty set is printed as the literal `set()`, regardless of the depth limit.
     if (types.isSet(item) && item.size === 0) return print(truncate('set()', left));
@@ -166,7 +166,7 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
  * Formats bytes as text if they are valid UTF-8, and as hex otherwise. Truncating in the middle of a character makes
  * them invalid.
  */
-function bytesText(bytes: Uint8Array, maxLength: number | null): string {
+function formatBytes(bytes: Uint8Array, maxLength: number | null): string {
   const isCut = maxLength !== null && bytes.length > maxLength;
   const shown = isCut ? bytes.subarray(0, maxLength) : bytes;
   let text: string;

@@ -41,14 +41,14 @@ const FILE_CHECK_MS = 10_000;
  */
 const FUNCTION_CHECK_MS = 300_000;
 /** Timeout for one call of a provider function. */
-const FUNCTION_PATIENCE_MS = 30_000;
+const FUNCTION_TIMEOUT_MS = 30_000;
 /**
  * How long another thread waits for fresh credentials before it uses the previous ones. It is short because a lease
  * renewal may be waiting for the connection.
  */
-const THREAD_PATIENCE_MS = 1_000;
+const THREAD_TIMEOUT_MS = 1_000;
 
-const ASK = 'ask';
+const REQUEST = 'ask';
 
 const channelOf = new WeakMap<CredentialProvider, string>();
 /** The provider functions that were registered in this thread, by channel name. */
@@ -61,12 +61,12 @@ export function credentialSource(
   checkSeconds: unknown,
 ): CredentialSource {
   const isFile = typeof given === 'string';
-  const usualMs = isFile ? FILE_CHECK_MS : FUNCTION_CHECK_MS;
+  const defaultMs = isFile ? FILE_CHECK_MS : FUNCTION_CHECK_MS;
   return {
     setting,
     from: isFile ? { file: resolve(given) } : { channel: channelOf.get(given) ?? serve(given) },
     username,
-    checkMs: typeof checkSeconds === 'number' && checkSeconds > 0 ? checkSeconds * 1000 : usualMs,
+    checkMs: typeof checkSeconds === 'number' && checkSeconds > 0 ? checkSeconds * 1000 : defaultMs,
   };
 }
 
@@ -99,7 +99,7 @@ async function fromFile(path: string): Promise<Credentials> {
   const text = await readFile(path, 'utf8').catch((cause: unknown) => {
     throw new ConfigError(`cannot read "${path}" (${String((cause as NodeJS.ErrnoException).code)})`, { cause });
   });
-  if (!/^\s*\{\s*"/u.test(text)) return checked(text.replace(/\r?\n$/u, ''));
+  if (!/^\s*\{\s*"/u.test(text)) return validateCredentials(text.replace(/\r?\n$/u, ''));
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -107,10 +107,10 @@ async function fromFile(path: string): Promise<Credentials> {
     // Do not pass on the error from JSON.parse, because it quotes the file's content, which is secret.
     throw new Error(`"${path}" starts like JSON but is not valid JSON`);
   }
-  return checked(value);
+  return validateCredentials(value);
 }
 
-function checked(given: unknown): Credentials {
+function validateCredentials(given: unknown): Credentials {
   const { username = null, password, expiresAt = null } = isObjectNotArray(given) ? given : { password: given };
   if (typeof password !== 'string' || password === '' || (username !== null && typeof username !== 'string'))
     throw new Error('it must provide a password or { username, password }, as non-empty strings');
@@ -125,13 +125,13 @@ function checked(given: unknown): Credentials {
  */
 function serve(provider: CredentialProvider): string {
   const name = `celeriac:credentials:${randomUUID()}`;
-  let underway: Promise<Credentials> | undefined;
+  let inFlight: Promise<Credentials> | undefined;
   const call = async (): Promise<Credentials> => {
-    const credentials = checked(await within(FUNCTION_PATIENCE_MS, Promise.resolve(provider())));
+    const credentials = validateCredentials(await rejectAfter(FUNCTION_TIMEOUT_MS, Promise.resolve(provider())));
     setEnvironmentData(name, credentials);
     return credentials;
   };
-  const current = (): Promise<Credentials> => (underway ??= call().finally(() => (underway = undefined)));
+  const current = (): Promise<Credentials> => (inFlight ??= call().finally(() => (inFlight = undefined)));
   const channel = new BroadcastChannel(name);
   channel.unref();
   channel.onmessage = () =>
@@ -149,11 +149,11 @@ async function fromThread(name: string): Promise<Credentials> {
   const channel = new BroadcastChannel(name);
   channel.unref();
   // Keep the channel open after the short timeout, so that a late response is still cached for the next call.
-  const closing = setTimeout(() => channel.close(), FUNCTION_PATIENCE_MS).unref();
-  const answer = new Promise<Credentials>((resolve, reject) => {
+  const closing = setTimeout(() => channel.close(), FUNCTION_TIMEOUT_MS).unref();
+  const response = new Promise<Credentials>((resolve, reject) => {
     channel.onmessage = (event) => {
-      const { data } = event as { readonly data: typeof ASK | Credentials | { readonly failure: string } };
-      if (data === ASK) return;
+      const { data } = event as { readonly data: typeof REQUEST | Credentials | { readonly failure: string } };
+      if (data === REQUEST) return;
       clearTimeout(closing);
       channel.close();
       if ('failure' in data) {
@@ -164,13 +164,13 @@ async function fromThread(name: string): Promise<Credentials> {
       resolve(data);
     };
   });
-  channel.postMessage(ASK);
+  channel.postMessage(REQUEST);
   return last === undefined
-    ? within(FUNCTION_PATIENCE_MS, answer)
-    : within(THREAD_PATIENCE_MS, answer).catch(() => last);
+    ? rejectAfter(FUNCTION_TIMEOUT_MS, response)
+    : rejectAfter(THREAD_TIMEOUT_MS, response).catch(() => last);
 }
 
-function within<T>(ms: number, promise: Promise<T>): Promise<T> {
+function rejectAfter<T>(ms: number, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error(`no answer within ${ms / 1000} s`)), ms);
     promise.finally(() => clearTimeout(timer)).then(resolve, reject);

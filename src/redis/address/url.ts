@@ -7,7 +7,7 @@
  */
 
 import type { CredentialProvider } from '../../config/kinds.ts';
-import { bareText } from '../../config/env-values.ts';
+import { unquote } from '../../config/env-values.ts';
 import { ConfigError } from '../../errors.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
 import { nearestName } from '../../util/values/nearest.ts';
@@ -101,7 +101,7 @@ export interface TargetOptions {
 const DEFAULT_PORT = 6379;
 const DEFAULT_SENTINEL_PORT = 26379;
 
-const HOW_TO =
+const URL_HINT =
   'give redis://[user:password@]host[:6379][/db], rediss://... (TLS), redis+socket:///path/to.sock?virtual_host=0 or sentinel://host:26379;sentinel://host2:26379';
 
 /**
@@ -152,12 +152,12 @@ export function parseRedisTarget(urls: string | readonly string[], options: Targ
   const setting = options.setting ?? 'broker_url';
   const texts = (typeof urls === 'string' ? [urls] : urls)
     .flatMap((url) => {
-      if (typeof url !== 'string') throw new ConfigError(`${setting} must be a URL, not ${typeof url}; ${HOW_TO}`);
-      return bareText(url).split(/;|,\s*(?=[a-z+-]+:\/\/)/iu);
+      if (typeof url !== 'string') throw new ConfigError(`${setting} must be a URL, not ${typeof url}; ${URL_HINT}`);
+      return unquote(url).split(/;|,\s*(?=[a-z+-]+:\/\/)/iu);
     })
     .map((url) => url.trim())
     .filter((url) => url !== '');
-  if (texts.length === 0) throw new ConfigError(`${setting} is empty; ${HOW_TO}`);
+  if (texts.length === 0) throw new ConfigError(`${setting} is empty; ${URL_HINT}`);
 
   const warnings: string[] = [];
   const parts = texts.map((text) => parseUrl(text, setting));
@@ -337,7 +337,7 @@ function databaseOf(part: UrlParts, setting: string): number | null {
   const named = part.query.get('virtual_host') ?? part.query.get('db') ?? (isSocket ? '' : part.path);
   const text = named.replace(/^[\s/]+|[\s/]+$/g, '');
   if (text === '') return null;
-  if (text.includes(',')) throw new ConfigError(`${setting}: ${SEPARATE}`);
+  if (text.includes(',')) throw new ConfigError(`${setting}: ${SEPARATOR_HINT}`);
   if (!/^\d{1,9}$/.test(text)) {
     throw new ConfigError(`${setting}: the database must be a number from 0, as in redis://host:6379/0, not "${text}"`);
   }
@@ -366,7 +366,7 @@ function connectionQuery(query: Query, setting: string): RedisQuery {
     seconds('health_check_interval'),
   ];
   const clientName = query.get('client_name');
-  const readsText = !NO.has((query.get('decode_responses') ?? '').toUpperCase());
+  const readsText = !FALSE_VALUES.has((query.get('decode_responses') ?? '').toUpperCase());
   return {
     ...(timeout === undefined ? {} : { socketTimeoutSeconds: timeout }),
     ...(connect === undefined ? {} : { socketConnectTimeoutSeconds: connect }),
@@ -377,7 +377,7 @@ function connectionQuery(query: Query, setting: string): RedisQuery {
 }
 
 /** The strings that redis-py parses as false. Any other string is true. */
-const NO = new Set(['', '0', 'F', 'FALSE', 'N', 'NO']);
+const FALSE_VALUES = new Set(['', '0', 'F', 'FALSE', 'N', 'NO']);
 
 const SCHEMES = new Set(['redis', 'rediss', 'redis+socket', 'socket', 'sentinel']);
 
@@ -394,7 +394,7 @@ const OTHER_SCHEMES: Readonly<Record<string, string>> = {
   'redis-sentinel': 'sentinel',
 };
 
-const SEPARATE = 'write a semicolon between several URLs: redis://host:6379/0;redis://host2:6379/0';
+const SEPARATOR_HINT = 'write a semicolon between several URLs: redis://host:6379/0;redis://host2:6379/0';
 
 /**
  * Splits a URL like Python's `urlparse`, so that the same URLs work in both. The userinfo extends to the last `@`
@@ -402,7 +402,7 @@ const SEPARATE = 'write a semicolon between several URLs: redis://host:6379/0;re
  */
 function parseUrl(text: string, setting: string): UrlParts {
   const shape = /^([A-Za-z][A-Za-z0-9+.-]*):\/\/([^/?#]*)([^?#]*)(?:\?([^#]*))?/s.exec(text);
-  if (!shape) throw noUrl(text, setting);
+  if (!shape) throw invalidUrlError(text, setting);
   const named = (shape[1] as string).toLowerCase();
   const scheme = OTHER_SCHEMES[named] ?? named;
   if (!SCHEMES.has(scheme)) {
@@ -410,12 +410,12 @@ function parseUrl(text: string, setting: string): UrlParts {
       ? 'null to keep no results'
       : 'run the tasks of that broker with Celery';
     throw new ConfigError(
-      `${setting}: ${scheme}:// is not supported, celeriac talks to Redis only; ${HOW_TO}, or ${otherwise}`,
+      `${setting}: ${scheme}:// is not supported, celeriac talks to Redis only; ${URL_HINT}, or ${otherwise}`,
     );
   }
 
   const authority = shape[2] as string;
-  if (isTornPassword(text, shape[0], authority, scheme)) throw noAddress(text, authority, setting);
+  if (isSplitPassword(text, shape[0], authority, scheme)) throw invalidAddressError(text, authority, setting);
   const at = authority.lastIndexOf('@');
   const user = at < 0 ? '' : authority.slice(0, at);
   const colon = user.indexOf(':');
@@ -425,9 +425,9 @@ function parseUrl(text: string, setting: string): UrlParts {
   // Never include the invalid port in the error. If a password contains an unencoded `/`, part of the password is
   // parsed as the port.
   if (!hostAndPort || (port !== null && !(/^\d+$/.test(portText) && port > 0 && port < 65536)))
-    throw noAddress(text, authority, setting);
+    throw invalidAddressError(text, authority, setting);
   const host = (hostAndPort[1] as string).replace(/^\[|\]$/g, '');
-  if (/[\s"'`$<>{}()|\\^,]/u.test(host)) throw noHost(host, setting);
+  if (/[\s"'`$<>{}()|\\^,]/u.test(host)) throw invalidHostError(host, setting);
   const decode = (encoded: string): string => {
     try {
       return decodeURIComponent(encoded);
@@ -450,7 +450,7 @@ function parseUrl(text: string, setting: string): UrlParts {
  * Returns true if an unencoded `/`, `?` or `#` has split a password. In that case, the `@` after the password ends up
  * in the path, the fragment or the first query key. An `@` in a query value is valid.
  */
-function isTornPassword(text: string, read: string, authority: string, scheme: string): boolean {
+function isSplitPassword(text: string, read: string, authority: string, scheme: string): boolean {
   const [path = '', query = ''] = read.slice(read.indexOf('://') + 3 + authority.length).split(/\?(.*)/s);
   const isSocket = scheme === 'socket' || scheme === 'redis+socket';
   const inPath = path.includes('@') && !(isSocket && (authority === '' || authority.includes('@')));
@@ -461,16 +461,16 @@ function isTornPassword(text: string, read: string, authority: string, scheme: s
  * Creates the error for a string that is not a URL. Anything before an `@` is masked, because it may be a password, or
  * the rest of a password that contains a semicolon.
  */
-function noUrl(text: string, setting: string): ConfigError {
+function invalidUrlError(text: string, setting: string): ConfigError {
   const address = text.slice(text.lastIndexOf('@') + 1);
   const shown = text === address || text.includes('://') ? maskUrl(text) : `**@${address}`;
   const isAddress = /^[\w.-]+(?::\d+)?(?:\/\d*)?$/u.test(text) && !/^(?:none|null)$/iu.test(text);
-  const meant = isAddress ? `write redis://${text}, or sentinel://${text} for a Sentinel` : HOW_TO;
+  const meant = isAddress ? `write redis://${text}, or sentinel://${text} for a Sentinel` : URL_HINT;
   return new ConfigError(`${setting}: "${shown}" is not a URL; ${meant}`);
 }
 
-function noHost(host: string, setting: string): ConfigError {
-  if (host.includes(',')) return new ConfigError(`${setting}: ${SEPARATE}`);
+function invalidHostError(host: string, setting: string): ConfigError {
+  if (host.includes(',')) return new ConfigError(`${setting}: ${SEPARATOR_HINT}`);
   // Show the host only if it is an unexpanded placeholder. Any other value may be a password whose `@host` part is
   // missing.
   const isPlaceholder = /^(?:\$\{?\w+\}?|\{\{.*\}\}|<\w+>)$/u.test(host);
@@ -480,11 +480,11 @@ function noHost(host: string, setting: string): ConfigError {
   return new ConfigError(`${setting}: ${what}`);
 }
 
-function noAddress(text: string, authority: string, setting: string): ConfigError {
+function invalidAddressError(text: string, authority: string, setting: string): ConfigError {
   const isBare = !text.includes('@');
   const hosts = isBare ? authority : (/@([^@]*)$/u.exec(authority)?.[1] ?? '');
   if (/,\s*[a-z+]+:\/\//iu.test(text) || hosts.includes(',')) {
-    return new ConfigError(`${setting}: ${SEPARATE}`);
+    return new ConfigError(`${setting}: ${SEPARATOR_HINT}`);
   }
   if (isBare && /^[\da-f]*:[\da-f]*:[\da-f:]*$/iu.test(authority)) {
     return new ConfigError(`${setting}: an IPv6 address needs brackets: redis://[::1]:6379/0`);

@@ -8,18 +8,18 @@
 const QUIET_MS = 60_000;
 
 const listeners = new Set<(text: string) => void>();
-const toldAt = new Map<string, number>();
+const reportedAt = new Map<string, number>();
 
 /** Registers a listener for background errors. Returns a function that removes the listener. */
-export function onUnheardTrouble(listener: (text: string) => void): () => void {
+export function onBackgroundError(listener: (text: string) => void): () => void {
   listeners.add(listener);
   return () => void listeners.delete(listener);
 }
 
-export function reportTrouble(text: string): void {
+export function reportBackgroundError(text: string): void {
   const now = performance.now();
-  for (const [told, at] of toldAt) if (now - at >= QUIET_MS) toldAt.delete(told);
-  if (listeners.size === 0 || toldAt.has(text)) return;
-  toldAt.set(text, now);
+  for (const [reported, at] of reportedAt) if (now - at >= QUIET_MS) reportedAt.delete(reported);
+  if (listeners.size === 0 || reportedAt.has(text)) return;
+  reportedAt.set(text, now);
   for (const listener of listeners) listener(text);
 }

@@ -1,12 +1,12 @@
 /** Distinguishes Redis error replies from connection errors, and transient errors from permanent ones. */
 import { BrokerConnectionError, RedisReplyError } from '../../errors.ts';
-import { wordOf } from './errors.ts';
+import { errorCodeOf } from './errors.ts';
 
 /**
  * Error codes of a server that is running but temporarily cannot accept writes: it is out of memory, a replica after a
  * failover, loading, failing to persist, or busy.
  */
-const HEALING = new Set([
+const TRANSIENT_CODES = new Set([
   'OOM',
   'READONLY',
   'LOADING',
@@ -18,30 +18,30 @@ const HEALING = new Set([
   'BUSY',
 ]);
 
-const RIGHTS = new Set(['NOPERM', 'NOAUTH']);
+const PERMISSION_CODES = new Set(['NOPERM', 'NOAUTH']);
 
 /**
  * Returns true if an error reply is transient, meaning that it clears on its own or after an operator intervenes. Also
  * accepts an error message that a script has passed on.
  */
-export function heals(reply: string): boolean {
-  return HEALING.has(wordOf(reply));
+export function isTransientReply(reply: string): boolean {
+  return TRANSIENT_CODES.has(errorCodeOf(reply));
 }
 
 /**
  * Returns true if an error reply is transient, or is a permission error that an administrator can fix while the caller
  * retries.
  */
-export function mayBeMended(reply: string): boolean {
-  return heals(reply) || RIGHTS.has(wordOf(reply));
+export function isFixableReply(reply: string): boolean {
+  return isTransientReply(reply) || PERMISSION_CODES.has(errorCodeOf(reply));
 }
 
 /**
  * Returns true if the command may succeed on a retry. That is the case for every error, including a lost connection,
  * except a permanent error reply.
  */
-export function mayHeal(error: unknown): boolean {
-  return !(error instanceof RedisReplyError) || heals(error.reply);
+export function isRetryable(error: unknown): boolean {
+  return !(error instanceof RedisReplyError) || isTransientReply(error.reply);
 }
 
 /**
@@ -49,9 +49,9 @@ export function mayHeal(error: unknown): boolean {
  * can be retried.
  */
 export function isOutage(error: unknown): boolean {
-  return error instanceof BrokerConnectionError || (error instanceof RedisReplyError && heals(error.reply));
+  return error instanceof BrokerConnectionError || (error instanceof RedisReplyError && isTransientReply(error.reply));
 }
 
-export function textOf(error: unknown): string {
+export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

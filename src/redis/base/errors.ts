@@ -50,7 +50,7 @@ export function isReplyError(error: unknown): error is Error {
  * Matches the error that Redis returns when the user lacks permission for a command in a script. The wording differs
  * between Redis 7.0 or earlier and later versions.
  */
-const REFUSED_IN_SCRIPT = /The user executing the script can't|ACL failure in script/;
+const SCRIPT_ACL_ERROR = /The user executing the script can't|ACL failure in script/;
 
 /**
  * Strips the script context from an error message. Redis 6.2 prepends it once or twice (`ERR Error running script (call
@@ -69,26 +69,26 @@ export function withoutScript(message: string): string {
  * Returns the error code, which is the first word of an error reply. For example, `WRONGTYPE Operation against ...`
  * yields `WRONGTYPE`.
  */
-export function wordOf(message: string): string {
-  if (REFUSED_IN_SCRIPT.test(message)) return 'NOPERM';
+export function errorCodeOf(message: string): string {
+  if (SCRIPT_ACL_ERROR.test(message)) return 'NOPERM';
   return /^-?(\S*)/.exec(withoutScript(message))?.[1] ?? '';
 }
 
-export function replyWord(error: Error): string {
-  return wordOf(error.message);
+export function replyCode(error: Error): string {
+  return errorCodeOf(error.message);
 }
 
 /**
  * Returns true if the error means that a command is unavailable: the user lacks permission for it, or the server has
  * disabled it.
  */
-export function isWithheld(message: string): boolean {
+export function isCommandUnavailable(message: string): boolean {
   return /NOPERM|unknown command/.test(message);
 }
 
 export function isStaleServer(error: Error): boolean {
   if (!isReplyError(error)) return false;
-  return STALE_SERVER.has(replyWord(error)) || error.message.startsWith('ERR WAIT cannot be used with replica');
+  return STALE_SERVER.has(replyCode(error)) || error.message.startsWith('ERR WAIT cannot be used with replica');
 }
 
 /**
@@ -96,7 +96,7 @@ export function isStaleServer(error: Error): boolean {
  * handshake of a new connection.
  */
 export function isBusy(error: unknown): boolean {
-  return isReplyError(error) && replyWord(error) === 'BUSY';
+  return isReplyError(error) && replyCode(error) === 'BUSY';
 }
 
 /**
@@ -110,7 +110,7 @@ export function withoutArguments(error: Error): Error {
 
 /** Wraps an error reply in a RedisReplyError. The message is that of Redis, with advice added for known errors. */
 export function replyError(error: Error, context = ''): RedisReplyError {
-  const word = replyWord(error);
+  const word = replyCode(error);
   const text = withoutScript(error.message);
   const advice = explainReply(word, text)?.message;
   return new RedisReplyError(word, `${context}${advice ?? text}`, { cause: withoutArguments(error) });
@@ -130,7 +130,7 @@ export function explain(error: Error | null): Explanation {
   if (error instanceof CeleriacError) return { message: error.message, final: false };
   if (isReplyError(error)) {
     const text = withoutScript(error.message);
-    return explainReply(replyWord(error), text) ?? { message: text, final: false };
+    return explainReply(replyCode(error), text) ?? { message: text, final: false };
   }
   return explainSocket(error);
 }

@@ -3,7 +3,7 @@
  * whose key prefix has no hash tag.
  */
 
-const SLOTS = 16_384;
+const HASH_SLOTS = 16_384;
 
 /**
  * Returns the hash tag of a key: the substring between the first `{` and the next `}`. Returns null if it is missing or
@@ -16,17 +16,17 @@ export function hashTagOf(key: string): string | null {
 /**
  * Returns the hash slot of a key: the CRC-16/XMODEM of its hash tag, or of the whole key if it has none, modulo 16384.
  */
-export function slotOf(key: string): number {
+export function hashSlotOf(key: string): number {
   let crc = 0;
   for (const byte of Buffer.from(hashTagOf(key) ?? key)) {
     crc ^= byte << 8;
     for (let bit = 0; bit < 8; bit += 1) crc = ((crc << 1) ^ (crc & 0x8000 ? 0x1021 : 0)) & 0xffff;
   }
-  return crc % SLOTS;
+  return crc % HASH_SLOTS;
 }
 
 /** Prepends `prefix` to a key, unless the key already has the same hash tag. */
-export function inSlotOf(prefix: string, key: string): string {
+export function inHashSlotOf(prefix: string, key: string): string {
   return prefix === '' || hashTagOf(key) === hashTagOf(prefix) ? key : prefix + key;
 }
 

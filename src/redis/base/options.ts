@@ -9,7 +9,7 @@ export interface RedisOptions {
   readonly connectTimeoutMs?: number;
   /**
    * How long the server may stay silent while a command is pending, before the connection is considered dead and is
-   * reopened. For blocking reads, `longestBlockMs` is added. Null disables the timeout. @defaultValue 60000
+   * reopened. For blocking reads, `maxBlockMs` is added. Null disables the timeout. @defaultValue 60000
    */
   readonly replyTimeoutMs?: number | null;
   /**
@@ -22,7 +22,7 @@ export interface RedisOptions {
    * The longest timeout of any blocking read on this connection, or Infinity if reads can block forever. @defaultValue
    * 0
    */
-  readonly longestBlockMs?: number;
+  readonly maxBlockMs?: number;
   /** Idle time after which a PING is sent. Null disables health checks. @defaultValue 25000 (health_check_interval) */
   readonly healthCheckMs?: number | null;
   /** Whether to retry if the initial connection fails. @defaultValue true */
@@ -78,7 +78,7 @@ export function withDefaults(options: RedisOptions): CompleteOptions {
     connectTimeoutMs: 4_000,
     replyTimeoutMs: 60_000,
     probeAfterMs: 5_000,
-    longestBlockMs: 0,
+    maxBlockMs: 0,
     healthCheckMs: 25_000,
     retryOnConnect: true,
     retryOnLoss: true,
@@ -97,7 +97,7 @@ export function withDefaults(options: RedisOptions): CompleteOptions {
  * Returns options that retry forever. Used for secondary connections, which must not give up regardless of the main
  * connection's retry settings.
  */
-export function untiring(options: RedisOptions): RedisOptions {
+export function withUnlimitedRetries(options: RedisOptions): RedisOptions {
   return {
     ...options,
     retryOnConnect: true,

@@ -9,7 +9,7 @@
 import { createHash } from 'node:crypto';
 import { Command } from 'ioredis';
 import { BrokerConnectionError, RedisReplyError } from '../../errors.ts';
-import { asError, isReplyError, replyError, replyWord } from '../base/errors.ts';
+import { asError, isReplyError, replyError, replyCode } from '../base/errors.ts';
 import { RedisLink } from './link.ts';
 import { type RedisOptions } from '../base/options.ts';
 import { type RedisArgument, type RedisCommand, type RedisEvents, type RedisPort, type Script } from '../base/port.ts';
@@ -29,7 +29,7 @@ const BYTES = { replyEncoding: null } as const;
 const ABORTED = 'Command aborted due to connection close';
 
 /** Maximum number of attempts per transaction, which is enough to get through a failover. */
-const TRANSACTION_TRIES = 4;
+const MAX_TRANSACTION_ATTEMPTS = 4;
 
 const digests = new WeakMap<Script, string>();
 
@@ -55,7 +55,7 @@ function guarded(script: Script): Script {
 }
 
 function isNoScript(error: unknown): boolean {
-  return isReplyError(error) && replyWord(error) === 'NOSCRIPT';
+  return isReplyError(error) && replyCode(error) === 'NOSCRIPT';
 }
 
 class RedisConnection implements RedisPort {
@@ -86,9 +86,9 @@ class RedisConnection implements RedisPort {
   }
 
   get clusterPrefix(): string | null {
-    const { slot } = this.#link;
-    if (slot === null || slot.isCluster === false) return '';
-    return slot.isCluster && slot.prefix;
+    const { hashSlot } = this.#link;
+    if (hashSlot === null || hashSlot.isCluster === false) return '';
+    return hashSlot.isCluster && hashSlot.prefix;
   }
 
   connect(): Promise<void> {
@@ -112,7 +112,7 @@ class RedisConnection implements RedisPort {
   }
 
   async pipeline(commands: readonly RedisCommand[]): Promise<unknown[]> {
-    const sent = this.#together(() => commands.map(([name, ...args]) => this.#send(name, args, 'text')));
+    const sent = this.#corked(() => commands.map(([name, ...args]) => this.#send(name, args, 'text')));
     return Promise.all(
       sent.map((reply) =>
         reply.catch((error: unknown) => {
@@ -125,13 +125,13 @@ class RedisConnection implements RedisPort {
   }
 
   async transaction(commands: readonly RedisCommand[]): Promise<unknown[]> {
-    for (let triesLeft = TRANSACTION_TRIES - 1; ; triesLeft--) {
+    for (let attemptsLeft = MAX_TRANSACTION_ATTEMPTS - 1; ; attemptsLeft--) {
       try {
         return await this.#transact(commands);
       } catch (error) {
         const { message } = asError(error);
         const mayBeSentAgain = message === ABORTED || this.#link.isStale(asError(error));
-        if (!mayBeSentAgain || !this.#resend || triesLeft === 0) throw this.#translate(error);
+        if (!mayBeSentAgain || !this.#resend || attemptsLeft === 0) throw this.#translate(error);
       }
     }
   }
@@ -160,8 +160,8 @@ class RedisConnection implements RedisPort {
 
   #dispatch(command: Command): Promise<unknown> {
     if (!this.#link.holdsProcess) {
-      const release = (): void => this.#link.release();
-      this.#link.hold();
+      const release = (): void => this.#link.unref();
+      this.#link.ref();
       command.promise.then(release, release);
     }
     if (this.#link.isDormant) this.#link.begin();
@@ -170,13 +170,13 @@ class RedisConnection implements RedisPort {
   }
 
   #evaluate(script: Script, keys: readonly string[], args: readonly RedisArgument[], reply: Reply): Promise<unknown> {
-    const { slot } = this.#link;
-    if (slot === null || slot.isCluster === false) return this.#call(script, keys, args, reply);
-    return this.#call(guarded(script), [...keys, slot.absentKey], args, reply).catch((error: unknown) => {
+    const { hashSlot } = this.#link;
+    if (hashSlot === null || hashSlot.isCluster === false) return this.#call(script, keys, args, reply);
+    return this.#call(guarded(script), [...keys, hashSlot.absentKey], args, reply).catch((error: unknown) => {
       // The call was sent before the server turned out not to be a cluster, and the user has no permission for the
       // extra key. Retry without that key.
       const { cause } = error as Error;
-      if (slot.isCluster === false && isReplyError(cause) && cause.message.startsWith('NOPERM'))
+      if (hashSlot.isCluster === false && isReplyError(cause) && cause.message.startsWith('NOPERM'))
         return this.#call(script, keys, args, reply);
       throw error;
     });
@@ -205,11 +205,11 @@ class RedisConnection implements RedisPort {
     script: Script,
     call: readonly RedisArgument[],
     reply: Reply,
-    isTheirTurn?: Promise<unknown>,
+    pendingLoad?: Promise<unknown>,
   ): Promise<unknown> {
     try {
-      if (isTheirTurn === undefined) this.#load(script);
-      else await isTheirTurn;
+      if (pendingLoad === undefined) this.#load(script);
+      else await pendingLoad;
       // Send EVALSHA right after SCRIPT LOAD without waiting for its reply, which saves a round trip.
       return await this.#send('EVALSHA', call, reply).catch((error: unknown) => {
         if (!isNoScript(error)) throw error;
@@ -243,7 +243,7 @@ class RedisConnection implements RedisPort {
       ...commands.map(([name, ...args]) => new Command(name.toUpperCase(), args, TEXT)),
       exec,
     ];
-    const replies = this.#together(() =>
+    const replies = this.#corked(() =>
       frame.map((command, index) => {
         command.inTransaction = true;
         command.pipelineIndex = index;
@@ -263,7 +263,7 @@ class RedisConnection implements RedisPort {
    * Corks the socket, so that all commands sent by `write` go out in a single write. While disconnected, they are
    * queued in order.
    */
-  #together<T>(write: () => T): T {
+  #corked<T>(write: () => T): T {
     const stream = this.#link.isReady ? this.#link.client.stream : null;
     stream?.cork();
     try {

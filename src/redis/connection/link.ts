@@ -16,19 +16,19 @@ import { type Redis } from 'ioredis';
 import { BrokerConnectionError, ConfigError, RedisReplyError } from '../../errors.ts';
 import { backoffMs } from '../../util/async/backoff.ts';
 import { deferred, type Deferred } from '../../util/async/deferred.ts';
-import { createClient, LOOK_AGAIN_MS } from '../dialing/client.ts';
-import { arrive } from '../dialing/cluster-redirects.ts';
-import { slotFor, SlotNotServedError, type Slot } from '../dialing/cluster.ts';
+import { createClient, RECHECK_MS } from '../dialing/client.ts';
+import { onNodeConnected } from '../dialing/cluster-redirects.ts';
+import { hashSlotFor, SlotNotServedError, type HashSlot } from '../dialing/cluster.ts';
 import { dial } from '../dialing/dial.ts';
-import { explain, isBusy, isReplyError, isStaleServer, replyWord, withoutArguments } from '../base/errors.ts';
+import { explain, isBusy, isReplyError, isStaleServer, replyCode, withoutArguments } from '../base/errors.ts';
 import { NEEDS_HASH_TAG } from '../base/hash-tag.ts';
 import { renewLogin, type Login } from '../dialing/login-renewal.ts';
 import { withDefaults, type CompleteOptions, type RedisOptions } from '../base/options.ts';
 import { type RedisEvents } from '../base/port.ts';
-import { answersAnew } from '../dialing/probe.ts';
-import { isOneServer } from '../address/same-server.ts';
+import { probeServer } from '../dialing/probe.ts';
+import { isSameServer } from '../address/same-server.ts';
 import { type RedisServer, type RedisTarget } from '../address/url.ts';
-import { reportTrouble } from '../base/background-errors.ts';
+import { reportBackgroundError } from '../base/background-errors.ts';
 import { startWatchdog, type Watchdog } from './watchdog.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
@@ -38,16 +38,16 @@ type State = 'dormant' | 'connecting' | 'ready' | 'closed';
  * The backoff is reset only after a connection has lasted this long. Otherwise, a server that drops every connection
  * immediately would be flooded with reconnects.
  */
-const SOUND_AFTER_MS = 2_000;
+const STABLE_AFTER_MS = 2_000;
 
 /**
  * Timeout for a probe. After it, a new probe is started, because the firewall or proxy that dropped the original
  * connection may have dropped the probe's connection too.
  */
-const PROBE_PATIENCE_MS = 20_000;
+const PROBE_TIMEOUT_MS = 20_000;
 
 /** Maximum time that `close()` waits for pending replies. */
-const CLOSE_PATIENCE_MS = 5_000;
+const CLOSE_TIMEOUT_MS = 5_000;
 
 /**
  * Minimum size at which a command is suspected of causing disconnects. Servers and proxies close the connection if a
@@ -59,9 +59,9 @@ const LARGE_BYTES = 512 * 1024;
  * Number of disconnects after which a large command is rejected. It does not exceed a client's default number of
  * attempts, so the caller gets the real reason before it gives up.
  */
-const MOST_LOSSES = 4;
-const SHORTEST_PROBATION_MS = 500;
-const LONGEST_PROBATION_MS = 5_000;
+const MAX_LOSSES = 4;
+const MIN_PROBATION_MS = 500;
+const MAX_PROBATION_MS = 5_000;
 
 /** All links in this process that have not been closed. */
 const links = new Set<RedisLink>();
@@ -73,7 +73,7 @@ export class RedisLink {
    * The Redis Cluster hash slot of the keys. Null if the keys have no hash tag, in which case the server must not be a
    * cluster.
    */
-  readonly slot: Slot | null;
+  readonly hashSlot: HashSlot | null;
   readonly #servers: readonly RedisServer[];
   readonly #options: CompleteOptions;
   readonly #emitter = new EventEmitter();
@@ -100,7 +100,7 @@ export class RedisLink {
    * alive.
    */
   #awaited = 0;
-  #isLetGo = false;
+  #isIdleDisconnect = false;
   /**
    * The large command that was next in line for a reply when the connection was lost, the number of consecutive
    * disconnects, and the lifetime of the last connection. Before the final resend, a new connection must survive longer
@@ -120,7 +120,7 @@ export class RedisLink {
     this.#emitter.setMaxListeners(0);
     this.#prepare = prepare;
     this.displayUrl = target.displayUrl;
-    this.slot = slotFor(target);
+    this.hashSlot = hashSlotFor(target);
     this.#servers = this.#options.failover === 'shuffle' ? shuffled(target.servers) : target.servers;
     const first = this.#server;
     this.client = createClient({
@@ -129,7 +129,7 @@ export class RedisLink {
       db: target.db,
       clientName: this.#options.clientName,
       dial: (signal) => this.#dial(signal),
-      nextTry: () => this.#nextTry(),
+      nextRetryDelay: () => this.#nextRetryDelay(),
       onReplyError: (error) => this.#onReplyError(error),
       onLoading: (askAgainMs) => this.#onLoading(askAgainMs),
       probationMs: () => this.#probationMs(),
@@ -151,7 +151,7 @@ export class RedisLink {
         drop: (reason) => this.client.stream.destroy(reason),
       },
       this.#options.healthCheckMs,
-      lookEveryMs(this.#options),
+      checkIntervalMs(this.#options),
     );
     links.add(this);
   }
@@ -169,7 +169,7 @@ export class RedisLink {
   }
 
   /** Emits `ready` again, so that listeners can catch up on anything that they missed. */
-  tellReady(): void {
+  emitReady(): void {
     if (this.isReady) this.#emit('ready');
   }
 
@@ -203,17 +203,17 @@ export class RedisLink {
   /**
    * Keeps the process alive while a reply or a pub/sub message is awaited. Each call must be paired with {@link unref}.
    */
-  hold(): void {
+  ref(): void {
     this.#awaited += 1;
     if (this.#awaited === 1) (this.client.stream as Socket | undefined)?.ref();
   }
 
-  release(): void {
+  unref(): void {
     this.#awaited -= 1;
-    this.#letProcessEnd();
+    this.#unrefIfIdle();
   }
 
-  #letProcessEnd(): void {
+  #unrefIfIdle(): void {
     if (!this.holdsProcess && this.#awaited === 0) (this.client.stream as Socket | undefined)?.unref();
   }
 
@@ -228,7 +228,7 @@ export class RedisLink {
    * right server.
    */
   isStale(error: Error): boolean {
-    return isStaleServer(error) || this.slot?.isRedirect(error) === true;
+    return isStaleServer(error) || this.hashSlot?.isRedirect(error) === true;
   }
 
   closedError(): BrokerConnectionError {
@@ -241,9 +241,9 @@ export class RedisLink {
       this.#closing = true;
       if (this.#state === 'ready') {
         // Replies arrive in order, so the reply to this PING means that all earlier commands have completed.
-        const patience = setTimeout(() => this.destroy(), CLOSE_PATIENCE_MS);
+        const timeout = setTimeout(() => this.destroy(), CLOSE_TIMEOUT_MS);
         await this.client.ping().catch(() => undefined);
-        clearTimeout(patience);
+        clearTimeout(timeout);
       }
       this.destroy();
     }
@@ -287,9 +287,9 @@ export class RedisLink {
    * added to the reply timeout.
    */
   #replyLimitMs(): number | null {
-    const { connectTimeoutMs, replyTimeoutMs, longestBlockMs } = this.#options;
+    const { connectTimeoutMs, replyTimeoutMs, maxBlockMs } = this.#options;
     if (this.client.status === 'connect') return connectTimeoutMs;
-    return replyTimeoutMs === null || longestBlockMs === Infinity ? null : replyTimeoutMs + longestBlockMs;
+    return replyTimeoutMs === null || maxBlockMs === Infinity ? null : replyTimeoutMs + maxBlockMs;
   }
 
   /**
@@ -297,19 +297,19 @@ export class RedisLink {
    * has a shorter timeout, and if the reply timeout is disabled.
    */
   #probeAfterMs(isDoubted: boolean): number | null {
-    const { replyTimeoutMs, longestBlockMs, probeAfterMs } = this.#options;
-    if (this.client.status !== 'ready' || replyTimeoutMs === null || longestBlockMs === Infinity) return null;
-    return (isDoubted ? 0 : probeAfterMs) + longestBlockMs;
+    const { replyTimeoutMs, maxBlockMs, probeAfterMs } = this.#options;
+    if (this.client.status !== 'ready' || replyTimeoutMs === null || maxBlockMs === Infinity) return null;
+    return (isDoubted ? 0 : probeAfterMs) + maxBlockMs;
   }
 
   #probe(): Promise<boolean> {
     for (const other of links) {
-      if (other !== this && other.isReady && isOneServer(other.#server, this.#server)) other.#watchdog.doubt();
+      if (other !== this && other.isReady && isSameServer(other.#server, this.#server)) other.#watchdog.markSuspect();
     }
     const { username, password } = this.#server;
-    const dialAnew = async (signal: AbortSignal): Promise<Socket> =>
-      (await dial(this.#server, this.slot, this.#options.connectTimeoutMs, signal)).socket;
-    return answersAnew(this.displayUrl, { username, password, dial: dialAnew }, PROBE_PATIENCE_MS);
+    const redial = async (signal: AbortSignal): Promise<Socket> =>
+      (await dial(this.#server, this.hashSlot, this.#options.connectTimeoutMs, signal)).socket;
+    return probeServer(this.displayUrl, { username, password, dial: redial }, PROBE_TIMEOUT_MS);
   }
 
   #pendingBytes(): number {
@@ -336,7 +336,7 @@ export class RedisLink {
 
   async #dial(signal: AbortSignal): Promise<Socket> {
     if (this.#state === 'closed') throw this.closedError();
-    const { socket, login } = await dial(this.#server, this.slot, this.#options.connectTimeoutMs, signal);
+    const { socket, login } = await dial(this.#server, this.hashSlot, this.#options.connectTimeoutMs, signal);
     this.#login = login;
     return socket;
   }
@@ -345,19 +345,19 @@ export class RedisLink {
    * The retry strategy, which ioredis calls whenever the socket closes. Handles disconnects and failover. Returns the
    * delay before the next attempt, or null to give up.
    */
-  #nextTry(): number | null {
+  #nextRetryDelay(): number | null {
     if (!this.#options.resend) this.#rejectUnanswered();
     if (this.#closing || this.#state === 'closed') return null;
     const error = this.#lastError;
     if (this.#state === 'ready') {
-      this.#lookForSuspect();
-      if (this.#isCommandAtFault || performance.now() - this.#readySince >= SOUND_AFTER_MS) this.#attempt = 0;
+      this.#trackSuspect();
+      if (this.#isCommandAtFault || performance.now() - this.#readySince >= STABLE_AFTER_MS) this.#attempt = 0;
       this.#isCommandAtFault = false;
       this.#enter('connecting');
       this.#emit('lost', error && (isReplyError(error) ? this.#asConnectionError(error) : error));
       // Do not reconnect an idle, unreferenced connection, because the retry timers would keep the process alive.
-      this.#isLetGo = !this.holdsProcess && this.#awaited === 0;
-      if (this.#isLetGo) return null;
+      this.#isIdleDisconnect = !this.holdsProcess && this.#awaited === 0;
+      if (this.#isIdleDisconnect) return null;
     }
     if (this.#isOnProbation) this.#suspect = null;
     this.#isOnProbation = false;
@@ -365,8 +365,8 @@ export class RedisLink {
       // Try the next seed URL, which may be in a healthy part of the cluster.
       if (error instanceof SlotNotServedError) this.#failOver();
       this.#lastError = null;
-      this.#emit('retrying', LOOK_AGAIN_MS, this.#attempt, error && this.#asConnectionError(error));
-      return LOOK_AGAIN_MS;
+      this.#emit('retrying', RECHECK_MS, this.#attempt, error && this.#asConnectionError(error));
+      return RECHECK_MS;
     }
 
     this.#attempt += 1;
@@ -374,10 +374,10 @@ export class RedisLink {
     const { maxRetries, retryOnConnect, retryOnLoss, retryRefusals } = this.#options;
     const isRefused = explanation.final && !(retryRefusals && explanation.ofServer === true);
     // With several servers, try each of them once before treating an error as permanent.
-    const isHopeless = this.#wasEverReady
-      ? !retryOnLoss && this.slot?.isRedirect(error) !== true
+    const shouldGiveUp = this.#wasEverReady
+      ? !retryOnLoss && this.hashSlot?.isRedirect(error) !== true
       : (isRefused || !retryOnConnect) && this.#attempt >= this.#servers.length;
-    if (isHopeless || (maxRetries && this.#attempt > maxRetries)) {
+    if (shouldGiveUp || (maxRetries && this.#attempt > maxRetries)) {
       this.#gaveUpWith = this.#failure(`cannot connect to ${this.displayUrl}`);
       return null;
     }
@@ -388,7 +388,7 @@ export class RedisLink {
     const delayMs = isRoundDone ? backoffMs(this.#options.backoff, round) : 0;
     this.#lastError = null;
     this.#emit('retrying', delayMs, this.#attempt, error && this.#asConnectionError(error));
-    if (this.#attempt > 1) this.#reportIfUnheard(explanation.message, isReplyError(error));
+    if (this.#attempt > 1) this.#reportIfUnobserved(explanation.message, isReplyError(error));
     return delayMs;
   }
 
@@ -397,12 +397,12 @@ export class RedisLink {
    * has `retrying` listeners. That does not cover a server that rejects only new connections (changed password,
    * maxclients), or the only connection of a pool child.
    */
-  #reportIfUnheard(reason: string, isRefusal: boolean): void {
-    const isHeard = (link: RedisLink): boolean => link.#emitter.listenerCount('retrying') > 0;
-    if (isHeard(this)) return;
-    const siblings = [...links].filter((link) => !link.isDormant && isOneServer(link.#server, this.#server));
-    if (!siblings.some((link) => link.isReady) && (!isRefusal || siblings.some(isHeard))) return;
-    reportTrouble(
+  #reportIfUnobserved(reason: string, isRefusal: boolean): void {
+    const isObserved = (link: RedisLink): boolean => link.#emitter.listenerCount('retrying') > 0;
+    if (isObserved(this)) return;
+    const siblings = [...links].filter((link) => !link.isDormant && isSameServer(link.#server, this.#server));
+    if (!siblings.some((link) => link.isReady) && (!isRefusal || siblings.some(isObserved))) return;
+    reportBackgroundError(
       `Cannot open another connection to ${this.displayUrl}, so operations that need it are waiting: ${reason}`,
     );
   }
@@ -429,7 +429,7 @@ export class RedisLink {
     }
   }
 
-  #lookForSuspect(): void {
+  #trackSuspect(): void {
     const { commandQueue } = this.client;
     const command = commandQueue.peekFront()?.command;
     const bytes = bytesOf(command?.args ?? []);
@@ -439,7 +439,7 @@ export class RedisLink {
     }
     const losses = (this.#suspect?.command === command ? this.#suspect.losses : 0) + 1;
     this.#suspect = { command, losses, livedMs: performance.now() - this.#readySince };
-    if (losses < MOST_LOSSES) return;
+    if (losses < MAX_LOSSES) return;
     commandQueue.shift();
     this.#isCommandAtFault = true;
     const size = (bytes / 1_000_000).toFixed(1);
@@ -452,9 +452,9 @@ export class RedisLink {
   }
 
   #probationMs(): number {
-    if (this.#suspect?.losses !== MOST_LOSSES - 1) return 0;
+    if (this.#suspect?.losses !== MAX_LOSSES - 1) return 0;
     this.#isOnProbation = true;
-    return Math.min(Math.max(2 * this.#suspect.livedMs, SHORTEST_PROBATION_MS), LONGEST_PROBATION_MS);
+    return Math.min(Math.max(2 * this.#suspect.livedMs, MIN_PROBATION_MS), MAX_PROBATION_MS);
   }
 
   #onReplyError(error: Error): 'reconnect-and-resend' | 'reconnect' | 'none' {
@@ -474,8 +474,8 @@ export class RedisLink {
 
   #accepts(info: Readonly<Record<string, string>>): boolean {
     const isCluster = info.cluster_enabled === '1';
-    if (this.slot !== null) {
-      this.slot.isCluster ||= isCluster;
+    if (this.hashSlot !== null) {
+      this.hashSlot.isCluster ||= isCluster;
     } else if (isCluster) {
       this.#lastError = new ConfigError(`the server is a Redis Cluster, and ${NEEDS_HASH_TAG}`);
       return false;
@@ -491,7 +491,7 @@ export class RedisLink {
     const wasSelect = isReplyError(error) && error.command?.name === 'select';
     // Keep the first error, which is usually the cause. The exception is NOAUTH, which may only be a consequence of a
     // rejected AUTH.
-    const isEcho = isReplyError(this.#lastError) && replyWord(this.#lastError) === 'NOAUTH';
+    const isEcho = isReplyError(this.#lastError) && replyCode(this.#lastError) === 'NOAUTH';
     if (this.#lastError === null || isEcho) this.#lastError = withoutArguments(error);
     // Reconnect if SELECT was rejected, because ioredis would otherwise continue in database 0.
     if (wasSelect) this.client.disconnect(true);
@@ -517,10 +517,10 @@ export class RedisLink {
     this.#lastError = null;
     this.#busySince = null;
     this.#enter('ready');
-    this.#letProcessEnd();
+    this.#unrefIfIdle();
     if (this.#login !== null)
       this.#stopRenewingLogin = renewLogin(this.#login, this.displayUrl, (args) => this.#logIn(args));
-    if (this.slot?.isCluster === true) arrive(this.slot, this.client, this.#prepare !== null);
+    if (this.hashSlot?.isCluster === true) onNodeConnected(this.hashSlot, this.client, this.#prepare !== null);
     this.#emit('ready');
   }
 
@@ -539,7 +539,7 @@ export class RedisLink {
       return;
     }
     this.#enter('dormant');
-    if (this.#isLetGo) this.#isLetGo = false;
+    if (this.#isIdleDisconnect) this.#isIdleDisconnect = false;
     else this.#emit('gaveUp', this.connectionError());
   }
 
@@ -580,7 +580,7 @@ function unsentBytes(socket: Socket): number {
 /**
  * Returns the watchdog's check interval: a quarter of the shortest monitored timeout, clamped to between 10 ms and 1 s.
  */
-function lookEveryMs({ connectTimeoutMs, replyTimeoutMs, healthCheckMs, probeAfterMs }: CompleteOptions): number {
+function checkIntervalMs({ connectTimeoutMs, replyTimeoutMs, healthCheckMs, probeAfterMs }: CompleteOptions): number {
   const shortest = Math.min(connectTimeoutMs, replyTimeoutMs ?? Infinity, healthCheckMs ?? Infinity, probeAfterMs);
   return Math.min(Math.max(shortest / 4, 10), 1_000);
 }

@@ -6,7 +6,7 @@
 import { RedisReplyError } from '../../errors.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { type RedisPort } from '../base/port.ts';
-import { reportTrouble } from '../base/background-errors.ts';
+import { reportBackgroundError } from '../base/background-errors.ts';
 
 export interface ReplicaWait {
   readonly replicas: number;
@@ -15,11 +15,11 @@ export interface ReplicaWait {
    * If true, keeps waiting after the timeout instead of rejecting. Use this if the caller would retry the write and
    * send a task twice. @defaultValue false
    */
-  readonly isPatient?: boolean;
+  readonly keepsWaiting?: boolean;
 }
 
 /** Maximum duration of a single WAIT, because the watchdog treats a connection that is silent for too long as dead. */
-const LONGEST_WAIT_MS = 1_000;
+const MAX_WAIT_MS = 1_000;
 
 /**
  * Wraps a connection so that scripts, pipelines and transactions resolve only after replicas have confirmed their
@@ -28,7 +28,7 @@ const LONGEST_WAIT_MS = 1_000;
  */
 export function waitingForReplicas(
   redis: RedisPort,
-  { replicas, timeoutMs, isPatient = false }: ReplicaWait,
+  { replicas, timeoutMs, keepsWaiting = false }: ReplicaWait,
 ): RedisPort {
   if (replicas === 0) return redis;
   let losses = 0;
@@ -38,7 +38,7 @@ export function waitingForReplicas(
     maxInFlight: 1,
     run: async (callers) => {
       // Use at least 1 ms, because a timeout of 0 makes WAIT block forever.
-      const ms = Math.max(1, Math.min(Math.ceil(timeoutMs), LONGEST_WAIT_MS));
+      const ms = Math.max(1, Math.min(Math.ceil(timeoutMs), MAX_WAIT_MS));
       const count = Number(await redis.command('WAIT', replicas, ms));
       return callers.map(() => count);
     },
@@ -56,9 +56,9 @@ export function waitingForReplicas(
       if (count >= replicas) return true;
       if (performance.now() - writtenAt < timeoutMs) continue;
       const text = `only ${count} of ${replicas} replica(s) of ${redis.displayUrl} confirmed a write within ${timeoutMs / 1000} s (celeriac_wait_for_replicas)`;
-      if (!isPatient)
+      if (!keepsWaiting)
         throw new RedisReplyError('NOREPLICAS', `${text}. The primary has the write, and a failover may lose it`);
-      reportTrouble(`Tasks sent by this worker are delayed: ${text}`);
+      reportBackgroundError(`Tasks sent by this worker are delayed: ${text}`);
     }
   };
   const confirmed = async <T>(write: () => Promise<T>): Promise<T> => {

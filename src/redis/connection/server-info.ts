@@ -1,7 +1,7 @@
 /** Reads the type and version of a Redis server, and checks whether celeriac supports it. */
 
 import { ConfigError, RedisReplyError } from '../../errors.ts';
-import { isWithheld } from '../base/errors.ts';
+import { isCommandUnavailable } from '../base/errors.ts';
 import { type RedisPort } from '../base/port.ts';
 
 export interface ServerInfo {
@@ -20,7 +20,7 @@ export interface ServerInfo {
 }
 
 /** The first Redis version with LMOVE, BLMOVE, GETDEL and ZADD GT, which the broker's scripts need. */
-const OLDEST_VERSION = '6.2';
+const MIN_VERSION = '6.2';
 
 export async function serverInfo(port: RedisPort): Promise<ServerInfo> {
   return readInfo(await infoText(port));
@@ -32,7 +32,7 @@ export async function infoText(port: RedisPort): Promise<string> {
     const text = await port.command('INFO');
     return typeof text === 'string' ? text : '';
   } catch (error) {
-    if (error instanceof RedisReplyError && isWithheld(error.message)) return '';
+    if (error instanceof RedisReplyError && isCommandUnavailable(error.message)) return '';
     throw error;
   }
 }
@@ -93,9 +93,9 @@ export async function requireServer(port: RedisPort): Promise<ServerInfo> {
 }
 
 export function checkServer(info: ServerInfo, displayUrl: string): void {
-  if (info.version !== null && isOlder(info.version, OLDEST_VERSION)) {
+  if (info.version !== null && isOlder(info.version, MIN_VERSION)) {
     throw new ConfigError(
-      `${displayUrl} is Redis ${info.version}; celeriac needs Redis ${OLDEST_VERSION} or newer (or Valkey)`,
+      `${displayUrl} is Redis ${info.version}; celeriac needs Redis ${MIN_VERSION} or newer (or Valkey)`,
     );
   }
   if (info.mode === 'sentinel') {

@@ -9,13 +9,13 @@
 
 import { BrokerConnectionError } from '../../errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
-import { isBusy, isReplyError, replyError, replyWord } from '../base/errors.ts';
+import { isBusy, isReplyError, replyError, replyCode } from '../base/errors.ts';
 import { RedisLink } from './link.ts';
 import { type RedisOptions } from '../base/options.ts';
 import { type MessageListener, type RedisEvents, type SubscriberPort } from '../base/port.ts';
 import { type RedisTarget } from '../address/url.ts';
 
-const ASK_AGAIN_MS = 1000;
+const RETRY_MS = 1000;
 
 /** Creates a lazy subscriber connection. The socket is opened by `connect()` or by the first subscription. */
 export function openSubscriber(target: RedisTarget, options: RedisOptions = {}): SubscriberPort {
@@ -26,12 +26,12 @@ class Subscriber implements SubscriberPort {
   readonly #link: RedisLink;
   readonly #channels = new Set<string>();
   readonly #patterns = new Set<string>();
-  #isHolding = false;
-  #willAskAgain = false;
+  #isReferenced = false;
+  #isRetryScheduled = false;
 
   constructor(target: RedisTarget, options: RedisOptions) {
     // Disable resending in ioredis, because this class restores the subscriptions on each new socket itself.
-    this.#link = new RedisLink(target, { ...options, resend: false }, () => this.#subscribeAgain());
+    this.#link = new RedisLink(target, { ...options, resend: false }, () => this.#resubscribe());
   }
 
   get isReady(): boolean {
@@ -82,47 +82,47 @@ class Subscriber implements SubscriberPort {
   /**
    * Keeps the process alive while there is at least one subscription, because the caller is then waiting for messages.
    */
-  #holdWhileSubscribed(): void {
+  #refWhileSubscribed(): void {
     if (this.#link.holdsProcess) return;
     const isSubscribed = this.#channels.size + this.#patterns.size > 0;
-    if (isSubscribed === this.#isHolding) return;
-    this.#isHolding = isSubscribed;
-    if (isSubscribed) this.#link.hold();
-    else this.#link.release();
+    if (isSubscribed === this.#isReferenced) return;
+    this.#isReferenced = isSubscribed;
+    if (isSubscribed) this.#link.ref();
+    else this.#link.unref();
   }
 
   /**
    * Resubscribes to all channels and patterns. Returns false if Redis rejected some of them temporarily and a retry is
    * scheduled.
    */
-  async #subscribeAgain(): Promise<boolean> {
+  async #resubscribe(): Promise<boolean> {
     const { client } = this.#link;
     const isDone = await Promise.all([
-      this.#channels.size === 0 || this.#orLater(() => client.subscribe(...this.#channels)),
-      this.#patterns.size === 0 || this.#orLater(() => client.psubscribe(...this.#patterns)),
+      this.#channels.size === 0 || this.#sendOrRetryLater(() => client.subscribe(...this.#channels)),
+      this.#patterns.size === 0 || this.#sendOrRetryLater(() => client.psubscribe(...this.#patterns)),
     ]);
     return isDone.every(Boolean);
   }
 
-  async #orLater(send: () => Promise<unknown>): Promise<boolean> {
+  async #sendOrRetryLater(send: () => Promise<unknown>): Promise<boolean> {
     try {
       await send();
       return true;
     } catch (error) {
-      if (!isBusy(error) && !(isReplyError(error) && replyWord(error) === 'OOM')) throw error;
-      if (!this.#willAskAgain) setTimeout(() => void this.#askAgain(), ASK_AGAIN_MS).unref();
-      this.#willAskAgain = true;
+      if (!isBusy(error) && !(isReplyError(error) && replyCode(error) === 'OOM')) throw error;
+      if (!this.#isRetryScheduled) setTimeout(() => void this.#retry(), RETRY_MS).unref();
+      this.#isRetryScheduled = true;
       return false;
     }
   }
 
   /** Retries the subscriptions that Redis rejected temporarily. Never rejects. */
-  async #askAgain(): Promise<void> {
-    this.#willAskAgain = false;
+  async #retry(): Promise<void> {
+    this.#isRetryScheduled = false;
     // No retry is needed while disconnected, because the reconnect restores all subscriptions.
     if (this.#link.client.status !== 'ready') return;
     try {
-      if (await this.#subscribeAgain()) this.#link.tellReady();
+      if (await this.#resubscribe()) this.#link.emitReady();
     } catch {
       // The connection was lost or the error is permanent. The next reconnect subscribes again and reports any error.
     }
@@ -135,15 +135,15 @@ class Subscriber implements SubscriberPort {
   async #add(list: Set<string>, names: readonly string[], send: () => Promise<unknown>): Promise<void> {
     if (names.length === 0) return;
     for (const name of names) list.add(name);
-    this.#holdWhileSubscribed();
+    this.#refWhileSubscribed();
     const isSocketUp = this.#link.client.status === 'ready';
     if (!isSocketUp) return this.#link.connect();
     try {
-      await this.#orLater(send);
+      await this.#sendOrRetryLater(send);
     } catch (error) {
       if (isReplyError(error)) {
         for (const name of names) list.delete(name);
-        this.#holdWhileSubscribed();
+        this.#refWhileSubscribed();
         throw replyError(error);
       }
       await this.#link.connect();
@@ -153,7 +153,7 @@ class Subscriber implements SubscriberPort {
   async #remove(list: Set<string>, names: readonly string[], send: () => Promise<unknown>): Promise<void> {
     if (names.length === 0) return;
     for (const name of names) list.delete(name);
-    this.#holdWhileSubscribed();
+    this.#refWhileSubscribed();
     if (this.#link.client.status !== 'ready') return;
     try {
       await send();

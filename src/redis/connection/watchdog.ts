@@ -31,7 +31,7 @@ export interface Watched {
    * Returns how long the server may be silent before it is probed on a new connection, or null to never probe. The time
    * is shorter if another connection to the same server is already silent.
    */
-  probeAfterMs(isDoubted: boolean): number | null;
+  probeAfterMs(isSuspect: boolean): number | null;
   /** Resolves to true if the server replies on a new connection. Never rejects. */
   probe(): Promise<boolean>;
   ping(): void;
@@ -41,18 +41,18 @@ export interface Watched {
 
 export interface Watchdog {
   /** Runs one check. Called by the watchdog's timer. */
-  look(nowMs: number): void;
+  check(nowMs: number): void;
   /** Marks this connection as suspect, because another connection to the same server is silent. */
-  doubt(): void;
+  markSuspect(): void;
   stop(): void;
 }
 
 /** Upper bound for the data in the operating system's send buffers, whose progress cannot be observed. */
-const MOST_BUFFERED_BYTES = 4_194_304;
+const MAX_BUFFERED_BYTES = 4_194_304;
 /** The slowest network throughput that is allowed for: 400 kbit/s. */
-const SLOWEST_BYTES_PER_MS = 50;
+const MIN_BYTES_PER_MS = 50;
 
-export function startWatchdog(watched: Watched, healthCheckMs: number | null, lookEveryMs: number): Watchdog {
+export function startWatchdog(watched: Watched, healthCheckMs: number | null, checkIntervalMs: number): Watchdog {
   let lastBytes: number | null = null;
   let lastUnsent = 0;
   let lastChange = performance.now();
@@ -61,17 +61,17 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, lo
   /** True if the previous check already found the timeout exceeded. */
   let isOverdue = false;
   /** True if another connection to the same server is silent. Reset when data arrives on this connection. */
-  let isDoubted = false;
+  let isSuspect = false;
   /** State of the probe on a new connection during the current silence. Null if no probe has been started. */
   let probe: { isUnderWay: boolean; isAnswered: boolean } | null = null;
 
-  const ask = (): void => {
-    const mine = { isUnderWay: true, isAnswered: false };
-    probe = mine;
-    void watched.probe().then((isAnswered) => Object.assign(mine, { isUnderWay: false, isAnswered }));
+  const startProbe = (): void => {
+    const current = { isUnderWay: true, isAnswered: false };
+    probe = current;
+    void watched.probe().then((isAnswered) => Object.assign(current, { isUnderWay: false, isAnswered }));
   };
 
-  const look = (nowMs: number): void => {
+  const check = (nowMs: number): void => {
     const bytes = watched.bytesRead();
     const pending = watched.pending() > 0;
     const unsent = bytes === null ? 0 : watched.unsentBytes();
@@ -79,7 +79,7 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, lo
       lastBytes = bytes;
       lastChange = nowMs;
       waitingSince = null;
-      isDoubted = false;
+      isSuspect = false;
     }
     lastUnsent = unsent;
     if (bytes === null) return;
@@ -97,11 +97,11 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, lo
       probe = null;
     }
     const limitMs = watched.replyLimitMs();
-    const probeAfterMs = watched.probeAfterMs(isDoubted);
+    const probeAfterMs = watched.probeAfterMs(isSuspect);
     const waitedMs = nowMs - waitingSince;
     if (waitedMs < Math.min(limitMs ?? Infinity, probeAfterMs ?? Infinity)) return;
     // Subtract the time that the pending commands would need to be sent over a slow network.
-    const silentMs = waitedMs - Math.min(watched.pendingBytes(), MOST_BUFFERED_BYTES) / SLOWEST_BYTES_PER_MS;
+    const silentMs = waitedMs - Math.min(watched.pendingBytes(), MAX_BUFFERED_BYTES) / MIN_BYTES_PER_MS;
     const isLimitPassed = limitMs !== null && silentMs >= limitMs;
     if (isLimitPassed || probe?.isAnswered === true) {
       // If this process was blocked, the reply may have arrived without being read yet. Wait for one more check before
@@ -120,14 +120,14 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, lo
       );
       return;
     }
-    if (probeAfterMs !== null && silentMs >= probeAfterMs && probe?.isUnderWay !== true) ask();
+    if (probeAfterMs !== null && silentMs >= probeAfterMs && probe?.isUnderWay !== true) startProbe();
   };
 
-  const doubt = (): void => {
-    if (watched.bytesRead() === null || isDoubted) return;
-    isDoubted = true;
+  const markSuspect = (): void => {
+    if (watched.bytesRead() === null || isSuspect) return;
+    isSuspect = true;
     if (watched.pending() === 0) watched.ping();
   };
 
-  return { look, doubt, stop: sharedInterval(() => look(performance.now()), lookEveryMs) };
+  return { check, markSuspect, stop: sharedInterval(() => check(performance.now()), checkIntervalMs) };
 }

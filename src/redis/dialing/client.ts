@@ -6,7 +6,7 @@
 
 import { Socket } from 'node:net';
 import { AbstractConnector, Redis } from 'ioredis';
-import { asError, isWithheld } from '../base/errors.ts';
+import { asError, isCommandUnavailable } from '../base/errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
 export interface ClientOptions {
@@ -20,14 +20,14 @@ export interface ClientOptions {
    * Returns the delay before the next attempt in milliseconds, or null to give up. Called once per disconnect or failed
    * attempt.
    */
-  nextTry(): number | null;
+  nextRetryDelay(): number | null;
   /** Decides how to handle an error reply: reconnect and resend the command, only reconnect, or do neither. */
   onReplyError(error: Error): 'reconnect-and-resend' | 'reconnect' | 'none';
   /**
    * Called when the server is reachable but still loading its data. The server is checked again after the given delay,
    * unless this returns an error.
    */
-  onLoading(askAgainMs: number): Error | undefined;
+  onLoading(recheckMs: number): Error | undefined;
   /** Returns how long a new connection must stay open before commands are sent on it, in milliseconds. */
   probationMs(): number;
   /** Returns true if the server may be used, based on its INFO fields. */
@@ -38,10 +38,10 @@ export interface ClientOptions {
  * Interval between checks of a server that is reachable but not ready. By default, ioredis would wait for the server's
  * entire estimated loading time.
  */
-export const LOOK_AGAIN_MS = 1_000;
+export const RECHECK_MS = 1_000;
 
 /** Time that the server gets to close its side of the socket before the socket is destroyed. */
-const END_PATIENCE_MS = 2_000;
+const END_TIMEOUT_MS = 2_000;
 
 class Client extends Redis {
   /**
@@ -90,7 +90,7 @@ export function createClient(options: ClientOptions): Redis {
     #ending: Socket | null = null;
 
     constructor() {
-      super(END_PATIENCE_MS);
+      super(END_TIMEOUT_MS);
     }
 
     override async connect(): Promise<Socket> {
@@ -121,7 +121,7 @@ export function createClient(options: ClientOptions): Redis {
       if (!stream || stream.destroyed || stream === this.#ending) return;
       this.#ending = stream;
       stream.end();
-      const timer = setTimeout(() => stream.destroy(), END_PATIENCE_MS);
+      const timer = setTimeout(() => stream.destroy(), END_TIMEOUT_MS);
       timer.unref();
       stream.once('close', () => clearTimeout(timer));
     }
@@ -132,7 +132,7 @@ export function createClient(options: ClientOptions): Redis {
     lazyConnect: true,
     protocol: 2,
     maintNotifications: 'disabled',
-    maxLoadingRetryTime: LOOK_AGAIN_MS,
+    maxLoadingRetryTime: RECHECK_MS,
     username: options.username ?? undefined,
     password: options.password ?? undefined,
     db: options.db,
@@ -142,7 +142,7 @@ export function createClient(options: ClientOptions): Redis {
     enableAutoPipelining: false,
     autoResubscribe: false,
     keepAlive: 30_000,
-    retryStrategy: () => options.nextTry(),
+    retryStrategy: () => options.nextRetryDelay(),
     reconnectOnError: (error: Error) => {
       const decision = options.onReplyError(error);
       return decision === 'reconnect-and-resend' ? 2 : decision === 'reconnect' ? 1 : false;
@@ -155,12 +155,12 @@ export function createClient(options: ClientOptions): Redis {
   client.info = ((callback: InfoCallback) =>
     info((error, text) => {
       const isLoading = typeof text === 'string' && /^loading:1/m.test(text);
-      const tooLong = isLoading ? options.onLoading(LOOK_AGAIN_MS) : undefined;
+      const tooLong = isLoading ? options.onLoading(RECHECK_MS) : undefined;
       const proceed = (): void => {
         // If INFO is not permitted, continue with an empty reply. Otherwise, ioredis would print a warning to the
         // application's console.
         if (tooLong) callback(tooLong);
-        else if (error && isWithheld(error.message)) callback(null, '');
+        else if (error && isCommandUnavailable(error.message)) callback(null, '');
         else callback(error, text);
       };
       const probationMs = isLoading ? 0 : options.probationMs();

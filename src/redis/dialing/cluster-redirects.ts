@@ -6,14 +6,14 @@
  * follow the other connections of their thread.
  */
 import { type Redis } from 'ioredis';
-import { nameOf, type Slot } from './cluster.ts';
+import { nameOf, type HashSlot } from './cluster.ts';
 
 /** The node to which each client was last connected. */
 const nodes = new WeakMap<Redis, string>();
 /** The currently connected subscribers, each with its hash slot. */
-const subscribers = new Map<Redis, Slot>();
+const subscribers = new Map<Redis, HashSlot>();
 
-export function arrive(slot: Slot, client: Redis, isSubscriber: boolean): void {
+export function onNodeConnected(slot: HashSlot, client: Redis, isSubscriber: boolean): void {
   const { remoteAddress: host = '', remotePort: port = 0 } = client.stream;
   const before = nodes.get(client);
   nodes.set(client, nameOf({ host, port }));
@@ -28,7 +28,7 @@ export function arrive(slot: Slot, client: Redis, isSubscriber: boolean): void {
     .then((reply) => slot.learnNodes(reply, { host, port }))
     // If CLUSTER SLOTS is not permitted, the seed nodes from the URL are still available.
     .catch(() => undefined);
-  for (const [subscriber, its] of subscribers) {
-    if (its === slot && nodes.get(subscriber) === before) subscriber.disconnect(true);
+  for (const [subscriber, subscriberSlot] of subscribers) {
+    if (subscriberSlot === slot && nodes.get(subscriber) === before) subscriber.disconnect(true);
   }
 }

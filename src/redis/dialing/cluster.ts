@@ -9,8 +9,8 @@
 import { type Socket } from 'node:net';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
 import { BrokerConnectionError } from '../../errors.ts';
-import { asError, explain, isReplyError, replyWord, withoutScript } from '../base/errors.ts';
-import { hashTagOf, slotOf } from '../base/hash-tag.ts';
+import { asError, explain, isReplyError, replyCode, withoutScript } from '../base/errors.ts';
+import { hashTagOf, hashSlotOf } from '../base/hash-tag.ts';
 import { type RedisAddress, type RedisTarget } from '../address/url.ts';
 
 /**
@@ -30,21 +30,21 @@ export class SlotNotServedError extends BrokerConnectionError {}
 
 const REDIRECTS = new Set(['MOVED', 'ASK', 'TRYAGAIN', 'CLUSTERDOWN']);
 
-const slots = new Map<string, Slot>();
+const slots = new Map<string, HashSlot>();
 
 /**
  * Returns the hash slot object that all connections of this thread to the target share, or null if the key prefix has
  * no hash tag.
  */
-export function slotFor({ displayUrl, keyPrefix = '' }: RedisTarget): Slot | null {
+export function hashSlotFor({ displayUrl, keyPrefix = '' }: RedisTarget): HashSlot | null {
   if (hashTagOf(keyPrefix) === null) return null;
   const name = `celeriac:slot:${keyPrefix} ${displayUrl}`;
-  const slot = slots.get(name) ?? new Slot(name, keyPrefix);
+  const slot = slots.get(name) ?? new HashSlot(name, keyPrefix);
   slots.set(name, slot);
   return slot;
 }
 
-export class Slot {
+export class HashSlot {
   readonly prefix: string;
   readonly number: number;
   /**
@@ -61,7 +61,7 @@ export class Slot {
   constructor(name: string, prefix: string) {
     this.#name = name;
     this.prefix = prefix;
-    this.number = slotOf(prefix);
+    this.number = hashSlotOf(prefix);
     this.absentKey = `${prefix}celeriac:absent`;
   }
 
@@ -75,7 +75,7 @@ export class Slot {
    * different hash slot does not count, because it means that the caller used a wrong key.
    */
   isRedirect(error: unknown): boolean {
-    if (!isReplyError(error) || !REDIRECTS.has(replyWord(error))) return false;
+    if (!isReplyError(error) || !REDIRECTS.has(replyCode(error))) return false;
     const [, slot] = /^(?:MOVED|ASK) (\d+)/u.exec(withoutScript(error.message)) ?? [];
     return slot === undefined || Number(slot) === this.number;
   }
@@ -98,51 +98,51 @@ export class Slot {
    */
   async reachOwner(seed: RedisAddress, visit: Visit, signal: AbortSignal): Promise<Socket> {
     const known = getEnvironmentData(this.#name) as readonly RedisAddress[] | undefined;
-    const toAsk = [this.#owner ?? seed, seed, ...(known ?? [])];
+    const candidates = [this.#owner ?? seed, seed, ...(known ?? [])];
     const failures = new Map<string, Error>();
     let reason: string | undefined;
-    for (let node = toAsk.shift(); node !== undefined; node = toAsk.shift()) {
+    for (let node = candidates.shift(); node !== undefined; node = candidates.shift()) {
       if (failures.has(nameOf(node))) continue;
       signal.throwIfAborted();
-      const answer = await this.#ask(node, nameOf(node) === nameOf(seed), visit).catch(asError);
-      if ('destroy' in answer) return answer;
-      failures.set(nameOf(node), answer);
-      if (!this.isRedirect(answer)) continue;
+      const result = await this.#checkNode(node, nameOf(node) === nameOf(seed), visit).catch(asError);
+      if ('destroy' in result) return result;
+      failures.set(nameOf(node), result);
+      if (!this.isRedirect(result)) continue;
       this.isCluster = true;
-      const [word, , endpoint = ''] = answer.message.split(' ');
+      const [word, , endpoint = ''] = result.message.split(' ');
       if (word === 'ASK') throw new SlotNotServedError(`slot ${this.number} is being migrated key by key`);
       if (word !== 'MOVED') {
-        reason = `${nameOf(node)} says ${answer.message}`;
+        reason = `${nameOf(node)} says ${result.message}`;
         continue;
       }
       const colon = endpoint.lastIndexOf(':');
       this.#owner = announced(endpoint.slice(0, colon), Number(endpoint.slice(colon + 1)), node);
-      toAsk.unshift(this.#owner);
+      candidates.unshift(this.#owner);
     }
-    const ofOwner = this.#owner && failures.get(nameOf(this.#owner));
+    const ownerError = this.#owner && failures.get(nameOf(this.#owner));
     if (reason === undefined && ![...failures.values()].some((error) => this.isRedirect(error)))
       throw failures.get(nameOf(seed)) as Error;
     // Throw permanent errors such as a wrong password or an invalid certificate directly, because waiting does not fix
     // them.
-    if (ofOwner && explain(ofOwner).final && !this.isRedirect(ofOwner)) throw ofOwner;
-    reason ??= `its owner ${nameOf(this.#owner as RedisAddress)} fails: ${explain(ofOwner ?? null).message}`;
+    if (ownerError && explain(ownerError).final && !this.isRedirect(ownerError)) throw ownerError;
+    reason ??= `its owner ${nameOf(this.#owner as RedisAddress)} fails: ${explain(ownerError ?? null).message}`;
     throw new SlotNotServedError(`the cluster does not serve slot ${this.number}: ${reason}`);
   }
 
-  async #ask(node: RedisAddress, isSeed: boolean, visit: Visit): Promise<Socket> {
+  async #checkNode(node: RedisAddress, isSeed: boolean, visit: Visit): Promise<Socket> {
     // Detect a cluster with a command whose keys are in two hash slots. A cluster rejects it, even behind a proxy whose
     // INFO reports a standalone server.
-    const otherKey = slotOf('celeriac:absent') === this.number ? 'celeriac:absent:2' : 'celeriac:absent';
+    const otherKey = hashSlotOf('celeriac:absent') === this.number ? 'celeriac:absent:2' : 'celeriac:absent';
     const twoSlots = this.isCluster === false ? [] : [['SINTER', this.absentKey, otherKey]];
     const { socket, replies } = await visit(node, [['EXISTS', this.absentKey], ...twoSlots]);
-    const [ofSlot = null, ofTwoSlots = null] = replies;
+    const [slotError = null, crossSlotError = null] = replies;
     // The address of a removed node may now belong to an unrelated server that is not part of a cluster.
-    const isStranger = !isSeed && ofTwoSlots === null;
-    if (isStranger || this.isRedirect(ofSlot)) {
+    const isForeignServer = !isSeed && crossSlotError === null;
+    if (isForeignServer || this.isRedirect(slotError)) {
       socket.destroy();
-      throw ofSlot ?? new BrokerConnectionError('it is not a cluster node');
+      throw slotError ?? new BrokerConnectionError('it is not a cluster node');
     }
-    if (ofTwoSlots?.message.includes('CROSSSLOT') === true) this.isCluster = true;
+    if (crossSlotError?.message.includes('CROSSSLOT') === true) this.isCluster = true;
     if (this.isCluster === true) this.#owner = node;
     return socket;
   }

@@ -4,15 +4,15 @@
  */
 
 import { type Socket } from 'node:net';
-import { type Slot, type Visit } from './cluster.ts';
+import { type HashSlot, type Visit } from './cluster.ts';
 import { authArguments, currentCredentials } from '../address/credentials.ts';
-import { greet } from './handshake.ts';
+import { handshake } from './handshake.ts';
 import { type Login } from './login-renewal.ts';
 import { discoverMaster } from './sentinel.ts';
 import { openSocket } from './socket.ts';
 import { type RedisServer } from '../address/url.ts';
 
-export interface Dialled {
+export interface DialResult {
   readonly socket: Socket;
   /**
    * The rotating credentials that were used. Null if the credentials come from the URL, in which case ioredis
@@ -23,10 +23,10 @@ export interface Dialled {
 
 export async function dial(
   server: RedisServer,
-  slot: Slot | null,
+  slot: HashSlot | null,
   timeoutMs: number,
   signal: AbortSignal,
-): Promise<Dialled> {
+): Promise<DialResult> {
   const { credentialSource: source, username, password, tls } = server;
   const login = source ? { source, credentials: await unlessAborted(currentCredentials(source), signal) } : null;
   const visit: Visit = async (address, commands) => {
@@ -36,7 +36,7 @@ export async function dial(
     const socketPath = address === server.address ? server.socketPath : null;
     const seedHost = slot === null ? undefined : server.address.host;
     const socket = await openSocket({ address, socketPath, tls, seedHost }, timeoutMs, signal);
-    const replies = await greet(socket, [...auth, ...commands], timeoutMs, signal);
+    const replies = await handshake(socket, [...auth, ...commands], timeoutMs, signal);
     if (login === null || !replies[0]) return { socket, replies: replies.slice(auth.length) };
     socket.destroy();
     throw replies[0];

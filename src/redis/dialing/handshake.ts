@@ -16,7 +16,7 @@ class ReplyError extends Error {
  * Sends commands that have single-line replies. Resolves to each command's error, or null if it succeeded. If the
  * replies do not arrive, destroys the socket and rejects.
  */
-export function greet(
+export function handshake(
   socket: Socket,
   commands: readonly (readonly string[])[],
   timeoutMs: number,

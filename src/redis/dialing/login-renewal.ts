@@ -2,9 +2,9 @@
 import { setTimeout } from '../../util/async/timers.ts';
 import { authArguments, currentCredentials, type Credentials, type CredentialSource } from '../address/credentials.ts';
 import { asError, explain } from '../base/errors.ts';
-import { reportTrouble } from '../base/background-errors.ts';
+import { reportBackgroundError } from '../base/background-errors.ts';
 
-const SHORTEST_PAUSE_MS = 1_000;
+const MIN_DELAY_MS = 1_000;
 const RETRY_MS = 10_000;
 
 export interface Login {
@@ -26,10 +26,10 @@ export function renewLogin(
   let used = credentials;
   let timer: NodeJS.Timeout;
   const ended = new AbortController();
-  const later = (mostMs: number): void => {
+  const schedule = (maxMs: number): void => {
     if (ended.signal.aborted) return;
     const halfLeftMs = ((used.expiresAtMs ?? Infinity) - Date.now()) / 2;
-    timer = setTimeout(() => void renew(), Math.min(mostMs, Math.max(halfLeftMs, SHORTEST_PAUSE_MS))).unref();
+    timer = setTimeout(() => void renew(), Math.min(maxMs, Math.max(halfLeftMs, MIN_DELAY_MS))).unref();
   };
   const renew = async (): Promise<void> => {
     try {
@@ -37,14 +37,14 @@ export function renewLogin(
       if (ended.signal.aborted) return;
       if (next.password !== used.password || next.username !== used.username) await logIn(authArguments(next));
       used = next;
-      later(source.checkMs);
+      schedule(source.checkMs);
     } catch (error) {
       if (!ended.signal.aborted)
-        reportTrouble(`A connection to ${displayUrl} keeps its old login: ${explain(asError(error)).message}`);
-      later(Math.min(source.checkMs, RETRY_MS));
+        reportBackgroundError(`A connection to ${displayUrl} keeps its old login: ${explain(asError(error)).message}`);
+      schedule(Math.min(source.checkMs, RETRY_MS));
     }
   };
-  later(source.checkMs);
+  schedule(source.checkMs);
   return () => {
     ended.abort();
     clearTimeout(timer);

@@ -8,27 +8,27 @@ import { type Socket } from 'node:net';
 import { createClient, type ClientOptions } from './client.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
-const underway = new Map<string, Promise<boolean>>();
+const inFlight = new Map<string, Promise<boolean>>();
 
 /**
  * Resolves to true if the server replies on a new connection. Never rejects. Concurrent calls with the same `name`
  * share one probe.
  */
-export function answersAnew(
+export function probeServer(
   name: string,
   options: Pick<ClientOptions, 'username' | 'password' | 'dial'>,
-  patienceMs: number,
+  timeoutMs: number,
 ): Promise<boolean> {
-  const known = underway.get(name);
+  const known = inFlight.get(name);
   if (known !== undefined) return known;
-  const answer = ask(options, patienceMs).finally(() => underway.delete(name));
-  underway.set(name, answer);
-  return answer;
+  const result = runProbe(options, timeoutMs).finally(() => inFlight.delete(name));
+  inFlight.set(name, result);
+  return result;
 }
 
-async function ask(
+async function runProbe(
   { username, password, dial }: Pick<ClientOptions, 'username' | 'password' | 'dial'>,
-  patienceMs: number,
+  timeoutMs: number,
 ): Promise<boolean> {
   const client = createClient({
     username,
@@ -36,14 +36,14 @@ async function ask(
     db: 0,
     clientName: null,
     dial: async (signal): Promise<Socket> => (await dial(signal)).unref(),
-    nextTry: () => null,
+    nextRetryDelay: () => null,
     onReplyError: () => 'none',
     onLoading: () => undefined,
     probationMs: () => 0,
     accepts: () => true,
   });
   client.on('error', () => undefined);
-  const timer = setTimeout(() => client.disconnect(), patienceMs);
+  const timer = setTimeout(() => client.disconnect(), timeoutMs);
   timer.unref();
   try {
     // Ping twice. A server that recovers from a stall replies to all clients in turn, so by the second reply it has

@@ -12,7 +12,7 @@ import { type RedisAddress, type SentinelSettings } from '../address/url.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
 /** For each list of Sentinels, the index of the Sentinel that last returned the master's address. */
-const answered = new Map<string, number>();
+const lastUsedIndex = new Map<string, number>();
 
 /**
  * Returns the master's address. Called for every new connection, and starts with the Sentinel that last returned an
@@ -25,28 +25,28 @@ export async function discoverMaster(
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<RedisAddress> {
-  const complaints: string[] = [];
+  const failures: string[] = [];
   const name = JSON.stringify([settings.masterName, settings.sentinels]);
-  const first = answered.get(name) ?? 0;
-  for (let turn = 0; turn < settings.sentinels.length; turn += 1) {
-    const index = (first + turn) % settings.sentinels.length;
+  const first = lastUsedIndex.get(name) ?? 0;
+  for (let offset = 0; offset < settings.sentinels.length; offset += 1) {
+    const index = (first + offset) % settings.sentinels.length;
     const sentinel = settings.sentinels[index] as RedisAddress;
     signal.throwIfAborted();
     try {
-      const state = await askSentinel(sentinel, settings, timeoutMs, signal);
+      const state = await querySentinel(sentinel, settings, timeoutMs, signal);
       const address = masterAddress(state, settings);
       if (typeof address !== 'string') {
-        answered.set(name, index);
+        lastUsedIndex.set(name, index);
         return address;
       }
-      complaints.push(`${sentinel.host}:${sentinel.port}: ${address}`);
+      failures.push(`${sentinel.host}:${sentinel.port}: ${address}`);
     } catch (error) {
       const reason = explain(withoutArguments(asError(error)));
-      complaints.push(`${sentinel.host}:${sentinel.port}: ${reason.message}`);
+      failures.push(`${sentinel.host}:${sentinel.port}: ${reason.message}`);
     }
   }
   throw new BrokerConnectionError(
-    `no Sentinel knows a usable master "${settings.masterName}" (${complaints.join('; ')})`,
+    `no Sentinel knows a usable master "${settings.masterName}" (${failures.join('; ')})`,
   );
 }
 
@@ -66,7 +66,7 @@ function masterAddress(state: ReadonlyMap<string, string>, settings: SentinelSet
   return { host, port };
 }
 
-async function askSentinel(
+async function querySentinel(
   sentinel: RedisAddress,
   settings: SentinelSettings,
   timeoutMs: number,
@@ -90,7 +90,7 @@ async function askSentinel(
       timer = setTimeout(expire, replyTimeoutMs);
       return socket;
     },
-    nextTry: () => null,
+    nextRetryDelay: () => null,
     onReplyError: () => 'none',
     onLoading: () => undefined,
     probationMs: () => 0,

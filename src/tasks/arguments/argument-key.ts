@@ -43,15 +43,17 @@ interface Signature {
 /**
  * Maximum length of a key in characters. Keys must stay short because they appear in Redis keys, listings and metrics.
  */
-export const LONGEST_KEY = 256;
+export const MAX_KEY_LENGTH = 256;
 
-const PLACE = /^\d{1,4}$/u;
+const INDEX_PATTERN = /^\d{1,4}$/u;
 
 const namesOf = (by: KeyNames): string[] => [by].flat().map(String);
 
 export function isKeyNames(value: unknown): value is KeyNames {
   const isName = (name: unknown): boolean =>
-    typeof name === 'number' ? PLACE.test(String(name)) : typeof name === 'string' && /^[^.]+(?:\.[^.]+)*$/u.test(name);
+    typeof name === 'number'
+      ? INDEX_PATTERN.test(String(name))
+      : typeof name === 'string' && /^[^.]+(?:\.[^.]+)*$/u.test(name);
   return isName(value) || (Array.isArray(value) && value.length > 0 && value.every(isName));
 }
 
@@ -61,20 +63,20 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
   const isSchema = definition?.kind === 'schema';
   const paths = namesOf(by).map((name) => {
     const [first = '', ...rest] = name.split('.');
-    const place = placeOf(first, order);
+    const position = positionOf(first, order);
     // As in argument binding, the keyword `tenant_id` matches the parameter `tenantId`.
-    const spellings = [...new Set([first, snakeCase(first), order[place] ?? first])];
-    const literal = definition?.parameters.find((parameter) => parameter.name === order[place])?.literal;
-    return { name, spellings, place, rest, literal };
+    const spellings = [...new Set([first, snakeCase(first), order[position] ?? first])];
+    const literal = definition?.parameters.find((parameter) => parameter.name === order[position])?.literal;
+    return { name, spellings, place: position, rest, literal };
   });
   const read = (
-    { name, spellings, place, rest, literal }: (typeof paths)[number],
+    { name, spellings, place: position, rest, literal }: (typeof paths)[number],
     args: Args,
     kwargs: Kwargs,
   ): string | BadKey => {
-    const given = isSchema && isWhole(args, spellings) ? args[0] : kwargs;
+    const given = isSchema && isArgumentsObject(args, spellings) ? args[0] : kwargs;
     const spelling = spellings.find((each) => Object.hasOwn(given, each));
-    let value = spelling === undefined ? args[place] : given[spelling];
+    let value = spelling === undefined ? args[position] : given[spelling];
     if (value === undefined) value = literal;
     for (const part of rest) {
       value =
@@ -82,7 +84,7 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
           ? Reflect.get(value, part)
           : undefined;
     }
-    return textOf(name, value);
+    return toKey(name, value);
   };
   const [only] = paths;
   if (paths.length === 1 && only !== undefined) return (args, kwargs) => read(only, args, kwargs);
@@ -95,7 +97,7 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
       parts.push(part.replace(/[%,]/gu, encodeURIComponent));
     }
     const key = parts.join(',');
-    return key.length > LONGEST_KEY ? tooLong(paths.map(({ name }) => name).join(', '), key) : key;
+    return key.length > MAX_KEY_LENGTH ? tooLong(paths.map(({ name }) => name).join(', '), key) : key;
   };
 }
 
@@ -108,8 +110,8 @@ export function checkKeyNames(taskName: string, where: string, by: KeyNames, { p
   if (known.length < parameters.length) return;
   for (const name of namesOf(by)) {
     const [first = ''] = name.split('.');
-    const place = placeOf(first, known);
-    if (place !== -1 && place < known.length) continue;
+    const position = positionOf(first, known);
+    if (position !== -1 && position < known.length) continue;
     const nearest = nearestName(first, known);
     const hint = nearest === null ? `its arguments are ${known.join(', ') || 'none'}` : `did you mean "${nearest}"?`;
     throw new ConfigError(`task "${taskName}": ${where} names "${first}", which is not one of its arguments (${hint})`);
@@ -117,20 +119,20 @@ export function checkKeyNames(taskName: string, where: string, by: KeyNames, { p
 }
 
 /** Returns the index of a positional argument, or -1 if it can only be passed by keyword. */
-function placeOf(name: string, order: readonly string[]): number {
-  const place = order.findIndex((each) => each === name || snakeCase(each) === snakeCase(name));
-  return place === -1 && PLACE.test(name) ? Number(name) : place;
+function positionOf(name: string, order: readonly string[]): number {
+  const position = order.findIndex((each) => each === name || snakeCase(each) === snakeCase(name));
+  return position === -1 && INDEX_PATTERN.test(name) ? Number(name) : position;
 }
 
 /** Returns true if all arguments were passed as one object, which tasks with a schema allow. */
-function isWhole(args: Args, spellings: readonly string[]): args is [Kwargs] {
+function isArgumentsObject(args: Args, spellings: readonly string[]): args is [Kwargs] {
   const [only] = args;
   return args.length === 1 && isObjectNotArray(only) && spellings.some((each) => Object.hasOwn(only, each));
 }
 
-function textOf(name: string, value: unknown): string | BadKey {
+function toKey(name: string, value: unknown): string | BadKey {
   if (typeof value === 'string') {
-    if (value.length > LONGEST_KEY) return tooLong(name, value);
+    if (value.length > MAX_KEY_LENGTH) return tooLong(name, value);
     // Replace lone surrogates. UTF-8 cannot encode them, so Redis would return a different string.
     return value.toWellFormed();
   }
@@ -139,13 +141,13 @@ function textOf(name: string, value: unknown): string | BadKey {
   if (value === null) return new BadKey(`has null in its argument ${name}`);
   if (value instanceof Uuid || value instanceof Decimal || value instanceof PlainDate || value instanceof PlainTime)
     return String(value);
-  const moment = value instanceof DateTime ? value.isoformat() : value instanceof Date ? value.toJSON() : null;
-  if (moment !== null) return moment;
+  const timestamp = value instanceof DateTime ? value.isoformat() : value instanceof Date ? value.toJSON() : null;
+  if (timestamp !== null) return timestamp;
   return new BadKey(
     `has ${Array.isArray(value) ? 'a list' : 'an object'} as its argument ${name}, which cannot be a key`,
   );
 }
 
 function tooLong(name: string, key: string): BadKey {
-  return new BadKey(`has a key of ${key.length} characters in ${name}, but the maximum is ${LONGEST_KEY}`);
+  return new BadKey(`has a key of ${key.length} characters in ${name}, but the maximum is ${MAX_KEY_LENGTH}`);
 }

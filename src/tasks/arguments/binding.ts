@@ -31,12 +31,12 @@ export function compileBinding(
   const count = positional.length;
   const indexOf = new Map(positional.map(({ name }, index) => [name, index]));
   const requiredNames = positional.flatMap(({ name, required }, index) => (required ? [{ name, index }] : []));
-  const enough = (requiredNames.at(-1)?.index ?? -1) + 1;
-  const leftOver = parameters.find(({ kind }) => kind === 'rest' || kind === 'varargs');
+  const requiredArgs = (requiredNames.at(-1)?.index ?? -1) + 1;
+  const restParameter = parameters.find(({ kind }) => kind === 'rest' || kind === 'varargs');
   const takesKeywords = parameters.some(({ kind }) => kind === 'keywords');
   if (!takesKeywords) addPythonNames(indexOf);
-  const most = leftOver === undefined ? count : Infinity;
-  const needsNoCollecting = leftOver?.kind !== 'varargs' && !takesKeywords;
+  const maxArgs = restParameter === undefined ? count : Infinity;
+  const needsNoCollecting = restParameter?.kind !== 'varargs' && !takesKeywords;
   const implicit = bind ? 1 : 0;
 
   const fail = (text: string) => new TypeError(`${functionName}() ${text}`);
@@ -59,25 +59,26 @@ export function compileBinding(
       } else {
         // Add a hint for minified code. Python's message alone is confusing, because the name is correct in the
         // original source.
-        const advice = isMinified && name.length > 2 ? minifiedAdvice(parameters.map((one) => one.name)) : '';
-        throw fail(`got an unexpected keyword argument '${name}'${advice}`);
+        const hint = isMinified && name.length > 2 ? minifiedHint(parameters.map((one) => one.name)) : '';
+        throw fail(`got an unexpected keyword argument '${name}'${hint}`);
       }
     }
-    if (args.length > most) {
-      const least = requiredNames.length + implicit;
-      const top = count + implicit;
-      throw fail(tooMany(least, top, args.length + implicit));
+    if (args.length > maxArgs) {
+      const minArgs = requiredNames.length + implicit;
+      const maxPositional = count + implicit;
+      throw fail(tooMany(minArgs, maxPositional, args.length + implicit));
     }
     const missing = requiredNames.filter(({ index }) => index >= args.length && !given.has(index));
     if (missing.length > 0) throw fail(missingArguments(missing.map(({ name }) => name)));
-    if (leftOver?.kind === 'varargs') values.push(args.slice(count));
-    if (leftOver?.kind === 'rest') for (let index = count; index < args.length; index += 1) values.push(args[index]);
+    if (restParameter?.kind === 'varargs') values.push(args.slice(count));
+    if (restParameter?.kind === 'rest')
+      for (let index = count; index < args.length; index += 1) values.push(args[index]);
     if (takesKeywords) values.push(keywords);
     return values;
   };
 
   return (args, kwargs) =>
-    needsNoCollecting && args.length >= enough && args.length <= most && Object.keys(kwargs).length === 0
+    needsNoCollecting && args.length >= requiredArgs && args.length <= maxArgs && Object.keys(kwargs).length === 0
       ? args
       : bindInFull(args, kwargs);
 }
@@ -93,7 +94,7 @@ function addPythonNames(indexOf: Map<string, number>): void {
   }
 }
 
-function minifiedAdvice(names: readonly string[]): string {
+function minifiedHint(names: readonly string[]): string {
   return ` (its parameters are called ${names.join(', ')}; if the code was minified, name them with the option params)`;
 }
 
@@ -101,9 +102,9 @@ function minifiedAdvice(names: readonly string[]): string {
  * Formats Python's error `takes from 1 to 2 positional arguments but 3 were given`. The counts include the context of a
  * bound task.
  */
-export function tooMany(least: number, most: number, given: number): string {
-  const range = least === most ? `${most}` : `from ${least} to ${most}`;
-  const noun = least === most && most === 1 ? 'argument' : 'arguments';
+export function tooMany(minArgs: number, maxArgs: number, given: number): string {
+  const range = minArgs === maxArgs ? `${maxArgs}` : `from ${minArgs} to ${maxArgs}`;
+  const noun = minArgs === maxArgs && maxArgs === 1 ? 'argument' : 'arguments';
   return `takes ${range} positional ${noun} but ${given} ${given === 1 ? 'was' : 'were'} given`;
 }
 

@@ -71,7 +71,7 @@ export function readParameters(
   const parameters =
     options.params === undefined
       ? (own ?? []).map(fromSource)
-      : named(taskName, options.params, own, Math.max(0, handler.length - (bind ? 1 : 0)));
+      : fromParamsOption(taskName, options.params, own, Math.max(0, handler.length - (bind ? 1 : 0)));
   const names = new Set<string>();
   for (const { name } of parameters) {
     if (names.has(name)) throw new ConfigError(`task "${taskName}" has two parameters named "${name}"`);
@@ -107,7 +107,7 @@ export function orderedNames(parameters: readonly Parameter[]): string[] {
  * Returns true if the handler declares a keyword that jobs inject. A schema with unknown keys is assumed to accept only
  * `resume_from`.
  */
-export function isAskedFor(keyword: string, parameters: readonly Parameter[]): boolean {
+export function acceptsJobKeyword(keyword: string, parameters: readonly Parameter[]): boolean {
   return parameters.some(({ name }) => name === keyword || (name === '' && keyword === 'resume_from'));
 }
 
@@ -127,7 +127,7 @@ function fromSource(parameter: SourceParameter, index: number): Parameter {
 }
 
 /** Combines the names in the `params` option with the defaults and rest parameter found in the source. */
-function named(
+function fromParamsOption(
   taskName: string,
   names: readonly string[],
   source: readonly SourceParameter[] | null,
@@ -150,12 +150,12 @@ function named(
     const hasDefault = inSource === undefined ? source === null && index >= requiredCount : inSource.hasDefault;
     return { name, kind: 'positional', required: mark === '' && !hasDefault, literal: inSource?.literal };
   });
-  let closed: Parameter | null = null;
+  let variadic: Parameter | null = null;
   for (const parameter of parameters) {
-    if (closed !== null && !(closed.kind === 'varargs' && parameter.kind === 'keywords')) {
-      throw new ConfigError(`task "${taskName}": in params, "${parameter.name}" cannot come after "${closed.name}"`);
+    if (variadic !== null && !(variadic.kind === 'varargs' && parameter.kind === 'keywords')) {
+      throw new ConfigError(`task "${taskName}": in params, "${parameter.name}" cannot come after "${variadic.name}"`);
     }
-    if (parameter.kind !== 'positional') closed = parameter;
+    if (parameter.kind !== 'positional') variadic = parameter;
   }
   return parameters;
 }
@@ -186,8 +186,8 @@ function readSource(taskName: string, handler: Callable, mayFail: boolean): Sour
       `task "${taskName}": the parameters of its handler cannot be read, because it is a native or bound function; name them with the option params, such as params: ['x', 'y']`,
     );
   }
-  const inShort = readPlain(text);
-  if (inShort !== undefined) return inShort;
+  const simpleParameters = readPlain(text);
+  if (simpleParameters !== undefined) return simpleParameters;
   const expression = parseHandler(text);
   if (expression === null) {
     if (mayFail) return null;
@@ -217,7 +217,7 @@ const plain =
   /^(?:async\b\s*)?(?:function(?:\s+[\w$]+)?\s*\(((?:[\w$\s,=-]|\[\])*)\)\s*\{|\(((?:[\w$\s,=-]|\[\])*)\)\s*=>|([\w$]+)\s*=>)/u;
 
 function readPlain(text: string): SourceParameter[] | undefined {
-  const [, ofFunction, ofArrow = ofFunction, list = ofArrow] = plain.exec(text) ?? [];
+  const [, functionParams, arrowParams = functionParams, list = arrowParams] = plain.exec(text) ?? [];
   return list
     ?.split(',')
     .map((parameter) => parameter.trim())

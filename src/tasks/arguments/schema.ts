@@ -57,7 +57,7 @@ export function compileSchema(
   };
 
   const accept = (result: SchemaResult<unknown>): unknown => {
-    if (result.issues !== undefined) throw refusal(functionName, result.issues);
+    if (result.issues !== undefined) throw validationError(functionName, result.issues);
     return result.value;
   };
 
@@ -65,21 +65,23 @@ export function compileSchema(
    * If validating the named arguments failed, validates the single object instead. If both fail, the second error is
    * reported, because it is more useful.
    */
-  const orWhole = (result: SchemaResult<unknown>, whole: unknown): unknown => {
+  const orArgumentsObject = (result: SchemaResult<unknown>, argumentsObject: unknown): unknown => {
     if (result.issues === undefined) return result.value;
-    const second = validate(whole);
+    const second = validate(argumentsObject);
     return second instanceof Promise ? second.then(accept) : accept(second);
   };
 
   return (args, kwargs) => {
-    const whole = asWhole(args, kwargs, names, declared);
-    if (whole !== undefined && names === null) {
-      const only = validate(whole);
+    const argumentsObject = asArgumentsObject(args, kwargs, names, declared);
+    if (argumentsObject !== undefined && names === null) {
+      const only = validate(argumentsObject);
       return only instanceof Promise ? only.then(accept) : accept(only);
     }
     const result = validate(byName(args, kwargs));
-    if (whole === undefined) return result instanceof Promise ? result.then(accept) : accept(result);
-    return result instanceof Promise ? result.then((first) => orWhole(first, whole)) : orWhole(result, whole);
+    if (argumentsObject === undefined) return result instanceof Promise ? result.then(accept) : accept(result);
+    return result instanceof Promise
+      ? result.then((first) => orArgumentsObject(first, argumentsObject))
+      : orArgumentsObject(result, argumentsObject);
   };
 }
 
@@ -89,7 +91,7 @@ function declaredNames(keys: readonly string[]): ReadonlyMap<string, string> {
   return new Map(keys.map((key) => [snakeCase(key), key] as const).filter(([name]) => !taken.has(name)));
 }
 
-function asWhole(
+function asArgumentsObject(
   args: Args,
   kwargs: Kwargs,
   names: readonly string[] | null,
@@ -107,15 +109,17 @@ function asWhole(
  * Maximum number of issues in a ValidationError, so that 10,000 invalid rows do not produce a result of several
  * megabytes.
  */
-const listedIssues = 50;
+const MAX_LISTED_ISSUES = 50;
 
-function refusal(functionName: string, issues: readonly SchemaIssue[]): ValidationError {
+function validationError(functionName: string, issues: readonly SchemaIssue[]): ValidationError {
   const all = issues.map(({ message, path = [] }) => ({
     path: path.map((step) => String(typeof step === 'object' ? step.key : step)).join('.'),
     message,
   }));
-  const lines = all.slice(0, listedIssues).map(({ path, message }) => (path === '' ? message : `${path}: ${message}`));
-  if (all.length > listedIssues) lines.push(`... and ${all.length - listedIssues} more`);
+  const lines = all
+    .slice(0, MAX_LISTED_ISSUES)
+    .map(({ path, message }) => (path === '' ? message : `${path}: ${message}`));
+  if (all.length > MAX_LISTED_ISSUES) lines.push(`... and ${all.length - MAX_LISTED_ISSUES} more`);
   const count = `${all.length} validation ${all.length === 1 ? 'error' : 'errors'}`;
-  return new ValidationError(`${count} for ${functionName}\n${lines.join('\n')}`, all.slice(0, listedIssues));
+  return new ValidationError(`${count} for ${functionName}\n${lines.join('\n')}`, all.slice(0, MAX_LISTED_ISSUES));
 }

@@ -38,8 +38,8 @@ export function isStandardSchema(value: unknown): value is StandardSchema {
  * positional arguments. zod stores them in `shape`, and valibot in `entries`.
  */
 export function schemaKeys(schema: StandardSchema): readonly string[] | null {
-  for (const place of ['shape', 'entries']) {
-    const shape: unknown = Reflect.get(schema, place);
+  for (const property of ['shape', 'entries']) {
+    const shape: unknown = Reflect.get(schema, property);
     if (typeof shape === 'object' && shape !== null) return Object.keys(shape);
   }
   return null;

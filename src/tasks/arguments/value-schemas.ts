@@ -9,11 +9,11 @@ import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../../protocol/va
 import { zod } from '../../util/packages.cjs';
 
 export const valueSchemas = lazily({
-  dateTime: () => part(DateTime, (text) => new DateTime(text)),
-  date: () => part(PlainDate, (text) => PlainDate.from(text)),
-  time: () => part(PlainTime, (text) => new PlainTime(text)),
-  decimal: () => part(Decimal, (text) => new Decimal(text)),
-  uuid: () => part(Uuid, (text) => new Uuid(text)),
+  dateTime: () => valueSchema(DateTime, (text) => new DateTime(text)),
+  date: () => valueSchema(PlainDate, (text) => PlainDate.from(text)),
+  time: () => valueSchema(PlainTime, (text) => new PlainTime(text)),
+  decimal: () => valueSchema(Decimal, (text) => new Decimal(text)),
+  uuid: () => valueSchema(Uuid, (text) => new Uuid(text)),
   /** An integer of any size. Values above 2^53 - 1 are bigints. */
   integer: () => zod().union([zod().int(), zod().bigint()]),
 });
@@ -33,12 +33,12 @@ function lazily<Parts extends Record<string, () => unknown>>(
   return made;
 }
 
-function part<Value>(
+function valueSchema<Value>(
   type: new (...args: never[]) => Value,
   read: (text: string) => Value,
 ): z.ZodType<Value, Value | string> {
   const { custom, NEVER, string, union } = zod();
-  const fromText = string().transform((text, context) => {
+  const fromString = string().transform((text, context) => {
     try {
       return read(text);
     } catch (error) {
@@ -48,7 +48,7 @@ function part<Value>(
   });
   // For a string, report the parse error. For other types, name the expected type, because zod would only report
   // "Invalid input".
-  return union([custom<Value>((value) => value instanceof type), fromText], {
+  return union([custom<Value>((value) => value instanceof type), fromString], {
     error: ({ input, errors }) =>
       typeof input === 'string'
         ? errors.at(-1)?.[0]?.message

@@ -5,7 +5,7 @@ import { TaskRevokedError } from '../../errors.ts';
 const revokedLater = new WeakMap<AbortSignal, TaskRevokedError>();
 
 /** Aborts the run. A signal keeps only its first abort reason, so a later revocation is recorded separately. */
-export function askToEnd(controller: AbortController, reason: Error): void {
+export function abortRun(controller: AbortController, reason: Error): void {
   const { signal } = controller;
   if (signal.aborted && reason instanceof TaskRevokedError) revokedLater.set(signal, reason);
   controller.abort(reason);

@@ -38,7 +38,7 @@ export function isBreakerOptions(value: unknown): boolean {
 export function circuitBreaker(name: string, options: CircuitBreakerOptions = {}): CircuitBreaker {
   const { failures = 5, resetAfter = 60, errors } = options;
   let policy: Promise<{ execute: <Result>(work: () => Result | PromiseLike<Result>) => Promise<Result> }> | undefined;
-  const open = async () => {
+  const createPolicy = async () => {
     const { ConsecutiveBreaker, circuitBreaker: make, handleWhen } = await import('cockatiel');
     const counts = (error: Error): boolean =>
       // Retry, Ignore, Reject and Pause are control flow, so they do not count as failures of the protected service.
@@ -51,7 +51,7 @@ export function circuitBreaker(name: string, options: CircuitBreakerOptions = {}
   };
   return {
     run: async (work) => {
-      policy ??= open();
+      policy ??= createPolicy();
       try {
         return await (await policy).execute(work);
       } catch (error) {

@@ -49,23 +49,23 @@ export function cachedRun(
     throw new ConfigError(`task "${taskName}": the cache's key names {${unknown}}, which is not one of its arguments`);
   return async (context, bound) => {
     const values = read(bound);
-    const place = STANDARD_KEYS.cache(
+    const cacheKey = STANDARD_KEYS.cache(
       taskName,
-      key.replace(/\{(\w+)\}/gu, (_match, field: string) => textOf(values[field])),
+      key.replace(/\{(\w+)\}/gu, (_match, field: string) => toKeyPart(values[field])),
     );
     let store: KeyValue | undefined;
     try {
       store = await context.values();
-      const kept = await store.get(place);
-      if (kept !== null) return loads(kept);
+      const cached = await store.get(cacheKey);
+      if (cached !== null) return loads(cached);
     } catch (error) {
-      context.logger.warn(`the cache ${place} could not be read`, { error });
+      context.logger.warn(`the cache ${cacheKey} could not be read`, { error });
     }
     const result: unknown = await run(context, bound);
     try {
-      await store?.set(place, dumps(result ?? null), ttl);
+      await store?.set(cacheKey, dumps(result ?? null), ttl);
     } catch (error) {
-      context.logger.warn(`the cache ${place} could not be written`, { error });
+      context.logger.warn(`the cache ${cacheKey} could not be written`, { error });
     }
     return result;
   };
@@ -74,7 +74,7 @@ export function cachedRun(
 /**
  * Formats an argument for a cache key. Non-strings become JSON, and separators are escaped so that keys cannot collide.
  */
-function textOf(value: unknown): string {
+function toKeyPart(value: unknown): string {
   const text = typeof value === 'string' ? value : dumps(value ?? null);
   return encodeURIComponent(text);
 }

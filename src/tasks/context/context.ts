@@ -10,9 +10,9 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { type KeyValue } from '../../backend/key-value.ts';
 import { IllegalStateError } from '../../errors.ts';
 import { STANDARD_KEYS, type JobKeys } from '../../jobs/keys.ts';
-import { checkpointIn, isJobMessage } from '../../jobs/message.ts';
+import { checkpointFromKwargs, isJobMessage } from '../../jobs/message.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
-import { askForRetry, type RetryOptions } from './request-retry.ts';
+import { requestRetry, type RetryOptions } from './request-retry.ts';
 import { Checkpoint } from '../progress/checkpoint.ts';
 import { JobRun } from '../progress/job-run.ts';
 import { type Ignore, type Retry } from '../outcome/predicates.ts';
@@ -31,8 +31,8 @@ import { type TaskRequest } from '../outcome/request.ts';
 import { RunResources, type Resource } from './resources.ts';
 import { revokedBy } from './abort-run.ts';
 import { taskLogFields, type TaskLogger } from '../outcome/task-logger.ts';
-import { takeTurn, type ThrottleOptions } from './throttle.ts';
-import { oneForAllCopies } from '../../util/values/global-singleton.ts';
+import { waitForPermit, type ThrottleOptions } from './throttle.ts';
+import { globalSingleton } from '../../util/values/global-singleton.ts';
 
 export type { RetryOptions, TaskLogger };
 
@@ -103,7 +103,7 @@ export class TaskContext<App = unknown> {
   #onEnd: ((reason: Error) => void) | undefined;
   #jobRun: JobRun | undefined;
   #lastProgress: unknown = null;
-  #lookAtSoftLimit: (() => void) | undefined;
+  #checkSoftLimit: (() => void) | undefined;
 
   /** @param controller - aborted by the worker to stop the run. The abort reason is the error that explains why. */
   constructor(task: TaskIdentity, request: TaskRequest, runtime: TaskRuntime<App>, controller = new AbortController()) {
@@ -139,7 +139,7 @@ export class TaskContext<App = unknown> {
   get checkpoint(): Checkpoint {
     this.#checkpoint ??= new Checkpoint(this.request.id, this.name, () => this.#runtime.values(), {
       keys: this.#jobKeys,
-      given: () => checkpointIn(this.request.kwargs),
+      given: () => checkpointFromKwargs(this.request.kwargs),
     });
     return this.#checkpoint;
   }
@@ -222,7 +222,7 @@ export class TaskContext<App = unknown> {
    * task.throttle('openai:gpt', '60/m')`.
    */
   async throttle(key: string, rate: string | number, options: ThrottleOptions = {}): Promise<void> {
-    await takeTurn(await this.#runtime.values(), this.#jobKeys, key, rate, options, this.signal);
+    await waitForPermit(await this.#runtime.values(), this.#jobKeys, key, rate, options, this.signal);
   }
 
   /** Returns the result backend's key-value store for task data. @internal */
@@ -304,7 +304,7 @@ export class TaskContext<App = unknown> {
    */
   throwIfAborted(): void {
     // Check the soft time limit directly, because a CPU-bound handler prevents its timer from firing.
-    this.#lookAtSoftLimit?.();
+    this.#checkSoftLimit?.();
     this.#controller.signal.throwIfAborted();
   }
 
@@ -312,8 +312,8 @@ export class TaskContext<App = unknown> {
    * Sets the function that `throwIfAborted` calls to enforce the soft time limit synchronously. Called by
    * pools. @internal
    */
-  watchSoftLimit(look: () => void): void {
-    this.#lookAtSoftLimit = look;
+  watchSoftLimit(check: () => void): void {
+    this.#checkSoftLimit = check;
   }
 
   /**
@@ -335,7 +335,7 @@ export class TaskContext<App = unknown> {
    */
   retry(options: RetryOptions = {}): Retry {
     this.#maxRetriesOfCall = options.maxRetries ?? this.#maxRetriesOfCall;
-    return askForRetry(this.name, this.#task.options, this.request, options);
+    return requestRetry(this.name, this.#task.options, this.request, options);
   }
 
   /**
@@ -438,7 +438,7 @@ export class TaskContext<App = unknown> {
   }
 }
 
-const running = oneForAllCopies('currentTask', () => new AsyncLocalStorage<TaskContext>());
+const running = globalSingleton('currentTask', () => new AsyncLocalStorage<TaskContext>());
 
 /**
  * Calls `work` with `context` as the current task. On Node 20 this costs 0.1 µs per synchronous run and 0.5 µs per

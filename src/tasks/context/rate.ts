@@ -2,7 +2,7 @@
  * A parsed rate such as `'10/m'`. Counterpart: rate of celery/utils/time.py, 5.7.0. Accepts the same input, except for
  * negative and infinite rates.
  */
-import { rateIn } from '../../config/env-values.ts';
+import { normalizeRate } from '../../config/env-values.ts';
 import { ConfigError } from '../../errors.ts';
 import { describe } from '../../protocol/values/encodable.ts';
 
@@ -16,7 +16,7 @@ export interface Rate {
 
 const SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600 };
 
-export const A_RATE = "a number per second, or a string such as '10/s', '10/m' or '10/h'";
+export const RATE_DESCRIPTION = "a number per second, or a string such as '10/s', '10/m' or '10/h'";
 
 /** Parses a rate, or returns undefined if it is invalid. 0 is a valid rate. */
 export function readRate(rate: unknown): Rate | undefined {
@@ -34,16 +34,16 @@ export function readRate(rate: unknown): Rate | undefined {
 }
 
 /** Returns a suggested correction to append to an error message, such as `; write 10/m`, or an empty string. */
-export function adviceOnRate(rate: unknown): string {
-  const meant = typeof rate === 'string' ? rateIn(rate) : undefined;
-  return meant === undefined || meant === rate ? '' : `; write ${meant}`;
+export function rateHint(rate: unknown): string {
+  const suggestion = typeof rate === 'string' ? normalizeRate(rate) : undefined;
+  return suggestion === undefined || suggestion === rate ? '' : `; write ${suggestion}`;
 }
 
 /** Returns the end of the error message for an invalid rate: `must be ..., not "10/min"; write 10/m`. */
-export function wrongRate(rate: unknown): string {
+export function invalidRateMessage(rate: unknown): string {
   const shown =
     typeof rate === 'string' ? JSON.stringify(rate.slice(0, 80)) : typeof rate === 'number' ? rate : describe(rate);
-  return `must be ${A_RATE}, not ${shown}${adviceOnRate(rate)}`;
+  return `must be ${RATE_DESCRIPTION}, not ${shown}${rateHint(rate)}`;
 }
 
 /**
@@ -54,6 +54,6 @@ export function wrongRate(rate: unknown): string {
 export function parseRate(limit: unknown): number {
   if (limit === null || limit === undefined || limit === '') return 0;
   const rate = readRate(limit);
-  if (rate === undefined) throw new ConfigError(`a rate limit ${wrongRate(limit)}`);
+  if (rate === undefined) throw new ConfigError(`a rate limit ${invalidRateMessage(limit)}`);
   return rate.count / rate.seconds;
 }

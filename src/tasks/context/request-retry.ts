@@ -27,7 +27,7 @@ export interface RetryOptions extends RetryMessageOptions {
 }
 
 /** Creates and throws (or returns) the Retry error for `TaskContext.retry`, which documents the behavior. */
-export function askForRetry(
+export function requestRetry(
   taskName: string,
   own: { readonly maxRetries: number | null; readonly defaultRetryDelay: number },
   request: TaskRequest,
@@ -37,8 +37,8 @@ export function askForRetry(
   checkDelay(taskName, countdown, eta);
   const hasCause = exc !== undefined && exc !== null;
   const retries = request.retries + 1;
-  const most = maxRetries ?? own.maxRetries;
-  if (most !== null && retries > most && !request.calledDirectly) {
+  const retryLimit = maxRetries ?? own.maxRetries;
+  if (retryLimit !== null && retries > retryLimit && !request.calledDirectly) {
     if (hasCause) throw exc; // oxlint-disable-line typescript/only-throw-error -- what the task threw
     const shownArgs = pyRepr(new Tuple(args ?? request.args));
     const shownKwargs = pyRepr(kwargs ?? request.kwargs);
@@ -61,8 +61,8 @@ function checkDelay(taskName: string, countdown: unknown, eta: unknown): void {
   if (countdown !== undefined && countdown !== null && !(typeof countdown === 'number' && Number.isFinite(countdown))) {
     throw new TypeError(`task "${taskName}": retry's countdown must be a number of seconds`);
   }
-  const isMoment = eta instanceof Date ? !Number.isNaN(eta.getTime()) : typeof eta === 'string' && eta !== '';
-  if (eta !== undefined && eta !== null && !isMoment) {
+  const isValidEta = eta instanceof Date ? !Number.isNaN(eta.getTime()) : typeof eta === 'string' && eta !== '';
+  if (eta !== undefined && eta !== null && !isValidEta) {
     throw new TypeError(`task "${taskName}": retry's eta must be a Date or an ISO 8601 string`);
   }
 }

@@ -29,17 +29,17 @@ interface Opened {
 }
 
 /** Reports a failed rollback or close. Such an error does not change the run's outcome, but must be logged. */
-export type ReportTrouble = (message: string, error: unknown) => void;
+export type ErrorReporter = (message: string, error: unknown) => void;
 
 export class RunResources<Task> {
   readonly #task: Task;
-  readonly #report: ReportTrouble;
+  readonly #report: ErrorReporter;
   readonly #pending = new Map<object, Promise<unknown>>();
   readonly #opened: Opened[] = [];
   /** The commit or rollback that started first. A later call to either one has no effect. */
-  #ending: Promise<void> | undefined;
+  #cleanup: Promise<void> | undefined;
 
-  constructor(task: Task, report: ReportTrouble) {
+  constructor(task: Task, report: ErrorReporter) {
     this.#task = task;
     this.#report = report;
   }
@@ -56,28 +56,28 @@ export class RunResources<Task> {
 
   /** Commits all resources. If a commit fails, it rolls back the uncommitted ones and rejects with that error. */
   commit(): Promise<void> {
-    this.#ending ??= this.#commitAll();
-    return this.#ending;
+    this.#cleanup ??= this.#commitAll();
+    return this.#cleanup;
   }
 
   /** Rolls back and closes all resources. Never rejects, because the run's outcome is already decided. */
   rollback(error: unknown): Promise<void> {
-    this.#ending ??= this.#giveBack(error);
+    this.#cleanup ??= this.#rollBackAndClose(error);
     // If an earlier commit failed, it has already rolled back and rejected its own caller.
-    return this.#ending.catch(() => undefined);
+    return this.#cleanup.catch(() => undefined);
   }
 
   async #open(resource: Resource<unknown>): Promise<unknown> {
     const { name = 'a resource' } = resource;
     const tooLate = new IllegalStateError(`${name} cannot be opened: the run of the task has ended`);
-    if (this.#ending !== undefined) throw tooLate;
+    if (this.#cleanup !== undefined) throw tooLate;
     const handle = await resource.open(this.#task);
     this.#opened.push({ resource, handle, isCommitted: false });
     return handle;
   }
 
   async #commitAll(): Promise<void> {
-    await this.#opening();
+    await this.#waitForPendingOpens();
     try {
       for (const opened of this.#opened) {
         await opened.resource.commit?.(opened.handle, this.#task);
@@ -91,14 +91,14 @@ export class RunResources<Task> {
     }
   }
 
-  async #giveBack(error: unknown): Promise<void> {
-    await this.#opening();
+  async #rollBackAndClose(error: unknown): Promise<void> {
+    await this.#waitForPendingOpens();
     await this.#rollBackAll(error);
     await this.#closeAll();
   }
 
   /** Waits for resources that are still opening because the handler did not await them. They must be closed too. */
-  async #opening(): Promise<void> {
+  async #waitForPendingOpens(): Promise<void> {
     await Promise.allSettled(this.#pending.values());
   }
 

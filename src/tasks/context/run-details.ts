@@ -8,7 +8,7 @@ const thrownIn = new WeakMap<TaskContext, unknown>();
 /** The innermost async context of runs that have middleware or instruments. */
 const scopes = new WeakMap<TaskContext, AsyncResource>();
 
-export function keepThrown(context: TaskContext, thrown: unknown): void {
+export function recordThrown(context: TaskContext, thrown: unknown): void {
   thrownIn.set(context, thrown);
 }
 
@@ -17,14 +17,14 @@ export function lastThrown(context: TaskContext): unknown {
 }
 
 /** Calls `work` and saves the current async context for the hooks that follow the run. */
-export function keepScope<Result>(context: TaskContext, work: () => Result): Result {
+export function saveScope<Result>(context: TaskContext, work: () => Result): Result {
   const scope = new AsyncResource('CeleriacRun');
   scopes.set(context, scope);
   return scope.runInAsyncScope(work);
 }
 
 /** Calls `work` in the async context that was last saved for this run, if there is one. */
-export function inKeptScope<Result>(context: TaskContext, work: () => Result): Result {
+export function inSavedScope<Result>(context: TaskContext, work: () => Result): Result {
   const scope = scopes.get(context);
   return scope === undefined ? work() : scope.runInAsyncScope(work);
 }

@@ -7,7 +7,7 @@ import type { KeyValue } from '../../backend/key-value.ts';
 import type { JobKeys } from '../../jobs/keys.ts';
 import { TimeoutError } from '../../errors.ts';
 import { sleep } from '../../util/async/sleep.ts';
-import { readRate, wrongRate } from './rate.ts';
+import { readRate, invalidRateMessage } from './rate.ts';
 
 export interface ThrottleOptions {
   /** Number of calls allowed at once after an idle period. Further calls are evenly spaced. @defaultValue 1 */
@@ -17,15 +17,15 @@ export interface ThrottleOptions {
 }
 
 /** Parses a rate such as `'60/m'`, `'10/s'` or `'1000/h'`. A plain number means calls per second. */
-export function parseTurns(rate: string | number): { readonly limit: number; readonly perSeconds: number } {
+export function parseThrottleRate(rate: string | number): { readonly limit: number; readonly perSeconds: number } {
   const { count: limit, seconds: perSeconds } = readRate(rate) ?? { count: 0, seconds: 1 };
-  if (limit === 0) throw new TypeError(`the rate ${wrongRate(rate)}`);
+  if (limit === 0) throw new TypeError(`the rate ${invalidRateMessage(rate)}`);
   // Express a fractional rate as one call per longer period: `0.5/s` becomes one call per 2 seconds.
   return limit < 1 ? { limit: 1, perSeconds: perSeconds / limit } : { limit, perSeconds };
 }
 
 /** Resolves when the rate limit allows a call. Rejects if the run is aborted or the wait would exceed `maxWait`. */
-export async function takeTurn(
+export async function waitForPermit(
   values: KeyValue,
   keys: JobKeys,
   key: string,
@@ -33,7 +33,7 @@ export async function takeTurn(
   { maxWait = Infinity, burst = 1 }: ThrottleOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const { limit, perSeconds } = parseTurns(rate);
+  const { limit, perSeconds } = parseThrottleRate(rate);
   if (!(Number.isInteger(burst) && burst > 0)) throw new TypeError(`burst must be a whole number from 1, not ${burst}`);
   const until = performance.now() + maxWait * 1000;
   for (;;) {

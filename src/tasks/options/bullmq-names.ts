@@ -1,5 +1,5 @@
 /** Maps BullMQ option names to their celeriac equivalents, for hints in error messages. */
-const OF_CALLS: Readonly<Record<string, string>> = {
+const CALL_OPTION_HINTS: Readonly<Record<string, string>> = {
   attempts: "the task's option maxRetries",
   backoff: "the task's option retryBackoff",
   deduplication: "debounce, or the task's option unique",
@@ -10,7 +10,7 @@ const OF_CALLS: Readonly<Record<string, string>> = {
   repeat: 'the setting beatSchedule',
 };
 
-const OF_TASKS: Readonly<Record<string, string>> = {
+const TASK_OPTION_HINTS: Readonly<Record<string, string>> = {
   attempts: 'maxRetries, which does not count the first run',
   backoff: 'retryBackoff, in seconds, with autoretryFor',
   concurrency: 'limits: { concurrency }',
@@ -19,7 +19,7 @@ const OF_TASKS: Readonly<Record<string, string>> = {
 };
 
 /** Returns a hint for a BullMQ option, such as ` (write countdown, in seconds)`, or an empty string. */
-export function nameHere(option: string, where: 'call' | 'task'): string {
-  const names = where === 'call' ? OF_CALLS : OF_TASKS;
+export function bullmqHint(option: string, where: 'call' | 'task'): string {
+  const names = where === 'call' ? CALL_OPTION_HINTS : TASK_OPTION_HINTS;
   return Object.hasOwn(names, option) ? ` (write ${names[option]})` : '';
 }

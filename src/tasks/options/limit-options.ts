@@ -4,11 +4,11 @@
  * separately.
  */
 import { ConfigError } from '../../errors.ts';
-import type { Allowance } from '../../limits/limit-config.ts';
+import type { LimitConfig } from '../../limits/limit-config.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { isKeyNames, type KeyNames } from '../arguments/argument-key.ts';
-import { readRate, wrongRate } from '../context/rate.ts';
+import { readRate, invalidRateMessage } from '../context/rate.ts';
 
 export interface LimitOptions {
   /**
@@ -46,7 +46,7 @@ const OPTIONS = ['rate', 'concurrency', 'by', 'name', 'keepOrder', 'onBadKey'];
  * Minimum timing tolerance of a rate limit, in seconds. Workers poll wait lists at most every 10 ms, so one poll must
  * be able to start several tasks.
  */
-const LEAST_TOLERANCE = 0.02;
+const MIN_TOLERANCE_S = 0.02;
 
 /** @param where - the prefix for error messages, such as `task "tasks.export": limits`. @throws ConfigError */
 export function checkLimits(where: string, limits: unknown): asserts limits is LimitOptions {
@@ -63,7 +63,7 @@ export function readQueueLimits(setting: Readonly<Record<string, unknown>>): Rea
     const where = `celeriac_queue_limits, "${queue}"`;
     checkOptions(where, options, [...OPTIONS.filter((option) => option !== 'name'), 'fairBy']);
     const { rate, concurrency, by, fairBy } = options;
-    if (fairBy !== undefined && !isKeyNames(fairBy)) throw notNames(`${where}.fairBy`);
+    if (fairBy !== undefined && !isKeyNames(fairBy)) throw invalidKeyNames(`${where}.fairBy`);
     if (rate === undefined && concurrency === undefined && (fairBy === undefined || by !== undefined))
       throw new ConfigError(`${where} limits nothing: give a rate, a concurrency, or fairBy`);
     checkValues(where, options);
@@ -89,8 +89,8 @@ function checkOptions(
 
 function checkValues(where: string, limits: Readonly<Record<string, unknown>>): void {
   const { rate, concurrency, by, fairBy, name, keepOrder, onBadKey } = limits;
-  allowanceOf(where, { rate, concurrency });
-  if (by !== undefined && !isKeyNames(by)) throw notNames(`${where}.by`);
+  parseLimitConfig(where, { rate, concurrency });
+  if (by !== undefined && !isKeyNames(by)) throw invalidKeyNames(`${where}.by`);
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw new ConfigError(`${where}.name must be a name`);
   if (keepOrder !== undefined && typeof keepOrder !== 'boolean')
@@ -103,24 +103,24 @@ function checkValues(where: string, limits: Readonly<Record<string, unknown>>): 
     throw new ConfigError(`${where}.onBadKey has no effect without "by"`);
 }
 
-function notNames(where: string): ConfigError {
+function invalidKeyNames(where: string): ConfigError {
   return new ConfigError(
     `${where} must be the name of an argument, a path such as 'order.customer_id', or a list of them`,
   );
 }
 
 /** Converts `rate` and `concurrency` to a limit config. @throws ConfigError if either is invalid or 0. */
-export function allowanceOf(
+export function parseLimitConfig(
   where: string,
   { rate, concurrency }: { rate?: unknown; concurrency?: unknown },
-): Allowance {
+): LimitConfig {
   if (concurrency !== undefined && !(Number.isSafeInteger(concurrency) && Number(concurrency) > 0))
     throw new ConfigError(
-      `${where}.concurrency must be a whole number from 1, not ${shown(concurrency)}${ofZero(concurrency)}`,
+      `${where}.concurrency must be a whole number from 1, not ${describeValue(concurrency)}${zeroHint(concurrency)}`,
     );
   return {
     ...(concurrency === undefined ? {} : { concurrency: Number(concurrency) }),
-    ...(rate === undefined ? {} : paceOf(where, rate)),
+    ...(rate === undefined ? {} : parseRateConfig(where, rate)),
   };
 }
 
@@ -129,19 +129,19 @@ export function limitName(name: string): string {
   return /[%:]/u.test(name) ? name.replace(/[%:]/gu, encodeURIComponent) : name;
 }
 
-function paceOf(where: string, rate: unknown): Allowance {
+function parseRateConfig(where: string, rate: unknown): LimitConfig {
   const read = readRate(rate);
   const interval = read === undefined ? 0 : read.seconds / read.count;
   if (read === undefined || !Number.isFinite(interval) || interval <= 0)
-    throw new ConfigError(`${where}.rate ${wrongRate(rate)}${ofZero(read?.count)}`);
-  return { rate: read.text, interval, tolerance: Math.max(interval / 5, LEAST_TOLERANCE) };
+    throw new ConfigError(`${where}.rate ${invalidRateMessage(rate)}${zeroHint(read?.count)}`);
+  return { rate: read.text, interval, tolerance: Math.max(interval / 5, MIN_TOLERANCE_S) };
 }
 
-function ofZero(value: unknown): string {
+function zeroHint(value: unknown): string {
   return value === 0 ? '; to stop tasks, stop consuming their queue' : '';
 }
 
-function shown(value: unknown): string {
+function describeValue(value: unknown): string {
   return typeof value === 'string'
     ? JSON.stringify(value.slice(0, 80))
     : typeof value === 'number'

@@ -13,9 +13,9 @@ import { type TaskContext } from '../context/context.ts';
 import { type Middleware } from '../context/middleware.ts';
 import { type ErrorKind } from '../outcome/failure.ts';
 import { checkLimits, type LimitOptions } from './limit-options.ts';
-import { nameHere } from './bullmq-names.ts';
+import { bullmqHint } from './bullmq-names.ts';
 import { isPythonLock, type PythonLock } from './python-lock.ts';
-import { A_RATE, adviceOnRate, readRate } from '../context/rate.ts';
+import { RATE_DESCRIPTION, rateHint, readRate } from '../context/rate.ts';
 import { isResourceLimits, type ResourceLimits } from './resource-limits.ts';
 import { isStandardSchema, type StandardSchema } from '../arguments/standard-schema.ts';
 import { checkUnique, type UniqueOptions } from './unique-options.ts';
@@ -238,29 +238,29 @@ const defaults: WithDefaults = {
 };
 
 /** A validator for an option's value, with a description of the expected value for error messages. */
-interface Kind {
+interface Validator {
   readonly expected: string;
   readonly fits: (value: unknown) => boolean;
   /** Returns a hint to append to the error message. */
-  readonly adviceOn?: (value: unknown) => string;
+  readonly hintFor?: (value: unknown) => string;
 }
 
 const isSeconds = (value: unknown): value is number =>
   typeof value === 'number' && Number.isFinite(value) && value >= 0;
 const listOf = (fits: (value: unknown) => boolean) => (value: unknown) => Array.isArray(value) && value.every(fits);
 
-const flag: Kind = { expected: 'true or false', fits: (value) => typeof value === 'boolean' };
-const name: Kind = { expected: 'a name', fits: (value) => typeof value === 'string' && value !== '' };
-const seconds: Kind = { expected: 'a number of seconds', fits: isSeconds };
-const limit: Kind = { expected: 'a number of seconds above 0', fits: (value) => isSeconds(value) && value > 0 };
-const hook: Kind = { expected: 'a function', fits: (value) => typeof value === 'function' };
-const errors: Kind = {
+const flag: Validator = { expected: 'true or false', fits: (value) => typeof value === 'boolean' };
+const name: Validator = { expected: 'a name', fits: (value) => typeof value === 'string' && value !== '' };
+const seconds: Validator = { expected: 'a number of seconds', fits: isSeconds };
+const limit: Validator = { expected: 'a number of seconds above 0', fits: (value) => isSeconds(value) && value > 0 };
+const hook: Validator = { expected: 'a function', fits: (value) => typeof value === 'function' };
+const errors: Validator = {
   expected: 'a list of error classes or exception names',
   fits: listOf((value) => typeof value === 'function' || name.fits(value)),
 };
 
 /** The validator of each option. The `Record` type makes the compiler require one for every key of TaskOptions. */
-const kinds: Readonly<Record<keyof TaskOptions, Kind>> = {
+const validators: Readonly<Record<keyof TaskOptions, Validator>> = {
   bind: flag,
   args: { expected: 'a zod object (3.24 or later) or any other Standard Schema', fits: isStandardSchema },
   params: { expected: 'a list of parameter names', fits: listOf(name.fits) },
@@ -298,9 +298,9 @@ const kinds: Readonly<Record<keyof TaskOptions, Kind>> = {
     fits: isResourceLimits,
   },
   rateLimit: {
-    expected: A_RATE,
+    expected: RATE_DESCRIPTION,
     fits: (value) => value === null || value === '' || readRate(value) !== undefined,
-    adviceOn: adviceOnRate,
+    hintFor: rateHint,
   },
   limits: { expected: "an object such as { concurrency: 5, by: 'tenant_id' }", fits: isObjectNotArray },
   unique: { expected: "an object such as { by: 'order_id' }", fits: isObjectNotArray },
@@ -356,15 +356,15 @@ export function resolveTaskOptions(taskName: string, options: unknown): Resolved
   }
   const given: Record<string, unknown> = {};
   for (const [option, value] of Object.entries(options)) {
-    if (!Object.hasOwn(kinds, option)) {
-      const nearest = nearestName(option, Object.keys(kinds));
-      const hint = nameHere(option, 'task') || (nearest === null ? '' : ` (did you mean "${nearest}"?)`);
+    if (!Object.hasOwn(validators, option)) {
+      const nearest = nearestName(option, Object.keys(validators));
+      const hint = bullmqHint(option, 'task') || (nearest === null ? '' : ` (did you mean "${nearest}"?)`);
       throw new ConfigError(`task "${taskName}": unknown option "${option}"${hint}`);
     }
     if (value === undefined) continue;
-    const { expected, fits, adviceOn } = kinds[option as keyof TaskOptions];
+    const { expected, fits, hintFor } = validators[option as keyof TaskOptions];
     if (!fits(value)) {
-      const wrong = `must be ${expected}, not ${describe(value)}${adviceOn?.(value) ?? ''}`;
+      const wrong = `must be ${expected}, not ${describe(value)}${hintFor?.(value) ?? ''}`;
       throw new ConfigError(`task "${taskName}": the option ${option} ${wrong}`);
     }
     given[option] = value;

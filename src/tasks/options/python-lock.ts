@@ -59,7 +59,7 @@ export function pythonLockKey(lock: PythonLock, params: readonly string[], call:
   if (keys?.some((key) => !named.has(key)) === true) return null;
   const chosen = keys === undefined ? named : new Map(keys.map((key) => [key, named.get(key)]));
   if (library === 'celery-once') {
-    const parts = sortedEntries(chosen).map(([name, value]) => `_${String(name)}-${onceText(value)}`);
+    const parts = sortedEntries(chosen).map(([name, value]) => `_${String(name)}-${onceString(value)}`);
     return `qo_${call.task}${parts.join('')}`;
   }
   const [args, kwargs] = keys === undefined || keys.length === 0 ? [call.args, call.kwargs] : [[], chosen];
@@ -143,8 +143,8 @@ function sortedJson(value: unknown): string {
 }
 
 /** Equivalent to celery-once's `str(force_string(value))`. */
-function onceText(value: unknown): string {
-  const forced = withDictsAsText(value);
+function onceString(value: unknown): string {
+  const forced = forceString(value);
   if (types.isDate(forced)) return dateIsoformat(forced, ' ') ?? '';
   const hasOwnText = [Decimal, Uuid, PlainDate, PlainTime].some((type) => forced instanceof type);
   return typeof forced === 'string' || hasOwnText ? String(forced) : repr(forced);
@@ -153,9 +153,9 @@ function onceText(value: unknown): string {
 /**
  * Equivalent to celery-once's `force_string`: each dict, including nested ones, becomes a string of its sorted entries.
  */
-function withDictsAsText(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(withDictsAsText);
-  return isMapping(value) ? dictRepr(sortedEntries(value).map(([key, item]) => [key, withDictsAsText(item)])) : value;
+function forceString(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(forceString);
+  return isMapping(value) ? dictRepr(sortedEntries(value).map(([key, item]) => [key, forceString(item)])) : value;
 }
 
 function repr(value: unknown): string {

@@ -11,14 +11,14 @@ export interface ResourceLimits {
 
 const UNITS: Readonly<Record<string, number>> = { k: 1 / 1024, m: 1, g: 1024 };
 /** Maximum accepted limit (1 TiB). A larger number was probably given in bytes by mistake. */
-const MOST_MEBIBYTES = 1024 * 1024;
+const MAX_MEBIBYTES = 1024 * 1024;
 
 /** Parses a memory limit to MiB. Returns null if it is invalid. */
 export function parseMemory(memory: unknown): number | null {
   const [, digits, unit = 'm'] =
     typeof memory === 'string' ? (/^(\d+(?:\.\d+)?) *(?:([kmg])(?:i?b)?)?$/iu.exec(memory.trim()) ?? []) : [];
   const mebibytes = typeof memory === 'number' ? memory : Number(digits) * (UNITS[unit.toLowerCase()] ?? NaN);
-  return mebibytes >= 1 && mebibytes <= MOST_MEBIBYTES ? mebibytes : null;
+  return mebibytes >= 1 && mebibytes <= MAX_MEBIBYTES ? mebibytes : null;
 }
 
 /** Returns true if the value is a valid `resourceLimits` option. */

@@ -6,7 +6,7 @@
 import { setOwn } from '../../protocol/values/own-property.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
-import { nameHere } from './bullmq-names.ts';
+import { bullmqHint } from './bullmq-names.ts';
 
 /** Options for sending a task. An omitted option falls back to the task's options and then to the app's settings. */
 export interface SendOptions {
@@ -164,7 +164,7 @@ export function toWireOptions(options: Omit<SendOptions, 'args' | 'kwargs'>): Wi
 }
 
 /** @throws TypeError for an unknown option, which would otherwise be silently ignored. */
-export function refuseUnknownOptions(options: SendOptions): void {
+export function rejectUnknownOptions(options: SendOptions): void {
   for (const name of Object.keys(options)) if (!KNOWN.has(name)) throw unknownOption(name);
 }
 
@@ -173,7 +173,7 @@ function unknownOption(name: string): TypeError {
   if (name === '0')
     return new TypeError('arguments and options are one object, such as { args: [2, 2], countdown: 10 }');
   const nearest = names.get(name) ?? nearestName(name, OWN_NAMES);
-  const hint = nameHere(name, 'call') || (nearest === null ? '' : ` (did you mean "${nearest}"?)`);
+  const hint = bullmqHint(name, 'call') || (nearest === null ? '' : ` (did you mean "${nearest}"?)`);
   return new TypeError(`unknown option "${name}"${hint}`);
 }
 

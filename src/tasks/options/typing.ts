@@ -13,10 +13,10 @@ export type TaskResult<Returned> = [Awaited<Returned>] extends [never]
   ? never
   : unknown extends Awaited<Returned>
     ? Awaited<Returned>
-    : NothingAsNull<Awaited<Returned>>;
+    : VoidToNull<Awaited<Returned>>;
 
 // oxlint-disable-next-line typescript/no-invalid-void-type -- what a handler without a return gives
-type NothingAsNull<Value> = Value extends void | undefined ? null : Value;
+type VoidToNull<Value> = Value extends void | undefined ? null : Value;
 
 /**
  * Untyped keyword arguments. TypeScript cannot derive their types, because parameter names are not part of a function's
@@ -88,7 +88,7 @@ type ArgsOf<Handler> = Handler extends (...args: infer Args) => unknown ? Args :
 type ReturnOf<Handler> = Handler extends (...args: never) => infer Returned ? Returned : never;
 
 /** Matches options passed in a variable of type TaskOptions, whose type does not show whether there is a schema. */
-type FromElsewhere<Options> = [Exclude<keyof Options, keyof TaskOptions>] extends [never]
+type FromOptionsVariable<Options> = [Exclude<keyof Options, keyof TaskOptions>] extends [never]
   ? Options extends { readonly args?: infer Schema }
     ? [unknown] extends [Schema]
       ? never
@@ -178,7 +178,7 @@ export interface DefineTask<Context, Kind extends TaskKind> {
   /** Registers a bound task whose options combine a TaskOptions variable with `bind: true`. */
   <Handler extends AnyBoundHandler<Context>, Options extends TaskOptions<Context> & { readonly bind: true }>(
     name: string,
-    options: Options & FromElsewhere<Options>,
+    options: Options & FromOptionsVariable<Options>,
     handler: Handler,
   ): ApplyKind<Kind, WithoutFirst<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
 
@@ -188,7 +188,7 @@ export interface DefineTask<Context, Kind extends TaskKind> {
    */
   <Handler extends AnyHandler, Options extends TaskOptions<Context>>(
     name: string,
-    options: Options & FromElsewhere<Options>,
+    options: Options & FromOptionsVariable<Options>,
     handler: Handler,
   ): ApplyKind<Kind, WithoutContext<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
 }
@@ -206,16 +206,16 @@ export type PartialArgs<Args extends readonly unknown[]> = Args extends readonly
     : Args;
 
 /** The union of all prefixes of an argument list. */
-type Beginnings<Args extends readonly unknown[]> = Args extends readonly []
+type Prefixes<Args extends readonly unknown[]> = Args extends readonly []
   ? []
   : Args extends readonly [unknown?, ...infer Tail]
     ? number extends Args['length']
-      ? [] | Args | (Args extends readonly [infer First, ...infer _] ? [First, ...Beginnings<Tail>] : never)
-      : [] | [Exclude<Args[0], undefined> | Args[0], ...Beginnings<Tail>]
+      ? [] | Args | (Args extends readonly [infer First, ...infer _] ? [First, ...Prefixes<Tail>] : never)
+      : [] | [Exclude<Args[0], undefined> | Args[0], ...Prefixes<Tail>]
     : [];
 
 /** The prefixes that form a complete argument list when `Given` is appended. */
-type Fitting<
+type MatchingPrefixes<
   Beginning,
   Args extends readonly unknown[],
   Given extends readonly unknown[],
@@ -225,8 +225,8 @@ type Fitting<
  * The arguments that can still be prepended to a signature created with `Given`, for example by the previous task in a
  * chain.
  */
-export type Accepts<Args extends readonly unknown[], Given extends readonly unknown[]> = Fitting<
-  Beginnings<Args>,
+export type Accepts<Args extends readonly unknown[], Given extends readonly unknown[]> = MatchingPrefixes<
+  Prefixes<Args>,
   Args,
   Given
 >;

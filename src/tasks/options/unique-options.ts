@@ -31,26 +31,26 @@ const OPTIONS = ['by', ...Object.keys(CHOICES)];
 
 /** @param where - the prefix for error messages, such as `task "imports.run": unique`. @throws ConfigError */
 export function checkUnique(where: string, unique: unknown, ignoresResult: boolean): asserts unique is UniqueOptions {
-  const refuse = (why: string): never => {
+  const fail = (why: string): never => {
     throw new ConfigError(`${where}${why}`);
   };
-  if (!isObjectNotArray(unique)) return refuse(" must be an object such as { by: 'order_id' }");
+  if (!isObjectNotArray(unique)) return fail(" must be an object such as { by: 'order_id' }");
   for (const option of Object.keys(unique)) {
     if (OPTIONS.includes(option)) continue;
     const nearest = nearestName(option, OPTIONS);
-    refuse(
+    fail(
       ` has no option "${option}" (${nearest === null ? `known are ${OPTIONS.join(', ')}` : `did you mean "${nearest}"?`})`,
     );
   }
   const { by, onBadKey, onDuplicate } = unique;
   if (by !== undefined && !isKeyNames(by))
-    refuse(".by must be the name of an argument, a path such as 'order.customer_id', or a list of them");
+    fail(".by must be the name of an argument, a path such as 'order.customer_id', or a list of them");
   for (const [option, choices] of Object.entries(CHOICES)) {
     const value = unique[option];
     if (value !== undefined && !(choices as readonly unknown[]).includes(value))
-      refuse(`.${option} must be ${choices.map((choice) => `'${choice}'`).join(' or ')}`);
+      fail(`.${option} must be ${choices.map((choice) => `'${choice}'`).join(' or ')}`);
   }
-  if (onBadKey !== undefined && by === undefined) refuse('.onBadKey has no effect without "by"');
+  if (onBadKey !== undefined && by === undefined) fail('.onBadKey has no effect without "by"');
   if (onDuplicate === 'join' && ignoresResult)
-    refuse(".onDuplicate 'join' needs the other task's result, so it cannot be combined with ignoreResult");
+    fail(".onDuplicate 'join' needs the other task's result, so it cannot be combined with ignoreResult");
 }

@@ -4,7 +4,7 @@
  * No function in this file throws, whatever value it is given.
  */
 import { type ErrorIdentity, identifyError, JS_ERROR_MODULE } from '../../protocol/values/error-identity.ts';
-import { isOfKnownType } from '../../protocol/serializers/json-types.ts';
+import { isBuiltInType } from '../../protocol/serializers/json-types.ts';
 import { isTooLongInt } from '../../protocol/values/python-number.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { withoutOwnFrames } from './own-frames.ts';
@@ -30,17 +30,17 @@ function identify(thrown: unknown): ErrorIdentity {
   }
 }
 
-const deepest = 32;
+const MAX_DEPTH = 32;
 
 /** Returns true if the value can be stored as JSON. The depth limit also rejects circular values. */
 function isPlainData(value: unknown, depth: number): boolean {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return true;
   if (typeof value === 'number') return true;
   if (typeof value === 'bigint') return !isTooLongInt(value);
-  if (typeof value !== 'object' || depth >= deepest) return false;
+  if (typeof value !== 'object' || depth >= MAX_DEPTH) return false;
   try {
     if (Array.isArray(value)) return value.every((item) => isPlainData(item, depth + 1));
-    if (isOfKnownType(value)) return true;
+    if (isBuiltInType(value)) return true;
     const prototype: unknown = Object.getPrototypeOf(value);
     if ((prototype !== Object.prototype && prototype !== null) || 'toJSON' in value) return false;
     // Decoders would mistake this object for a kombu typed value, and would fail on an unknown type.
@@ -52,13 +52,13 @@ function isPlainData(value: unknown, depth: number): boolean {
 }
 
 /** Maximum number of nested `cause` errors included in a traceback. */
-const mostCauses = 8;
+const MAX_CAUSES = 8;
 
 /** Builds the stored traceback from the stacks of an error and its causes. Returns null if the value has no stack. */
 export function tracebackOf(thrown: unknown): string | null {
   const stacks: string[] = [];
   let error: unknown = thrown;
-  while (stacks.length <= mostCauses) {
+  while (stacks.length <= MAX_CAUSES) {
     const stack = readSafely(error, 'stack');
     if (typeof stack !== 'string') break;
     stacks.push(withoutOwnFrames(stack));

@@ -96,7 +96,7 @@ export class Reject extends TaskPredicate {
   readonly reason: unknown;
   readonly requeue: boolean;
   constructor(reason: unknown = null, options: { readonly requeue?: boolean } = {}) {
-    super('CELERIAC_REJECT', `reject requeue=${String(options.requeue ?? false)}: ${inWords(reason)}`, {
+    super('CELERIAC_REJECT', `reject requeue=${String(options.requeue ?? false)}: ${describeReason(reason)}`, {
       cause: reason,
     });
     this.reason = reason;
@@ -114,7 +114,7 @@ export class Pause extends TaskPredicate {
 /**
  * Formats a rejection reason. It is usually an error or a string, and any other value is shown as JSON or by its type.
  */
-export function inWords(reason: unknown): string {
+export function describeReason(reason: unknown): string {
   if (reason instanceof Error) return `${reason.name}: ${reason.message}`;
   if (typeof reason === 'string') return reason;
   try {

@@ -20,7 +20,7 @@ export class Checkpoint {
   readonly #taskName: string;
   readonly #values: () => KeyValue | Promise<KeyValue>;
   readonly #keys: JobKeys;
-  readonly #given: (() => unknown) | undefined;
+  readonly #resumeData: (() => unknown) | undefined;
   #isSavedByTask = false;
 
   constructor(
@@ -33,7 +33,7 @@ export class Checkpoint {
     this.#taskName = taskName;
     this.#values = values;
     this.#keys = keys;
-    this.#given = given;
+    this.#resumeData = given;
   }
 
   get key(): string {
@@ -90,7 +90,7 @@ export class Checkpoint {
     const text = await (await this.#values()).get(this.key);
     const saved = text === null ? null : readCheckpoint(this.key, text);
     // A job that was paused before its first save has an empty checkpoint.
-    return (saved ?? this.#given?.() ?? null) as Data | null;
+    return (saved ?? this.#resumeData?.() ?? null) as Data | null;
   }
 
   /** Deletes the checkpoint. Call this when the task is done. */

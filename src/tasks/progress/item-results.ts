@@ -7,7 +7,7 @@ import { dumps, loads } from '../../protocol/serializers/json.ts';
 import { setOwn } from '../../protocol/values/own-property.ts';
 
 /** Default limit for the total size of the item results, which are eventually read as a single task result. */
-const MOST_BYTES = 64 * 1024 * 1024;
+const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 
 export interface CollectOptions {
   /**
@@ -17,13 +17,13 @@ export interface CollectOptions {
 }
 
 export class ItemResults {
-  readonly #mostBytes: number;
+  readonly #maxBytes: number;
   #bytes: number;
   #unsaved: Record<string, string> = {};
 
   /** @param bytes - the size of the results that earlier runs saved. */
-  constructor({ mostBytes = MOST_BYTES }: CollectOptions, bytes: number) {
-    this.#mostBytes = mostBytes;
+  constructor({ mostBytes = DEFAULT_MAX_BYTES }: CollectOptions, bytes: number) {
+    this.#maxBytes = mostBytes;
     this.#bytes = bytes;
   }
 
@@ -31,8 +31,8 @@ export class ItemResults {
     return this.#bytes;
   }
 
-  get isTooMuch(): boolean {
-    return this.#bytes > this.#mostBytes;
+  get isOverLimit(): boolean {
+    return this.#bytes > this.#maxBytes;
   }
 
   /** @throws EncodeError if the value cannot be serialized. */
@@ -49,9 +49,9 @@ export class ItemResults {
     return taken;
   }
 
-  tooMuch(done: number, total: number): BackendError {
+  limitError(done: number, total: number): BackendError {
     return new BackendError(
-      `${done} of ${total} items returned more than ${this.#mostBytes} bytes together. Return less per item, such as a reference to the ` +
+      `${done} of ${total} items returned more than ${this.#maxBytes} bytes together. Return less per item, such as a reference to the ` +
         `data, or raise the limit with { collect: { mostBytes } }. Finished items are saved, so you can then resume the job`,
     );
   }

@@ -13,7 +13,7 @@ import type { TaskLogger } from '../outcome/task-logger.ts';
 type Fields = Readonly<Record<string, unknown>>;
 
 /** Maximum length of a log message in characters. Longer messages are truncated. */
-const MOST_CHARACTERS = 8_192;
+const MAX_CHARACTERS = 8_192;
 
 export interface JobLogOptions {
   readonly key: string;
@@ -26,7 +26,7 @@ export class JobLog implements TaskLogger {
   readonly #options: JobLogOptions;
   #waiting: string[] = [];
   #writing: Promise<void> | undefined;
-  #isTold = false;
+  #hasWarned = false;
 
   constructor(options: JobLogOptions) {
     this.#options = options;
@@ -70,8 +70,8 @@ export class JobLog implements TaskLogger {
       try {
         await (await values()).append(key, lines, keep.logLines, keep.logSeconds);
       } catch (error) {
-        if (!this.#isTold) logger.warn(`the job's log ${key} could not be written`, { error });
-        this.#isTold = true;
+        if (!this.#hasWarned) logger.warn(`the job's log ${key} could not be written`, { error });
+        this.#hasWarned = true;
       }
     }
     this.#writing = undefined;
@@ -80,16 +80,16 @@ export class JobLog implements TaskLogger {
 
 function line(level: string, message: string, { error, ...rest }: Fields): string {
   const fields = error === undefined ? rest : { ...rest, error: errorText(error) };
-  const head = { timestamp: new Date().toISOString(), level: level.toUpperCase(), message: cut(message) };
+  const head = { timestamp: new Date().toISOString(), level: level.toUpperCase(), message: truncate(message) };
   try {
     const text = dumps({ ...fields, ...head });
-    if (text.length <= MOST_CHARACTERS * 2) return text;
+    if (text.length <= MAX_CHARACTERS * 2) return text;
   } catch {
     // The fields cannot be serialized, so fall back to their Python repr below.
   }
-  return dumps({ ...head, fields: cut(saferepr(fields)) });
+  return dumps({ ...head, fields: truncate(saferepr(fields)) });
 }
 
-function cut(text: string): string {
-  return text.length <= MOST_CHARACTERS ? text : `${cutText(text, MOST_CHARACTERS)}...`;
+function truncate(text: string): string {
+  return text.length <= MAX_CHARACTERS ? text : `${cutText(text, MAX_CHARACTERS)}...`;
 }

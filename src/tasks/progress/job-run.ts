@@ -6,11 +6,11 @@
 import type { KeyValue } from '../../backend/key-value.ts';
 import { readMeta } from '../../jobs/meta.ts';
 import type { JobKeys } from '../../jobs/keys.ts';
-import { isJobMessage, readJobMessage, type MessageOfJob } from '../../jobs/message.ts';
+import { isJobMessage, readJobMessage, type JobMessageInfo } from '../../jobs/message.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { JobLog } from './job-log.ts';
 import { Pause } from '../outcome/predicates.ts';
-import { CheckpointPace } from './process-items.ts';
+import { CheckpointSchedule } from './process-items.ts';
 import type { TaskRequest } from '../outcome/request.ts';
 import type { TaskLogger } from '../outcome/task-logger.ts';
 
@@ -28,8 +28,8 @@ export interface JobRunPorts {
 export class JobRun {
   readonly #ports: JobRunPorts;
   #log: JobLog | undefined;
-  #message: MessageOfJob | undefined;
-  #pace: CheckpointPace | undefined;
+  #message: JobMessageInfo | undefined;
+  #schedule: CheckpointSchedule | undefined;
 
   constructor(ports: JobRunPorts) {
     this.#ports = ports;
@@ -41,7 +41,7 @@ export class JobRun {
     return isJobTask || isJobMessage(request.headers, request.kwargs);
   }
 
-  get message(): MessageOfJob {
+  get message(): JobMessageInfo {
     this.#message ??= readJobMessage(this.#ports.request.headers, this.#ports.request.kwargs);
     return this.#message;
   }
@@ -90,8 +90,8 @@ export class JobRun {
   async keepProgress(current: number, total: number, extra: Readonly<Record<string, unknown>>): Promise<void> {
     const { checkpoint } = this.#ports;
     if (checkpoint.isSavedByTask || !this.isJob) return;
-    this.#pace ??= new CheckpointPace(10);
-    if (!this.#pace.isDue(current, total)) return;
+    this.#schedule ??= new CheckpointSchedule(10);
+    if (!this.#schedule.isDue(current, total)) return;
     await checkpoint.saveProgress(progressData(current, total, extra));
   }
 

@@ -11,7 +11,7 @@ import { dumps, EncodedJson, loads } from '../../protocol/serializers/json.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { DoneItems } from './done-items.ts';
 import { ItemResults, resultsInOrder, type CollectOptions } from './item-results.ts';
-import { ProgressPace } from './progress-throttle.ts';
+import { ProgressThrottle } from './progress-throttle.ts';
 import { Pause } from '../outcome/predicates.ts';
 
 export interface ProcessOptions<Item> {
@@ -89,14 +89,18 @@ export async function processItems<Item, State>(
   const done = new DoneItems(saved, all.map(idOf));
   const earlier = isObjectNotArray(saved) ? saved : {};
   const results = collect === undefined ? null : new ItemResults(collect === true ? {} : collect, bytesIn(earlier));
-  const state = options.state === undefined ? null : new KeptState<State>(earlier['state'] ?? options.state);
+  const state = options.state === undefined ? null : new SharedState<State>(earlier['state'] ?? options.state);
   // Each checkpoint lists all finished items, so save less often for very long lists.
-  const pace = new CheckpointPace(every ?? Math.max(10, Math.ceil(total / 1000)), every !== undefined, done.size);
-  const reports = new ProgressPace();
+  const schedule = new CheckpointSchedule(
+    every ?? Math.max(10, Math.ceil(total / 1000)),
+    every !== undefined,
+    done.size,
+  );
+  const reports = new ProgressThrottle();
   const save = async (more: Readonly<Record<string, unknown>> = {}): Promise<void> => {
     const data = {
       ...done.toData(total),
-      ...(state === null ? {} : { state: state.kept }),
+      ...(state === null ? {} : { state: state.snapshot }),
       ...(results === null ? {} : { results_bytes: results.bytes }),
       ...more,
     };
@@ -107,22 +111,22 @@ export async function processItems<Item, State>(
   try {
     for (const [index, item] of all.entries()) {
       if (done.has(index)) continue;
-      await border(ports, save, reportPause);
+      await stopIfRequested(ports, save, reportPause);
       try {
         const result = await each(item, index, state?.value as State);
-        state?.keep();
+        state?.takeSnapshot();
         results?.add(done.keyAt(index), result);
       } catch (error) {
-        await save({ failed_item: storable(item), error: inWords(error) });
+        await save({ failed_item: storable(item), error: errorMessage(error) });
         throw error;
       }
       done.add(index);
       const current = done.size;
-      if (results?.isTooMuch === true) {
+      if (results?.isOverLimit === true) {
         await save();
-        throw results.tooMuch(current, total);
+        throw results.limitError(current, total);
       }
-      if (current < total && pace.isDue(current, total)) await save();
+      if (current < total && schedule.isDue(current, total)) await save();
       // A delayed progress report must not overwrite the outcome of an aborted run.
       const report = async (): Promise<void> => {
         if (!ports.signal.aborted) await progress(current, total, message(item, index, total));
@@ -145,16 +149,16 @@ export async function processItems<Item, State>(
 }
 
 /** Called before each item. If the run was aborted or a pause was requested, saves a checkpoint and throws. */
-async function border(
+async function stopIfRequested(
   { signal, isPauseAsked }: ProcessPorts,
   save: () => Promise<void>,
-  tell: () => Promise<void>,
+  reportPause: () => Promise<void>,
 ): Promise<void> {
-  const asked = !signal.aborted && (await isPauseAsked());
-  if (!asked && !signal.aborted) return;
+  const shouldPause = !signal.aborted && (await isPauseAsked());
+  if (!shouldPause && !signal.aborted) return;
   await save();
   signal.throwIfAborted();
-  await tell();
+  await reportPause();
   throw new Pause();
 }
 
@@ -162,7 +166,7 @@ async function border(
  * The shared state and its snapshot after the last finished item. Only the snapshot is saved, because a failed item may
  * leave partial changes.
  */
-class KeptState<State> {
+class SharedState<State> {
   readonly value: State;
   #text: string;
 
@@ -176,11 +180,11 @@ class KeptState<State> {
     this.value = loads(this.#text) as State;
   }
 
-  get kept(): EncodedJson {
+  get snapshot(): EncodedJson {
     return new EncodedJson(this.#text);
   }
 
-  keep(): void {
+  takeSnapshot(): void {
     this.#text = dumps(this.value);
   }
 }
@@ -190,7 +194,7 @@ function bytesIn({ results_bytes: bytes }: Readonly<Record<string, unknown>>): n
 }
 
 /** Decides when a checkpoint is due: every `every` steps, and also every 5% of the total unless `isExact` is set. */
-export class CheckpointPace {
+export class CheckpointSchedule {
   readonly #every: number;
   readonly #isExact: boolean;
   #savedAt: number;
@@ -234,7 +238,7 @@ function storable(item: unknown): unknown {
   }
 }
 
-function inWords(error: unknown): string {
+function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 

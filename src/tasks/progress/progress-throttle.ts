@@ -5,7 +5,7 @@ const INTERVAL_MS = 100;
 
 type Report = () => Promise<void>;
 
-export class ProgressPace {
+export class ProgressThrottle {
   #storedAt = -Infinity;
   #pending: Report | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -15,13 +15,13 @@ export class ProgressPace {
    * Stores a report now if the interval has passed. Otherwise it is stored later, unless a newer report replaces it.
    */
   async report(store: Report): Promise<void> {
-    const restMs = this.#storedAt + INTERVAL_MS - performance.now();
-    if (restMs <= 0) return this.reportNow(store);
+    const remainingMs = this.#storedAt + INTERVAL_MS - performance.now();
+    if (remainingMs <= 0) return this.reportNow(store);
     this.#pending = store;
     this.#timer ??= setTimeout(() => {
       // Ignore a failure in this timer. The loop's next report will hit the same error and can throw it.
       if (this.#pending !== undefined) this.#storing = this.reportNow(this.#pending).catch(() => undefined);
-    }, restMs);
+    }, remainingMs);
   }
 
   async reportNow(store: Report): Promise<void> {

@@ -1,5 +1,5 @@
 /** Flushes the buffers of Sentry and OpenTelemetry before a process exits. Both are detected automatically. */
-import { within } from '../../util/async/with-timeout.ts';
+import { withTimeout } from '../../util/async/with-timeout.ts';
 import { openTelemetry } from './open-telemetry.ts';
 
 /** Maximum time to wait for a collector. It matches Sentry's default shutdown timeout. */
@@ -8,7 +8,7 @@ export const FLUSH_MS = 2000;
 /** Flushes all telemetry. Never rejects, and resolves within FLUSH_MS. */
 export async function flushTelemetry(): Promise<void> {
   const flushOpenTelemetry = async (): Promise<unknown> => (await openTelemetry())?.flush();
-  await within(FLUSH_MS, Promise.allSettled([flushSentry(), flushOpenTelemetry()]));
+  await withTimeout(FLUSH_MS, Promise.allSettled([flushSentry(), flushOpenTelemetry()]));
 }
 
 async function flushSentry(): Promise<void> {

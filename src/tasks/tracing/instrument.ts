@@ -3,7 +3,7 @@
  * (src/sentry). Unlike middleware, an instrument applies to the whole process, sees the final outcome, and can only
  * modify headers.
  */
-import { oneForAllCopies } from '../../util/values/global-singleton.ts';
+import { globalSingleton } from '../../util/values/global-singleton.ts';
 import type { TaskContext } from '../context/context.ts';
 import type { RunOutcome } from '../outcome/outcome.ts';
 
@@ -58,4 +58,4 @@ export interface Instrument {
 /**
  * The registered instruments, keyed by their `header`. OpenTelemetry is detected automatically and is not listed here.
  */
-export const registeredInstruments = oneForAllCopies('instruments', () => new Map<string, Instrument>());
+export const registeredInstruments = globalSingleton('instruments', () => new Map<string, Instrument>());

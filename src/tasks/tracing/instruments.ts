@@ -4,7 +4,7 @@
  */
 import { customHeaders, joinedHeaders } from '../../protocol/task-message.ts';
 import type { TaskContext } from '../context/context.ts';
-import { keepScope, lastThrown } from '../context/run-details.ts';
+import { saveScope, lastThrown } from '../context/run-details.ts';
 import type { RunOutcome } from '../outcome/outcome.ts';
 import {
   registeredInstruments,
@@ -34,7 +34,7 @@ export async function instrumentRun(task: TaskContext, run: () => Promise<RunOut
     return new Promise((resolve) => {
       // A handler in the worker's event loop may keep running after its hard time limit, but its spans must be closed.
       task.onEnd((error) => resolve({ outcome: { kind: 'timeout' }, error }));
-      running = keepScope(task, run);
+      running = saveScope(task, run);
       void running.then((outcome) => resolve({ outcome, error: lastThrown(task) }));
     });
   };

@@ -10,13 +10,13 @@ import type * as Api from '@opentelemetry/api';
 import type { TaskContext } from '../context/context.ts';
 import type { Headers, Instrument, RunEnd } from './instrument.ts';
 
-const MARK = Symbol.for('opentelemetry.js.api.1');
+const API_SYMBOL = Symbol.for('opentelemetry.js.api.1');
 const NAME = 'celeriac';
 
 let loading: Promise<OpenTelemetry | undefined> | undefined;
 
 export function hasOpenTelemetry(): boolean {
-  return (Reflect.get(globalThis, MARK) as { readonly trace?: unknown } | undefined)?.trace !== undefined;
+  return (Reflect.get(globalThis, API_SYMBOL) as { readonly trace?: unknown } | undefined)?.trace !== undefined;
 }
 
 /** Returns the OpenTelemetry instrument, or undefined if the app has not set up OpenTelemetry. */

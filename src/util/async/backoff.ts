@@ -18,12 +18,12 @@ export interface BackoffPolicy {
 /** Base for the jitter when the delay is 0. */
 const ZERO_SPREAD_MS = 200;
 /** Caps the exponent, so that the exponential term does not overflow to Infinity. */
-const LARGEST_EXPONENT = 64;
+const MAX_EXPONENT = 64;
 
 /** Returns the delay before a retry, in milliseconds. `attempt` starts at 1. */
 export function backoffMs(policy: BackoffPolicy, attempt: number, random: () => number = Math.random): number {
   const { startMs, stepMs = 0, factor = 1, maxMs, jitter } = policy;
   const earlier = attempt - 1;
-  const pause = Math.min(startMs * factor ** Math.min(earlier, LARGEST_EXPONENT) + stepMs * earlier, maxMs);
+  const pause = Math.min(startMs * factor ** Math.min(earlier, MAX_EXPONENT) + stepMs * earlier, maxMs);
   return Math.round(pause + random() * jitter * (pause || ZERO_SPREAD_MS));
 }

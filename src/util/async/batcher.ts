@@ -62,7 +62,7 @@ export class Batcher<Item, Result> {
 
   #flush(): void {
     while (this.#waiting.length > 0 && this.#inFlight < (this.#options.maxInFlight ?? 2)) {
-      void this.#carryOut(this.#nextBatch());
+      void this.#runBatch(this.#nextBatch());
     }
   }
 
@@ -84,7 +84,7 @@ export class Batcher<Item, Result> {
     return this.#waiting.splice(0, count);
   }
 
-  async #carryOut(batch: Waiting<Item, Result>[]): Promise<void> {
+  async #runBatch(batch: Waiting<Item, Result>[]): Promise<void> {
     this.#inFlight += 1;
     try {
       const results = await this.#options.run(batch.map((waiting) => waiting.item));

@@ -2,7 +2,7 @@
  * A stack of cleanup functions. `release` runs each of them once, in reverse order. It continues after an error, and
  * throws the first error at the end.
  */
-export class Releasers {
+export class CleanupStack {
   #undo: (() => unknown)[] = [];
 
   add(undo: () => unknown): void {

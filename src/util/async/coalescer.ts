@@ -3,21 +3,21 @@
  * the previous call. Unlike Batcher, it creates no promise per item, which is a measurable cost at thousands of items
  * per second.
  */
-export class Gathering<Item> {
-  readonly #mostItems: number;
+export class Coalescer<Item> {
+  readonly #maxItems: number;
   readonly #run: (items: readonly Item[]) => Promise<void>;
   #items: Item[] = [];
   #done: Promise<void> | undefined;
 
   /** @param run - processes a batch. Calls are sequential and in order. Must not reject. */
-  constructor(mostItems: number, run: (items: readonly Item[]) => Promise<void>) {
-    this.#mostItems = mostItems;
+  constructor(maxItems: number, run: (items: readonly Item[]) => Promise<void>) {
+    this.#maxItems = maxItems;
     this.#run = run;
   }
 
   add(item: Item): void {
     this.#items.push(item);
-    this.#done ??= this.#handOn();
+    this.#done ??= this.#flush();
   }
 
   /** Resolves when no items are queued and no call is in flight. */
@@ -25,9 +25,9 @@ export class Gathering<Item> {
     while (this.#done !== undefined) await this.#done;
   }
 
-  async #handOn(): Promise<void> {
+  async #flush(): Promise<void> {
     await new Promise(setImmediate);
-    while (this.#items.length > 0) await this.#run(this.#items.splice(0, this.#mostItems));
+    while (this.#items.length > 0) await this.#run(this.#items.splice(0, this.#maxItems));
     this.#done = undefined;
   }
 }

@@ -4,24 +4,24 @@
  */
 import { setInterval } from './timers.ts';
 
-const running = new Map<number, { readonly timer: NodeJS.Timeout; readonly looks: Set<() => void> }>();
+const running = new Map<number, { readonly timer: NodeJS.Timeout; readonly callbacks: Set<() => void> }>();
 
 /**
  * Calls a function every `ms` milliseconds, without keeping the process alive. Returns a function that stops the calls.
  */
-export function sharedInterval(look: () => void, ms: number): () => void {
+export function sharedInterval(callback: () => void, ms: number): () => void {
   let shared = running.get(ms);
   if (shared === undefined) {
-    const looks = new Set<() => void>();
-    const timer = setInterval(() => looks.forEach((each) => each()), ms);
+    const callbacks = new Set<() => void>();
+    const timer = setInterval(() => callbacks.forEach((each) => each()), ms);
     timer.unref();
-    shared = { timer, looks };
+    shared = { timer, callbacks };
     running.set(ms, shared);
   }
-  const { timer, looks } = shared;
-  looks.add(look);
+  const { timer, callbacks } = shared;
+  callbacks.add(callback);
   return () => {
-    if (!looks.delete(look) || looks.size > 0) return;
+    if (!callbacks.delete(callback) || callbacks.size > 0) return;
     clearInterval(timer);
     running.delete(ms);
   };

@@ -3,12 +3,12 @@
  * lint rule ensures that celeriac uses these functions instead.
  */
 
-const LONGEST_MS = 2 ** 31 - 1;
+const MAX_DELAY_MS = 2 ** 31 - 1;
 
 /** Like the global `setTimeout`, but supports any delay. A delay of Infinity never fires. */
 export function setTimeout(run: () => void, ms = 0): NodeJS.Timeout {
-  if (!(ms > LONGEST_MS)) return globalThis.setTimeout(run, ms);
-  const { parts, partMs } = inParts(ms);
+  if (!(ms > MAX_DELAY_MS)) return globalThis.setTimeout(run, ms);
+  const { parts, partMs } = splitDelay(ms);
   let left = parts;
   const timer = globalThis.setTimeout(() => {
     left -= 1;
@@ -20,8 +20,8 @@ export function setTimeout(run: () => void, ms = 0): NodeJS.Timeout {
 
 /** Like the global `setInterval`, but supports any interval. */
 export function setInterval(run: () => void, ms: number): NodeJS.Timeout {
-  if (!(ms > LONGEST_MS)) return globalThis.setInterval(run, ms);
-  const { parts, partMs } = inParts(ms);
+  if (!(ms > MAX_DELAY_MS)) return globalThis.setInterval(run, ms);
+  const { parts, partMs } = splitDelay(ms);
   let left = parts;
   return globalThis.setInterval(() => {
     left -= 1;
@@ -31,8 +31,8 @@ export function setInterval(run: () => void, ms: number): NodeJS.Timeout {
   }, partMs);
 }
 
-function inParts(ms: number): { readonly parts: number; readonly partMs: number } {
-  if (ms === Infinity) return { parts: Infinity, partMs: LONGEST_MS };
-  const parts = Math.ceil(ms / LONGEST_MS);
+function splitDelay(ms: number): { readonly parts: number; readonly partMs: number } {
+  if (ms === Infinity) return { parts: Infinity, partMs: MAX_DELAY_MS };
+  const parts = Math.ceil(ms / MAX_DELAY_MS);
   return { parts, partMs: ms / parts };
 }

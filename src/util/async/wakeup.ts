@@ -1,12 +1,12 @@
 /** Wakes up a single waiting loop. If the loop is not waiting, the wakeup is remembered for its next wait. */
 import { setTimeout } from './timers.ts';
 
-export class Nudge {
-  #given = false;
+export class Wakeup {
+  #isPending = false;
   #wake: (() => void) | undefined;
 
-  give(): void {
-    this.#given = true;
+  notify(): void {
+    this.#isPending = true;
     this.#wake?.();
   }
 
@@ -15,7 +15,7 @@ export class Nudge {
    * timeout.
    */
   async wait(ms?: number): Promise<boolean> {
-    if (!this.#given) {
+    if (!this.#isPending) {
       await new Promise<void>((resolve) => {
         const timer = ms === undefined ? undefined : setTimeout(resolve, ms);
         this.#wake = () => {
@@ -25,8 +25,8 @@ export class Nudge {
       });
       this.#wake = undefined;
     }
-    const wasGiven = this.#given;
-    this.#given = false;
-    return wasGiven;
+    const wasNotified = this.#isPending;
+    this.#isPending = false;
+    return wasNotified;
   }
 }

@@ -4,7 +4,7 @@ import { setTimeout } from './timers.ts';
  * Waits for `work` to settle, for at most `ms`. Never rejects, so it is suited to final cleanup steps whose failure can
  * be ignored.
  */
-export function within(ms: number, work: Promise<unknown>): Promise<void> {
+export function withTimeout(ms: number, work: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, ms);
     const end = (): void => {

@@ -24,7 +24,7 @@ export function controlGroups(controller: 'cpu' | 'memory', read: ReadText = rea
     if (!isUnified && !controllers.split(',').includes(controller)) return [];
     const mounts = isUnified ? [''] : [...new Set([controllers, controller])];
     return mounts.flatMap((mount) =>
-      around(path).map((group): ControlGroup => ({
+      withAncestors(path).map((group): ControlGroup => ({
         version: isUnified ? 2 : 1,
         text: (file) => read(join(CGROUPS, mount, group, file))?.trim() ?? '',
       })),
@@ -33,18 +33,18 @@ export function controlGroups(controller: 'cpu' | 'memory', read: ReadText = rea
 }
 
 /** Returns the smallest of the groups' limits, or null if no group has a limit. */
-export function leastOf(limits: readonly (number | null)[]): number | null {
-  const least = Math.min(...limits.filter((limit) => limit !== null));
-  return Number.isFinite(least) ? least : null;
+export function minLimit(limits: readonly (number | null)[]): number | null {
+  const min = Math.min(...limits.filter((limit) => limit !== null));
+  return Number.isFinite(min) ? min : null;
 }
 
 /**
  * Returns the path of a group and of all its ancestors. Inside a container, the path often refers to the host's
  * hierarchy, and only `/` exists.
  */
-function around(path: string): string[] {
+function withAncestors(path: string): string[] {
   const whole = join('/', path);
-  return whole === '/' ? ['/'] : [whole, ...around(dirname(whole))];
+  return whole === '/' ? ['/'] : [whole, ...withAncestors(dirname(whole))];
 }
 
 function readText(path: string): string | null {

@@ -3,7 +3,7 @@
  * quota. Counterpart: cpu_budget of celery/utils/sysinfo.py, 5.7.0.
  */
 import { availableParallelism } from 'node:os';
-import { controlGroups, leastOf, type ReadText } from './cgroups.ts';
+import { controlGroups, minLimit, type ReadText } from './cgroups.ts';
 
 /** Returns the number of usable CPUs. A fractional quota is rounded up, so that it can be fully used. */
 export function usableCpus(read?: ReadText): number {
@@ -13,7 +13,7 @@ export function usableCpus(read?: ReadText): number {
 
 /** Returns the smallest CPU quota of this process's cgroup and its ancestors, in CPUs, or null if there is none. */
 export function cpuQuota(read?: ReadText): number | null {
-  return leastOf(
+  return minLimit(
     controlGroups('cpu', read).map(({ version, text }) =>
       quotaOf(version === 2 ? text('cpu.max') : `${text('cpu.cfs_quota_us')} ${text('cpu.cfs_period_us')}`),
     ),

@@ -15,7 +15,7 @@ const IDLE_CPU_MS = 250;
  * Larger heaps are not collected, because the collection blocks the event loop for a time that grows with the heap
  * size.
  */
-const LARGEST_HEAP_BYTES = 128 * 1024 * 1024;
+const MAX_HEAP_BYTES = 128 * 1024 * 1024;
 
 /**
  * Runs one garbage collection in the first idle interval after startup or after a busy period. Returns a function that
@@ -42,8 +42,8 @@ export function collectWhenIdle(collect: () => unknown = collectGarbage): () => 
  * Forces a garbage collection through an in-process inspector session, which needs no V8 flag and opens no port. Never
  * rejects.
  */
-export async function collectGarbage(largestHeapBytes = LARGEST_HEAP_BYTES): Promise<void> {
-  if (getHeapStatistics().used_heap_size > largestHeapBytes) return;
+export async function collectGarbage(maxHeapBytes = MAX_HEAP_BYTES): Promise<void> {
+  if (getHeapStatistics().used_heap_size > maxHeapBytes) return;
   try {
     const { Session } = await import('node:inspector/promises');
     const session = new Session();

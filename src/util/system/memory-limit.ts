@@ -1,9 +1,9 @@
 /** Reads the cgroup memory limit of this process, and the number of out-of-memory kills. */
-import { controlGroups, leastOf, type ReadText } from './cgroups.ts';
+import { controlGroups, minLimit, type ReadText } from './cgroups.ts';
 
 /** Returns the smallest memory limit of this process's cgroup and its ancestors, in bytes, or null if there is none. */
 export function memoryLimit(read?: ReadText): number | null {
-  return leastOf(
+  return minLimit(
     controlGroups('memory', read).map(({ version, text }) => {
       const bytes = Number(text(version === 2 ? 'memory.max' : 'memory.limit_in_bytes') || NaN);
       // cgroup v1 represents "no limit" as a huge number: the largest multiple of the page size.
@@ -16,7 +16,7 @@ export function memoryLimit(read?: ReadText): number | null {
  * Returns the number of processes in this cgroup that the kernel's OOM killer has killed, or null if it is not
  * available.
  */
-export function killedForMemory(read?: ReadText): number | null {
+export function oomKillCount(read?: ReadText): number | null {
   for (const { version, text } of controlGroups('memory', read)) {
     const [, count] = /^oom_kill (\d+)$/mu.exec(text(version === 2 ? 'memory.events' : 'memory.oom_control')) ?? [];
     if (count !== undefined) return Number(count);

@@ -17,7 +17,7 @@ import { dirname, resolve } from 'node:path';
  */
 const IN_PLACE = new Set(['EACCES', 'EBUSY', 'EPERM', 'EROFS']);
 /** Maximum number of symbolic links to follow, the same as on Linux. */
-const MOST_LINKS = 40;
+const MAX_LINKS = 40;
 
 /**
  * Replaces a file atomically, so that readers see either the old or the new content, even after a power failure. A new
@@ -25,7 +25,7 @@ const MOST_LINKS = 40;
  * replaced, it is overwritten in place, which is not atomic.
  */
 export function replaceFile(given: string, text: string): void {
-  const path = fileBehind(given);
+  const path = resolveSymlinks(given);
   // Write directly to special files such as `/dev/null`, which must not be replaced.
   if (isSpecial(path)) {
     writeFileSync(path, text);
@@ -48,9 +48,9 @@ export function replaceFile(given: string, text: string): void {
 }
 
 /** Follows symbolic links and returns the final path, even if the target does not exist yet. */
-export function fileBehind(path: string): string {
+export function resolveSymlinks(path: string): string {
   let file = path;
-  for (let links = 0; links < MOST_LINKS; links++) {
+  for (let links = 0; links < MAX_LINKS; links++) {
     if (lstatSync(file, { throwIfNoEntry: false })?.isSymbolicLink() !== true) return file;
     file = resolve(realpathSync(dirname(file)), readlinkSync(file));
   }

@@ -35,6 +35,6 @@ function classOf(body: string): string {
 }
 
 /** Escapes a string for use as a literal in a Redis glob pattern. */
-export function globSafe(text: string): string {
+export function escapeGlob(text: string): string {
   return text.replace(/[\\*?[\]^]/g, '\\$&');
 }

@@ -4,11 +4,11 @@
  *
  * @param name - identifies the shared object, whose shape must stay compatible across releases
  */
-export function oneForAllCopies<Shared extends object>(name: string, make: () => Shared): Shared {
-  const place = Symbol.for(`celeriac.${name}`);
-  const existing = Reflect.get(globalThis, place) as Shared | undefined;
+export function globalSingleton<Shared extends object>(name: string, make: () => Shared): Shared {
+  const key = Symbol.for(`celeriac.${name}`);
+  const existing = Reflect.get(globalThis, key) as Shared | undefined;
   if (existing !== undefined) return existing;
   const made = make();
-  Object.defineProperty(globalThis, place, { value: made });
+  Object.defineProperty(globalThis, key, { value: made });
   return made;
 }

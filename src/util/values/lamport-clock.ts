@@ -9,7 +9,7 @@
 /**
  * Largest timestamp that is adopted from a message. It leaves another 2^52 increments within the safe integer range.
  */
-const FURTHEST = 2 ** 52;
+const MAX_TIMESTAMP = 2 ** 52;
 
 export class LamportClock {
   #value: number;
@@ -30,7 +30,7 @@ export class LamportClock {
 
   /** Advances the clock past the timestamp of a received message, and returns the new value. */
   adjust(other: unknown): number {
-    if (typeof other === 'number' && other > this.#value && other <= FURTHEST && Number.isInteger(other)) {
+    if (typeof other === 'number' && other > this.#value && other <= MAX_TIMESTAMP && Number.isInteger(other)) {
       this.#value = other;
     }
     return this.forward();

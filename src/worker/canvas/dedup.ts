@@ -28,7 +28,7 @@ export interface DeduplicationPorts {
  */
 export type EarlierSuccess = 'none' | 'settled' | 'again';
 
-export async function earlierSuccess(request: Request, ports: DeduplicationPorts): Promise<EarlierSuccess> {
+export async function checkEarlierSuccess(request: Request, ports: DeduplicationPorts): Promise<EarlierSuccess> {
   const { backend, successful, logger } = ports;
   const { id, name } = request;
   if (!successful.has(id)) {
@@ -46,7 +46,7 @@ export async function earlierSuccess(request: Request, ports: DeduplicationPorts
       return 'none';
     }
     if (meta.status !== 'SUCCESS') return 'none';
-    if (!(await isFollowedUp(request, meta, ports))) return 'again';
+    if (!(await sendMissingFollowUps(request, meta, ports))) return 'again';
     successful.add(id);
   }
   logger.info(`Task ${name}[${id}] Task already completed successfully.`, request.logFields);
@@ -57,7 +57,7 @@ export async function earlierSuccess(request: Request, ports: DeduplicationPorts
  * Sends any missing follow-up tasks of a task that already succeeded, as Celery does. Counting a chord part twice is
  * harmless. Returns false after a broker or backend error, so that the caller requeues the message.
  */
-async function isFollowedUp(
+async function sendMissingFollowUps(
   request: Request,
   { result, children }: TaskMeta,
   { followUps, logger }: DeduplicationPorts,
@@ -67,7 +67,7 @@ async function isFollowedUp(
   try {
     // A stored result lists children only after all follow-up tasks were sent, so an empty list means they are still
     // unsent.
-    if (isFollowed(embed) && (children ?? []).length === 0) await followUps.proceed(request, result, undefined);
+    if (isFollowed(embed) && (children ?? []).length === 0) await followUps.sendFollowUps(request, result, undefined);
     if (embed.chord !== null) await followUps.count(request, 'SUCCESS', result, undefined);
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error);

@@ -14,7 +14,7 @@ import { countFailed, countPart } from '../../canvas/follow-ups/chord-parts.ts';
 import { isFollowed, sendFollowers } from '../../canvas/follow-ups/continuation.ts';
 import { callErrbacks } from '../../canvas/follow-ups/errbacks.ts';
 import type { FollowUpPorts, Failed, HeaderTask } from '../../canvas/follow-ups/ports.ts';
-import { asTask } from './send-in-context.ts';
+import { runInTaskContext } from './send-in-context.ts';
 
 export interface FollowUps {
   /**
@@ -22,7 +22,7 @@ export interface FollowUps {
    *
    * @throws if one of the tasks cannot be sent.
    */
-  proceed(request: Request, value: unknown, children: Children): Promise<Children>;
+  sendFollowUps(request: Request, value: unknown, children: Children): Promise<Children>;
   /** Counts a finished task toward its chord. Does nothing if the task is not part of a chord. @throws EncodeError */
   count(request: Request, state: string, result: unknown, children: Children): Promise<void>;
   /**
@@ -43,18 +43,18 @@ type Children = readonly ResultTuple[] | undefined;
  * Returns true if a successful task has no callbacks, chain or chord. This is the common case, and it skips all canvas
  * work.
  */
-export function isPlain(embed: TaskEmbed): boolean {
+export function hasNoFollowUps(embed: TaskEmbed): boolean {
   return embed.chord === null && !isFollowed(embed);
 }
 
 /** Returns true if a failed task has no errbacks, chain or chord to notify. */
-export function failsAlone(embed: TaskEmbed): boolean {
+export function hasNoFailureFollowUps(embed: TaskEmbed): boolean {
   return embed.chord === null && !isFollowed({ ...embed, callbacks: embed.errbacks });
 }
 
 export function followUps(ports: FollowUpPorts): FollowUps {
   const inTask = (request: Request, children: Children, work: () => Promise<void>): Promise<Children> =>
-    asTask(
+    runInTaskContext(
       request,
       ports.runtime,
       async (context) => {
@@ -63,10 +63,10 @@ export function followUps(ports: FollowUpPorts): FollowUps {
       },
       children,
     );
-  const countUnrun = countFailed(ports);
+  const countFailedPart = countFailed(ports);
   return {
     followCancelled: (task, exception, state) => followCancelled(task, exception, ports, state),
-    proceed: (request, value, children) => {
+    sendFollowUps: (request, value, children) => {
       const { id, headers, body } = request;
       const finished = { id, rootId: headers.rootId, embed: body.embed };
       return inTask(request, children, () => sendFollowers(finished, plainValue(value), ports.app));
@@ -79,8 +79,8 @@ export function followUps(ports: FollowUpPorts): FollowUps {
     fail: async (request, failed, stores, children) => {
       await inTask(request, children, async () => {
         const task = headerTask(request);
-        if (task !== null) await countUnrun(task, failed);
-        await failRest(request.body.embed.chain ?? [], failed, { stores, countFailed: countUnrun }, ports);
+        if (task !== null) await countFailedPart(task, failed);
+        await failRest(request.body.embed.chain ?? [], failed, { stores, countFailed: countFailedPart }, ports);
         await callErrbacks(request.toTaskRequest(), failed, ports);
       });
     },

@@ -11,7 +11,7 @@ import { FAILURE, REJECTED, REVOKED } from '../../protocol/states.ts';
 import type { Request } from '../request/request.ts';
 import type { FollowUps } from './follow-ups.ts';
 
-export interface TakeOutcomeOptions {
+export interface MirrorOutcomeOptions {
   readonly backend: Backend;
   readonly followUps: FollowUps;
   /** The task IDs under which the outcome is stored. Empty if results are ignored. */
@@ -22,17 +22,17 @@ export interface TakeOutcomeOptions {
  * Stores the given outcome for the request and runs its canvas follow-ups. Safe to repeat, because follow-up tasks are
  * sent with the same IDs.
  */
-export async function takeOutcome(
+export async function mirrorOutcome(
   request: Request,
   { status: state, result, traceback }: Pick<TaskMeta, 'status' | 'result' | 'traceback'>,
-  { backend, followUps, ids }: TakeOutcomeOptions,
+  { backend, followUps, ids }: MirrorOutcomeOptions,
 ): Promise<void> {
   const { id, headers, body } = request;
   const { group: groupId, groupIndex, parentId } = headers;
   const hasFailed = state === FAILURE || state === REJECTED;
   const hasSucceeded = !hasFailed && state !== REVOKED;
   let children: readonly ResultTuple[] | undefined = [];
-  if (hasSucceeded && isFollowed(body.embed)) children = await followUps.proceed(request, result, undefined);
+  if (hasSucceeded && isFollowed(body.embed)) children = await followUps.sendFollowUps(request, result, undefined);
   const record = { state, result, traceback, groupId, parentId, children: children ?? [] };
   for (const taskId of ids) await backend.store({ ...record, taskId }, request.type.storeOptions);
   if (hasSucceeded) return followUps.count(request, state, result, children);

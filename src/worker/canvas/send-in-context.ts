@@ -8,7 +8,7 @@ import { inTrace, isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
 
 /** @param children - the tasks that this task has sent so far. */
-export async function asTask<T>(
+export async function runInTaskContext<T>(
   request: Request,
   runtime: TaskRuntime,
   work: (context: TaskContext) => Promise<T>,

@@ -10,11 +10,11 @@
 import type { Backend } from '../../backend/backend.ts';
 import type { Logger } from '../../log.ts';
 import type { Background } from '../../util/async/background.ts';
-import { earlierSuccess } from '../canvas/dedup.ts';
+import { checkEarlierSuccess } from '../canvas/dedup.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
 import type { JobGate } from '../jobs/job-gate.ts';
 import type { Pool } from '../pool/base/pool.ts';
-import type { Passage } from '../request/gate-result.ts';
+import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { Settlement } from '../settling/settle.ts';
@@ -41,18 +41,18 @@ export class Acceptance {
   }
 
   /** Returns true if the handler may run now. Returns a promise only if a step is asynchronous. */
-  accept(request: Request): Passage {
-    const passage = this.#ports.gates.mayStart(request);
-    return typeof passage === 'boolean' ? passage && this.#start(request) : this.#startAfter(passage, request);
+  accept(request: Request): GateResult {
+    const gateResult = this.#ports.gates.mayStart(request);
+    return typeof gateResult === 'boolean' ? gateResult && this.#start(request) : this.#startAfter(gateResult, request);
   }
 
-  async #startAfter(passage: Promise<boolean>, request: Request): Promise<boolean> {
-    const starts = (await passage) && (await this.#start(request));
+  async #startAfter(gateResult: Promise<boolean>, request: Request): Promise<boolean> {
+    const starts = (await gateResult) && (await this.#start(request));
     if (!starts) this.#ports.jobs?.forget(request.delivery);
     return starts;
   }
 
-  #start(request: Request): Passage {
+  #start(request: Request): GateResult {
     const { pool, state } = this.#ports;
     request.startedAt = Date.now() / 1000;
     request.workerPid = pool.assign(request);
@@ -70,7 +70,7 @@ export class Acceptance {
   /** Starts a redelivered task unless it already succeeded. Deduplication applies only to late-ack tasks. */
   async #startUnlessDone(request: Request): Promise<boolean> {
     const { state, backend, followUps, logger } = this.#ports;
-    const earlier = await earlierSuccess(request, { backend, successful: state.successful, followUps, logger });
+    const earlier = await checkEarlierSuccess(request, { backend, successful: state.successful, followUps, logger });
     if (earlier === 'none') {
       this.#storeStarted(request);
       return true;

@@ -23,7 +23,7 @@ import type { LimitGate } from '../gates/limit-gate.ts';
 import { PythonLocks } from '../gates/python-locks.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import { Receiver } from './receiver.ts';
-import { asTask } from '../canvas/send-in-context.ts';
+import { runInTaskContext } from '../canvas/send-in-context.ts';
 import { sendRetry } from '../settling/retry-message.ts';
 import { Settlement } from '../settling/settle.ts';
 import type { Request } from '../request/request.ts';
@@ -32,18 +32,18 @@ import type { TaskEvents } from '../reporting/task-events.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 import { compileTaskTypes, type TaskType } from '../request/task-type.ts';
 import type { UniqueGate } from '../gates/unique-gate.ts';
-import { refuseUnknown } from './unknown-task.ts';
+import { failUnknownTask } from './unknown-task.ts';
 import { zoneOf } from '../../client/zone.ts';
-import { failureKeeper } from '../settling/record-failure.ts';
-import { Keepers } from '../settling/cleanup-hooks.ts';
-import { Arrivals } from '../reporting/task-received.ts';
+import { createFailureRecorder } from '../settling/record-failure.ts';
+import { CleanupHooks } from '../settling/cleanup-hooks.ts';
+import { ReceivedReporter } from '../reporting/task-received.ts';
 import { Gates } from './gates.ts';
 import { createStrategy, type Strategy, type StrategyPorts } from './strategy.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Channel } from '../../broker/channel.ts';
 import { RevokedMessages } from './revoked-messages.ts';
 
-export interface RoadPorts {
+export interface ConsumerPorts {
   readonly app: Celeriac;
   readonly backend: Backend;
   readonly nodename: string;
@@ -54,7 +54,7 @@ export interface RoadPorts {
   /** Returns those of the given worker instances that only lost their lease and did not crash. */
   readonly outlived: (instances: readonly string[]) => Promise<string[]>;
   /** Aborted when the worker stops. */
-  readonly leaving: AbortSignal;
+  readonly stopSignal: AbortSignal;
   readonly state: WorkerState;
   readonly pool: Pool;
   readonly runtime: TaskRuntime<Celeriac>;
@@ -72,32 +72,32 @@ export interface RoadPorts {
   /** Parks a message in Redis until its ETA, given in Unix seconds. */
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
   /** Requeues a request that was still being admitted when the worker began to stop. */
-  readonly putBack: (request: Request) => Promise<void>;
+  readonly requeue: (request: Request) => Promise<void>;
   /**
    * Requeues a message whose task is not registered here, for another worker on the queue. Returns false if no worker
    * runs that task.
    */
-  readonly leaveToOthers: (delivery: Delivery, task: string) => Promise<boolean>;
+  readonly requeueUnmarked: (delivery: Delivery, task: string) => Promise<boolean>;
   /** Adds a request to the list of requests that wait for a free slot. */
   readonly reserve: (request: Request) => void;
   /** Called when the worker may have capacity for more messages. */
   readonly demandChanged: () => void;
 }
 
-export interface Road {
+export interface Consumer {
   readonly receiver: Receiver;
   /** The registered tasks, by name. */
   readonly types: ReadonlyMap<string, TaskType>;
   readonly gates: Gates;
   readonly acceptance: Acceptance;
-  readonly keepers: Keepers;
+  readonly cleanupHooks: CleanupHooks;
   readonly revoked: RevokedMessages;
   readonly settlement: Settlement;
   /** Handles jobs. Undefined without a result backend, because job state is stored there. */
   readonly jobs: JobGate | undefined;
 }
 
-export function openRoad(ports: RoadPorts): Road {
+export function openConsumer(ports: ConsumerPorts): Consumer {
   const { app, backend, nodename, state, pool, runtime, events, observer, background, accept, maxBodyBytes } = ports;
   const { config, logger } = app;
   const { celeriacHideArguments: hidesArguments, celeriacMaxCrashes: maxCrashes } = config;
@@ -106,20 +106,20 @@ export function openRoad(ports: RoadPorts): Road {
     followUps: followers,
     nodename,
     instance: ports.instance,
-    signal: ports.leaving,
+    signal: ports.stopSignal,
     successful: state.successful,
     park: ports.park,
     recall: (id, atMs) => void revoked.endAt(id, atMs),
-    putBack: ports.putBack,
+    requeue: ports.requeue,
   });
   const revoked: RevokedMessages = new RevokedMessages({
     ...{ state, logger, rateLimits: ports.rateLimits, channel: ports.channel, settings: ports.broker },
     gates: () => gates,
-    signal: ports.leaving,
+    signal: ports.stopSignal,
   });
   app.watchFollowUps();
   const pythonLocks = new PythonLocks(app);
-  const keepers = new Keepers([
+  const cleanupHooks = new CleanupHooks([
     pythonLocks,
     revoked,
     {
@@ -149,22 +149,23 @@ export function openRoad(ports: RoadPorts): Road {
     hostname: nodename,
     hidesArguments,
     maxCrashes,
-    keepFailure: failureKeeper(config, { redis: ports.channel.redis, keys: ports.broker.keys }, logger),
-    leaving: ports.leaving,
+    recordFailure: createFailureRecorder(config, { redis: ports.channel.redis, keys: ports.broker.keys }, logger),
+    stopSignal: ports.stopSignal,
     successful: state.successful,
-    keepers,
+    cleanupHooks,
     observer,
-    report: (request, settled) => asTask(request, runtime, async (task) => reportSettled(task, settled)),
+    report: (request, settled) => runInTaskContext(request, runtime, async (task) => reportSettled(task, settled)),
     finish: (request, ending) => hooks.finish(request, ending),
-    sendRetry: (request, outcome) => asTask(request, runtime, () => sendRetry(app.sender, config, request, outcome)),
+    sendRetry: (request, outcome) =>
+      runInTaskContext(request, runtime, () => sendRetry(app.sender, config, request, outcome)),
   });
   const { unique, limits, rateLimits, outlived, park, reserve } = ports;
   const gates: Gates = new Gates({
-    ...{ state, settlement, keepers, observer, background, jobs, unique, limits, rateLimits },
+    ...{ state, settlement, cleanupHooks, observer, background, jobs, unique, limits, rateLimits },
     ...{ maxCrashes, outlived, park, reserve },
     pythonLocks,
-    arrivals: new Arrivals(events, logger),
-    answered: ports.demandChanged,
+    arrivals: new ReceivedReporter(events, logger),
+    onDecided: ports.demandChanged,
   });
   const acceptance = new Acceptance({
     gates,
@@ -193,8 +194,8 @@ export function openRoad(ports: RoadPorts): Road {
     maxBodyBytes,
     hidesArguments,
     strategyOf: (name) => strategies.get(name),
-    refuseUnknown: async (delivery, task, error) => {
-      if (!(await ports.leaveToOthers(delivery, task.task))) await refuseUnknown(delivery, task, error, unknown);
+    rejectUnknown: async (delivery, task, error) => {
+      if (!(await ports.requeueUnmarked(delivery, task.task))) await failUnknownTask(delivery, task, error, unknown);
     },
   });
   const types = compileTaskTypes(app.registry, config, logger);
@@ -209,5 +210,5 @@ export function openRoad(ports: RoadPorts): Road {
     rateLimits.set(name, type.rateLimit);
     strategies.set(name, createStrategy(type, strategyPorts));
   }
-  return { receiver, types, gates, acceptance, keepers, revoked, settlement, jobs };
+  return { receiver, types, gates, acceptance, cleanupHooks, revoked, settlement, jobs };
 }

@@ -3,11 +3,11 @@ import type { Outcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 
-export function outcomeThatCounts(request: Request, outcome: Outcome, state: WorkerState): Outcome {
+export function finalOutcome(request: Request, outcome: Outcome, state: WorkerState): Outcome {
   if (outcome.kind !== 'retry' && outcome.kind !== 'failure') return outcome;
   // The worker aborted the handler after losing its lease, so requeue the task instead of failing it. The requeue is a
   // no-op if another worker already owns the message.
-  if (request.hasLostLimit && !request.isAcknowledged)
+  if (request.hasLostPermit && !request.isAcknowledged)
     return {
       kind: 'rejected',
       reason: 'the worker lost its lease',

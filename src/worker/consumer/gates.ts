@@ -12,20 +12,20 @@ import type { PythonLocks } from '../gates/python-locks.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import type { UniqueGate } from '../gates/unique-gate.ts';
 import type { JobGate } from '../jobs/job-gate.ts';
-import { LATER, type Passage } from '../request/gate-result.ts';
+import { LATER, type GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
-import type { Keepers } from '../settling/cleanup-hooks.ts';
-import { kills } from '../settling/poison.ts';
+import type { CleanupHooks } from '../settling/cleanup-hooks.ts';
+import { exceedsCrashLimit } from '../settling/poison.ts';
 import type { Settlement } from '../settling/settle.ts';
-import type { Arrivals } from '../reporting/task-received.ts';
+import type { ReceivedReporter } from '../reporting/task-received.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 
 export interface GatesPorts {
   readonly state: WorkerState;
   readonly settlement: Pick<Settlement, 'settle'>;
-  readonly keepers: Keepers;
-  readonly arrivals: Arrivals;
+  readonly cleanupHooks: CleanupHooks;
+  readonly arrivals: ReceivedReporter;
   readonly observer: TaskObserver | undefined;
   readonly background: Background;
   /** Undefined without a result backend. */
@@ -44,16 +44,16 @@ export interface GatesPorts {
   /** Adds the request to those waiting for a free slot (`Dispatcher.reserve`). */
   readonly reserve: (request: Request) => void;
   /** Called when a gate has finished an asynchronous check, which lowers `Gates.pending`. */
-  readonly answered: () => void;
+  readonly onDecided: () => void;
 }
 
 export class Gates {
-  readonly #onArrival: readonly ((request: Request) => Passage | typeof LATER)[] = [
+  readonly #onArrival: readonly ((request: Request) => GateResult | typeof LATER)[] = [
     (request) => this.#ports.jobs?.complete(request) ?? true,
-    (request) => this.#arrivesAlive(request),
-    (request) => request.isForLater || this.#hasRoomUnderRateLimit(request),
-    (request) => this.#announce(request),
-    (request) => !request.isForLater || this.#waitForEta(request),
+    (request) => this.#checkOnArrival(request),
+    (request) => request.hasFutureEta || this.#hasRoomUnderRateLimit(request),
+    (request) => this.#reportReceived(request),
+    (request) => !request.hasFutureEta || this.#waitForEta(request),
     (request) => this.#takeUniqueKey(request),
     (request) => this.#ports.limits()?.admit(request) ?? true,
     (request) => this.#waitForRateLimit(request),
@@ -61,26 +61,26 @@ export class Gates {
 
   // After the gates above, the request waits for a slot (dispatcher.ts). The gates below run once it has one.
 
-  readonly #withSlot: readonly ((request: Request) => Passage)[] = [
-    (request) => this.#isAlive(request),
+  readonly #withSlot: readonly ((request: Request) => GateResult)[] = [
+    (request) => this.#checkBeforeStart(request),
     (request) => this.#jobMayStart(request),
-    (request) => this.#isHarmless(request),
+    (request) => this.#checkCrashLimit(request),
     (request) => this.#ports.unique()?.begin(request) ?? true,
     (request) => this.#ports.pythonLocks.starting(request),
     // Check again for a revoke or expiry, because the gates above may have waited for Redis.
-    (request) => this.#isAlive(request),
+    (request) => this.#checkBeforeStart(request),
   ];
 
   readonly #ports: GatesPorts;
-  readonly #asking = new Set<Promise<void>>();
+  readonly #pending = new Set<Promise<void>>();
 
   constructor(ports: GatesPorts) {
     this.#ports = ports;
   }
 
   /** The number of requests for which a gate is waiting for Redis. Each may need a slot shortly. */
-  get asking(): number {
-    return this.#asking.size;
+  get pending(): number {
+    return this.#pending.size;
   }
 
   /**
@@ -90,10 +90,10 @@ export class Gates {
   admit(request: Request): Promise<void> | undefined {
     for (let gate; (gate = this.#onArrival[request.gatesPassed]) !== undefined;) {
       request.gatesPassed += 1;
-      const passage = gate(request);
-      if (passage === true) continue;
-      if (passage === false) this.#ports.keepers.left(request);
-      return passage instanceof Promise ? this.#awaitAnswer(request, passage) : undefined;
+      const gateResult = gate(request);
+      if (gateResult === true) continue;
+      if (gateResult === false) this.#ports.cleanupHooks.left(request);
+      return gateResult instanceof Promise ? this.#awaitDecision(request, gateResult) : undefined;
     }
     this.#ports.reserve(request);
     return undefined;
@@ -101,9 +101,9 @@ export class Gates {
 
   /** Continues admission after a gate that returned `LATER` has made its decision. */
   resume(request: Request, passes: boolean): void {
-    const { keepers, background } = this.#ports;
+    const { cleanupHooks, background } = this.#ports;
     if (!passes) {
-      keepers.left(request);
+      cleanupHooks.left(request);
       return;
     }
     const pending = this.admit(request);
@@ -111,72 +111,76 @@ export class Gates {
   }
 
   /** Runs the remaining gates for a request that has been assigned a slot. Returns true if the task may start. */
-  mayStart(request: Request, from = 0): Passage {
+  mayStart(request: Request, from = 0): GateResult {
     for (let at = from, gate; (gate = this.#withSlot[at]) !== undefined; at += 1) {
-      const passage = gate(request);
-      if (passage === false) return false;
-      if (passage !== true) return passage.then((passes) => passes && this.mayStart(request, at + 1));
+      const gateResult = gate(request);
+      if (gateResult === false) return false;
+      if (gateResult !== true) return gateResult.then((passes) => passes && this.mayStart(request, at + 1));
     }
     return true;
   }
 
   /** Settles a revoked or expired request in the background. The request must not have a slot or be reserved. */
   discard(request: Request, reason: 'revoked' | 'expired'): void {
-    this.#leaveAfter(request, 'ending a task', this.#ports.settlement.settle(request, { kind: 'discarded', reason }));
+    this.#finishInBackground(
+      request,
+      'ending a task',
+      this.#ports.settlement.settle(request, { kind: 'discarded', reason }),
+    );
   }
 
-  isDead(request: Request): boolean {
-    return this.#causeOfDeath(request) !== null;
+  isRevokedOrExpired(request: Request): boolean {
+    return this.#discardReason(request) !== null;
   }
 
   /** Resolves when no gate is waiting for Redis. */
   async idle(): Promise<void> {
-    while (this.#asking.size > 0) await Promise.allSettled(this.#asking);
+    while (this.#pending.size > 0) await Promise.allSettled(this.#pending);
   }
 
-  #awaitAnswer(request: Request, passage: Promise<boolean>): Promise<void> {
-    const answer = (passes: boolean): void => {
-      this.#asking.delete(asking);
+  #awaitDecision(request: Request, gateResult: Promise<boolean>): Promise<void> {
+    const decide = (passes: boolean): void => {
+      this.#pending.delete(pending);
       this.resume(request, passes);
-      this.#ports.answered();
+      this.#ports.onDecided();
     };
-    const asking: Promise<void> = passage.then(answer, (error: unknown) => {
-      answer(false);
+    const pending: Promise<void> = gateResult.then(decide, (error: unknown) => {
+      decide(false);
       throw error;
     });
-    this.#asking.add(asking);
-    return asking;
+    this.#pending.add(pending);
+    return pending;
   }
 
   /**
    * Finishes `step` in the background, then runs the cleanup hooks. The request no longer needs a slot, so the worker
    * can fetch other messages meanwhile.
    */
-  #leaveAfter(request: Request, what: string, step: Promise<void>): typeof LATER {
-    const { background, keepers } = this.#ports;
+  #finishInBackground(request: Request, what: string, step: Promise<void>): typeof LATER {
+    const { background, cleanupHooks } = this.#ports;
     background.run(
       what,
-      step.finally(() => keepers.left(request)),
+      step.finally(() => cleanupHooks.left(request)),
     );
     return LATER;
   }
 
   /** Returns the reason why a task must be discarded (revoked or expired), or null if it may run. */
-  #causeOfDeath(request: Request): 'revoked' | 'expired' | null {
+  #discardReason(request: Request): 'revoked' | 'expired' | null {
     if (request.isRevoked || this.#ports.state.isRevoked(request.headers)) return 'revoked';
     return request.isExpired ? 'expired' : null;
   }
 
-  #arrivesAlive(request: Request): true | typeof LATER {
-    const reason = this.#causeOfDeath(request);
+  #checkOnArrival(request: Request): true | typeof LATER {
+    const reason = this.#discardReason(request);
     if (reason === null) return true;
-    this.#ports.arrivals.dead(request, reason);
+    this.#ports.arrivals.discarded(request, reason);
     this.discard(request, reason);
     return LATER;
   }
 
-  #isAlive(request: Request): Passage {
-    const reason = this.#causeOfDeath(request);
+  #checkBeforeStart(request: Request): GateResult {
+    const reason = this.#discardReason(request);
     return reason === null || this.#ports.settlement.settle(request, { kind: 'discarded', reason }).then(() => false);
   }
 
@@ -184,11 +188,11 @@ export class Gates {
    * Requeues the message if too many tasks of its type already wait for `rate_limit`. This must run before the gates
    * that acquire keys or permits.
    */
-  #hasRoomUnderRateLimit(request: Request): Passage {
-    return this.#ports.rateLimits.leaveInList(request)?.then(() => false) ?? true;
+  #hasRoomUnderRateLimit(request: Request): GateResult {
+    return this.#ports.rateLimits.requeueIfFull(request)?.then(() => false) ?? true;
   }
 
-  #announce(request: Request): true {
+  #reportReceived(request: Request): true {
     this.#ports.arrivals.received(request);
     return true;
   }
@@ -197,14 +201,14 @@ export class Gates {
    * Parks a message until its ETA. Differs from Celery: the message waits in Redis instead of in memory, so it does not
    * count against the prefetch and survives this worker.
    */
-  #waitForEta(request: Request): Passage | typeof LATER {
+  #waitForEta(request: Request): GateResult | typeof LATER {
     // A unique task must own its key while it waits, so the unique gate parks it instead.
     if (request.type.definition.options.unique !== undefined) return true;
     const parked = this.#ports.park(request.delivery, Number(request.etaMs) / 1000);
-    return this.#leaveAfter(request, 'parking a message', parked);
+    return this.#finishInBackground(request, 'parking a message', parked);
   }
 
-  #takeUniqueKey(request: Request): Passage {
+  #takeUniqueKey(request: Request): GateResult {
     const unique = request.type.definition.options.unique === undefined ? undefined : this.#ports.unique();
     return unique?.enter(request) ?? true;
   }
@@ -216,23 +220,23 @@ export class Gates {
   }
 
   /** A job starts unless it is paused, cancelled, or continued under another id. */
-  #jobMayStart(request: Request): Passage {
+  #jobMayStart(request: Request): GateResult {
     const { jobs } = this.#ports;
     if (jobs?.isJob(request) !== true) return true;
     request.acksLate = request.type.jobsAckLate;
     return jobs.mayStart(request);
   }
 
-  #isHarmless(request: Request): Passage {
+  #checkCrashLimit(request: Request): GateResult {
     const { crashes } = request;
-    if (crashes === null || !kills(crashes, this.#ports.maxCrashes)) return true;
-    return this.#ports.outlived(crashes.alone).then(async (living) => {
-      if (living.length === 0) await this.#ports.settlement.settle(request, { kind: 'poison', crashes });
+    if (crashes === null || !exceedsCrashLimit(crashes, this.#ports.maxCrashes)) return true;
+    return this.#ports.outlived(crashes.alone).then(async (alive) => {
+      if (alive.length === 0) await this.#ports.settlement.settle(request, { kind: 'poison', crashes });
       else {
         // Some recorded crashes were only lost leases of workers that are still alive. Requeue the message without
         // those entries.
         request.isAcknowledged = true;
-        await request.delivery.requeue({ ...crashes, alone: crashes.alone.filter((each) => !living.includes(each)) });
+        await request.delivery.requeue({ ...crashes, alone: crashes.alone.filter((each) => !alive.includes(each)) });
       }
       return false;
     });

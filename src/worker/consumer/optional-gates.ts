@@ -13,7 +13,7 @@ import type { Request } from '../request/request.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import type { LimitGate } from '../gates/limit-gate.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
-import type { Road } from './consumer.ts';
+import type { Consumer } from './consumer.ts';
 import type { UniqueGate } from '../gates/unique-gate.ts';
 
 export interface OptionalGatesOptions {
@@ -22,11 +22,11 @@ export interface OptionalGatesOptions {
   readonly channel: () => Channel;
   readonly dispatcher: () => Dispatcher;
   readonly rateLimits: () => RateLimits;
-  readonly isNobodys: (queue: string, task: string) => boolean;
+  readonly isUnknownEverywhere: (queue: string, task: string) => boolean;
   /** Called with the limit permits that other workers released because they considered this worker dead. */
   readonly lost: (slots: ReadonlySet<string>) => void;
   /** `consumer` and `backend` are available only after the worker has started. */
-  readonly road: () => Road;
+  readonly consumer: () => Consumer;
   readonly backend: () => Backend;
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
   readonly background: Background;
@@ -54,16 +54,16 @@ export class OptionalGates {
   }
 
   async openIfNeeded(): Promise<void> {
-    const { config, channel, road } = this.#options;
-    const tasks = [...road().types.values()].map(({ definition }) => definition.options);
+    const { config, channel, consumer } = this.#options;
+    const tasks = [...consumer().types.values()].map(({ definition }) => definition.options);
     const hasLimits =
       Object.keys(config.celeriacQueueLimits).length > 0 || tasks.some(({ limits }) => limits !== undefined);
-    if (hasLimits || (await channel().hasWaiting())) await this.openLimits();
+    if (hasLimits || (await channel().hasWaiting())) await this.setupLimits();
     if (tasks.some(({ unique }) => unique !== undefined)) await this.#openUnique();
   }
 
   /** Opens the limit gate once. If that fails, for example with a Redis error, the next call tries again. */
-  openLimits(): Promise<LimitGate> {
+  setupLimits(): Promise<LimitGate> {
     this.#limitsOpening ??= this.#createLimits().catch((error: unknown) => {
       this.#limitsOpening = undefined;
       throw error;
@@ -92,21 +92,22 @@ export class OptionalGates {
   }
 
   async #createLimits(): Promise<LimitGate> {
-    const { config, broker, channel, dispatcher, rateLimits, road, isNobodys, lost, logger } = this.#options;
-    const { openLimits } = await import('../gates/setup-limits.ts');
+    const { config, broker, channel, dispatcher, rateLimits, consumer, isUnknownEverywhere, lost, logger } =
+      this.#options;
+    const { setupLimits } = await import('../gates/setup-limits.ts');
     const { readQueueLimits } = await import('../../tasks/options/limit-options.ts');
-    this.#limits = await openLimits({
+    this.#limits = await setupLimits({
       channel: channel(),
       broker,
-      types: road().types,
+      types: consumer().types,
       logger,
-      resume: (request, passes) => road().gates.resume(request, passes),
-      free: () => dispatcher().spare,
-      ahead: () => dispatcher().roomAhead,
+      resume: (request, passes) => consumer().gates.resume(request, passes),
+      free: () => dispatcher().spareSlots,
+      ahead: () => dispatcher().prefetchRoom,
       declined: () => dispatcher().poolChanged(),
-      fail: (request, error) => this.#refuse(request, error),
+      fail: (request, error) => this.#fail(request, error),
       rateLimits: rateLimits(),
-      isNobodys,
+      isUnknownEverywhere: isUnknownEverywhere,
       lost,
       queueLimits: readQueueLimits(config.celeriacQueueLimits),
     });
@@ -114,8 +115,8 @@ export class OptionalGates {
   }
 
   async #openUnique(): Promise<void> {
-    const { broker, channel, road, backend, park, background, logger } = this.#options;
-    const { settlement } = road();
+    const { broker, channel, consumer, backend, park, background, logger } = this.#options;
+    const { settlement } = consumer();
     const { UniqueGate: Gate } = await import('../gates/unique-gate.ts');
     this.#unique = new Gate({
       channel: channel(),
@@ -129,7 +130,7 @@ export class OptionalGates {
   }
 
   /** Fails a task without running it. */
-  #refuse(request: Request, error: Error): Promise<void> {
-    return this.#options.road().settlement.settle(request, { kind: 'refused', error });
+  #fail(request: Request, error: Error): Promise<void> {
+    return this.#options.consumer().settlement.settle(request, { kind: 'refused', error });
   }
 }

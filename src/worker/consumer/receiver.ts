@@ -9,7 +9,7 @@
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { ContentDisallowedError, DecodeError, InvalidTaskError, NotRegisteredError } from '../../errors.ts';
-import { HIDDEN, SAID, sentences, type Logger } from '../../log.ts';
+import { HIDDEN, JSON_ONLY, sentences, type Logger } from '../../log.ts';
 import { readBody, type Envelope } from '../../protocol/envelope.ts';
 import { isAccepted } from '../../protocol/serializers/serializers.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
@@ -24,7 +24,7 @@ import {
   type TaskHeaders,
 } from '../../protocol/task-message.ts';
 import type { Background } from '../../util/async/background.ts';
-import { announceRejected } from '../reporting/worker-signals.ts';
+import { emitRejected } from '../reporting/worker-signals.ts';
 import type { Strategy } from './strategy.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
@@ -47,7 +47,7 @@ export interface ReceiverOptions {
   /** Returns the strategy for a task name, or undefined if the task is not registered. */
   readonly strategyOf: (name: string) => Strategy | undefined;
   /** Handles an unregistered task: leaves it to another worker, or fails it and dead-letters its message. */
-  readonly refuseUnknown: (delivery: Delivery, task: TaskIdentity, error: NotRegisteredError) => Promise<void>;
+  readonly rejectUnknown: (delivery: Delivery, task: TaskIdentity, error: NotRegisteredError) => Promise<void>;
 }
 
 export class Receiver {
@@ -64,7 +64,7 @@ export class Receiver {
         const pending = this.#receiveOne(delivery);
         if (pending !== undefined) this.#options.background.run('receiving a message', this.#guard(delivery, pending));
       } catch (error) {
-        this.#refuse(delivery, error);
+        this.#reject(delivery, error);
       }
     }
   }
@@ -91,7 +91,7 @@ export class Receiver {
       // As in Celery, check the task name before the content type, so that the sender of an unregistered task always
       // gets a failure result.
       if (strategy === undefined) {
-        return this.#refuseUnknown(delivery, name, envelope.headers, () => this.readBody(envelope));
+        return this.#rejectUnknown(delivery, name, envelope.headers, () => this.readBody(envelope));
       }
       checkContentType(envelope, accept);
       return strategy(delivery, { envelope, headers: readHeaders(envelope), body: undefined });
@@ -102,7 +102,7 @@ export class Receiver {
       const message = liftProtocol1(envelope, body);
       const strategy = strategyOf(message.headers.task);
       return strategy === undefined
-        ? this.#refuseUnknown(delivery, message.headers.task, body, () => message.body)
+        ? this.#rejectUnknown(delivery, message.headers.task, body, () => message.body)
         : strategy(delivery, { envelope, ...message });
     };
     const decoded = this.#decodeBody(envelope);
@@ -110,7 +110,7 @@ export class Receiver {
   }
 
   /** @param fields - the headers, or a protocol 1 body. Only `id` has to be valid. */
-  #refuseUnknown(
+  #rejectUnknown(
     delivery: Delivery,
     name: unknown,
     fields: Readonly<Record<string, unknown>>,
@@ -138,31 +138,31 @@ export class Receiver {
         }
       },
     };
-    const refuse = (): Promise<void> => this.#options.refuseUnknown(delivery, identity, new NotRegisteredError(task));
+    const reject = (): Promise<void> => this.#options.rejectUnknown(delivery, identity, new NotRegisteredError(task));
     // The message may be requeued for other workers, which requires it to be in `unacked` first.
-    return delivery.isArriving ? delivery.whenHeld().then(refuse) : refuse();
+    return delivery.isArriving ? delivery.whenHeld().then(reject) : reject();
   }
 
   async #guard(delivery: Delivery, pending: Promise<void>): Promise<void> {
     try {
       await pending;
     } catch (error) {
-      this.#refuse(delivery, error);
+      this.#reject(delivery, error);
     }
   }
 
-  #refuse(delivery: Delivery, error: unknown): void {
+  #reject(delivery: Delivery, error: unknown): void {
     const { logger, background, hidesArguments } = this.#options;
     const raw = hidesArguments ? HIDDEN : delivery.raw;
     const reason = error instanceof Error ? error.message : String(error);
-    const context = { queue: delivery.queue, delivery_tag: delivery.field, [SAID]: true };
+    const context = { queue: delivery.queue, delivery_tag: delivery.field, [JSON_ONLY]: true };
     if (error instanceof UnknownMessage) logger.warn(sentences.unknownMessage(raw), context);
     else if (error instanceof InvalidTaskError) logger.error(sentences.invalidTask(reason, raw), context);
     else if (error instanceof ContentDisallowedError) logger.error(sentences.contentDisallowed(reason, raw), context);
     else if (error instanceof DecodeError) logger.critical(sentences.decodeError(reason, raw), context);
     else logger.critical(`Receiving a message of queue "${delivery.queue}" failed: ${reason}`, { ...context, error });
     if (!delivery.isSettled) background.run('quarantining a message', delivery.deadLetter(reason));
-    announceRejected(delivery, error, logger);
+    emitRejected(delivery, error, logger);
   }
 }
 

@@ -16,7 +16,7 @@ import { sleep } from '../../util/async/sleep.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
-import type { Keeper } from '../settling/cleanup-hooks.ts';
+import type { CleanupHook } from '../settling/cleanup-hooks.ts';
 import type { Gates } from './gates.ts';
 
 export interface RevokedMessagesPorts {
@@ -30,7 +30,7 @@ export interface RevokedMessagesPorts {
   readonly signal: AbortSignal;
 }
 
-export class RevokedMessages implements Keeper {
+export class RevokedMessages implements CleanupHook {
   readonly #ports: RevokedMessagesPorts;
   readonly #search: RevokeSearch;
 
@@ -57,11 +57,11 @@ export class RevokedMessages implements Keeper {
     const isRevoked = ({ headers }: Request): boolean => state.isRevoked(headers);
     for (const request of [...state.reserved, ...state.starting, ...state.active])
       request.isRevoked ||= isRevoked(request);
-    const stays = (request: Request): boolean => !request.isRevoked || !holdsUpOthers(request);
+    const stays = (request: Request): boolean => !request.isRevoked || !blocksOthers(request);
     const waiting = [...state.unreserveAll(stays), ...rateLimits.remove(isRevoked)];
     for (const request of waiting) gates().discard(request, 'revoked');
-    channel.changed();
-    this.#search.lookFor(names);
+    channel.demandChanged();
+    this.#search.searchFor(names);
   }
 
   /**
@@ -71,7 +71,7 @@ export class RevokedMessages implements Keeper {
   async endAt(id: string, atMs: number): Promise<void> {
     const { signal } = this.#ports;
     await sleep(Math.max(0, atMs - Date.now()), signal);
-    if (!signal.aborted) this.#search.lookFor([id]);
+    if (!signal.aborted) this.#search.searchFor([id]);
   }
 
   /**
@@ -79,7 +79,7 @@ export class RevokedMessages implements Keeper {
    * missed it in transit.
    */
   left({ end, headers }: Request): void {
-    if (end === null && this.#ports.state.isRevoked(headers)) this.#search.lookFor([headers.id]);
+    if (end === null && this.#ports.state.isRevoked(headers)) this.#search.searchFor([headers.id]);
   }
 
   #isRevoked({ taskId, envelope }: Message): boolean {
@@ -94,6 +94,6 @@ export class RevokedMessages implements Keeper {
   }
 }
 
-function holdsUpOthers({ delivery, type }: Request): boolean {
-  return Boolean(delivery.slot) || type.definition.options.unique !== undefined;
+function blocksOthers({ delivery, type }: Request): boolean {
+  return Boolean(delivery.permit) || type.definition.options.unique !== undefined;
 }

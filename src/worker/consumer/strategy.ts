@@ -40,8 +40,8 @@ export function createStrategy(type: TaskType, { gates, hostname, timezone, read
   return (delivery, message) => {
     const { envelope, headers } = message;
     const zone = message.utc === false ? timezone : null;
-    const expiresAtMs = moment('expires', headers.expires, zone);
-    const etaMs = moment('eta', headers.eta, zone);
+    const expiresAtMs = parseTimeHeader('expires', headers.expires, zone);
+    const etaMs = parseTimeHeader('eta', headers.eta, zone);
     const admit = (body: TaskBody): Promise<void> | undefined =>
       gates.admit(new Request({ type, delivery, envelope, headers, body, etaMs, expiresAtMs, hostname }));
     const body = message.body ?? readBody(envelope);
@@ -52,7 +52,7 @@ export function createStrategy(type: TaskType, { gates, hostname, timezone, read
 /**
  * Parses a time header into Unix milliseconds. @param zone - time zone for a string without an offset, or null for UTC.
  */
-function moment(name: string, value: string | number | null, zone: string | null): number | null {
+function parseTimeHeader(name: string, value: string | number | null, zone: string | null): number | null {
   if (value === null || value === '') return null;
   if (typeof value === 'number') return value * 1000;
   const instant = parseIso8601(value);

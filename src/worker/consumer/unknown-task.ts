@@ -9,7 +9,7 @@ import { HIDDEN, sentences, type Logger } from '../../log.ts';
 import { toWireException } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { FAILURE } from '../../protocol/states.ts';
-import { announceUnknown } from '../reporting/worker-signals.ts';
+import { emitUnknown } from '../reporting/worker-signals.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
 import type { TaskIdentity } from './receiver.ts';
 import type { TaskEvents } from '../reporting/task-events.ts';
@@ -29,9 +29,9 @@ export interface UnknownTaskPorts {
  * Extended result fields for an unregistered task. Celery stores no details for such a task, not even its group or
  * parent.
  */
-const NOTHING_KNOWN = { name: null, args: null, kwargs: null, worker: null, retries: null, queue: null };
+const EMPTY_EXTENDED_META = { name: null, args: null, kwargs: null, worker: null, retries: null, queue: null };
 
-export async function refuseUnknown(
+export async function failUnknownTask(
   delivery: Delivery,
   task: TaskIdentity,
   error: NotRegisteredError,
@@ -46,12 +46,12 @@ export async function refuseUnknown(
     result: exception,
     traceback: null,
     children: [],
-    ...(resultExtended ? { extended: NOTHING_KNOWN } : {}),
+    ...(resultExtended ? { extended: EMPTY_EXTENDED_META } : {}),
   });
   events.unknown(id, `NotRegistered(${pyRepr(name)})`);
   const embed = await task.readEmbed();
   if (embed !== null) await followUps.followCancelled({ id, groupId, groupIndex, ...embed }, exception, FAILURE);
   await delivery.deadLetter(error.message);
   observer?.unknown();
-  announceUnknown(delivery, task, error, logger);
+  emitUnknown(delivery, task, error, logger);
 }

@@ -12,7 +12,7 @@ import { pyTypeName, typeError } from './python-types.ts';
 export { NO_REPLY, type CommandTable } from '../../client/control/pidbox.ts';
 
 /** Add this to a command's parameter list to accept and ignore any other keyword arguments. */
-export const OTHERS = '**kwargs';
+export const ANY_KWARGS = '**kwargs';
 
 /**
  * Creates a command that validates its arguments and then calls `run`.
@@ -26,12 +26,12 @@ export function command(name: string, parameters: readonly string[], run: (args:
     {
       context: null,
       parameters: parameters.map((text) => {
-        const isOthers = text.startsWith('**');
+        const isKwargs = text.startsWith('**');
         const isOptional = text.endsWith('?');
         return {
           name: text.replaceAll(/[*?]/gu, ''),
-          kind: isOthers ? 'keywords' : 'positional',
-          required: !isOptional && !isOthers,
+          kind: isKwargs ? 'keywords' : 'positional',
+          required: !isOptional && !isKwargs,
         };
       }),
     },
@@ -67,12 +67,12 @@ export function isTruthy(value: unknown): boolean {
  *
  * @param wrongType - builds Python's TypeError message from the name of the value's type.
  */
-export function wholeNumber(
+export function integerArgument(
   value: unknown,
-  otherwise: number,
+  fallback: number,
   wrongType = (name: string) => `'${name}' object cannot be interpreted as an integer`,
 ): number {
-  if (value === undefined) return otherwise;
+  if (value === undefined) return fallback;
   if (typeof value === 'boolean') return Number(value);
   if (typeof value === 'number' && Number.isInteger(value)) return value;
   throw typeError(wrongType(pyTypeName(value)));

@@ -11,41 +11,46 @@ import { EventDispatcher } from '../../events/dispatcher.ts';
 import { EventPublisher } from '../../events/publisher.ts';
 import { createLogger } from '../../log.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
-import { untiring } from '../../redis/base/options.ts';
+import { withUnlimitedRetries } from '../../redis/base/options.ts';
 import { openSubscriber } from '../../redis/connection/subscriber.ts';
 import { LamportClock } from '../../util/values/lamport-clock.ts';
-import { command, ok, OTHERS } from './command.ts';
-import { COUNTS, type DeputyData } from './fallback-responder.ts';
+import { command, ok, ANY_KWARGS } from './command.ts';
+import { COUNTS, type FallbackResponderData } from './fallback-responder.ts';
 import { SOFTWARE } from '../peers/software.ts';
 import { setInterval } from '../../util/async/timers.ts';
 
-const data = workerData as DeputyData;
+const data = workerData as FallbackResponderData;
 const { connection, nodename, mailbox, heartbeat, counts } = data;
 // Suppress logging in this thread, because the worker already logs the same Redis errors.
 const logger = createLogger({ level: 'critical' });
 const clock = new LamportClock(Atomics.load(counts, COUNTS.clock));
-const redis = openRedis(connection.target, untiring(connection.options));
+const redis = openRedis(connection.target, withUnlimitedRetries(connection.options));
 
-async function answer(channel: string): Promise<void> {
+async function replyToPings(channel: string): Promise<void> {
   const keys = new BrokerKeys(data.keys);
   const pidbox = new Pidbox({
     nodename,
     clock,
-    subscriber: openSubscriber(connection.target, untiring(connection.options)),
+    subscriber: openSubscriber(connection.target, withUnlimitedRetries(connection.options)),
     channel,
     accept: new Set(data.accept),
     serializer: data.serializer,
     maxBodyBytes: data.maxBodyBytes,
     logger,
-    commands: { ping: command('ping', [OTHERS], () => ok('pong')) },
+    commands: { ping: command('ping', [ANY_KWARGS], () => ok('pong')) },
     // Ignore commands other than `ping`. The main thread receives them too, and handles them once it is unblocked.
-    ignoresOthers: true,
+    ignoresUnknown: true,
     reply: (to, envelope) => sendReply(redis, keys, to.exchange, to.routingKey, envelope),
   });
   await pidbox.start();
 }
 
-function beat({ channel, exchange, serializer, intervalSeconds }: NonNullable<DeputyData['heartbeat']>): void {
+function startHeartbeats({
+  channel,
+  exchange,
+  serializer,
+  intervalSeconds,
+}: NonNullable<FallbackResponderData['heartbeat']>): void {
   const sink = new EventPublisher({
     redis,
     channels: { channel: () => channel },
@@ -68,5 +73,5 @@ function beat({ channel, exchange, serializer, intervalSeconds }: NonNullable<De
 }
 
 await redis.connect();
-if (heartbeat !== null) beat(heartbeat);
-if (mailbox !== null) await answer(mailbox);
+if (heartbeat !== null) startHeartbeats(heartbeat);
+if (mailbox !== null) await replyToPings(mailbox);

@@ -7,14 +7,14 @@
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Config } from '../../config/config.ts';
 import { eventRoutingKey } from '../../events/event.ts';
-import { ownSerializer } from '../../protocol/serializers/own-serializers.ts';
+import { findCustomSerializer } from '../../protocol/serializers/own-serializers.ts';
 import { siblingModule } from '../../util/system/sibling-module.ts';
-import type { LeaseDeputy } from '../../broker/leases/lease-manager.ts';
+import type { FallbackResponderSpec } from '../../broker/leases/lease-manager.ts';
 import type { LeaseConnection } from '../../broker/leases/lease-manager.ts';
 import type { WorkerState } from '../request/state.ts';
 
 /** The `workerData` of the fallback responder thread. It must be structured-cloneable. */
-export interface DeputyData {
+export interface FallbackResponderData {
   readonly connection: LeaseConnection;
   readonly nodename: string;
   readonly serializer: string;
@@ -38,9 +38,9 @@ export interface DeputyData {
 /** Indexes of the counters in the shared `counts` array. */
 export const COUNTS = { clock: 0, active: 1, processed: 2 } as const;
 const HEARTBEAT = 'worker-heartbeat';
-const LARGEST = 2 ** 31 - 1;
+const MAX_INT32 = 2 ** 31 - 1;
 
-export interface DeputyOptions {
+export interface FallbackResponderOptions {
   readonly config: Config;
   readonly broker: BrokerSettings;
   readonly nodename: string;
@@ -53,21 +53,21 @@ export interface DeputyOptions {
  * Returns true for built-in serializers. Custom serializers that the app registered are not available in the responder
  * thread.
  */
-const isKnownThere = (serializer: string): boolean => ownSerializer(serializer) === undefined;
+const isBuiltInSerializer = (serializer: string): boolean => findCustomSerializer(serializer) === undefined;
 
-export class Deputy {
+export class FallbackResponder {
   readonly #counts = new Int32Array(new SharedArrayBuffer(12));
-  readonly #options: DeputyOptions;
+  readonly #options: FallbackResponderOptions;
 
-  constructor(options: DeputyOptions) {
+  constructor(options: FallbackResponderOptions) {
     this.#options = options;
   }
 
   /** The module URL and data that the lease thread needs to start the responder thread. */
-  get forLease(): LeaseDeputy {
+  get threadSpec(): FallbackResponderSpec {
     const { config, broker, nodename, accept, intervalSeconds } = this.#options;
     const { eventExchange: exchange, eventSerializer: serializer } = config;
-    const data: DeputyData = {
+    const data: FallbackResponderData = {
       connection: { target: broker.target, options: broker.connection },
       nodename,
       serializer: config.taskSerializer,
@@ -75,11 +75,11 @@ export class Deputy {
       maxBodyBytes: config.celeriacMaxMessageBytes,
       keys: { globalKeyprefix: broker.keys.prefix, separator: broker.keys.separator },
       mailbox:
-        config.workerEnableRemoteControl && isKnownThere(config.taskSerializer)
+        config.workerEnableRemoteControl && isBuiltInSerializer(config.taskSerializer)
           ? broker.fanout.channel(`${config.controlExchange}.pidbox`)
           : null,
       heartbeat:
-        intervalSeconds === null || !isKnownThere(serializer)
+        intervalSeconds === null || !isBuiltInSerializer(serializer)
           ? null
           : {
               channel: broker.fanout.channel(exchange, eventRoutingKey(HEARTBEAT)),
@@ -96,9 +96,9 @@ export class Deputy {
    * Updates the counters that the responder thread sends in its heartbeats. Called on each of the worker's own
    * heartbeats.
    */
-  learn(clock: number, state: WorkerState): void {
-    Atomics.store(this.#counts, COUNTS.clock, Math.min(LARGEST, clock));
+  updateCounts(clock: number, state: WorkerState): void {
+    Atomics.store(this.#counts, COUNTS.clock, Math.min(MAX_INT32, clock));
     Atomics.store(this.#counts, COUNTS.active, state.active.size);
-    Atomics.store(this.#counts, COUNTS.processed, Math.min(LARGEST, state.processed));
+    Atomics.store(this.#counts, COUNTS.processed, Math.min(MAX_INT32, state.processed));
   }
 }

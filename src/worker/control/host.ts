@@ -12,7 +12,7 @@ import { maskSecrets } from '../../util/values/masked-url.ts';
 import type { Autoscaler } from '../pool/base/autoscale.ts';
 import type { Pool } from '../pool/base/pool.ts';
 import type { WorkerState } from '../request/state.ts';
-import { command, isTruthy, NO_REPLY, ok, OTHERS, type CommandTable } from './command.ts';
+import { command, isTruthy, NO_REPLY, ok, ANY_KWARGS, type CommandTable } from './command.ts';
 
 export interface HostPorts {
   readonly app: Celeriac;
@@ -28,16 +28,16 @@ export interface HostPorts {
 
 export function hostCommands(ports: HostPorts): CommandTable {
   const { app, shutdown } = ports;
-  const conf = command('conf', ['with_defaults?', OTHERS], ({ with_defaults: all }) =>
+  const conf = command('conf', ['with_defaults?', ANY_KWARGS], ({ with_defaults: all }) =>
     // Celery's reply always contains `deprecated_settings` and `include`.
-    data({ deprecated_settings: null, include: app.config.include, ...censor(app.config, isTruthy(all)) }),
+    toPlainData({ deprecated_settings: null, include: app.config.include, ...censor(app.config, isTruthy(all)) }),
   );
   return {
     conf,
     dump_conf: conf,
     report: command('report', [], () => ok(bugReport(app))),
-    stats: command('stats', [OTHERS], () => stats(ports)),
-    shutdown: command('shutdown', ['msg?', OTHERS], ({ msg }) => {
+    stats: command('stats', [ANY_KWARGS], () => stats(ports)),
+    shutdown: command('shutdown', ['msg?', ANY_KWARGS], ({ msg }) => {
       shutdown(typeof msg === 'string' ? msg : 'Got shutdown from remote');
       return NO_REPLY;
     }),
@@ -72,7 +72,7 @@ function brokerInfo({ config }: Celeriac, { target }: BrokerSettings): Record<st
     ssl: tls !== null,
     transport: 'redis',
     connect_timeout: config.brokerConnectionTimeout,
-    transport_options: data(maskSecrets(config.brokerTransportOptions)),
+    transport_options: toPlainData(maskSecrets(config.brokerTransportOptions)),
     login_method: null,
     uri_prefix: null,
     heartbeat: config.brokerHeartbeat,
@@ -106,23 +106,23 @@ function resourceUsage(): Record<string, number> {
 }
 
 /** Returns a JSON-safe deep copy. Values such as functions are replaced by their repr, as in Celery's jsonify. */
-function data(value: unknown, depth = 0): unknown {
+function toPlainData(value: unknown, depth = 0): unknown {
   if (value === null || value === undefined) return null;
   if (typeof value === 'string' || typeof value === 'boolean') return value;
   if (typeof value === 'number') return Number.isFinite(value) ? value : pyRepr(value);
   if (depth > 20) return '...';
-  if (Array.isArray(value)) return value.map((item) => data(item, depth + 1));
+  if (Array.isArray(value)) return value.map((item) => toPlainData(item, depth + 1));
   if (value instanceof Date) return value.toISOString();
   if (value instanceof RegExp) return String(value);
   if (typeof value === 'object') {
     const prototype: unknown = Object.getPrototypeOf(value);
     if (prototype === Object.prototype || prototype === null)
-      return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, data(item, depth + 1)]));
+      return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, toPlainData(item, depth + 1)]));
   }
-  return shown(value);
+  return reprOrThrow(value);
 }
 
-function shown(value: unknown): string {
+function reprOrThrow(value: unknown): string {
   try {
     return pyRepr(value);
   } catch {

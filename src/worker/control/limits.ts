@@ -13,7 +13,7 @@ import type { Pool } from '../pool/base/pool.ts';
 import { timeLimitsOf } from '../pool/base/time-limits.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { TaskType } from '../request/task-type.ts';
-import { command, isTruthy, nok, ok, OTHERS, valueError, type CommandTable } from './command.ts';
+import { command, isTruthy, nok, ok, ANY_KWARGS, valueError, type CommandTable } from './command.ts';
 import { keyOf, pyTypeName, typeError } from './python-types.ts';
 
 export interface LimitPorts {
@@ -32,41 +32,49 @@ export function limitCommands({ rateLimits, types, state, pool, logger }: LimitP
     return type;
   };
   return {
-    rate_limit: command('rate_limit', ['task_name', 'rate_limit', OTHERS], ({ task_name: name, rate_limit: given }) => {
-      const rate = isTruthy(given) ? numberOr(given) : null;
-      try {
-        checkRate(rate);
-      } catch (error) {
-        if (!(error instanceof PythonError && error.excType === 'ValueError')) throw error;
-        return nok(`Invalid rate limit string: ${exceptionRepr(toWireException(error))}`);
-      }
-      const type = find(name, 'Rate limit');
-      if (type === undefined) return nok('unknown task');
-      rateLimits.set(type.definition.name, rate);
-      type.rateLimit = rate;
-      if (rate === null) {
-        logger.info(`Rate limits disabled for tasks of type ${type.definition.name}`);
-        return ok('rate limit disabled successfully');
-      }
-      logger.info(`New rate limit for tasks of type ${type.definition.name}: ${rate as string | number}.`);
-      return ok('new rate limit set successfully');
-    }),
+    rate_limit: command(
+      'rate_limit',
+      ['task_name', 'rate_limit', ANY_KWARGS],
+      ({ task_name: name, rate_limit: given }) => {
+        const rate = isTruthy(given) ? coerceNumber(given) : null;
+        try {
+          checkRate(rate);
+        } catch (error) {
+          if (!(error instanceof PythonError && error.excType === 'ValueError')) throw error;
+          return nok(`Invalid rate limit string: ${exceptionRepr(toWireException(error))}`);
+        }
+        const type = find(name, 'Rate limit');
+        if (type === undefined) return nok('unknown task');
+        rateLimits.set(type.definition.name, rate);
+        type.rateLimit = rate;
+        if (rate === null) {
+          logger.info(`Rate limits disabled for tasks of type ${type.definition.name}`);
+          return ok('rate limit disabled successfully');
+        }
+        logger.info(`New rate limit for tasks of type ${type.definition.name}: ${rate as string | number}.`);
+        return ok('new rate limit set successfully');
+      },
+    ),
     // Differs from Celery: the new limits also apply to running tasks, unless their message sets its own limits. This
     // lets an operator stop a runaway task.
-    time_limit: command('time_limit', ['task_name?', 'hard?', 'soft?', OTHERS], ({ task_name: name, hard, soft }) => {
-      const type = find(name, 'Change time limit');
-      if (type === undefined) return nok('unknown task');
-      const limits = { hard: secondsOf('hard', hard), soft: secondsOf('soft', soft) };
-      type.timeLimit = limits.hard;
-      type.softTimeLimit = limits.soft;
-      for (const request of state.active) {
-        if (request.isRunning && request.type === type) pool.setTimeLimits(request, timeLimitsOf(request));
-      }
-      logger.info(
-        `New time limits for tasks of type ${type.definition.name}: soft=${pyRepr(limits.soft)} hard=${pyRepr(limits.hard)}`,
-      );
-      return ok('time limits set successfully');
-    }),
+    time_limit: command(
+      'time_limit',
+      ['task_name?', 'hard?', 'soft?', ANY_KWARGS],
+      ({ task_name: name, hard, soft }) => {
+        const type = find(name, 'Change time limit');
+        if (type === undefined) return nok('unknown task');
+        const limits = { hard: secondsOf('hard', hard), soft: secondsOf('soft', soft) };
+        type.timeLimit = limits.hard;
+        type.softTimeLimit = limits.soft;
+        for (const request of state.active) {
+          if (request.isRunning && request.type === type) pool.setTimeLimits(request, timeLimitsOf(request));
+        }
+        logger.info(
+          `New time limits for tasks of type ${type.definition.name}: soft=${pyRepr(limits.soft)} hard=${pyRepr(limits.hard)}`,
+        );
+        return ok('time limits set successfully');
+      },
+    ),
   };
 }
 
@@ -91,7 +99,7 @@ function checkRate(rate: unknown): void {
 }
 
 /** Converts booleans and Decimals, which Python treats as numbers, to a number. Returns other values unchanged. */
-function numberOr(value: unknown): unknown {
+function coerceNumber(value: unknown): unknown {
   return typeof value === 'boolean' || value instanceof Decimal ? Number(value) : value;
 }
 
@@ -100,7 +108,7 @@ function numberOr(value: unknown): unknown {
  * Celery accepts any value and fails when a task starts.
  */
 function secondsOf(name: string, value: unknown): number | null {
-  const seconds = typeof value === 'string' && value.trim() !== '' ? Number(value) : numberOr(value);
+  const seconds = typeof value === 'string' && value.trim() !== '' ? Number(value) : coerceNumber(value);
   if (!isTruthy(seconds) && !Number.isNaN(seconds)) return null;
   if (typeof seconds === 'number' && Number.isFinite(seconds) && seconds > 0) return seconds;
   throw valueError(`${name} must be a number of seconds, not ${pyRepr(value)}`);

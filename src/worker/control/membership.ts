@@ -6,11 +6,11 @@ import type { EventDispatcher } from '../../events/dispatcher.ts';
 import type { Logger } from '../../log.ts';
 import { idToWrite } from '../../protocol/typed-ids.ts';
 import type { LamportClock } from '../../util/values/lamport-clock.ts';
-import { ASKED_FREQ } from '../peers/heart.ts';
+import { REQUESTED_HEARTBEAT_FREQ } from '../peers/heart.ts';
 import { readRevoked } from '../peers/mingle.ts';
 import { SOFTWARE } from '../peers/software.ts';
 import type { WorkerState } from '../request/state.ts';
-import { command, ok, OTHERS, type CommandTable } from './command.ts';
+import { command, ok, ANY_KWARGS, type CommandTable } from './command.ts';
 
 export interface MembershipPorts {
   readonly nodename: string;
@@ -27,9 +27,9 @@ export interface MembershipPorts {
 export function membershipCommands(ports: MembershipPorts): CommandTable {
   const { nodename, state, clock, events, logger, learn, election } = ports;
   return {
-    ping: command('ping', [OTHERS], () => ok('pong')),
-    clock: command('clock', [OTHERS], () => ({ clock: clock.value })),
-    hello: command('hello', ['from_node', 'revoked?', OTHERS], ({ from_node: from, revoked }) => {
+    ping: command('ping', [ANY_KWARGS], () => ok('pong')),
+    clock: command('clock', [ANY_KWARGS], () => ({ clock: clock.value })),
+    hello: command('hello', ['from_node', 'revoked?', ANY_KWARGS], ({ from_node: from, revoked }) => {
       if (from === nodename) return null;
       logger.info(`sync with ${String(from)}`);
       learn(readRevoked(revoked));
@@ -37,7 +37,7 @@ export function membershipCommands(ports: MembershipPorts): CommandTable {
       // meaningless on another.
       return { revoked: [...state.revoked].map(idToWrite), clock: clock.forward() };
     }),
-    election: command('election', ['id', 'topic', 'action?', OTHERS], ({ id, topic, action }) => {
+    election: command('election', ['id', 'topic', 'action?', ANY_KWARGS], ({ id, topic, action }) => {
       election(id, topic, action ?? null);
     }),
     enable_events: command('enable_events', [], () => {
@@ -52,7 +52,7 @@ export function membershipCommands(ports: MembershipPorts): CommandTable {
     }),
     heartbeat: command('heartbeat', [], () => {
       logger.debug('Heartbeat requested by remote.');
-      events.send('worker-heartbeat', { freq: ASKED_FREQ, ...SOFTWARE });
+      events.send('worker-heartbeat', { freq: REQUESTED_HEARTBEAT_FREQ, ...SOFTWARE });
     }),
   };
 }

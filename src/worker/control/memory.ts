@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { getHeapSnapshot } from 'node:v8';
 import type { Logger } from '../../log.ts';
-import { command, OTHERS, type CommandTable } from './command.ts';
+import { command, ANY_KWARGS, type CommandTable } from './command.ts';
 
 /** Maximum number of memory samples to keep. Celery has no limit. */
 const MAX_SAMPLES = 1000;
@@ -18,13 +18,13 @@ const MAX_SAMPLES = 1000;
 export function memoryCommands(logger: Logger): CommandTable {
   let samples: string[] = [];
   return {
-    memsample: command('memsample', [OTHERS], () => {
+    memsample: command('memsample', [ANY_KWARGS], () => {
       const sample = humanBytes(process.memoryUsage.rss());
       samples = [...samples, sample].slice(-MAX_SAMPLES);
       return sample;
     }),
-    memdump: command('memdump', ['samples?', OTHERS], ({ samples: count }) => {
-      const shown = evenly(samples, typeof count === 'number' ? Math.max(1, Math.trunc(count)) : 10);
+    memdump: command('memdump', ['samples?', ANY_KWARGS], ({ samples: count }) => {
+      const shown = sampleEvenly(samples, typeof count === 'number' ? Math.max(1, Math.trunc(count)) : 10);
       samples = [];
       const lines = shown.map((sample) => `-    > ${sample},\n`);
       const head = shown.length === 0 ? '' : '- rss (sample):\n';
@@ -53,7 +53,7 @@ function humanBytes(bytes: number): string {
   return `${bytes}b`;
 }
 
-function evenly(items: readonly string[], count: number): string[] {
+function sampleEvenly(items: readonly string[], count: number): string[] {
   if (items.length <= count) return [...items];
   const step = Math.floor(items.length / count);
   return Array.from({ length: count }, (_item, i) => items[i * step] as string);

@@ -6,7 +6,7 @@ import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
 import type { Autoscaler } from '../pool/base/autoscale.ts';
 import type { Pool } from '../pool/base/pool.ts';
-import { command, nok, ok, OTHERS, valueError, wholeNumber, type CommandTable } from './command.ts';
+import { command, nok, ok, ANY_KWARGS, valueError, integerArgument, type CommandTable } from './command.ts';
 
 export interface PoolCommandPorts {
   readonly pool: Pool;
@@ -23,10 +23,10 @@ export function poolCommands({ pool, config, logger, autoscaler }: PoolCommandPo
     done: string,
     wrongType?: (type: string) => string,
   ) =>
-    command(name, ['n?', OTHERS], ({ n }) => {
+    command(name, ['n?', ANY_KWARGS], ({ n }) => {
       if (autoscaler !== undefined)
         return nok(`${name} is not supported with autoscale. Adjust autoscale range instead.`);
-      change(wholeNumber(n, 1, wrongType));
+      change(integerArgument(n, 1, wrongType));
       return ok(done);
     });
   return {
@@ -37,7 +37,7 @@ export function poolCommands({ pool, config, logger, autoscaler }: PoolCommandPo
       'pool will shrink',
       (type) => `unsupported operand type(s) for -: '${type}' and 'int'`,
     ),
-    pool_restart: command('pool_restart', ['modules?', 'reload?', 'reloader?', OTHERS], async () => {
+    pool_restart: command('pool_restart', ['modules?', 'reload?', 'reloader?', ANY_KWARGS], async () => {
       if (!config.workerPoolRestarts) throw valueError('Pool restarts not enabled');
       const restarted = pool.restart();
       restarted.catch((error: unknown) => logger.error('The pool could not be restarted', { error }));
@@ -48,7 +48,7 @@ export function poolCommands({ pool, config, logger, autoscaler }: PoolCommandPo
     }),
     autoscale: command('autoscale', ['max?', 'min?'], ({ max, min }) => {
       if (autoscaler === undefined) throw valueError('Autoscale not enabled');
-      const now = autoscaler.update({ ...given('max', max), ...given('min', min) });
+      const now = autoscaler.update({ ...optionalBound('max', max), ...optionalBound('min', min) });
       return ok(`autoscale now max=${now.max} min=${now.min}`);
     }),
   };
@@ -63,6 +63,6 @@ function shrink(pool: Pool, n: number): void {
   }
 }
 
-function given(name: 'max' | 'min', value: unknown): { readonly max?: number; readonly min?: number } {
-  return value === undefined || value === null ? {} : { [name]: wholeNumber(value, 0) };
+function optionalBound(name: 'max' | 'min', value: unknown): { readonly max?: number; readonly min?: number } {
+  return value === undefined || value === null ? {} : { [name]: integerArgument(value, 0) };
 }

@@ -14,7 +14,7 @@ import type { Queues } from '../../broker/routing/queues.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { command, nok, ok, OTHERS, valueError, type CommandTable } from './command.ts';
+import { command, nok, ok, ANY_KWARGS, valueError, type CommandTable } from './command.ts';
 
 export interface QueueCommandPorts {
   readonly config: Pick<Config, 'celeriacQueueLimits'>;
@@ -31,11 +31,11 @@ export function queueCommands(ports: QueueCommandPorts): CommandTable {
   return {
     add_consumer: command(
       'add_consumer',
-      ['queue', 'exchange?', 'exchange_type?', 'routing_key?', OTHERS],
+      ['queue', 'exchange?', 'exchange_type?', 'routing_key?', ANY_KWARGS],
       async ({ queue: name, exchange, exchange_type: type, routing_key: routingKey }) => {
         const queueName = nameOf('queue', name);
         const owner = backlogOwner(queueName);
-        if (owner !== null) return noQueue(queueName, owner);
+        if (owner !== null) return backlogError(queueName, owner);
         const queue = queues.has(queueName)
           ? queues.get(queueName)
           : {
@@ -51,17 +51,17 @@ export function queueCommands(ports: QueueCommandPorts): CommandTable {
         return ok(`add consumer ${queueName}`);
       },
     ),
-    cancel_consumer: command('cancel_consumer', ['queue', OTHERS], async ({ queue }) => {
+    cancel_consumer: command('cancel_consumer', ['queue', ANY_KWARGS], async ({ queue }) => {
       const name = nameOf('queue', queue);
       const owner = backlogOwner(name);
-      if (owner !== null) return noQueue(name, owner);
+      if (owner !== null) return backlogError(name, owner);
       if (consumed().some((each) => each.name === name)) {
         logger.info(`Canceling queue ${name}`);
         await cancel(name);
       }
       return ok(`no longer consuming from ${name}`);
     }),
-    celeriac_read_pauses: command('celeriac_read_pauses', [OTHERS], () => {
+    celeriac_read_pauses: command('celeriac_read_pauses', [ANY_KWARGS], () => {
       readPauses();
       return ok('reading the paused queues');
     }),
@@ -80,7 +80,7 @@ function backlogOf(queue: QueueDeclaration): QueueDeclaration {
   return { name, exchange: '', exchangeType: 'direct', routingKey: name };
 }
 
-function noQueue(name: string, owner: string): { readonly error: string } {
+function backlogError(name: string, owner: string): { readonly error: string } {
   return nok(
     `${name} is not a queue: its length is the number of tasks in queue ${owner} that wait for a limit or fair scheduling`,
   );

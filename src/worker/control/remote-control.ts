@@ -4,7 +4,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { bindingMember } from '../../broker/routing/bindings.ts';
-import type { Askers } from '../../broker/control/requesters.ts';
+import type { Requesters } from '../../broker/control/requesters.ts';
 import type { Channel } from '../../broker/channel.ts';
 import { sendReply } from '../../broker/control/replies.ts';
 import { Places } from '../../broker/places/places.ts';
@@ -32,7 +32,7 @@ export interface RemoteControlOptions {
   readonly nodename: string;
   readonly broker: BrokerSettings;
   readonly subscriber: SubscriberPort;
-  readonly askers: Askers;
+  readonly requesters: Requesters;
   readonly channel: Channel;
   readonly state: WorkerState;
   readonly pool: Pool;
@@ -76,7 +76,7 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
   const loopDelay = new LoopDelayMeter();
   const bodyOf = (envelope: Envelope): unknown => readBody(envelope, { accept, maxBytes: maxBodyBytes });
   const deferred = new DeferredTasks({ channel, keys, places: new Places(redis, broker), nodename, bodyOf });
-  const ownStats = statsOfNode(loopDelay, () => deferred.countParked());
+  const ownStats = celeriacStats(loopDelay, () => deferred.countParked());
   return new Pidbox({
     nodename,
     clock: app.clock,
@@ -109,7 +109,7 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
       cancel: (name) => channel.cancel(name),
     }),
     reply: (to, envelope) => sendReply(redis, keys, to.exchange, to.routingKey, envelope),
-    asked: (to, expires) => options.askers.asked(to, expires),
+    onRequest: (to, expires) => options.requesters.track(to, expires),
     remove: () => {
       loopDelay.stop();
       return redis.command('SREM', bindingKey, member);
@@ -121,7 +121,7 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
  * Returns a function that collects the statistics that Celery does not have. They are nested under the `celeriac` key,
  * so that they are not mistaken for Celery's.
  */
-function statsOfNode(
+function celeriacStats(
   loopDelay: LoopDelayMeter,
   parked: () => Promise<Readonly<Record<string, number>>>,
 ): () => Promise<Readonly<Record<string, unknown>>> {

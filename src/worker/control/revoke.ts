@@ -6,10 +6,10 @@ import { constants } from 'node:os';
 import type { Logger } from '../../log.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { idText, idToWrite } from '../../protocol/typed-ids.ts';
+import { idString, idToWrite } from '../../protocol/typed-ids.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
-import { command, isTruthy, ok, OTHERS, type CommandTable } from './command.ts';
+import { command, isTruthy, ok, ANY_KWARGS, type CommandTable } from './command.ts';
 import { keysOf, pyTypeName, typeError } from './python-types.ts';
 import { listOf } from '../../util/values/objects.ts';
 
@@ -29,19 +29,19 @@ export function revokeCommands(ports: RevokePorts): CommandTable {
   const { state } = ports;
   const revoke = (taskId: unknown, terminate: unknown, signal: unknown): Promise<unknown> =>
     revokeById(ports, taskId, isTruthy(terminate), signal);
-  const revoked = command('revoked', [OTHERS], () => [...state.revoked].map(idToWrite));
+  const revoked = command('revoked', [ANY_KWARGS], () => [...state.revoked].map(idToWrite));
   return {
     revoked,
     dump_revoked: revoked,
-    revoke: command('revoke', ['task_id', 'terminate?', 'signal?', OTHERS], ({ task_id: ids, terminate, signal }) =>
+    revoke: command('revoke', ['task_id', 'terminate?', 'signal?', ANY_KWARGS], ({ task_id: ids, terminate, signal }) =>
       revoke(ids, terminate, signal),
     ),
-    terminate: command('terminate', ['signal', 'task_id', OTHERS], ({ task_id: ids, signal }) =>
+    terminate: command('terminate', ['signal', 'task_id', ANY_KWARGS], ({ task_id: ids, signal }) =>
       revoke(ids, true, signal),
     ),
     revoke_by_stamped_headers: command(
       'revoke_by_stamped_headers',
-      ['headers', 'terminate?', 'signal?', OTHERS],
+      ['headers', 'terminate?', 'signal?', ANY_KWARGS],
       ({ headers, terminate, signal }) => revokeByStamps(ports, headers, isTruthy(terminate), signal),
     ),
   };
@@ -51,9 +51,9 @@ async function revokeById(ports: RevokePorts, taskId: unknown, terminate: boolea
   const { state, logger, requests, keep } = ports;
   const ids = [...new Set((taskId === null ? [] : keysOf(taskId)).map(idOf))];
   for (const id of ids) state.revoked.add(id);
-  const kept = keep(ids);
+  const saved = keep(ids);
   if (!terminate) {
-    await kept;
+    await saved;
     logger.info(`Tasks flagged as revoked: ${ids.join(', ')}`);
     return ok(`tasks ${pySet(ids)} flagged as revoked`);
   }
@@ -70,7 +70,7 @@ async function revokeById(ports: RevokePorts, taskId: unknown, terminate: boolea
       terminated.add(request.id);
     }
   } finally {
-    await kept;
+    await saved;
   }
   return ok(terminated.size > 0 ? `terminate: ${[...terminated].join(', ')}` : 'terminate: tasks unknown');
 }
@@ -84,14 +84,14 @@ async function revokeByStamps(
   const { state, requests, keepStamps } = ports;
   const signum = signumOf(signal);
   const headers = Array.isArray(given) ? Object.fromEntries(given.map(stampOf)) : given;
-  if (typeof headers !== 'object' || headers === null) throw hasNo(headers, 'items');
+  if (typeof headers !== 'object' || headers === null) throw attributeError(headers, 'items');
   const wanted = Object.entries(headers as Record<string, unknown>).map(
     ([name, stamps]) => [name, stampsOf(stamps)] as const,
   );
   for (const [name, stamps] of wanted) state.revokeStamps(name, stamps);
-  const kept = keepStamps(Object.fromEntries(wanted));
+  const saved = keepStamps(Object.fromEntries(wanted));
   if (!terminate) {
-    await kept;
+    await saved;
     return ok(`headers ${pyRepr(headers)} flagged as revoked, but not terminated`);
   }
   const matched = new Map<string, Set<unknown>>();
@@ -105,7 +105,7 @@ async function revokeByStamps(
       ports.terminate(request, signum);
     }
   }
-  await kept;
+  await saved;
   if (matched.size === 0) return ok(`headers ${pyRepr(headers)} were not terminated`);
   const sets = [...matched].map(([name, stamps]) => `${pyRepr(name)}: ${pySet([...stamps])}`);
   return ok(`headers defaultdict(<class 'set'>, {${sets.join(', ')}}) revoked`);
@@ -116,7 +116,7 @@ async function revokeByStamps(
  * UUID, and replies with a TypeError as for any id that is not a string.
  */
 function idOf(value: unknown): string {
-  const id = idText(value);
+  const id = idString(value);
   if (typeof id === 'string') return id;
   if (typeof id === 'number' || typeof id === 'bigint') return String(id);
   throw typeError(`sequence item 0: expected str instance, ${pyTypeName(id)} found`);
@@ -128,13 +128,13 @@ function stampsOf(stamps: unknown): unknown[] {
 }
 
 function stampOf(text: unknown): [string, string] {
-  if (typeof text !== 'string') throw hasNo(text, 'split');
+  if (typeof text !== 'string') throw attributeError(text, 'split');
   const [name = '', value] = text.split('=');
   if (value === undefined) throw new PythonError('IndexError', ['list index out of range']);
   return [name, value];
 }
 
-const hasNo = (value: unknown, attribute: string): PythonError =>
+const attributeError = (value: unknown, attribute: string): PythonError =>
   new PythonError('AttributeError', [`'${pyTypeName(value)}' object has no attribute '${attribute}'`]);
 
 /**

@@ -4,7 +4,7 @@
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Channel } from '../../broker/channel.ts';
-import { lookAtScheduled, tellerOf } from '../../broker/holding/parked-share.ts';
+import { readScheduled, reporterOf } from '../../broker/holding/parked-share.ts';
 import type { DeferredPlace } from '../../broker/places/place.ts';
 import type { Places } from '../../broker/places/places.ts';
 import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
@@ -15,15 +15,15 @@ import {
   readHeaders,
   readTaskBody,
 } from '../../protocol/task-message.ts';
-import { awareText } from '../../protocol/values/iso8601.ts';
+import { toAwareIsoString } from '../../protocol/values/iso8601.ts';
 import { waitingInfo } from './request-info.ts';
 
 /** The priority that Celery's timer reports for scheduled tasks. It has no effect with Redis. */
 const PRIORITY = 6;
 /** Maximum number of tasks that `inspect scheduled` lists. */
-const MOST_LISTED = 1000;
+const MAX_LISTED = 1000;
 /** Maximum number of messages that `query_task` scans. */
-const MOST_SEARCHED = 100_000;
+const MAX_SEARCHED = 100_000;
 
 interface ScheduledInfo {
   /** The task id as a string. `reply.request` contains the id in its original type. */
@@ -65,8 +65,8 @@ export class DeferredTasks {
   /** Returns this worker's share of the parked (ETA) tasks, earliest first. */
   async scheduled(): Promise<ScheduledInfo[]> {
     const { channel, keys } = this.#ports;
-    const share = { instance: channel.instance, limit: MOST_LISTED };
-    const { messages } = await lookAtScheduled(channel.redis, keys, channel.queues, share);
+    const share = { instance: channel.instance, limit: MAX_LISTED };
+    const { messages } = await readScheduled(channel.redis, keys, channel.queues, share);
     const infos = await Promise.all(messages.map((message) => scheduledInfo(message, this.#ports)));
     return infos.filter((info) => info !== null);
   }
@@ -80,18 +80,18 @@ export class DeferredTasks {
     const { found } = await places.find(ids, {
       queues: channel.queues,
       places: ['parked', 'limited'],
-      most: MOST_SEARCHED,
+      maxCount: MAX_SEARCHED,
     });
     const members = found.length === 0 ? [] : await places.members();
     const infos: DeferredInfo[] = [];
     for (const message of found) {
       if (message.place !== 'parked' && message.place !== 'limited') continue;
       const consumers = members.filter(({ isAlive, queues }) => isAlive && queues.includes(message.queue));
-      const teller = tellerOf(
+      const reporter = reporterOf(
         message.field,
         consumers.map(({ instance }) => instance),
       );
-      const info = teller === channel.instance ? await scheduledInfo(message, this.#ports) : null;
+      const info = reporter === channel.instance ? await scheduledInfo(message, this.#ports) : null;
       if (info !== null) infos.push({ ...info, place: message.place });
     }
     return infos;
@@ -116,7 +116,7 @@ async function scheduledInfo(
         }
       : liftProtocol1(envelope, decoded);
     const request = waitingInfo(headers, body, { envelope, queue }, nodename);
-    return { id: headers.id, reply: { eta: awareText(headers.eta), priority: PRIORITY, request } };
+    return { id: headers.id, reply: { eta: toAwareIsoString(headers.eta), priority: PRIORITY, request } };
   } catch {
     return null;
   }

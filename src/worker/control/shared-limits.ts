@@ -2,14 +2,14 @@
 import type { Channel } from '../../broker/channel.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import { ConfigError } from '../../errors.ts';
-import type { Allowance } from '../../limits/limit-config.ts';
+import type { LimitConfig } from '../../limits/limit-config.ts';
 import type { Logger } from '../../log.ts';
 import type { Config } from '../../config/config.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { nearestName } from '../../util/values/nearest.ts';
-import { allowanceOf, limitName } from '../../tasks/options/limit-options.ts';
+import { parseLimitConfig, limitName } from '../../tasks/options/limit-options.ts';
 import type { TaskType } from '../request/task-type.ts';
-import { command, nok, ok, OTHERS, valueError, type CommandTable } from './command.ts';
+import { command, nok, ok, ANY_KWARGS, valueError, type CommandTable } from './command.ts';
 
 export interface SharedLimitPorts {
   readonly channel: Pick<Channel, 'redis' | 'queues' | 'instance'>;
@@ -22,28 +22,28 @@ export interface SharedLimitPorts {
 export function sharedLimitCommands({ channel, broker, logger, app, types }: SharedLimitPorts): CommandTable {
   const { keys } = broker;
   return {
-    limits: command('limits', [OTHERS], async () => {
-      const { lookAtLimits } = await import('../../limits/limit-config.ts');
+    limits: command('limits', [ANY_KWARGS], async () => {
+      const { inspectLimits } = await import('../../limits/limit-config.ts');
       const { takenKeys } = await import('../../limits/unique/uniques.ts');
-      const { isEndedLimit } = await import('../gates/stale-limits.ts');
+      const { isStaleLimit } = await import('../gates/stale-limits.ts');
       const queueLimits = new Map(Object.entries(app.config.celeriacQueueLimits));
-      const limits = await lookAtLimits(channel.redis, keys, channel.instance, channel.queues, (name) =>
-        isEndedLimit(name, types, queueLimits),
+      const limits = await inspectLimits(channel.redis, keys, channel.instance, channel.queues, (name) =>
+        isStaleLimit(name, types, queueLimits),
       );
       return { ...limits, ...(await takenKeys(channel.redis, keys)) };
     }),
-    limit: command('limit', ['name', 'what', 'value?', OTHERS], async ({ name, what, value }) => {
+    limit: command('limit', ['name', 'what', 'value?', ANY_KWARGS], async ({ name, what, value }) => {
       if (typeof name !== 'string') throw valueError(`name must be the name of a limit, not ${pyRepr(name)}`);
       const change = changeOf(what, value);
-      const { changeAllowance, limitNames } = await import('../../limits/limit-config.ts');
-      if (!(await changeAllowance(channel.redis, keys, channel.queues, limitName(name), change))) {
+      const { changeLimitConfig, limitNames } = await import('../../limits/limit-config.ts');
+      if (!(await changeLimitConfig(channel.redis, keys, channel.queues, limitName(name), change))) {
         const nearest = nearestName(name, (await limitNames(channel.redis, keys)).map(decodeURIComponent));
         return nok(nearest === null ? 'unknown limit' : `unknown limit (did you mean ${pyRepr(nearest)}?)`);
       }
-      const said =
+      const description =
         change === null ? 'as the code says' : `${String(what)} ${change.rate ?? change.concurrency ?? 'none'}`;
-      logger.info(`Limit ${name} over all workers: ${said}`);
-      return ok(`limit ${name}: ${said}`);
+      logger.info(`Limit ${name} over all workers: ${description}`);
+      return ok(`limit ${name}: ${description}`);
     }),
   };
 }
@@ -51,7 +51,10 @@ export function sharedLimitCommands({ channel, broker, logger, app, types }: Sha
 /**
  * Parses the arguments of the `limit` command. Returns null for `reset`, which restores the limit defined in the code.
  */
-function changeOf(what: unknown, value: unknown): { [Part in keyof Allowance]: Allowance[Part] | undefined } | null {
+function changeOf(
+  what: unknown,
+  value: unknown,
+): { [Part in keyof LimitConfig]: LimitConfig[Part] | undefined } | null {
   if (what === 'reset') return null;
   if (what !== 'rate' && what !== 'concurrency')
     throw valueError(`what must be 'rate', 'concurrency' or 'reset', not ${pyRepr(what)}`);
@@ -60,7 +63,7 @@ function changeOf(what: unknown, value: unknown): { [Part in keyof Allowance]: A
   if (isNone) return { rate: undefined, interval: undefined, tolerance: undefined };
   const given = what === 'concurrency' && typeof value === 'string' && /^-?\d+$/u.test(value) ? Number(value) : value;
   try {
-    return allowanceOf('limit', { [what]: given });
+    return parseLimitConfig('limit', { [what]: given });
   } catch (error) {
     throw error instanceof ConfigError ? valueError(error.message) : error;
   }

@@ -3,7 +3,7 @@
  * celery/worker/control.py, 5.6.3.
  */
 import { pyStr } from '../../protocol/exceptions.ts';
-import { idText } from '../../protocol/typed-ids.ts';
+import { idString } from '../../protocol/typed-ids.ts';
 import type { Config } from '../../config/config.ts';
 import { relationTo } from '../../client/operations/followers.ts';
 import type { ErrorKind } from '../../tasks/outcome/failure.ts';
@@ -11,7 +11,7 @@ import type { RateLimits } from '../gates/rate-limits.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { TaskType } from '../request/task-type.ts';
-import { command, isTruthy, OTHERS, type CommandTable } from './command.ts';
+import { command, isTruthy, ANY_KWARGS, type CommandTable } from './command.ts';
 import { itemsOf, keysOf } from './python-types.ts';
 import { requestInfo } from './request-info.ts';
 import type { DeferredTasks } from './scheduled.ts';
@@ -27,21 +27,27 @@ export interface TaskCommandPorts {
 export function taskCommands(ports: TaskCommandPorts): CommandTable {
   const { state, rateLimits, types, config, deferred } = ports;
   const waiting = (): Request[] => [...state.starting, ...state.reserved, ...rateLimits.waiting()];
-  const active = command('active', ['safe?', OTHERS], ({ safe }) =>
+  const active = command('active', ['safe?', ANY_KWARGS], ({ safe }) =>
     [...state.active].map((request) => requestInfo(request, isTruthy(safe))),
   );
-  const reserved = command('reserved', [OTHERS], () => waiting().map((request) => requestInfo(request)));
-  const schedule = command('scheduled', [OTHERS], async () => (await deferred.scheduled()).map(({ reply }) => reply));
-  const registered = command('registered', ['taskinfoitems?', 'builtins?', OTHERS], ({ taskinfoitems, builtins }) => {
-    // Treat a string as a single item. Celery would iterate over its characters.
-    const asked = typeof taskinfoitems === 'string' ? [taskinfoitems] : taskinfoitems;
-    const given = isTruthy(taskinfoitems) ? itemsOf(asked) : DEFAULT_ITEMS;
-    const items = given.filter((item): item is string => typeof item === 'string' && !item.startsWith('_'));
-    return [...types.values()]
-      .filter(({ definition }) => isTruthy(builtins) || !definition.name.startsWith('celery.'))
-      .map((type) => describe(type, items, config))
-      .sort();
-  });
+  const reserved = command('reserved', [ANY_KWARGS], () => waiting().map((request) => requestInfo(request)));
+  const schedule = command('scheduled', [ANY_KWARGS], async () =>
+    (await deferred.scheduled()).map(({ reply }) => reply),
+  );
+  const registered = command(
+    'registered',
+    ['taskinfoitems?', 'builtins?', ANY_KWARGS],
+    ({ taskinfoitems, builtins }) => {
+      // Treat a string as a single item. Celery would iterate over its characters.
+      const requested = typeof taskinfoitems === 'string' ? [taskinfoitems] : taskinfoitems;
+      const given = isTruthy(taskinfoitems) ? itemsOf(requested) : DEFAULT_ITEMS;
+      const items = given.filter((item): item is string => typeof item === 'string' && !item.startsWith('_'));
+      return [...types.values()]
+        .filter(({ definition }) => isTruthy(builtins) || !definition.name.startsWith('celery.'))
+        .map((type) => describe(type, items, config))
+        .sort();
+    },
+  );
   return {
     active,
     dump_active: active,
@@ -51,10 +57,10 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
     dump_schedule: schedule,
     registered,
     dump_tasks: registered,
-    query_task: command('query_task', ['ids', OTHERS], async ({ ids, celeriac_related: isForWhy }) => {
+    query_task: command('query_task', ['ids', ANY_KWARGS], async ({ ids, celeriac_related: isForWhy }) => {
       // Compare ids as strings, so that a UUID matches its string form. Celery matches only the same type, and cannot
       // encode a reply that contains a UUID.
-      const wanted = new Set(keysOf(ids).map(idText));
+      const wanted = new Set(keysOf(ids).map(idString));
       if (isTruthy(isForWhy)) {
         const id = String([...wanted][0]);
         return new Map([...related(id, 'reserved', waiting()), ...related(id, 'active', state.active)]);
@@ -124,10 +130,10 @@ function attributeOf({ definition, ...type }: TaskType, item: string, config: Co
     trail: definition.options.trail ?? true,
     store_eager_result: config.taskStoreEagerResult,
     resultrepr_maxsize: type.resultreprMaxsize ?? 1024,
-    throws: classesText(throws),
+    throws: classesRepr(throws),
     // Python tasks have the retry attributes only if they were set explicitly, so omit default values. `bind` is
     // omitted because it is a method in Python.
-    autoretry_for: autoretryFor.length > 0 ? classesText(autoretryFor) : undefined,
+    autoretry_for: autoretryFor.length > 0 ? classesRepr(autoretryFor) : undefined,
     retry_backoff: retryBackoff === false ? undefined : retryBackoff,
     retry_backoff_max: retryBackoffMax === 600 ? undefined : retryBackoffMax,
     retry_jitter: retryJitter ? undefined : false,
@@ -140,7 +146,7 @@ function attributeOf({ definition, ...type }: TaskType, item: string, config: Co
 }
 
 /** Formats error classes like the repr of a Python tuple of classes. */
-function classesText(kinds: readonly ErrorKind[]): string {
+function classesRepr(kinds: readonly ErrorKind[]): string {
   const classes = kinds.map((kind) => `<class '${typeof kind === 'string' ? kind : kind.name}'>`);
   return `(${classes.join(', ')}${classes.length === 1 ? ',' : ''})`;
 }

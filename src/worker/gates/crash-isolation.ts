@@ -11,13 +11,13 @@
  * faulty tasks crash immediately and nearly all suspects are innocent. It grows with each further crash, which has
  * fewer suspects.
  */
-import type { Trial } from '../../broker/leases/crash-suspects.ts';
+import type { IsolationRun } from '../../broker/leases/crash-suspects.ts';
 import type { Logger } from '../../log.ts';
 import type { Clock } from '../../util/async/clock.ts';
 import type { Request } from '../request/request.ts';
-import { kills } from '../settling/poison.ts';
+import { exceedsCrashLimit } from '../settling/poison.ts';
 
-export interface TrialsOptions {
+export interface CrashIsolationOptions {
   /** The `celeriac_max_crashes` setting. 0 disables crash isolation. */
   readonly maxCrashes: number;
   /** True if each task runs in its own process or thread, so that a crash already identifies the task. */
@@ -25,11 +25,11 @@ export interface TrialsOptions {
   /** Returns true if the task uses late acknowledgement. Only such tasks are redelivered after a crash. */
   readonly acksLate: (request: Request) => boolean;
   /** Returns the requests that are running or about to start. */
-  readonly begun: () => readonly Request[];
+  readonly activeRequests: () => readonly Request[];
   /** Writes the isolation run to this worker's member record in Redis. Null removes it. */
-  readonly note: (trial: Trial | null) => Promise<void>;
+  readonly recordRun: (isolationRun: IsolationRun | null) => Promise<void>;
   /** Requeues all reserved requests except the given one, so that other workers can run them. */
-  readonly leaveWaiting: (but: Request | undefined) => void;
+  readonly requeueWaiting: (except: Request | undefined) => void;
   /** Called when other tasks may be able to start again. */
   readonly changed: () => void;
   readonly logger: Logger;
@@ -37,30 +37,30 @@ export interface TrialsOptions {
 }
 
 /** Isolation time shared by all suspects after a first crash. It is multiplied by GROWTH for each further crash. */
-const FIRST_MS = 10_000;
+const INITIAL_BUDGET_MS = 10_000;
 const GROWTH = 5;
-const LONGEST_MS = 300_000;
+const MAX_BUDGET_MS = 300_000;
 /** Requests that an isolation run blocks for longer than this are requeued for other workers. */
-const PATIENCE_MS = 1000;
+const REQUEUE_AFTER_MS = 1000;
 
-export class Trials {
+export class CrashIsolation {
   /** True if `mayBegin` must be called for every task, not only for crash suspects. */
   isWatching = false;
   /** True while the worker should not fetch messages, because they could not start. */
-  isClosed = false;
-  readonly #options: TrialsOptions;
+  isBlocking = false;
+  readonly #options: CrashIsolationOptions;
   /** The time at which other tasks were last blocked from starting. */
-  #quietSince = 0;
-  #tried: Request | undefined;
-  #noted: Promise<void> = Promise.resolve();
+  #blockedSince = 0;
+  #suspect: Request | undefined;
+  #recorded: Promise<void> = Promise.resolve();
   /** True once the suspect's isolation time has elapsed. The next request then ends the isolation run. */
   #isOverdue = false;
   #isEnding = false;
   #isStopped = false;
-  #noTimer: (() => void) | undefined;
-  #noPatience: (() => void) | undefined;
+  #cancelTimer: (() => void) | undefined;
+  #cancelRequeueTimer: (() => void) | undefined;
 
-  constructor(options: TrialsOptions) {
+  constructor(options: CrashIsolationOptions) {
     this.#options = options;
   }
 
@@ -68,25 +68,25 @@ export class Trials {
    * Returns true if the next request may start now. Otherwise `changed` is called when the caller should check again.
    */
   mayBegin(request: Request, running: number): boolean {
-    if (this.#tried !== undefined) {
+    if (this.#suspect !== undefined) {
       if (this.#isOverdue) void this.#end();
       return false;
     }
     const { clock } = this.#options;
-    const ms = this.#timeOf(request);
+    const ms = this.#isolationMs(request);
     if (ms === 0) {
-      this.#open();
+      this.#unblock();
       this.isWatching = false;
       return true;
     }
-    if (!this.isWatching) this.#quietSince = clock.now();
+    if (!this.isWatching) this.#blockedSince = clock.now();
     this.isWatching = true;
-    const left = this.#quietSince + ms - clock.now();
-    if (running > 0 && left > 0) {
+    const remainingMs = this.#blockedSince + ms - clock.now();
+    if (running > 0 && remainingMs > 0) {
       // This method is called again whenever a running task finishes, which must not restart the REQUEUE_AFTER_MS
       // timer.
-      if (!this.isClosed) this.#close(request);
-      this.#wakeAfter(left, () => this.#options.changed());
+      if (!this.isBlocking) this.#block(request);
+      this.#wakeAfter(remainingMs, () => this.#options.changed());
       return false;
     }
     this.#begin(request, running === 0, ms);
@@ -94,13 +94,13 @@ export class Trials {
   }
 
   /** Resolves when the request may run. A suspect must wait until its isolation run is recorded in Redis. */
-  async noted(request: Request): Promise<void> {
-    if (request === this.#tried) await this.#noted;
+  async whenRecorded(request: Request): Promise<void> {
+    if (request === this.#suspect) await this.#recorded;
   }
 
   /** Called when the worker is done with a request. Ends the isolation run if the request was the suspect. */
   ended(request: Request): void {
-    if (request === this.#tried) void this.#end();
+    if (request === this.#suspect) void this.#end();
   }
 
   /**
@@ -109,42 +109,42 @@ export class Trials {
    */
   stop(): void {
     this.#isStopped = true;
-    this.#noTimer?.();
-    this.#noPatience?.();
+    this.#cancelTimer?.();
+    this.#cancelRequeueTimer?.();
   }
 
   /**
    * Returns the task's isolation time in milliseconds, or 0 if it is not a suspect. It bounds both the wait for running
    * tasks and how long new tasks are blocked.
    */
-  #timeOf(request: Request): number {
+  #isolationMs(request: Request): number {
     const { maxCrashes, isolates, acksLate } = this.#options;
     const { crashes } = request;
-    if (crashes === null || maxCrashes === 0 || kills(crashes, maxCrashes) || !acksLate(request)) return 0;
+    if (crashes === null || maxCrashes === 0 || exceedsCrashLimit(crashes, maxCrashes) || !acksLate(request)) return 0;
     if (crashes.among === 0 && (isolates || crashes.alone.length === 0)) return 0;
-    return Math.min(LONGEST_MS, FIRST_MS * GROWTH ** Math.max(0, crashes.among - 1)) / crashes.suspects;
+    return Math.min(MAX_BUDGET_MS, INITIAL_BUDGET_MS * GROWTH ** Math.max(0, crashes.among - 1)) / crashes.suspects;
   }
 
   #begin(request: Request, isAlone: boolean, ms: number): void {
     const { clock, logger } = this.#options;
     const { name, id, logFields } = request;
-    this.#tried = request;
+    this.#suspect = request;
     this.#isOverdue = false;
-    this.#quietSince = clock.now();
-    this.#close(undefined);
+    this.#blockedSince = clock.now();
+    this.#block(undefined);
     logger.info(`Task ${name}[${id}] was held by a worker that died, so it starts in isolation`, logFields);
-    this.#noted = this.#noteStart(request, isAlone, ms);
+    this.#recorded = this.#recordStart(request, isAlone, ms);
   }
 
-  async #noteStart(request: Request, isAlone: boolean, ms: number): Promise<void> {
+  async #recordStart(request: Request, isAlone: boolean, ms: number): Promise<void> {
     const { delivery } = request;
     // The message's field name in `unacked` is final only after it has been claimed from the inbox.
     if (delivery.isArriving) await delivery.whenHeld();
-    const others = isAlone ? [] : this.#options.begun().filter((other) => other !== request);
-    await this.#note({ running: [request, ...others].map((each) => each.delivery.field), isAlone });
+    const others = isAlone ? [] : this.#options.activeRequests().filter((other) => other !== request);
+    await this.#record({ running: [request, ...others].map((each) => each.delivery.field), isAlone });
     this.#wakeAfter(ms, () => {
       this.#isOverdue = true;
-      this.#open();
+      this.#unblock();
       this.#options.changed();
     });
   }
@@ -152,21 +152,21 @@ export class Trials {
   async #end(): Promise<void> {
     if (this.#isEnding) return;
     this.#isEnding = true;
-    await this.#noted;
-    this.#noTimer?.();
+    await this.#recorded;
+    this.#cancelTimer?.();
     // Remove the record before another task starts. Otherwise the suspect would be blamed if that task crashed the
     // worker.
-    await this.#note(null);
+    await this.#record(null);
     this.#isEnding = false;
-    this.#tried = undefined;
-    this.#open();
+    this.#suspect = undefined;
+    this.#unblock();
     this.#options.changed();
   }
 
-  async #note(trial: Trial | null): Promise<void> {
+  async #record(isolationRun: IsolationRun | null): Promise<void> {
     if (this.#isStopped) return;
     try {
-      await this.#options.note(trial);
+      await this.#options.recordRun(isolationRun);
     } catch (error) {
       this.#options.logger.warn('Could not record the isolation run, so a crash would not count against the task', {
         error,
@@ -175,25 +175,25 @@ export class Trials {
   }
 
   /** Blocks new tasks from starting. After REQUEUE_AFTER_MS, requeues the waiting requests for other workers. */
-  #close(next: Request | undefined): void {
-    this.isClosed = true;
-    this.#noPatience?.();
-    this.#noPatience = this.#after(PATIENCE_MS, () => {
-      this.#options.leaveWaiting(next);
+  #block(next: Request | undefined): void {
+    this.isBlocking = true;
+    this.#cancelRequeueTimer?.();
+    this.#cancelRequeueTimer = this.#after(REQUEUE_AFTER_MS, () => {
+      this.#options.requeueWaiting(next);
       // Repeat, because messages that were already being fetched may still arrive.
-      this.#close(next);
+      this.#block(next);
     });
   }
 
-  #open(): void {
-    this.isClosed = false;
-    this.#noPatience?.();
-    this.#noPatience = undefined;
+  #unblock(): void {
+    this.isBlocking = false;
+    this.#cancelRequeueTimer?.();
+    this.#cancelRequeueTimer = undefined;
   }
 
   #wakeAfter(ms: number, run: () => void): void {
-    this.#noTimer?.();
-    this.#noTimer = this.#after(ms, run);
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.#after(ms, run);
   }
 
   #after(ms: number, run: () => void): (() => void) | undefined {

@@ -7,20 +7,20 @@
  * `keepOrder`, the permit is retained as long as the task will be delivered again.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
-import type { Lines } from '../../limits/wait-lists.ts';
+import type { WaitLists } from '../../limits/wait-lists.ts';
 import type { Logger } from '../../log.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
 import { BadKey, keyReader, type KeyNames, type KeyReader } from '../../tasks/arguments/argument-key.ts';
 import { limitName, type LimitOptions, type QueueLimitOptions } from '../../tasks/options/limit-options.ts';
 import { nextArguments } from '../../tasks/retry.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
-import type { End } from '../request/end.ts';
-import { LATER, type Passage, type Resume } from '../request/gate-result.ts';
+import type { RequestOutcome } from '../request/end.ts';
+import { LATER, type GateResult, type Resume } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
-import type { Keeper } from '../settling/cleanup-hooks.ts';
+import type { CleanupHook } from '../settling/cleanup-hooks.ts';
 
 export interface LimitGatePorts {
-  readonly lines: Lines;
+  readonly waitLists: WaitLists;
   /** The `celeriac_queue_limits` setting. */
   readonly queueLimits: ReadonlyMap<string, QueueLimitOptions>;
   readonly resume: Resume<Request>;
@@ -30,7 +30,7 @@ export interface LimitGatePorts {
   /** Returns true for a broadcast message. Broadcasts are not stored in Redis, so they cannot join a wait list. */
   readonly isBroadcast: (delivery: Delivery) => boolean;
   /** Called when the message has moved to a wait list in Redis, or this worker no longer owns it. */
-  readonly passedOn: (delivery: Delivery) => void;
+  readonly forget: (delivery: Delivery) => void;
 }
 
 /** A limit or a `fairBy` rule, as it applies to one task type in one queue. */
@@ -41,10 +41,10 @@ interface Rule {
   readonly failsWithoutKey: boolean;
   readonly limitsConcurrency: boolean;
   readonly keepsOrder: boolean;
-  readonly isTurn: boolean;
+  readonly isFairBy: boolean;
 }
 
-export class LimitGate implements Keeper {
+export class LimitGate implements CleanupHook {
   readonly #ports: LimitGatePorts;
   readonly #rules = new Map<TaskDefinition, Map<string, readonly Rule[]>>();
   /** Names of the tasks for which an invalid limit key has already been logged. */
@@ -56,37 +56,37 @@ export class LimitGate implements Keeper {
 
   /** The number of messages whose permit request is pending. */
   get admitting(): number {
-    return this.#ports.lines.admitting;
+    return this.#ports.waitLists.admitting;
   }
 
   /** True if a prefetched message would only end up on a wait list in Redis. */
   get isFull(): boolean {
-    return this.#ports.lines.isFull;
+    return this.#ports.waitLists.isFull;
   }
 
   /** True if a message on a wait list may be ready to start. */
-  get isAwaited(): boolean {
-    return this.#ports.lines.dueAt <= Date.now();
+  get hasDueWaiters(): boolean {
+    return this.#ports.waitLists.dueAt <= Date.now();
   }
 
-  admit(request: Request): Passage | typeof LATER {
-    const { lines, fail, isBroadcast, passedOn, resume } = this.#ports;
+  admit(request: Request): GateResult | typeof LATER {
+    const { waitLists, fail, isBroadcast, forget, resume } = this.#ports;
     const { delivery, type, id, expiresAtMs } = request;
-    if (delivery.slot !== null) {
-      lines.slots.add(delivery.slot);
+    if (delivery.permit !== null) {
+      waitLists.permits.add(delivery.permit);
       return true;
     }
     const rules = this.#rulesOf(request);
     if (rules.length === 0 || isBroadcast(delivery)) return true;
-    const counted = this.#read(request, rules);
-    if (counted instanceof Error) return fail(request, counted).then(() => false);
-    if (counted.ks.length === 0) return true;
-    lines.admit({
-      ...{ delivery, id, expiresAtMs, ...counted },
+    const keys = this.#readKeys(request, rules);
+    if (keys instanceof Error) return fail(request, keys).then(() => false);
+    if (keys.limitKeys.length === 0) return true;
+    waitLists.admit({
+      ...{ delivery, id, expiresAtMs, ...keys },
       task: type.definition.name,
       isFirst: request.deliveryInfo.redelivered,
-      answer: (starts) => {
-        if (!starts) passedOn(delivery);
+      onResult: (starts) => {
+        if (!starts) forget(delivery);
         resume(request, starts);
       },
     });
@@ -97,26 +97,30 @@ export class LimitGate implements Keeper {
    * With `keepOrder`, retains the permit for the next attempt before the retry is sent. Does nothing if the retry's
    * arguments have a different limit key.
    */
-  ending(request: Request, end: End): Promise<void> | undefined {
+  ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
     const { delivery, type } = request;
-    const { slot } = delivery;
+    const { permit } = delivery;
     const isRetried = end.kind === 'retry' || (end.kind === 'lost' && type.retryOnWorkerLost);
     const rule = isRetried ? this.#rulesOf(request).findLast(({ keepsOrder }) => keepsOrder) : undefined;
-    if (rule === undefined || slot === null || slot === '') return undefined;
+    if (rule === undefined || permit === null || permit === '') return undefined;
     const plan = end.kind === 'retry' ? end.plan : undefined;
     const next = plan === undefined ? request : nextArguments(plan, request, type.definition.parameters);
     if (rule.read?.(next.args, next.kwargs) !== rule.read?.(request.args, request.kwargs)) return undefined;
-    delivery.slot = null;
-    return this.#ports.lines.slots.giveBackNow(slot, { hasRun: true, comesAgain: true, queue: plan?.options.queue });
+    delivery.permit = null;
+    return this.#ports.waitLists.permits.releaseAndWait(permit, {
+      hasRun: true,
+      comesAgain: true,
+      queue: plan?.options.queue,
+    });
   }
 
   left(request: Request): void {
     const { delivery, end, startedAt } = request;
-    const { slot } = delivery;
-    const { slots } = this.#ports.lines;
-    delivery.slot = null;
-    if (slot !== null && slot !== '')
-      slots.giveBack(slot, { hasRun: startedAt !== null, comesAgain: !delivery.isGone });
+    const { permit } = delivery;
+    const { permits } = this.#ports.waitLists;
+    delivery.permit = null;
+    if (permit !== null && permit !== '')
+      permits.release(permit, { hasRun: startedAt !== null, comesAgain: !delivery.isGone });
     else if (
       startedAt === null &&
       end !== null &&
@@ -125,7 +129,7 @@ export class LimitGate implements Keeper {
       this.#keepsOrder(request)
     )
       // If this fails, the periodic check of retained permits releases the permit later.
-      slots.freeKept(request.id).catch(() => undefined);
+      permits.releaseRetained(request.id).catch(() => undefined);
   }
 
   limitsConcurrencyOf(request: Request): boolean {
@@ -133,23 +137,23 @@ export class LimitGate implements Keeper {
   }
 
   /** Checks the wait lists for messages that can start now. */
-  look(): void {
-    this.#ports.lines.look();
+  poll(): void {
+    this.#ports.waitLists.poll();
   }
 
   /** Resolves when all pending permit requests have been decided. */
   idle(): Promise<void> {
-    return this.#ports.lines.idle();
+    return this.#ports.waitLists.idle();
   }
 
   /** Closes the gate during shutdown, after all tasks have stopped. Messages on wait lists remain for other workers. */
   async close(): Promise<void> {
-    await this.#ports.lines.close();
+    await this.#ports.waitLists.close();
   }
 
   /** Closes the gate immediately. Other workers release this worker's permits during recovery. */
   destroy(): void {
-    this.#ports.lines.destroy();
+    this.#ports.waitLists.destroy();
   }
 
   #keepsOrder(request: Request): boolean {
@@ -169,35 +173,35 @@ export class LimitGate implements Keeper {
    * Returns the request's limit keys, and the key whose order must be kept. If both the queue and the task set
    * `keepOrder`, the task's limit wins.
    */
-  #read(request: Request, rules: readonly Rule[]): { ks: string[]; ordered: string | null } | Error {
-    const ks: string[] = [];
+  #readKeys(request: Request, rules: readonly Rule[]): { limitKeys: string[]; ordered: string | null } | Error {
+    const limitKeys: string[] = [];
     let ordered: string | null = null;
-    for (const { name, read, failsWithoutKey, keepsOrder, isTurn } of rules) {
+    for (const { name, read, failsWithoutKey, keepsOrder, isFairBy } of rules) {
       const key = read === null ? null : read(request.args, request.kwargs);
       if (key instanceof BadKey) {
         if (failsWithoutKey)
           return new PythonError('ValueError', [`the message ${key.reason}, by which it is limited`]);
         this.#warn(
           request,
-          isTurn ? 'shares one fairBy group with all tasks that have no key' : 'runs without its limit',
+          isFairBy ? 'shares one fairBy group with all tasks that have no key' : 'runs without its limit',
           key,
         );
-        if (isTurn) ks.push(name);
+        if (isFairBy) limitKeys.push(name);
         continue;
       }
       const k = key === null ? name : `${name}:${key}`;
-      ks.push(k);
+      limitKeys.push(k);
       if (keepsOrder) ordered = k;
     }
-    return { ks, ordered };
+    return { limitKeys, ordered };
   }
 
   /** Warns about an invalid limit key. Logs once per task name, because thousands of messages may be affected. */
-  #warn({ name, id }: Request, instead: string, { reason }: BadKey): void {
+  #warn({ name, id }: Request, consequence: string, { reason }: BadKey): void {
     if (this.#warned.has(name)) return;
     this.#warned.add(name);
     this.#ports.logger.warn(
-      `Task ${name}[${id}] ${instead}: the message ${reason}. Further occurrences are not logged`,
+      `Task ${name}[${id}] ${consequence}: the message ${reason}. Further occurrences are not logged`,
     );
   }
 }
@@ -214,13 +218,14 @@ export function queueLimitName(queue: string, kind: 'queue' | 'turns' = 'queue')
  * Builds the rules for a task in a queue. The `fairBy` rule comes first, because a message that lacks only a free
  * worker slot joins the wait list of its first rule.
  */
-function rulesOf(definition: TaskDefinition, queue: string, ofQueue: QueueLimitOptions = {}): readonly Rule[] {
+function rulesOf(definition: TaskDefinition, queue: string, queueOptions: QueueLimitOptions = {}): readonly Rule[] {
   const { limits } = definition.options;
-  const { fairBy, rate, concurrency, onBadKey } = ofQueue;
+  const { fairBy, rate, concurrency, onBadKey } = queueOptions;
   const rules: Rule[] = [];
   if (fairBy !== undefined)
-    rules.push({ ...ruleOf(queueLimitName(queue, 'turns'), { by: fairBy, onBadKey }, definition), isTurn: true });
-  if (rate !== undefined || concurrency !== undefined) rules.push(ruleOf(queueLimitName(queue), ofQueue, definition));
+    rules.push({ ...ruleOf(queueLimitName(queue, 'turns'), { by: fairBy, onBadKey }, definition), isFairBy: true });
+  if (rate !== undefined || concurrency !== undefined)
+    rules.push(ruleOf(queueLimitName(queue), queueOptions, definition));
   if (limits !== undefined) rules.push(ruleOf(limitName(limits.name ?? definition.name), limits, definition));
   return rules;
 }
@@ -239,6 +244,6 @@ function ruleOf(
     failsWithoutKey: options.onBadKey === 'fail',
     limitsConcurrency: options.concurrency !== undefined,
     keepsOrder: options.keepOrder === true,
-    isTurn: false,
+    isFairBy: false,
   };
 }

@@ -16,10 +16,10 @@ import { loadsWithFloats, pythonLockKey, type PythonLock } from '../../tasks/opt
 import { pythonTasks, type PythonTask } from '../../tasks/python-tasks.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
-import type { End } from '../request/end.ts';
-import type { Passage } from '../request/gate-result.ts';
+import type { RequestOutcome } from '../request/end.ts';
+import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
-import type { Keeper } from '../settling/cleanup-hooks.ts';
+import type { CleanupHook } from '../settling/cleanup-hooks.ts';
 
 export interface PythonLocksApp {
   readonly config: Config;
@@ -33,9 +33,9 @@ export interface PythonLocksApp {
  * Maximum time a task waits for its lock to be released. The lock is still deleted later, once its Redis server is
  * reachable.
  */
-const LONGEST_WAIT_MS = 5_000;
+const MAX_WAIT_MS = 5_000;
 
-export class PythonLocks implements Keeper {
+export class PythonLocks implements CleanupHook {
   readonly #app: PythonLocksApp;
   readonly #adopted: ReadonlyMap<string, PythonTask>;
   /** The Redis server that stores each library's locks. Null means the broker. */
@@ -49,34 +49,34 @@ export class PythonLocks implements Keeper {
     const targetOf = (url: string | null, name: 'celeriac_once_url' | 'celeriac_singleton_url') =>
       url === null ? null : parseRedisTarget(url, { setting: settingWithOrigin(config, name) });
     // celery-singleton defaults to the result backend if that is Redis (Config.backend_url).
-    const besideResults = resultBackend?.startsWith('redis://') === true ? resultBackend : null;
+    const backendUrl = resultBackend?.startsWith('redis://') === true ? resultBackend : null;
     this.#app = app;
     this.#adopted = pythonTasks(config.celeriacPythonTasks);
     this.#targets = {
       'celery-once': targetOf(celeriacOnceUrl, 'celeriac_once_url'),
-      'celery-singleton': targetOf(celeriacSingletonUrl ?? besideResults, 'celeriac_singleton_url'),
+      'celery-singleton': targetOf(celeriacSingletonUrl ?? backendUrl, 'celeriac_singleton_url'),
     };
   }
 
   /** Releases the lock before the run if `unlockBeforeRun` is set. Always lets the request start. */
-  starting(request: Request): Passage {
+  starting(request: Request): GateResult {
     const lock = this.#lockOf(request);
-    return lock?.unlockBeforeRun !== true || this.#free(request, lock).then(() => true);
+    return lock?.unlockBeforeRun !== true || this.#release(request, lock).then(() => true);
   }
 
-  ending(request: Request, end: End): Promise<void> | undefined {
+  ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
     const lock = this.#lockOf(request);
     if (lock === undefined || !isFinal(request, end)) return undefined;
     // If the lock was released when an attempt started, it may now belong to a later call and must not be deleted.
-    const wasFreed = lock.unlockBeforeRun === true && (request.startedAt !== null || request.headers.retries > 0);
-    return wasFreed ? undefined : this.#free(request, lock);
+    const wasReleased = lock.unlockBeforeRun === true && (request.startedAt !== null || request.headers.retries > 0);
+    return wasReleased ? undefined : this.#release(request, lock);
   }
 
   #lockOf({ type: { definition } }: Request): PythonLock | undefined {
     return definition.options.pythonLock ?? this.#adopted.get(definition.name)?.lock;
   }
 
-  async #free(request: Request, lock: PythonLock): Promise<void> {
+  async #release(request: Request, lock: PythonLock): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
     const deleted = this.#delete(request, lock).catch((error: unknown) => {
       const task = `Task ${request.name}[${request.id}]`;
@@ -85,7 +85,7 @@ export class PythonLocks implements Keeper {
         request.logFields,
       );
     });
-    await Promise.race([deleted, new Promise<void>((resolve) => (timer = setTimeout(resolve, LONGEST_WAIT_MS)))]);
+    await Promise.race([deleted, new Promise<void>((resolve) => (timer = setTimeout(resolve, MAX_WAIT_MS)))]);
     clearTimeout(timer);
   }
 
@@ -108,7 +108,7 @@ export class PythonLocks implements Keeper {
 }
 
 /** Returns true if the task will not run again. An ignored or rejected task keeps its lock, as in Python. */
-function isFinal({ type, headers, isAcknowledged }: Request, { kind }: End): boolean {
+function isFinal({ type, headers, isAcknowledged }: Request, { kind }: RequestOutcome): boolean {
   if (kind === 'timeout') return isAcknowledged || type.acksOnTimeout;
   if (kind !== 'lost') return !['retry', 'paused', 'ignored', 'rejected'].includes(kind);
   if (type.retryOnWorkerLost) return headers.retries >= (type.definition.options.maxRetries ?? Infinity);

@@ -18,7 +18,7 @@ export interface RateLimitsOptions {
   readonly isDisabled: boolean;
   readonly throttled: () => Pick<ThrottledTasks, 'has' | 'throttle'>;
   /** Returns true if the request is revoked or expired. Such a request proceeds without using a token. */
-  readonly isDead: (request: Request) => boolean;
+  readonly isRevokedOrExpired: (request: Request) => boolean;
   /** Called with each request when its wait for a token is over. */
   readonly resume: (request: Request) => void;
   /** Called when a task type whose buffer was full can accept more messages. */
@@ -28,7 +28,7 @@ export interface RateLimitsOptions {
 /**
  * Bounds for the number of buffered requests per task type. Within them, the buffer holds one second's worth of tasks.
  */
-const ROOM = { least: 4, most: 1000 };
+const BUFFER_SIZE = { min: 4, max: 1000 };
 
 export class RateLimits {
   readonly #options: RateLimitsOptions;
@@ -69,11 +69,11 @@ export class RateLimits {
   }
 
   /** Requeues the message if its task type's buffer is full. Returns undefined if the request may proceed. */
-  leaveInList({ type, delivery }: Request): Promise<void> | undefined {
+  requeueIfFull({ type, delivery }: Request): Promise<void> | undefined {
     const { name } = type.definition;
     const limit = this.#limits.get(name);
     // Never requeue a message that has a limit permit, because it would lose its turn.
-    if (limit === undefined || delivery.slot !== null) return undefined;
+    if (limit === undefined || delivery.permit !== null) return undefined;
     const throttled = this.#options.throttled();
     const wouldOvertake = delivery.isDue && throttled.has(name);
     if (limit.room > 0 && !wouldOvertake) return undefined;
@@ -102,8 +102,8 @@ export class RateLimits {
   }
 
   /** Removes and returns the waiting requests that match the predicate. */
-  remove(isMeant: (request: Request) => boolean): Request[] {
-    return [...this.#limits.values()].flatMap((limit) => limit.remove(isMeant));
+  remove(predicate: (request: Request) => boolean): Request[] {
+    return [...this.#limits.values()].flatMap((limit) => limit.remove(predicate));
   }
 }
 
@@ -119,7 +119,7 @@ class RateLimit {
   constructor(perSecond: number, options: RateLimitsOptions) {
     this.#options = options;
     this.#bucket = new TokenBucket(perSecond, options.clock.now());
-    this.#capacity = Math.min(ROOM.most, Math.max(ROOM.least, Math.ceil(perSecond)));
+    this.#capacity = Math.min(BUFFER_SIZE.max, Math.max(BUFFER_SIZE.min, Math.ceil(perSecond)));
   }
 
   /** Free space in the buffer. Negative if the buffer is over capacity. */
@@ -136,36 +136,36 @@ class RateLimit {
     this.waiting.push(request);
     // If a timer is already set, it will release the first request when a token is available.
     if (this.#cancelTimer === undefined) this.#release();
-    else this.#watchRoom();
+    else this.#notifyIfRoom();
   }
 
-  remove(isMeant: (request: Request) => boolean): Request[] {
-    const removed = this.waiting.filter(isMeant);
-    this.waiting = this.waiting.filter((request) => !isMeant(request));
+  remove(predicate: (request: Request) => boolean): Request[] {
+    const removed = this.waiting.filter(predicate);
+    this.waiting = this.waiting.filter((request) => !predicate(request));
     if (this.waiting.length === 0) {
       this.#cancelTimer?.();
       this.#cancelTimer = undefined;
     }
-    this.#watchRoom();
+    this.#notifyIfRoom();
     return removed;
   }
 
   #release(): void {
-    const { clock, isDead, resume } = this.#options;
+    const { clock, isRevokedOrExpired, resume } = this.#options;
     this.#cancelTimer = undefined;
     for (let request; (request = this.waiting[0]) !== undefined;) {
       const now = clock.now();
-      if (!isDead(request) && !this.#bucket.take(now)) {
+      if (!isRevokedOrExpired(request) && !this.#bucket.take(now)) {
         this.#cancelTimer = clock.after(this.#bucket.wait(now), () => this.#release());
         break;
       }
       this.waiting.shift();
       resume(request);
     }
-    this.#watchRoom();
+    this.#notifyIfRoom();
   }
 
-  #watchRoom(): void {
+  #notifyIfRoom(): void {
     const isFull = this.wanted === 0;
     if (this.#wasFull && !isFull) this.#options.wantsMore();
     this.#wasFull = isFull;

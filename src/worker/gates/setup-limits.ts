@@ -5,22 +5,22 @@
 import type { Channel } from '../../broker/channel.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import { ConfigError } from '../../errors.ts';
-import { declareLimits, limitNames, reopenLines, type Allowance } from '../../limits/limit-config.ts';
-import { Lines, type LinesOptions } from '../../limits/wait-lists.ts';
+import { declareLimits, limitNames, reopenWaitLists, type LimitConfig } from '../../limits/limit-config.ts';
+import { WaitLists, type WaitListsOptions } from '../../limits/wait-lists.ts';
 import type { Logger } from '../../log.ts';
-import { untiring } from '../../redis/base/options.ts';
+import { withUnlimitedRetries } from '../../redis/base/options.ts';
 import { openSubscriber } from '../../redis/connection/subscriber.ts';
-import { allowanceOf, limitName, type QueueLimitOptions } from '../../tasks/options/limit-options.ts';
+import { parseLimitConfig, limitName, type QueueLimitOptions } from '../../tasks/options/limit-options.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import type { TaskType } from '../request/task-type.ts';
-import { isEndedLimit } from './stale-limits.ts';
+import { isStaleLimit } from './stale-limits.ts';
 import { LimitGate, queueLimitName, type LimitGatePorts } from './limit-gate.ts';
 import type { RateLimits } from './rate-limits.ts';
 
-export interface OpenLimitsOptions
+export interface SetupLimitsOptions
   extends
     Pick<LimitGatePorts, 'resume' | 'fail' | 'queueLimits'>,
-    Pick<LinesOptions, 'free' | 'ahead' | 'declined' | 'isNobodys' | 'lost'> {
+    Pick<WaitListsOptions, 'free' | 'ahead' | 'declined' | 'isUnknownEverywhere' | 'lost'> {
   readonly channel: Channel;
   readonly broker: BrokerSettings;
   readonly types: ReadonlyMap<string, TaskType>;
@@ -29,10 +29,10 @@ export interface OpenLimitsOptions
 }
 
 /** Stands in for Infinity, which JSON cannot represent. */
-const ANY_NUMBER = 1_000_000;
+const UNLIMITED = 1_000_000;
 
 /** @throws ConfigError if two tasks share a limit but configure it differently. */
-export async function openLimits(options: OpenLimitsOptions): Promise<LimitGate> {
+export async function setupLimits(options: SetupLimitsOptions): Promise<LimitGate> {
   const {
     channel,
     broker,
@@ -43,36 +43,36 @@ export async function openLimits(options: OpenLimitsOptions): Promise<LimitGate>
     free,
     ahead,
     declined,
-    isNobodys,
+    isUnknownEverywhere,
     lost,
     resume,
     fail,
   } = options;
   const { keys, target, connection } = broker;
   const { redis } = channel;
-  const allowances = allowancesOf(types, queueLimits);
-  const changed = await declareLimits(redis, keys, allowances);
-  const ended = (await limitNames(redis, keys)).filter((name) => isEndedLimit(name, types, queueLimits));
-  const lines = new Lines({
+  const limitConfigs = limitConfigsOf(types, queueLimits);
+  const changed = await declareLimits(redis, keys, limitConfigs);
+  const stale = (await limitNames(redis, keys)).filter((name) => isStaleLimit(name, types, queueLimits));
+  const waitLists = new WaitLists({
     redis,
     settings: broker,
     logger,
-    subscriber: openSubscriber(target, untiring(connection)),
+    subscriber: openSubscriber(target, withUnlimitedRetries(connection)),
     instance: () => channel.instance,
     queues: () => channel.queues,
     free,
     ahead,
-    allowances,
-    ended,
+    limitConfigs,
+    ended: stale,
     fairQueues: [...queueLimits].filter(([, { fairBy }]) => fairBy !== undefined).map(([queue]) => queue),
     shownQueues: [...queueLimits.keys()],
     isLimited: (task, queue) => queueLimits.has(queue) || types.get(task)?.definition.options.limits !== undefined,
     wanted: () =>
-      Object.fromEntries([...types.keys()].map((task) => [task, Math.min(rateLimits.roomFor(task), ANY_NUMBER)])),
-    isNobodys,
+      Object.fromEntries([...types.keys()].map((task) => [task, Math.min(rateLimits.roomFor(task), UNLIMITED)])),
+    isUnknownEverywhere,
     lost,
     declined,
-    look: () => channel.look(),
+    poll: () => channel.poll(),
   });
   for (const queue of queueLimits.keys()) {
     const nearest = channel.queues.includes(queue) ? null : nearestName(queue, channel.queues);
@@ -82,51 +82,54 @@ export async function openLimits(options: OpenLimitsOptions): Promise<LimitGate>
     );
   }
   try {
-    await lines.start();
-    channel.waiting = lines;
-    await reopenLines(redis, keys, channel.queues, changed, ended);
+    await waitLists.start();
+    channel.waiting = waitLists;
+    await reopenWaitLists(redis, keys, channel.queues, changed, stale);
   } catch (error) {
     channel.waiting = undefined;
-    lines.destroy();
+    waitLists.destroy();
     throw error;
   }
-  if (allowances.size > 0) {
-    const names = [...allowances.keys()].map(decodeURIComponent).join(', ');
+  if (limitConfigs.size > 0) {
+    const names = [...limitConfigs.keys()].map(decodeURIComponent).join(', ');
     logger.info(`Limits over all celeriac workers: ${names}. Python workers on the same queues do not enforce them`);
   }
   return new LimitGate({
-    lines,
+    waitLists,
     queueLimits,
     resume,
     logger,
     fail,
     isBroadcast: (delivery) => channel.isBroadcast(delivery),
-    passedOn: (delivery) => channel.passedOn(delivery),
+    forget: (delivery) => channel.forget(delivery),
   });
 }
 
-function allowancesOf(
+function limitConfigsOf(
   types: ReadonlyMap<string, TaskType>,
   queueLimits: ReadonlyMap<string, QueueLimitOptions>,
-): Map<string, Allowance> {
-  const allowances = new Map<string, Allowance>();
+): Map<string, LimitConfig> {
+  const limitConfigs = new Map<string, LimitConfig>();
   for (const [queue, { rate, concurrency }] of queueLimits) {
     if (rate !== undefined || concurrency !== undefined)
-      allowances.set(queueLimitName(queue), allowanceOf(`celeriac_queue_limits, "${queue}"`, { rate, concurrency }));
+      limitConfigs.set(
+        queueLimitName(queue),
+        parseLimitConfig(`celeriac_queue_limits, "${queue}"`, { rate, concurrency }),
+      );
   }
-  const saidBy = new Map<string, string>();
+  const declaredBy = new Map<string, string>();
   for (const { definition } of types.values()) {
     const { limits } = definition.options;
     if (limits === undefined) continue;
     const name = limitName(limits.name ?? definition.name);
-    const allowance = allowanceOf(`task "${definition.name}": limits`, limits);
-    const before = allowances.get(name);
-    if (before !== undefined && JSON.stringify(before) !== JSON.stringify(allowance))
+    const limitConfig = parseLimitConfig(`task "${definition.name}": limits`, limits);
+    const before = limitConfigs.get(name);
+    if (before !== undefined && JSON.stringify(before) !== JSON.stringify(limitConfig))
       throw new ConfigError(
-        `tasks "${saidBy.get(name)}" and "${definition.name}" share the limit "${limits.name ?? definition.name}" and give it different values`,
+        `tasks "${declaredBy.get(name)}" and "${definition.name}" share the limit "${limits.name ?? definition.name}" and give it different values`,
       );
-    allowances.set(name, allowance);
-    saidBy.set(name, definition.name);
+    limitConfigs.set(name, limitConfig);
+    declaredBy.set(name, definition.name);
   }
-  return allowances;
+  return limitConfigs;
 }

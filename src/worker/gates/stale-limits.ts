@@ -5,17 +5,17 @@
 import { limitName } from '../../tasks/options/limit-options.ts';
 import type { TaskType } from '../request/task-type.ts';
 
-const OF_QUEUE = 'queue/';
+const QUEUE_PREFIX = 'queue/';
 
 /** @param name - the limit's URL-encoded name, as stored in Redis. */
-export function isEndedLimit(
+export function isStaleLimit(
   name: string,
   types: ReadonlyMap<string, Pick<TaskType, 'definition'>>,
   queueLimits: ReadonlyMap<string, unknown>,
 ): boolean {
   const owner = decodeURIComponent(name);
   const type = types.get(owner);
-  if (type === undefined) return owner.startsWith(OF_QUEUE) && !queueLimits.has(owner.slice(OF_QUEUE.length));
+  if (type === undefined) return owner.startsWith(QUEUE_PREFIX) && !queueLimits.has(owner.slice(QUEUE_PREFIX.length));
   if (type.definition.options.limits !== undefined) return false;
   // The task no longer has limits, but other tasks may still use a shared limit with the same name.
   return ![...types.values()].some(({ definition }) => {

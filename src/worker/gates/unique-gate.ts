@@ -12,11 +12,11 @@
  */
 import type { Backend } from '../../backend/backend.ts';
 import { shouldStore } from '../../backend/should-store.ts';
-import { AnsweredCalls } from '../../broker/holding/idempotent-calls.ts';
+import { IdempotentCalls } from '../../broker/holding/idempotent-calls.ts';
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { PlaceSettings } from '../../broker/places/place.ts';
-import type { Entrance, Pause, UniqueCall } from '../../limits/unique/scripts.ts';
+import type { EnterResult, ParkDelay, UniqueCall } from '../../limits/unique/scripts.ts';
 import { Uniques } from '../../limits/unique/uniques.ts';
 import type { Logger } from '../../log.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
@@ -27,29 +27,29 @@ import type { TaskDefinition } from '../../tasks/task.ts';
 import { uniqueReader } from '../../tasks/unique-key.ts';
 import type { Background } from '../../util/async/background.ts';
 import { periodic } from '../../util/async/periodic.ts';
-import type { End } from '../request/end.ts';
-import type { Passage } from '../request/gate-result.ts';
+import type { RequestOutcome } from '../request/end.ts';
+import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
-import type { Keeper } from '../settling/cleanup-hooks.ts';
+import type { CleanupHook } from '../settling/cleanup-hooks.ts';
 
 export interface UniqueGatePorts {
-  readonly channel: Pick<Channel, 'redis' | 'instance' | 'isBroadcast' | 'isSureOfOthers' | 'noteParked' | 'passedOn'>;
+  readonly channel: Pick<Channel, 'redis' | 'instance' | 'isBroadcast' | 'canTrustLeases' | 'wakeAt' | 'forget'>;
   readonly broker: PlaceSettings;
   readonly backend: Backend;
   readonly background: Background;
   readonly logger: Logger;
-  readonly settle: (request: Request, end: End) => Promise<void>;
+  readonly settle: (request: Request, end: RequestOutcome) => Promise<void>;
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
 }
 
 const SWEEP_SECONDS = 5;
 /** Outcomes after which the task may be retried or redelivered. Whether it will be is known only after settlement. */
-const MAY_COME_AGAIN: ReadonlySet<End['kind']> = new Set(['retry', 'rejected', 'timeout', 'lost']);
+const REPEATABLE_OUTCOMES: ReadonlySet<RequestOutcome['kind']> = new Set(['retry', 'rejected', 'timeout', 'lost']);
 
-export class UniqueGate implements Keeper {
+export class UniqueGate implements CleanupHook {
   readonly #ports: UniqueGatePorts;
   readonly #uniques: Uniques;
-  readonly #calls: AnsweredCalls;
+  readonly #calls: IdempotentCalls;
   readonly #closed = new AbortController();
   readonly #readers = new Map<TaskDefinition, KeyReader>();
   /** The requests that acquired their unique key in this gate. */
@@ -65,11 +65,11 @@ export class UniqueGate implements Keeper {
     const { signal } = this.#closed;
     const { redis, instance } = channel;
     this.#uniques = new Uniques(redis, broker);
-    this.#calls = new AnsweredCalls({ redis, keys: broker.keys, logger, instance, closed: signal });
+    this.#calls = new IdempotentCalls({ redis, keys: broker.keys, logger, instance, closed: signal });
     void periodic(
       SWEEP_SECONDS,
       signal,
-      () => this.#uniques.sweep(!channel.isSureOfOthers),
+      () => this.#uniques.sweep(!channel.canTrustLeases),
       (error) => logger.debug('Keys of unique tasks could not be swept', { error }),
     );
   }
@@ -87,8 +87,8 @@ export class UniqueGate implements Keeper {
     const { delivery } = request;
     const key = this.#keyOf(request);
     if (typeof key !== 'string') return this.#enterWithoutKey(request, key);
-    if (delivery.cameAtOnce && !(await delivery.whenHeld())) {
-      channel.passedOn(delivery);
+    if (delivery.arrivedWhileIdle && !(await delivery.whenHeld())) {
+      channel.forget(delivery);
       return false;
     }
     try {
@@ -101,7 +101,7 @@ export class UniqueGate implements Keeper {
   }
 
   /** Marks the unique task as started and returns true if it may run. Otherwise its message is requeued. */
-  begin(request: Request): Passage {
+  begin(request: Request): GateResult {
     const call = this.#holders.get(request);
     // A late-ack task needs no extra record, because its entry in `unacked` shows that it is still active.
     if (call === undefined || (request.acksLate && !call.isUntilStarted)) return true;
@@ -111,7 +111,7 @@ export class UniqueGate implements Keeper {
     });
   }
 
-  ending(request: Request, end: End): Promise<void> | undefined {
+  ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
     if (request.type.definition.options.unique === undefined) return undefined;
     const call = this.#holders.get(request);
     // A handler that keeps running after a timeout or terminate keeps its key until `left`, even though its message is
@@ -119,13 +119,13 @@ export class UniqueGate implements Keeper {
     if (call !== undefined && request.overrun !== null) return this.#begin(request, call, true).then(() => undefined);
     // Do not release anything for a duplicate yet. Redis must remember when it was sent until its message is gone.
     const isDuplicate = call === undefined && !(end.kind === 'discarded' && end.reason !== 'duplicate');
-    return isDuplicate || MAY_COME_AGAIN.has(end.kind) ? undefined : this.#release(request);
+    return isDuplicate || REPEATABLE_OUTCOMES.has(end.kind) ? undefined : this.#release(request);
   }
 
   left(request: Request): void {
     if (request.type.definition.options.unique === undefined) return;
     if (request.delivery.isGone || this.#released.has(request))
-      this.#ports.background.run('releasing the key of a task', this.#letOthersIn(request));
+      this.#ports.background.run('releasing the key of a task', this.#releaseAndWake(request));
   }
 
   async #enterWithoutKey(request: Request, key: BadKey | null): Promise<boolean> {
@@ -142,7 +142,7 @@ export class UniqueGate implements Keeper {
         `Task ${name}[${id}] runs without the key that makes it unique: the message ${key.reason}. This is logged once for each task`,
       );
     }
-    if (!request.isForLater) return true;
+    if (!request.hasFutureEta) return true;
     await park(request.delivery, Number(request.etaMs) / 1000);
     return false;
   }
@@ -151,7 +151,7 @@ export class UniqueGate implements Keeper {
     const { channel, park } = this.#ports;
     const { delivery, headers, etaMs, expiresAtMs, continues } = request;
     const sentAt = headers.custom[SENT_AT];
-    const entrance = await this.#calls.persist('take a key', () =>
+    const decision = await this.#calls.retry('take a key', () =>
       this.#uniques.enter({
         ...{ ...call, queue: delivery.queue, etaMs, expiresAtMs, hasNoOutcome },
         sentAt: typeof sentAt === 'string' ? sentAt : undefined,
@@ -159,10 +159,10 @@ export class UniqueGate implements Keeper {
         isReplacement: headers.replacedTaskNesting > 0,
         continues: headers.retries > 0 || continues !== null,
         predecessor: continues?.[0],
-        isUnsure: !channel.isSureOfOthers,
+        isUnsure: !channel.canTrustLeases,
       }),
     );
-    switch (entrance.kind) {
+    switch (decision.kind) {
       case 'run':
         this.#holders.set(request, call);
         return true;
@@ -174,34 +174,34 @@ export class UniqueGate implements Keeper {
         await delivery.ack();
         return false;
       case 'duplicate':
-        return this.#refuse(request, entrance.of);
+        return this.#discardDuplicate(request, decision.of);
       case 'wait':
-        return this.#wait(request, call, entrance);
+        return this.#wait(request, call, decision);
       case 'ended':
-        return this.#join(request, call, entrance);
+        return this.#join(request, call, decision);
     }
   }
 
-  async #refuse(request: Request, of: string): Promise<false> {
+  async #discardDuplicate(request: Request, of: string): Promise<false> {
     this.#log(request, `${of} has the same key`);
     await this.#ports.settle(request, { kind: 'discarded', reason: 'duplicate' });
     return false;
   }
 
-  async #wait(request: Request, call: UniqueCall, pause: Pause & { readonly hasWoken?: boolean }): Promise<false> {
+  async #wait(request: Request, call: UniqueCall, pause: ParkDelay & { readonly hasWoken?: boolean }): Promise<false> {
     const { channel, park } = this.#ports;
     await park(request.delivery, pause.until);
     // Errors can be ignored: a parked request that misses its wake-up checks again when its pause is over.
     const isDue = await this.#uniques.parked(call).catch(() => false);
-    channel.noteParked(Date.now() / 1000 + pause.seconds);
-    if (isDue || pause.hasWoken === true) channel.noteParked(Date.now() / 1000);
+    channel.wakeAt(Date.now() / 1000 + pause.seconds);
+    if (isDue || pause.hasWoken === true) channel.wakeAt(Date.now() / 1000);
     return false;
   }
 
   /** Completes a duplicate with the outcome of the original task that had the same key. */
-  async #join(request: Request, call: UniqueCall, ended: Extract<Entrance, { kind: 'ended' }>): Promise<boolean> {
+  async #join(request: Request, call: UniqueCall, ended: Extract<EnterResult, { kind: 'ended' }>): Promise<boolean> {
     const { backend, settle } = this.#ports;
-    if (!ended.isStored) return this.#refuse(request, ended.of);
+    if (!ended.isStored) return this.#discardDuplicate(request, ended.of);
     const outcome = await backend.fetch(ended.of).catch(() => null);
     if (outcome === null || !READY_STATES.has(outcome.status))
       return ended.seconds > 0 ? this.#wait(request, call, ended) : this.#enter(request, call, true);
@@ -212,7 +212,7 @@ export class UniqueGate implements Keeper {
 
   async #begin(request: Request, call: UniqueCall, isAcknowledged: boolean): Promise<boolean> {
     const beginning = { ...call, isAcknowledged, storesOutcome: this.#stores(request, 'success') };
-    const { mayStart, isAwaited } = await this.#calls.persist('begin a unique task', () =>
+    const { mayStart, isAwaited } = await this.#calls.retry('begin a unique task', () =>
       this.#uniques.begin(beginning),
     );
     if (isAwaited) this.#ports.background.run('waking the waiters of a key', this.#wake(call.key));
@@ -226,10 +226,10 @@ export class UniqueGate implements Keeper {
     const hasRun = kind === 'poison' || (request.startedAt !== null && kind !== 'retry' && kind !== 'paused');
     const run = kind === 'revoked' ? 'terminated' : 'ended';
     const releasing = { ...call, run: hasRun ? run : null, storesOutcome: this.#stores(request, kind) } as const;
-    this.#released.set(request, await this.#calls.persist('free a key', () => this.#uniques.release(releasing)));
+    this.#released.set(request, await this.#calls.retry('free a key', () => this.#uniques.release(releasing)));
   }
 
-  async #letOthersIn(request: Request): Promise<void> {
+  async #releaseAndWake(request: Request): Promise<void> {
     if (!this.#released.has(request)) await this.#release(request);
     const call = this.#released.get(request) === true ? this.#callOf(request) : null;
     if (call === null) return;
@@ -242,7 +242,7 @@ export class UniqueGate implements Keeper {
   async #wake(key: string, joined?: string): Promise<void> {
     // Errors can be ignored: a parked request that is not woken checks again after a delay.
     await this.#uniques.wake(key, joined).catch(() => undefined);
-    this.#ports.channel.noteParked(Date.now() / 1000);
+    this.#ports.channel.wakeAt(Date.now() / 1000);
   }
 
   /**
@@ -264,7 +264,7 @@ export class UniqueGate implements Keeper {
     return reader(args, kwargs);
   }
 
-  #stores({ ignoresResult, type }: Request, kind: End['kind'] | undefined): boolean {
+  #stores({ ignoresResult, type }: Request, kind: RequestOutcome['kind'] | undefined): boolean {
     const policy = { ignoreResult: ignoresResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored };
     if (kind === 'ignored' || !this.#ports.backend.isEnabled) return false;
     return shouldStore(kind === 'success' ? 'SUCCESS' : 'FAILURE', policy);

@@ -9,7 +9,7 @@ import type { Backend } from '../../backend/backend.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { RedisReplyError, WorkerShutdownError } from '../../errors.ts';
 import { RESUMES_HEADER } from '../../jobs/message.ts';
-import { noteJob } from '../../jobs/status-writer.ts';
+import { writeJobStatus } from '../../jobs/status-writer.ts';
 import { recordOf, type MessageRecord } from '../../jobs/record.ts';
 import { readStatus } from '../../jobs/status.ts';
 import type { Shelving, JobStore, Start, StoredJob } from '../../jobs/store.ts';
@@ -19,11 +19,11 @@ import { deferred } from '../../util/async/deferred.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { Request } from '../request/request.ts';
-import { earlierSuccess } from '../canvas/dedup.ts';
+import { checkEarlierSuccess } from '../canvas/dedup.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
-import { endAs } from './job-already-done.ts';
+import { completeWithOutcome } from './job-already-done.ts';
 import type { JobSuccession } from './job-succession.ts';
-import { stopSentence } from './job-log-messages.ts';
+import { jobStopMessage } from './job-log-messages.ts';
 
 export interface JobAdmissionPorts {
   readonly store: JobStore;
@@ -37,7 +37,7 @@ export interface JobAdmissionPorts {
   /** Parks a message in Redis until the given time, in Unix seconds. */
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
   /** Requeues a message because the worker is stopping. */
-  readonly putBack: (request: Request) => Promise<void>;
+  readonly requeue: (request: Request) => Promise<void>;
   readonly logger: Logger;
   /** Aborted when the worker stops, which cancels pending waits. */
   readonly signal: AbortSignal;
@@ -62,12 +62,12 @@ const RETRY_MS = 1000;
  * Bounds for the delay between checks of whether the old job has stopped. The delay is a quarter of the time waited so
  * far.
  */
-const LOOK_MS = { least: 200, most: 10_000 };
+const POLL_MS = { min: 200, max: 10_000 };
 
 export class JobAdmission {
   readonly #ports: JobAdmissionPorts;
   /** The admission result of the most recently received job. */
-  #lastAnswer: Promise<unknown> = Promise.resolve();
+  #lastResult: Promise<unknown> = Promise.resolve();
 
   constructor(ports: JobAdmissionPorts) {
     this.#ports = ports;
@@ -79,9 +79,9 @@ export class JobAdmission {
    */
   complete(request: Request): Promise<boolean> {
     const passes = this.#decide(request, () => this.#complete(request));
-    const answer = Promise.allSettled([this.#lastAnswer, passes]).then(() => passes);
-    this.#lastAnswer = answer;
-    return answer;
+    const result = Promise.allSettled([this.#lastResult, passes]).then(() => passes);
+    this.#lastResult = result;
+    return result;
   }
 
   mayStart(request: Request): Promise<boolean> {
@@ -90,7 +90,7 @@ export class JobAdmission {
 
   /** Runs an admission step, retrying on recoverable Redis errors until the worker stops. */
   async #decide(request: Request, step: () => Promise<Verdict>): Promise<boolean> {
-    const { logger, signal, putBack, forget } = this.#ports;
+    const { logger, signal, requeue, forget } = this.#ports;
     const { id, name } = request;
     for (;;) {
       try {
@@ -99,13 +99,13 @@ export class JobAdmission {
         break;
       } catch (error) {
         if (!signal.aborted) {
-          if (!mayAnswerLater(error)) throw error;
+          if (!isRetryable(error)) throw error;
           logger.warn(`Job ${name}[${id}] is delayed: its state cannot be read or written`, { error });
           await sleep(RETRY_MS, signal);
         }
         if (!signal.aborted) continue;
         forget(request.delivery);
-        await putBack(request);
+        await requeue(request);
         return false;
       }
     }
@@ -124,24 +124,24 @@ export class JobAdmission {
     }
     // A worker may have died after the job succeeded but before the ack. In that case there is nothing left to run.
     if (request.deliveryInfo.redelivered && stored.record?.hasEnded === true) {
-      const earlier = await earlierSuccess(request, this.#ports);
+      const earlier = await checkEarlierSuccess(request, this.#ports);
       if (earlier === 'settled') return 'over';
       if (earlier === 'again') {
         await request.delivery.requeue();
         return 'away';
       }
     }
-    const taken = await succession.of(request, stored);
-    if (taken.kind === 'ended') {
-      await endAs(request, taken, this.#ports);
+    const decision = await succession.of(request, stored);
+    if (decision.kind === 'ended') {
+      await completeWithOutcome(request, decision, this.#ports);
       return 'over';
     }
-    await this.#makeKnown(request, stored, taken.kind === 'starts');
-    if (taken.kind === 'waits') {
+    await this.#register(request, stored, decision.kind === 'starts');
+    if (decision.kind === 'waits') {
       await this.#parkFor(request, stored);
       return 'away';
     }
-    if (request.headers.custom[RESUMES_HEADER] !== undefined) request.continues = taken.continues;
+    if (request.headers.custom[RESUMES_HEADER] !== undefined) request.continues = decision.continues;
     return 'passes';
   }
 
@@ -149,22 +149,22 @@ export class JobAdmission {
    * Registers the job so that it can be listed, paused and cancelled. Its message is stored only once its arguments are
    * complete.
    */
-  async #makeKnown(request: Request, { record, meta }: StoredJob, isComplete: boolean): Promise<void> {
+  async #register(request: Request, { record, meta }: StoredJob, isComplete: boolean): Promise<void> {
     const { store, logger } = this.#ports;
     const { id, headers, body, deliveryInfo, etaMs } = request;
     if (record?.startedAt != null) return;
     const message = recordOf(headers, body, deliveryInfo);
-    const eta = request.isForLater && headers.retries === 0 ? etaMs : null;
+    const eta = request.hasFutureEta && headers.retries === 0 ? etaMs : null;
     const status = eta === null ? (readStatus(meta?.status) ?? 'pending') : 'scheduled';
     try {
       const isNew = record === null || (eta !== null && record.etaMs === null);
       await Promise.all([
-        isComplete && store.keepMessage(id, message),
-        isNew && noteJob(store, id, message, { status }),
+        isComplete && store.storeMessage(id, message),
+        isNew && writeJobStatus(store, id, message, { status }),
       ]);
       if (!isNew) return;
       await store.setRecord(id, { isSent: '1', ...(eta === null ? {} : { eta: String(eta) }) });
-      if (eta !== null) await store.keepBeyond(id, eta);
+      if (eta !== null) await store.extendTtl(id, eta);
     } catch (error) {
       if (isOutage(error)) throw error;
       // Another program may have overwritten one of the job's keys. Running the job matters more than recording its
@@ -184,33 +184,33 @@ export class JobAdmission {
     }
     const shelving = await this.#ports.shelve(request);
     if (shelving === 'runs on') return this.#start(request);
-    logger.info(stopSentence(shelving, request), request.logFields);
+    logger.info(jobStopMessage(shelving, request), request.logFields);
     return 'over';
   }
 
-  async #drop(request: Request, why: 'cancelled' | 'copy'): Promise<'over'> {
+  async #drop(request: Request, reason: 'cancelled' | 'copy'): Promise<'over'> {
     const { id, headers, body, deliveryInfo, logFields } = request;
-    if (why === 'cancelled') await this.#ports.cancel(id, recordOf(headers, body, deliveryInfo));
-    this.#ports.logger.info(stopSentence(why, request), logFields);
+    if (reason === 'cancelled') await this.#ports.cancel(id, recordOf(headers, body, deliveryInfo));
+    this.#ports.logger.info(jobStopMessage(reason, request), logFields);
     return 'over';
   }
 
   async #parkFor({ delivery, etaMs }: Request, { record }: StoredJob): Promise<void> {
     const waitedMs = Date.now() - (record?.waitsSinceMs ?? Date.now());
-    const restMs = Math.min(LOOK_MS.most, Math.max(LOOK_MS.least, waitedMs / 4));
+    const delayMs = Math.min(POLL_MS.max, Math.max(POLL_MS.min, waitedMs / 4));
     // Park at least until the job's ETA, because a parked message is treated as due when it is delivered again.
-    await this.#ports.park(delivery, Math.max(Date.now() + restMs, etaMs ?? 0) / 1000);
+    await this.#ports.park(delivery, Math.max(Date.now() + delayMs, etaMs ?? 0) / 1000);
   }
 }
 
 /** Waits for the promise, but rejects if the signal is aborted first, since Redis may never reply. */
-async function unlessAborted<T>(asked: Promise<T>, signal: AbortSignal): Promise<T> {
+async function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   const aborted = deferred<never>();
   const abort = (): void => aborted.reject(new WorkerShutdownError());
   if (signal.aborted) abort();
   signal.addEventListener('abort', abort);
   try {
-    return await Promise.race([asked, aborted.promise]);
+    return await Promise.race([promise, aborted.promise]);
   } finally {
     signal.removeEventListener('abort', abort);
   }
@@ -220,6 +220,6 @@ async function unlessAborted<T>(asked: Promise<T>, signal: AbortSignal): Promise
  * Returns true if retrying may help. Outages and errors such as missing permissions can be fixed, but WRONGTYPE (a key
  * used by another program) persists.
  */
-function mayAnswerLater(error: unknown): boolean {
+function isRetryable(error: unknown): boolean {
   return isOutage(error) || (error instanceof RedisReplyError && error.reply !== 'WRONGTYPE');
 }

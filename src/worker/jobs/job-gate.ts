@@ -13,15 +13,15 @@ import type { ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
 import {
   CANCELLED,
   closeJob,
-  endStanding,
+  finishIdleJob,
   STATUS_OF_STATE,
   type JobEnding,
-  type StandingPorts,
+  type IdleJobPorts,
 } from '../../jobs/ending.ts';
-import { checkpointIn, isJobMessage } from '../../jobs/message.ts';
+import { checkpointFromKwargs, isJobMessage } from '../../jobs/message.ts';
 import { Members } from '../../jobs/members.ts';
 import { recordOf, type MessageRecord } from '../../jobs/record.ts';
-import { JobStore, nowText, type Shelving, type Start, type StoredJob } from '../../jobs/store.ts';
+import { JobStore, nowIso, type Shelving, type Start, type StoredJob } from '../../jobs/store.ts';
 import { PAUSED } from '../../jobs/status.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { Celeriac } from '../../client/app.ts';
@@ -29,14 +29,14 @@ import { jobKeys } from '../../jobs/keys.ts';
 import { REVOKED } from '../../protocol/states.ts';
 import { isOutage } from '../../redis/base/classify-error.ts';
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
-import { endAs } from './job-already-done.ts';
-import { noteJob } from '../../jobs/status-writer.ts';
-import { stopSentence } from './job-log-messages.ts';
-import { fateOf } from './job-revoked.ts';
+import { completeWithOutcome } from './job-already-done.ts';
+import { writeJobStatus } from '../../jobs/status-writer.ts';
+import { jobStopMessage } from './job-log-messages.ts';
+import { decideRevoked } from './job-revoked.ts';
 import { JobSuccession } from './job-succession.ts';
-import { pruneRegularly } from './job-pruning.ts';
+import { prunePeriodically } from './job-pruning.ts';
 import type { DiscardReason } from '../request/end.ts';
-import type { Passage } from '../request/gate-result.ts';
+import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 
 export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve' | 'cancel' | 'forget'> {
@@ -47,7 +47,7 @@ export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve'
   readonly recall: (id: string, atMs: number) => void;
 }
 
-interface Running {
+interface RunningJob {
   readonly id: string;
   /** IDs of the earlier jobs that this job resumes. They receive the same outcome. */
   readonly continues: readonly string[];
@@ -61,7 +61,7 @@ export function openJobGate(
   backend: Backend,
   ports: Pick<
     JobGatePorts,
-    'nodename' | 'instance' | 'signal' | 'followUps' | 'successful' | 'park' | 'recall' | 'putBack'
+    'nodename' | 'instance' | 'signal' | 'followUps' | 'successful' | 'park' | 'recall' | 'requeue'
   >,
 ): JobGate | undefined {
   if (backend.redis === null) return undefined;
@@ -84,7 +84,7 @@ export class JobGate {
    * The jobs running in this worker. Keyed by delivery instead of ID, because a retry can start before the previous
    * attempt is settled.
    */
-  readonly #running = new Map<Delivery, Running>();
+  readonly #running = new Map<Delivery, RunningJob>();
 
   readonly #admission: JobAdmission;
   /** Pruning of expired jobs starts with the first job, so that a worker without jobs sends no extra Redis commands. */
@@ -110,9 +110,9 @@ export class JobGate {
   }
 
   /** Runs the arrival check for a job. This is the first gate for every request, and other tasks pass immediately. */
-  complete(request: Request): Passage {
+  complete(request: Request): GateResult {
     if (!this.isJob(request)) return true;
-    if (!this.#isPruning) void pruneRegularly(this.#ports);
+    if (!this.#isPruning) void prunePeriodically(this.#ports);
     this.#isPruning = true;
     return this.#admission.complete(request);
   }
@@ -132,9 +132,9 @@ export class JobGate {
     const { store, backend } = this.#ports;
     const { id, headers, body, deliveryInfo } = request;
     this.#running.delete(request.delivery);
-    const given = checkpointIn(request.kwargs) ?? null;
+    const checkpoint = checkpointFromKwargs(request.kwargs) ?? null;
     const message = recordOf(headers, body, deliveryInfo);
-    const shelving = await store.shelve(id, message, given);
+    const shelving = await store.shelve(id, message, checkpoint);
     if (shelving === 'cancelled') await this.#cancel(id, message);
     if (shelving !== 'shelved') return shelving;
     await backend.store(
@@ -149,10 +149,10 @@ export class JobGate {
       // A paused job's state must not expire.
       { expiresSeconds: 0 },
     );
-    await noteJob(store, id, message, {
+    await writeJobStatus(store, id, message, {
       status: 'paused',
-      change: (meta) => ({ paused_at: meta.paused_at ?? nowText() }),
-      isForEver: true,
+      change: (meta) => ({ paused_at: meta.paused_at ?? nowIso() }),
+      isPersistent: true,
     });
     return 'shelved';
   }
@@ -170,11 +170,11 @@ export class JobGate {
     if (status === undefined) {
       // The state is not final, so mark the job as not running here: a retry may run on another worker. If the retry
       // cannot be sent, this method is called again with the failure.
-      await store.leave(id).catch((error: unknown) => this.#report(id, error));
+      await store.clearWorker(id).catch((error: unknown) => this.#report(id, error));
       return;
     }
     this.#running.delete(delivery);
-    const ending: JobEnding = { status, startedAt: running.startedAt, completedAt: nowText() };
+    const ending: JobEnding = { status, startedAt: running.startedAt, completedAt: nowIso() };
     for (const old of running.continues) {
       try {
         await backend.store({ ...record, taskId: old });
@@ -187,8 +187,8 @@ export class JobGate {
   }
 
   /** Completes a duplicate job with the outcome of the job that had the same unique key. */
-  endAs(request: Request, outcome: TaskMeta): Promise<void> {
-    return endAs(request, { kind: 'ended', outcome, continues: [] }, this.#ports);
+  completeWithOutcome(request: Request, outcome: TaskMeta): Promise<void> {
+    return completeWithOutcome(request, { kind: 'ended', outcome, continues: [] }, this.#ports);
   }
 
   /**
@@ -209,7 +209,7 @@ export class JobGate {
   /** Undoes the running record of a job that was about to start but will not. */
   async withdraw({ id, delivery }: Request): Promise<void> {
     this.#running.delete(delivery);
-    await this.#ports.store.leave(id).catch((error: unknown) => this.#report(id, error));
+    await this.#ports.store.clearWorker(id).catch((error: unknown) => this.#report(id, error));
   }
 
   /**
@@ -222,24 +222,24 @@ export class JobGate {
     const { id, headers, body, deliveryInfo, delivery } = request;
     const message = recordOf(headers, body, deliveryInfo);
     try {
-      const fate = await fateOf(store, request, message, reason);
-      if (fate.kind === 'undecided') {
-        await park(delivery, fate.untilMs / 1000);
-        recall(id, fate.untilMs);
+      const decision = await decideRevoked(store, request, message, reason);
+      if (decision.kind === 'undecided') {
+        await park(delivery, decision.untilMs / 1000);
+        recall(id, decision.untilMs);
         return false;
       }
-      if (fate.kind === 'paused' || fate.kind === 'copy') {
+      if (decision.kind === 'paused' || decision.kind === 'copy') {
         const shelving = await this.shelve(request, null);
         if (shelving === 'runs on') return await this.mayDiscard(request, reason);
-        logger.info(stopSentence(shelving, request), request.logFields);
+        logger.info(jobStopMessage(shelving, request), request.logFields);
         await delivery.ack();
         return false;
       }
-      if (fate.kind === 'revoked') {
+      if (decision.kind === 'revoked') {
         // Store REVOKED even if the task ignores results. Otherwise the job would appear to be pending forever.
         await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: [] });
       } else {
-        await store.keepMessage(id, message);
+        await store.storeMessage(id, message);
         await this.#cancel(id, message, reason);
       }
     } catch (error) {
@@ -257,7 +257,7 @@ export class JobGate {
     try {
       for (const { id, record, meta } of await store.read(ids)) {
         if (record?.shelvedAt == null || record.resumedAs !== null || meta?.paused === true) continue;
-        await this.#cancel(id, await store.messageIfSound(id));
+        await this.#cancel(id, await store.messageIfValid(id));
       }
     } catch (error) {
       logger.error('Paused jobs that were revoked could not be cancelled', { error });
@@ -267,15 +267,15 @@ export class JobGate {
   /** Marks a job that is not running as cancelled, and fails the chain or chord in its message. */
   async #cancel(id: string, message: MessageRecord | null, reason: DiscardReason = 'revoked'): Promise<void> {
     const { store, backend, followUps } = this.#ports;
-    const follow: StandingPorts['follow'] = (...of) => followUps.followCancelled(...of);
+    const follow: IdleJobPorts['follow'] = (...of) => followUps.followCancelled(...of);
     const exception = toWireException(new TaskRevokedError(reason));
-    await endStanding({ store, backend, follow }, id, message, { state: REVOKED, exception });
+    await finishIdleJob({ store, backend, follow }, id, message, { state: REVOKED, exception });
   }
 
   async #start(request: Request, stored: StoredJob): Promise<Start> {
     const { store, nodename, instance, logger } = this.#ports;
     const { id, headers, body, deliveryInfo, acksLate } = request;
-    const startedAt = stored.record?.startedAt ?? nowText();
+    const startedAt = stored.record?.startedAt ?? nowIso();
     this.#running.set(request.delivery, { id, continues: request.continues ?? [], startedAt, acksLate });
     try {
       const fields = { instance: instance(), worker: nodename, acksLate: acksLate ? '1' : '0', startedAt };
@@ -285,8 +285,8 @@ export class JobGate {
         return start;
       }
       const message = recordOf(headers, body, deliveryInfo);
-      await store.keepMessage(id, message);
-      await noteJob(store, id, message, {
+      await store.storeMessage(id, message);
+      await writeJobStatus(store, id, message, {
         status: 'running',
         change: (meta) => ({ created_at: meta.created_at ?? startedAt, started_at: startedAt }),
       });

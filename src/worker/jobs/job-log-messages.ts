@@ -3,8 +3,8 @@ import { sentences } from '../../log.ts';
 import type { Shelving } from '../../jobs/store.ts';
 import type { Request } from '../request/request.ts';
 
-export function stopSentence(why: Exclude<Shelving, 'runs on'>, { name, id }: Request): string {
-  switch (why) {
+export function jobStopMessage(reason: Exclude<Shelving, 'runs on'>, { name, id }: Request): string {
+  switch (reason) {
     case 'shelved':
       return sentences.taskPaused(name, id);
     case 'cancelled':

@@ -20,16 +20,16 @@ const INTERVAL_SECONDS = 3600;
  * Seconds between checks of whether pruning is due. This is shorter than the interval so that short-lived workers also
  * prune.
  */
-const ASK_SECONDS = 60;
+const CHECK_SECONDS = 60;
 
 /** Prunes periodically until the signal is aborted. Never rejects. */
-export function pruneRegularly({ store, backend, logger, signal }: PruningPorts): Promise<void> {
+export function prunePeriodically({ store, backend, logger, signal }: PruningPorts): Promise<void> {
   const seconds = Math.ceil(Math.min(INTERVAL_SECONDS, store.keys.settings.metaSeconds));
   const prune = async (): Promise<void> => {
-    const turn = await store.redis.command('SET', store.keys.index('pruned'), '1', 'EX', seconds, 'NX');
-    if (turn !== null) await pruneIndex(store, backend, signal);
+    const acquired = await store.redis.command('SET', store.keys.index('pruned'), '1', 'EX', seconds, 'NX');
+    if (acquired !== null) await pruneIndex(store, backend, signal);
   };
-  return periodic(Math.min(ASK_SECONDS, seconds), signal, prune, (error) => {
+  return periodic(Math.min(CHECK_SECONDS, seconds), signal, prune, (error) => {
     if (!signal.aborted) logger.warn('Expired jobs could not be removed from the index', { error });
   });
 }

@@ -5,7 +5,7 @@
  * resume it later. The job's message is therefore kept, and its chain or chord is failed only after a grace period.
  */
 import { writeCheckpoint } from '../../jobs/checkpoint.ts';
-import { checkpointIn } from '../../jobs/message.ts';
+import { checkpointFromKwargs } from '../../jobs/message.ts';
 import type { MessageRecord } from '../../jobs/record.ts';
 import { readStatus } from '../../jobs/status.ts';
 import type { JobStore } from '../../jobs/store.ts';
@@ -15,7 +15,7 @@ import type { Request } from '../request/request.ts';
 /** How long to wait after a revoke for the `paused` flag to appear. */
 const GRACE_MS = 2000;
 
-export type Fate =
+export type RevokeDecision =
   /**
    * `copy`: the job was resumed under another ID. `cancelled`: this is final. `revoked`: a later `paused` flag can
    * still turn it into a paused job.
@@ -23,18 +23,18 @@ export type Fate =
   | { readonly kind: 'copy' | 'cancelled' | 'paused' | 'revoked' }
   | { readonly kind: 'undecided'; readonly untilMs: number };
 
-export async function fateOf(
+export async function decideRevoked(
   store: JobStore,
   { id, continues }: Request,
   message: MessageRecord,
   reason: DiscardReason,
-): Promise<Fate> {
+): Promise<RevokeDecision> {
   const { meta, record } = await store.readOne(id);
   if (record?.resumedAs != null) return { kind: 'copy' };
   if (reason !== 'revoked' || readStatus(meta?.status) === 'cancelled') return { kind: 'cancelled' };
   if (meta?.paused === true) return { kind: 'paused' };
   // Write a checkpoint, because Python job managers do not resume a job that has none.
-  const checkpoint = writeCheckpoint(message.task, checkpointIn(message.kwargs) ?? null);
+  const checkpoint = writeCheckpoint(message.task, checkpointFromKwargs(message.kwargs) ?? null);
   const { checkpointSeconds } = store.keys.settings;
   await store.redis.command('SET', store.keys.checkpoint(id), checkpoint, 'EX', checkpointSeconds, 'NX');
   const hasPredecessors = (continues?.length ?? 0) > 0;

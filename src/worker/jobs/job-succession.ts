@@ -15,7 +15,7 @@ import type { Backend } from '../../backend/backend.ts';
 import {
   continuedJobs,
   copiesMetadata,
-  filledArguments,
+  mergeArguments,
   mayContinue,
   namedJob,
   ownerOf,
@@ -29,7 +29,7 @@ import type { JobStore, StoredJob } from '../../jobs/store.ts';
 import {
   inheritedMessage,
   nameSuccessor,
-  noteResumed,
+  markResumed,
   savedCheckpoint,
   withCheckpoint,
 } from '../../jobs/succession.ts';
@@ -59,17 +59,17 @@ interface OldJob {
   readonly task: TaskMeta | Error;
   readonly hasEnded: boolean;
   /** Intermediate jobs in the resume chain that were paused while waiting and never took over the old job's work. */
-  readonly passed: readonly StoredJob[];
+  readonly skipped: readonly StoredJob[];
 }
 
-const ALONE: Succession = { kind: 'starts', continues: [] };
+const INDEPENDENT: Succession = { kind: 'starts', continues: [] };
 /**
  * Maximum wait for the old job's message to reach a worker. Unacknowledged messages are requeued within this time, so
  * after it the message is considered lost.
  */
-const UNSEEN_MS = 3600_000;
+const MAX_UNSEEN_MS = 3600_000;
 /** Maximum length of a chain of resumed jobs. A longer chain is assumed to be a cycle. */
-const MOST_STEPS = 1000;
+const MAX_CHAIN_LENGTH = 1000;
 
 export class JobSuccession {
   readonly #ports: JobSuccessionPorts;
@@ -89,11 +89,11 @@ export class JobSuccession {
       return { kind: 'starts', continues: await continuedJobs(store, id, headers, owner) };
     }
     const named = namedJob(headers, kwargs);
-    if (named === null) return ALONE;
+    if (named === null) return INDEPENDENT;
     const old = await this.#latest(named.id, id, owner, (other) => copiesMetadata(other, headers, kwargs));
-    if (old === null) return ALONE;
+    if (old === null) return INDEPENDENT;
     if (old.stored.record?.resumedAs === id) return this.#takeOver(request, old);
-    return named.isResume || old.status === 'paused' ? this.#succeed(request, own, old) : ALONE;
+    return named.isResume || old.status === 'paused' ? this.#resume(request, own, old) : INDEPENDENT;
   }
 
   /**
@@ -107,10 +107,10 @@ export class JobSuccession {
     isCopied: (other: StoredJob) => boolean,
   ): Promise<OldJob | null> {
     const { store, logger } = this.#ports;
-    const passed: StoredJob[] = [];
+    const skipped: StoredJob[] = [];
     let found: OldJob | null = null;
-    for (let [next, steps] = [name, 0]; steps < MOST_STEPS && next !== id; steps += 1) {
-      const old = { ...(await this.#read(next)), passed: [...passed] };
+    for (let [next, steps] = [name, 0]; steps < MAX_CHAIN_LENGTH && next !== id; steps += 1) {
+      const old = { ...(await this.#read(next)), skipped: [...skipped] };
       const { stored } = old;
       if (old.status === null) return found;
       if (isCopied(stored)) return null;
@@ -124,27 +124,27 @@ export class JobSuccession {
         continue;
       }
       found = old;
-      const message = stored.record?.startedAt == null ? await store.messageIfSound(next) : null;
+      const message = stored.record?.startedAt == null ? await store.messageIfValid(next) : null;
       const named = message === null ? null : namedJob(message.headers, message.kwargs);
       if (message?.headers[RESUMES_HEADER] !== undefined || named?.isResume !== true) return old;
-      passed.push(stored);
+      skipped.push(stored);
       next = named.id;
     }
     return found;
   }
 
-  async #read(id: string): Promise<Omit<OldJob, 'passed'>> {
+  async #read(id: string): Promise<Omit<OldJob, 'skipped'>> {
     const { store, backend, members } = this.#ports;
     const [stored] = (await store.read([id], backend.metas.key)) as [StoredJob];
     const task = await backend.metas.read(id, stored.further).catch((error: unknown) => error as Error);
     const instance = stored.record?.instance ?? null;
-    const living = instance === null ? null : await members().living([instance]);
+    const living = instance === null ? null : await members().liveInstances([instance]);
     const facts = factsOf(stored, task, living);
     const status = statusOf(facts, Date.now());
     return { stored, task, status, hasEnded: status !== null && FINAL_STATUSES.has(status) && !isLost(facts, status) };
   }
 
-  async #succeed(request: Request, own: StoredJob, old: OldJob): Promise<Succession> {
+  async #resume(request: Request, own: StoredJob, old: OldJob): Promise<Succession> {
     const { stored, status, task } = old;
     const waitsSinceMs = own.record?.waitsSinceMs ?? null;
     switch (status) {
@@ -153,22 +153,22 @@ export class JobSuccession {
         return {
           kind: 'ended',
           outcome: outcomeOf(task, status),
-          continues: await this.#succeedPassed(request, old.passed),
+          continues: await this.#resumeSkipped(request, old.skipped),
         };
       case 'running':
         return this.#wait(request, stored, waitsSinceMs);
       case 'failed': {
-        const goesOn = await this.#takeOver(request, old);
-        if (goesOn.kind !== 'starts' || waitsSinceMs === null || !hasFailedItself(task)) return goesOn;
-        return { kind: 'ended', outcome: task as TaskMeta, continues: goesOn.continues };
+        const takeover = await this.#takeOver(request, old);
+        if (takeover.kind !== 'starts' || waitsSinceMs === null || !hasFailedItself(task)) return takeover;
+        return { kind: 'ended', outcome: task as TaskMeta, continues: takeover.continues };
       }
       default: {
         // Check whether any worker has received the old job's message yet. Only that message contains its follow-up
         // tasks, and possibly its arguments.
         const isUnseen =
-          stored.record?.shelvedAt == null && (await this.#ports.store.messageIfSound(stored.id)) === null;
+          stored.record?.shelvedAt == null && (await this.#ports.store.messageIfValid(stored.id)) === null;
         const hasState = !(task instanceof Error) && task.status !== 'PENDING';
-        if (isUnseen && !hasState && Date.now() - (waitsSinceMs ?? Date.now()) < UNSEEN_MS) {
+        if (isUnseen && !hasState && Date.now() - (waitsSinceMs ?? Date.now()) < MAX_UNSEEN_MS) {
           return this.#wait(request, stored, waitsSinceMs);
         }
         return this.#takeOver(request, old);
@@ -191,20 +191,20 @@ export class JobSuccession {
    * Makes the request the old job's successor, and fills in its arguments and follow-up tasks from the old job's
    * message.
    */
-  async #takeOver(request: Request, { stored, hasEnded, passed }: OldJob): Promise<Succession> {
+  async #takeOver(request: Request, { stored, hasEnded, skipped }: OldJob): Promise<Succession> {
     const { store } = this.#ports;
-    const old = { stored, hasEnded, message: await store.messageIfSound(stored.id) };
+    const old = { stored, hasEnded, message: await store.messageIfValid(stored.id) };
     const successor = await nameSuccessor(store, old, { id: request.id, takesProgress: true, isSent: true });
     // The old job has started or got another successor meanwhile. Wait, and let the next check decide.
     if (successor?.id !== request.id) return { kind: 'waits', forId: stored.id };
-    const continues = [...(await this.#succeedPassed(request, passed)), ...successor.continues];
-    await noteResumed(store, old, request.headers.task, request.id);
+    const continues = [...(await this.#resumeSkipped(request, skipped)), ...successor.continues];
+    await markResumed(store, old, request.headers.task, request.id);
     await this.#inherit(request.id, stored);
     const first = old.message === null ? null : inheritedMessage(old.message, hasEnded);
     if (first?.task === request.headers.task) {
       const { parameters } = request.type.definition;
       const names = parameters.flatMap(({ kind, name }) => (kind === 'positional' ? [name] : []));
-      const { args, kwargs } = filledArguments(request.body, first, names);
+      const { args, kwargs } = mergeArguments(request.body, first, names);
       request.replaceArguments({ args: [...args], kwargs: { ...kwargs } });
     }
     await this.#refreshCheckpoint(request);
@@ -213,9 +213,9 @@ export class JobSuccession {
     return { kind: 'starts', continues };
   }
 
-  async #succeedPassed({ id }: Request, passed: readonly StoredJob[]): Promise<readonly string[]> {
+  async #resumeSkipped({ id }: Request, skipped: readonly StoredJob[]): Promise<readonly string[]> {
     const continued: string[] = [];
-    for (const stored of passed) {
+    for (const stored of skipped) {
       const old = { stored, message: null, hasEnded: false };
       const successor = await nameSuccessor(this.#ports.store, old, { id, takesProgress: false, isSent: true });
       if (successor?.id === id) continued.push(stored.id);

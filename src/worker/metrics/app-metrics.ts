@@ -5,7 +5,7 @@
 import { register, type Registry } from 'prom-client';
 import { sleep } from '../../util/async/sleep.ts';
 
-const PATIENCE_MS = 1000;
+const TIMEOUT_MS = 1000;
 
 /**
  * Returns the app's metrics in Prometheus text format. @param own - the worker's registry, used to skip duplicate
@@ -16,12 +16,12 @@ export async function appMetricsText(own: Registry): Promise<string> {
     .getMetricsAsArray()
     .map(({ name }) => name)
     .filter((name) => own.getSingleMetric(name) === undefined);
-  const late = new AbortController();
-  const patience = sleep(PATIENCE_MS, late.signal).then(() => '');
+  const timeoutController = new AbortController();
+  const timeout = sleep(TIMEOUT_MS, timeoutController.signal).then(() => '');
   const texts = await Promise.all(
-    names.map((name) => Promise.race([register.getSingleMetricAsString(name).catch(() => ''), patience])),
+    names.map((name) => Promise.race([register.getSingleMetricAsString(name).catch(() => ''), timeout])),
   );
-  late.abort();
+  timeoutController.abort();
   return texts
     .filter((text) => text !== '')
     .map((text) => `\n${text}\n`)

@@ -5,31 +5,31 @@
  */
 import { collectDefaultMetrics, Counter, Gauge, Registry, type Metric } from 'prom-client';
 import { appMetricsText } from './app-metrics.ts';
-import type { WorkerFigures } from './snapshot.ts';
+import type { WorkerSnapshot } from './snapshot.ts';
 import { LoopDelayMeter } from './loop-delay.ts';
-import { BUCKETS, type Histogram, type TaskNumbers, type TaskTally } from './task-counters.ts';
-import type { QueueFigures } from './queue-watch.ts';
+import { BUCKETS, type Histogram, type TaskStats, type TaskCounters } from './task-counters.ts';
+import type { QueueStats } from './queue-watch.ts';
 
 export interface MetricsPorts {
-  readonly tally: TaskTally;
+  readonly tally: TaskCounters;
   /** Returns the names of the currently registered tasks. */
   readonly taskNames: () => readonly string[];
-  readonly figures: () => WorkerFigures;
+  readonly figures: () => WorkerSnapshot;
   /** Returns the statistics of each queue, or undefined while Redis is unreachable. */
-  readonly queues: () => Promise<ReadonlyMap<string, QueueFigures> | undefined>;
+  readonly queues: () => Promise<ReadonlyMap<string, QueueStats> | undefined>;
 }
 
 export class WorkerMetrics {
   readonly #ports: MetricsPorts;
   readonly #registry = new Registry();
   readonly #queueGauges = {
-    length: this.#ofQueues('celery_queue_length', 'Messages that wait in the queue, of all priorities.'),
-    limited: this.#ofQueues(
+    length: this.#queueGauge('celery_queue_length', 'Messages that wait in the queue, of all priorities.'),
+    limited: this.#queueGauge(
       'celery_queue_limited',
       'Messages in the queue that wait for a limit or for fair scheduling.',
     ),
-    seeds: this.#ofQueues('redis_queue_length', 'The same as celery_queue_length.'),
-    oldest: this.#ofQueues(
+    seeds: this.#queueGauge('redis_queue_length', 'The same as celery_queue_length.'),
+    oldest: this.#queueGauge(
       'celery_queue_oldest_message_age_seconds',
       'How long the message at the head of the queue has been seen there.',
     ),
@@ -50,9 +50,9 @@ export class WorkerMetrics {
 
   /** Returns the worker's and the app's metrics in Prometheus text format. */
   async text(): Promise<string> {
-    this.#ports.tally.expect(this.#ports.taskNames());
+    this.#ports.tally.initCounters(this.#ports.taskNames());
     // Query the queues once up front, because several gauges use the result.
-    await this.#lookAtQueues();
+    await this.#updateQueueGauges();
     return (await this.#registry.metrics()) + (await appMetricsText(this.#registry));
   }
 
@@ -94,7 +94,7 @@ export class WorkerMetrics {
         for (const [task_name, { ended }] of tally.tasks) this.inc({ task_name }, ended.get('RETRY') ?? 0);
       },
     });
-    const durations = (of: (numbers: TaskNumbers) => Histogram) => () =>
+    const durations = (of: (numbers: TaskStats) => Histogram) => () =>
       // Omit tasks that never ran on this worker, because each histogram adds twenty time series.
       [...tally.tasks].map(([name, numbers]) => [name, of(numbers)] as const).filter(([, { count }]) => count > 0);
     this.#histogram(
@@ -162,19 +162,19 @@ export class WorkerMetrics {
     });
   }
 
-  async #lookAtQueues(): Promise<void> {
-    const { length, limited, seeds, oldest } = this.#queueGauges;
+  async #updateQueueGauges(): Promise<void> {
+    const { length, limited, seeds: lengthAlias, oldest } = this.#queueGauges;
     const figures = await this.#ports.queues();
-    for (const gauge of [length, limited, seeds, oldest]) gauge.reset();
+    for (const gauge of [length, limited, lengthAlias, oldest]) gauge.reset();
     for (const [queue, found] of figures ?? []) {
       length.set({ queue }, found.length);
       limited.set({ queue }, found.limited);
-      seeds.set({ queue }, found.length);
+      lengthAlias.set({ queue }, found.length);
       oldest.set({ queue }, found.oldestSeconds);
     }
   }
 
-  #ofQueues(name: string, help: string): Gauge<'queue'> {
+  #queueGauge(name: string, help: string): Gauge<'queue'> {
     return new Gauge({ name, help, labelNames: ['queue'], registers: [this.#registry] });
   }
 
@@ -225,10 +225,10 @@ interface Value {
 
 function valuesOf(name: string): (entry: readonly [string, Histogram]) => Value[] {
   return ([task_name, { counts, sum, count }]) => {
-    let upTo = 0;
+    let cumulative = 0;
     const buckets = [...BUCKETS, '+Inf'].map((le, at): Value => {
-      upTo += counts[at] ?? 0;
-      return { metricName: `${name}_bucket`, labels: { le, task_name }, value: upTo };
+      cumulative += counts[at] ?? 0;
+      return { metricName: `${name}_bucket`, labels: { le, task_name }, value: cumulative };
     });
     return [
       ...buckets,

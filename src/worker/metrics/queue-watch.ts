@@ -9,7 +9,7 @@
  * head of the queue. It starts at 0 on the first scrape and is never an overestimate.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
-import { NOTE } from '../../broker/leases/scripts.ts';
+import { SET_MEMBER_FIELD } from '../../broker/leases/scripts.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
 
@@ -24,7 +24,7 @@ export interface QueueWatchOptions {
   readonly instance?: () => string;
 }
 
-export interface QueueFigures {
+export interface QueueStats {
   readonly length: number;
   /** How many of the messages in `length` are waiting for a limit or for fair scheduling. */
   readonly limited: number;
@@ -37,12 +37,12 @@ interface Head {
 }
 
 /** The field in a worker's member record that stores the time of its last metrics scrape, in Unix seconds. */
-const ASKED_FIELD = 'metrics_at';
+const SCRAPED_AT_FIELD = 'metrics_at';
 /**
  * A worker that has not been scraped for this long is no longer chosen to report queues. Prometheus scrapes at least
  * once a minute.
  */
-const ASKED_SECONDS = 300;
+const MAX_SCRAPE_AGE_SECONDS = 300;
 
 /** Extracts the delivery tag, which identifies a message, from its raw JSON. */
 const TAG = /"delivery_tag": ?"([^"]+)"/u;
@@ -62,8 +62,8 @@ export class QueueWatch {
    * Returns the statistics of each queue, except for queues that another worker reports. A key that is not a list
    * counts as an empty queue. Rejects while Redis is unreachable.
    */
-  async look(consumed: readonly string[], now: number = Date.now() / 1000): Promise<Map<string, QueueFigures>> {
-    const counts = await this.#places.count(await this.#ownOf(consumed));
+  async collect(consumed: readonly string[], now: number = Date.now() / 1000): Promise<Map<string, QueueStats>> {
+    const counts = await this.#places.count(await this.#queuesToReport(consumed));
     const figures = [...counts].map(async ([queue, { queued, limited }]) => {
       const oldestSeconds = await this.#oldestSeconds(queue, now);
       return [queue, { length: queued + limited, limited, oldestSeconds }] as const;
@@ -72,7 +72,7 @@ export class QueueWatch {
   }
 
   /** Returns the queues that this worker is responsible for reporting. */
-  async #ownOf(queues: readonly string[]): Promise<readonly string[]> {
+  async #queuesToReport(queues: readonly string[]): Promise<readonly string[]> {
     const { redis, keys, instance: instanceOf } = this.#options;
     const instance = instanceOf?.();
     if (instance === undefined) return queues;
@@ -81,17 +81,17 @@ export class QueueWatch {
       ...queues.map((queue): RedisCommand => ['ZRANGE', keys.consumers(queue), 0, -1, 'WITHSCORES']),
     ]);
     const now = Array.isArray(time) ? Number(time[0]) : 0;
-    const living = consumers.map((found) =>
+    const liveConsumers = consumers.map((found) =>
       Array.isArray(found) ? found.filter((_, i) => i % 2 === 0 && Number(found[i + 1]) > now).map(String) : [],
     );
     // Instance ids sort by creation time, so these are the workers that joined before this one.
-    const before = [...new Set(living.flat())].filter((other) => other < instance);
-    await NOTE.run(redis, keys, keys.member(instance), ASKED_FIELD, now);
-    const asked = await redis.pipeline([
-      ...before.map((other): RedisCommand => ['HGET', keys.member(other), ASKED_FIELD]),
+    const before = [...new Set(liveConsumers.flat())].filter((other) => other < instance);
+    await SET_MEMBER_FIELD.run(redis, keys, keys.member(instance), SCRAPED_AT_FIELD, now);
+    const scrapedAt = await redis.pipeline([
+      ...before.map((other): RedisCommand => ['HGET', keys.member(other), SCRAPED_AT_FIELD]),
     ]);
-    const telling = new Set(before.filter((_, i) => Number(asked[i] ?? 0) > now - ASKED_SECONDS));
-    return queues.filter((_, i) => living[i]?.some((other) => telling.has(other)) !== true);
+    const reporters = new Set(before.filter((_, i) => Number(scrapedAt[i] ?? 0) > now - MAX_SCRAPE_AGE_SECONDS));
+    return queues.filter((_, i) => liveConsumers[i]?.some((other) => reporters.has(other)) !== true);
   }
 
   async #oldestSeconds(queue: string, now: number): Promise<number> {

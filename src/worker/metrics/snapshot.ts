@@ -4,7 +4,7 @@ import type { Dispatcher } from '../consumer/dispatcher.ts';
 import type { Pool } from '../pool/base/pool.ts';
 import type { WorkerState } from '../request/state.ts';
 
-export interface WorkerFigures {
+export interface WorkerSnapshot {
   readonly isConsuming: boolean;
   /** Number of running tasks, by source queue. */
   readonly active: ReadonlyMap<string, number>;
@@ -23,7 +23,7 @@ export interface WorkerFigures {
   readonly mayEvict: boolean;
 }
 
-export interface FigurePorts {
+export interface SnapshotPorts {
   readonly isConsuming: boolean;
   /** The queues that the worker consumes. */
   readonly queues: readonly string[];
@@ -36,7 +36,7 @@ export interface FigurePorts {
   readonly mayEvict: boolean;
 }
 
-export function workerFigures(ports: FigurePorts): WorkerFigures {
+export function workerSnapshot(ports: SnapshotPorts): WorkerSnapshot {
   const { isConsuming, queues, state, dispatcher, rateLimits, pool, reconnects, leaseLosses, mayEvict } = ports;
   const active = new Map(queues.map((queue) => [queue, 0]));
   let held = state.reserved.length + rateLimits.size + state.starting.size;

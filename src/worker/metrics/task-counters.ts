@@ -44,7 +44,7 @@ export class Histogram {
   }
 }
 
-export class TaskNumbers {
+export class TaskStats {
   /** Number of finished runs, by status. */
   readonly ended = new Map(Object.values(STATUS).map((status) => [status, 0]));
   readonly duration = new Histogram();
@@ -55,16 +55,16 @@ export class TaskNumbers {
   }
 }
 
-export class TaskTally implements TaskObserver {
+export class TaskCounters implements TaskObserver {
   /** The counters of each task, by its registered name. */
-  readonly tasks = new Map<string, TaskNumbers>();
+  readonly tasks = new Map<string, TaskStats>();
 
   /**
    * Initializes the counters of these tasks to 0, because Prometheus's `increase()` ignores the first value of a new
    * series.
    */
-  expect(taskNames: readonly string[]): void {
-    for (const name of [...taskNames, UNKNOWN]) this.#of(name);
+  initCounters(taskNames: readonly string[]): void {
+    for (const name of [...taskNames, UNKNOWN]) this.#statsOf(name);
   }
 
   reserved(request: Request): void {
@@ -73,31 +73,32 @@ export class TaskTally implements TaskObserver {
 
   started(request: Request): void {
     const { receivedAtMs } = request;
-    if (receivedAtMs > 0) this.#of(request.headers.task).wait.observe(Math.max(0, Date.now() - receivedAtMs) / 1000);
+    if (receivedAtMs > 0)
+      this.#statsOf(request.headers.task).wait.observe(Math.max(0, Date.now() - receivedAtMs) / 1000);
   }
 
   ended(request: Request, outcome: Outcome): void {
-    const numbers = this.#of(request.headers.task);
-    numbers.count(STATUS[outcome.kind]);
+    const stats = this.#statsOf(request.headers.task);
+    stats.count(STATUS[outcome.kind]);
     const seconds = 'runtimeSeconds' in outcome ? outcome.runtimeSeconds : sinceStart(request);
-    if (seconds !== null) numbers.duration.observe(seconds);
+    if (seconds !== null) stats.duration.observe(seconds);
   }
 
   revoked(taskName: string): void {
-    this.#of(taskName).count('REVOKED');
+    this.#statsOf(taskName).count('REVOKED');
   }
 
   unknown(): void {
-    this.#of(UNKNOWN).count('FAILURE');
+    this.#statsOf(UNKNOWN).count('FAILURE');
   }
 
-  #of(taskName: string): TaskNumbers {
-    let numbers = this.tasks.get(taskName);
-    if (numbers === undefined) {
-      numbers = new TaskNumbers();
-      this.tasks.set(taskName, numbers);
+  #statsOf(taskName: string): TaskStats {
+    let stats = this.tasks.get(taskName);
+    if (stats === undefined) {
+      stats = new TaskStats();
+      this.tasks.set(taskName, stats);
     }
-    return numbers;
+    return stats;
   }
 }
 

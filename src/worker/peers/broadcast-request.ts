@@ -13,7 +13,7 @@ import { openRedis } from '../../redis/connection/connection.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { LamportClock } from '../../util/values/lamport-clock.ts';
 
-export interface AskOptions {
+export interface BroadcastRequestOptions {
   readonly nodename: string;
   readonly config: Config;
   readonly broker: BrokerSettings;
@@ -24,7 +24,7 @@ export interface AskOptions {
   readonly logger: Logger;
 }
 
-export interface Answers {
+export interface BroadcastReplies {
   /** The replies by node name, excluding any with this worker's own name. */
   readonly replies: ReadonlyMap<string, unknown>;
   /** True if every worker that received the command has replied. */
@@ -36,33 +36,33 @@ const TIMEOUT_SECONDS = 1;
 /**
  * Broadcasts a command and waits up to one second for the replies. Rejects if Redis is unreachable or returns an error.
  */
-export async function ask(
-  options: AskOptions,
+export async function broadcastRequest(
+  options: BroadcastRequestOptions,
   method: string,
   args: Readonly<Record<string, unknown>>,
-): Promise<Answers> {
+): Promise<BroadcastReplies> {
   const { config, broker, redis } = options;
   const { keys, target, connection } = broker;
   const exchange = `reply.${config.controlExchange}.pidbox`;
-  const blocking = openRedis(target, { ...connection, resend: false, longestBlockMs: TIMEOUT_SECONDS * 1000 });
+  const blocking = openRedis(target, { ...connection, resend: false, maxBlockMs: TIMEOUT_SECONDS * 1000 });
   const queue = new ReplyQueue({ exchange, keys, redis, blocking });
   try {
     await queue.open();
-    const answers = await collect(options, queue, exchange, method, args);
+    const result = await collect(options, queue, exchange, method, args);
     await queue.close();
-    return answers;
+    return result;
   } finally {
     blocking.destroy();
   }
 }
 
 async function collect(
-  { nodename, config, broker, redis, clock, accept, maxBodyBytes, logger }: AskOptions,
+  { nodename, config, broker, redis, clock, accept, maxBodyBytes, logger }: BroadcastRequestOptions,
   queue: ReplyQueue,
   exchange: string,
   method: string,
   args: Readonly<Record<string, unknown>>,
-): Promise<Answers> {
+): Promise<BroadcastReplies> {
   const to = `${config.controlExchange}.pidbox`;
   const ticket = randomUUID();
   const replyTo = { exchange, routing_key: queue.routingKey };
@@ -70,13 +70,13 @@ async function collect(
     { method, arguments: args, destination: null, pattern: null, matcher: null, ticket, reply_to: replyTo },
     { exchange: to, serializer: config.taskSerializer, clock: clock.forward(), timeoutSeconds: TIMEOUT_SECONDS },
   );
-  const heard = Number(await redis.command('PUBLISH', broker.fanout.channel(to), encodeEnvelope(request)));
+  const subscribers = Number(await redis.command('PUBLISH', broker.fanout.channel(to), encodeEnvelope(request)));
   const deadline = performance.now() + TIMEOUT_SECONDS * 1000;
   const replies = new Map<string, unknown>();
-  let answered = 0;
-  for (; answered < heard; answered += 1) {
-    const left = (deadline - performance.now()) / 1000;
-    const raw = left <= 0.001 ? null : await queue.take(left);
+  let received = 0;
+  for (; received < subscribers; received += 1) {
+    const remaining = (deadline - performance.now()) / 1000;
+    const raw = remaining <= 0.001 ? null : await queue.take(remaining);
     if (raw === null) break;
     try {
       const envelope = decodeEnvelope(raw);
@@ -88,5 +88,5 @@ async function collect(
       logger.error(`A reply to "${method}" cannot be read: ${String(error)}`);
     }
   }
-  return { replies, isComplete: answered === heard };
+  return { replies, isComplete: received === subscribers };
 }

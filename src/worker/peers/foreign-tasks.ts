@@ -14,56 +14,56 @@
  */
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
-import type { NeighbourMemory } from '../../broker/control/neighbour-memory.ts';
+import type { PeerRegistry } from '../../broker/control/neighbour-memory.ts';
 import type { Logger } from '../../log.ts';
 import { Batcher } from '../../util/async/batcher.ts';
-import { LastingTrouble } from '../../util/async/outage-log.ts';
-import { Nudge } from '../../util/async/wakeup.ts';
-import type { Census } from './task-discovery.ts';
+import { OutageLog } from '../../util/async/outage-log.ts';
+import { Wakeup } from '../../util/async/wakeup.ts';
+import type { TaskDiscovery } from './task-discovery.ts';
 
-export interface OtherTasksOptions {
-  readonly channel: Pick<Channel, 'passedBy' | 'isBroadcast' | 'leaveToOthers' | 'look'>;
-  readonly memory: NeighbourMemory;
+export interface ForeignTasksOptions {
+  readonly channel: Pick<Channel, 'skippedTasks' | 'isBroadcast' | 'requeueUnmarked' | 'poll'>;
+  readonly memory: PeerRegistry;
   readonly memorySeconds: number;
-  readonly census: Pick<Census, 'take'>;
+  readonly discovery: Pick<TaskDiscovery, 'discover'>;
   readonly logger: Logger;
   readonly signal: AbortSignal;
 }
 
 /** How often the worker checks whether the tasks that it skips should still be skipped. */
-const LOOK_MS = 5000;
+const CHECK_INTERVAL_MS = 5000;
 /** How long to cache the result that no worker has a task, before querying the other workers again. */
-const NOBODYS_MS = 10_000;
+const UNREGISTERED_TTL_MS = 10_000;
 /** Fetches stop filtering a queue once no message of a skipped task has been seen in it for this long. */
 const FORGET_MS = 60_000;
-const MOST_NOBODYS = 10_000;
+const MAX_UNREGISTERED = 10_000;
 
-export class OtherTasks {
-  readonly #options: OtherTasksOptions;
-  readonly #trouble: LastingTrouble;
-  readonly #nudge = new Nudge();
-  readonly #leaving: Batcher<Delivery, boolean>;
+export class ForeignTasks {
+  readonly #options: ForeignTasksOptions;
+  readonly #outageLog: OutageLog;
+  readonly #wakeup = new Wakeup();
+  readonly #requeueBatcher: Batcher<Delivery, boolean>;
   /**
    * Cache of the tasks that no worker has registered, keyed by queue and task name. The value is the expiry time in
    * Unix milliseconds.
    */
-  readonly #nobodys = new Map<string, number>();
+  readonly #unregistered = new Map<string, number>();
   /** When each skipped task was first seen, for tasks that no other worker has confirmed yet. */
-  readonly #doubtfulSince = new Map<string, number>();
-  #isDeciding = false;
+  readonly #unconfirmedSince = new Map<string, number>();
+  #isChecking = false;
 
-  constructor(options: OtherTasksOptions) {
+  constructor(options: ForeignTasksOptions) {
     this.#options = options;
-    this.#trouble = new LastingTrouble(options.logger);
-    this.#leaving = new Batcher({
+    this.#outageLog = new OutageLog(options.logger);
+    this.#requeueBatcher = new Batcher({
       maxItems: 10_000,
       maxInFlight: 1,
       run: async (deliveries) => {
-        await options.channel.leaveToOthers(deliveries);
+        await options.channel.requeueUnmarked(deliveries);
         return deliveries.map(() => true);
       },
     });
-    options.signal.addEventListener('abort', () => this.#nudge.give());
+    options.signal.addEventListener('abort', () => this.#wakeup.notify());
   }
 
   /**
@@ -73,18 +73,18 @@ export class OtherTasks {
   async leave(delivery: Delivery, task: string): Promise<boolean> {
     const { channel } = this.#options;
     // A broadcast cannot be left for other workers, because each worker receives its own copy.
-    if (channel.isBroadcast(delivery) || this.#isKnownAsNobodys(delivery.queue, task)) return false;
-    this.#passBy(delivery, task);
-    return this.#leaving.add(delivery);
+    if (channel.isBroadcast(delivery) || this.#isKnownUnregistered(delivery.queue, task)) return false;
+    this.#skip(delivery, task);
+    return this.#requeueBatcher.add(delivery);
   }
 
   /**
    * Returns true if no worker has this task. Used for unknown tasks in a limit's wait list. If that is not known yet,
    * starts a lookup and returns false.
    */
-  isNobodys(queue: string, task: string): boolean {
-    if (this.#isKnownAsNobodys(queue, task)) return true;
-    if (!this.#options.channel.passedBy.has(queue, task)) this.#passBy({ queue, field: '' }, task);
+  isUnregistered(queue: string, task: string): boolean {
+    if (this.#isKnownUnregistered(queue, task)) return true;
+    if (!this.#options.channel.skippedTasks.has(queue, task)) this.#skip({ queue, field: '' }, task);
     return false;
   }
 
@@ -93,78 +93,78 @@ export class OtherTasks {
    * before.
    */
   joined(): void {
-    this.#nobodys.clear();
+    this.#unregistered.clear();
   }
 
-  #isKnownAsNobodys(queue: string, task: string): boolean {
-    return (this.#nobodys.get(idOf(queue, task)) ?? 0) > Date.now();
+  #isKnownUnregistered(queue: string, task: string): boolean {
+    return (this.#unregistered.get(idOf(queue, task)) ?? 0) > Date.now();
   }
 
-  #passBy(message: Pick<Delivery, 'queue' | 'field'>, task: string): void {
+  #skip(message: Pick<Delivery, 'queue' | 'field'>, task: string): void {
     const { channel, signal } = this.#options;
-    channel.passedBy.add(message, task);
-    this.#nudge.give();
-    if (!this.#isDeciding && !signal.aborted) void this.#decide();
+    channel.skippedTasks.add(message, task);
+    this.#wakeup.notify();
+    if (!this.#isChecking && !signal.aborted) void this.#runChecks();
   }
 
-  async #decide(): Promise<void> {
+  async #runChecks(): Promise<void> {
     const { channel, signal } = this.#options;
-    this.#isDeciding = true;
-    while (!signal.aborted && channel.passedBy.queues.length > 0) {
+    this.#isChecking = true;
+    while (!signal.aborted && channel.skippedTasks.queues.length > 0) {
       try {
-        await this.#look();
-        this.#trouble.over((seconds) => `Task discovery works again after ${seconds} s`);
+        await this.#check();
+        this.#outageLog.recovered((seconds) => `Task discovery works again after ${seconds} s`);
       } catch (error) {
         const reason = error instanceof Error ? error.message : String(error);
-        this.#trouble.met(
+        this.#outageLog.failed(
           reason,
           `Cannot find out which workers run the tasks that are not registered here: ${reason}`,
         );
       }
-      await this.#nudge.wait(Math.min(LOOK_MS, (this.#options.memorySeconds * 1000) / 4));
+      await this.#wakeup.wait(Math.min(CHECK_INTERVAL_MS, (this.#options.memorySeconds * 1000) / 4));
     }
-    this.#doubtfulSince.clear();
-    this.#isDeciding = false;
+    this.#unconfirmedSince.clear();
+    this.#isChecking = false;
   }
 
-  async #look(): Promise<void> {
-    const { passedBy } = this.#options.channel;
-    passedBy.forget(FORGET_MS);
+  async #check(): Promise<void> {
+    const { skippedTasks } = this.#options.channel;
+    skippedTasks.forget(FORGET_MS);
     let unknown = await this.#unknown();
     if (unknown.length === 0) return;
-    const isComplete = await this.#options.census.take();
+    const isComplete = await this.#options.discovery.discover();
     unknown = await this.#unknown();
     const now = Date.now();
     for (const [queue, task] of unknown) {
       const id = idOf(queue, task);
-      const since = this.#doubtfulSince.get(id) ?? now;
-      this.#doubtfulSince.set(id, since);
-      if (isComplete || now - since > this.#options.memorySeconds * 1000) this.#refuse(queue, task);
+      const since = this.#unconfirmedSince.get(id) ?? now;
+      this.#unconfirmedSince.set(id, since);
+      if (isComplete || now - since > this.#options.memorySeconds * 1000) this.#markUnregistered(queue, task);
     }
-    this.#options.channel.look();
+    this.#options.channel.poll();
   }
 
   /** Returns the skipped tasks that no other worker is known to have. */
   async #unknown(): Promise<[queue: string, task: string][]> {
     const { channel, memory } = this.#options;
     const unknown: [string, string][] = [];
-    for (const queue of channel.passedBy.queues) {
-      const tasks = channel.passedBy.tasksOf(queue);
+    for (const queue of channel.skippedTasks.queues) {
+      const tasks = channel.skippedTasks.tasksOf(queue);
       const known = new Set(await memory.known(queue, tasks));
       for (const task of tasks) {
-        if (known.has(task)) this.#doubtfulSince.delete(idOf(queue, task));
+        if (known.has(task)) this.#unconfirmedSince.delete(idOf(queue, task));
         else unknown.push([queue, task]);
       }
     }
     return unknown;
   }
 
-  #refuse(queue: string, task: string): void {
+  #markUnregistered(queue: string, task: string): void {
     const id = idOf(queue, task);
-    if (this.#nobodys.size >= MOST_NOBODYS) this.#nobodys.clear();
-    this.#nobodys.set(id, Date.now() + NOBODYS_MS);
-    this.#doubtfulSince.delete(id);
-    this.#options.channel.passedBy.remove(queue, [task]);
+    if (this.#unregistered.size >= MAX_UNREGISTERED) this.#unregistered.clear();
+    this.#unregistered.set(id, Date.now() + UNREGISTERED_TTL_MS);
+    this.#unconfirmedSince.delete(id);
+    this.#options.channel.skippedTasks.remove(queue, [task]);
   }
 }
 

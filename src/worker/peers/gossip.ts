@@ -45,20 +45,20 @@ export interface GossipOptions {
  * subscription only if its rule contains exactly the same pattern.
  */
 const TYPES = ['worker.online', 'worker.heartbeat', 'worker.offline', 'worker.elect', 'worker.elect.ack'];
-const LOOK_EVERY_MS = 5000;
+const CHECK_INTERVAL_MS = 5000;
 /**
  * Delay before acknowledging a candidate, so that Python workers' acknowledgments arrive first. A Python worker assumes
  * that all candidates are known once enough acknowledgments have arrived, and crashes if they are not.
  */
-const ANSWER_AFTER_MS = 300;
+const ACK_DELAY_MS = 300;
 /** Maximum number of elections and candidates to track, so that events from other workers cannot exhaust memory. */
 const MAX_ELECTIONS = 100;
 const MAX_CANDIDATES = 10_000;
 
 interface Election {
   /** True if this worker received the `election` command and is therefore taking part. */
-  isCalled: boolean;
-  answers: number;
+  isParticipating: boolean;
+  acks: number;
   readonly candidates: Candidate[];
 }
 
@@ -87,17 +87,17 @@ export class Gossip {
     const { eventSerializer } = options.config;
     this.#accept = new Set([...options.accept, 'application/json', contentTypeOf(eventSerializer) ?? eventSerializer]);
     const { logger, channels, config, joined, left } = options;
-    const tell = (name: string, done: Promise<void>): void => {
+    const logFailure = (name: string, done: Promise<void>): void => {
       done.catch((error: unknown) => logger.debug(`Could not check which queues ${name} consumes`, { error }));
     };
     this.#peers = new Peers({
       joined: (name) => {
         logger.debug(`${name} joined the party`);
-        tell(name, joined());
+        logFailure(name, joined());
       },
       left: (name) => {
         logger.debug(`${name} left`);
-        tell(name, left(name));
+        logFailure(name, left(name));
       },
       lost: (name) => logger.info(`missed heartbeat from ${name}`),
     });
@@ -118,7 +118,7 @@ export class Gossip {
       if (channels.has(channel)) this.#receive(payload);
     });
     await subscriber.subscribe(...this.#channels);
-    this.#timer = setInterval(() => this.#peers.look(Date.now()), LOOK_EVERY_MS);
+    this.#timer = setInterval(() => this.#peers.removeExpired(Date.now()), CHECK_INTERVAL_MS);
     this.#timer.unref();
   }
 
@@ -134,8 +134,8 @@ export class Gossip {
   election(id: unknown, topic: unknown, action: unknown): void {
     if (typeof id !== 'string') return;
     const election = this.#election(id);
-    election.isCalled = true;
-    election.answers = 0;
+    election.isParticipating = true;
+    election.acks = 0;
     this.#options.events.send('worker-elect', { id, topic, action, cver: 1 });
   }
 
@@ -146,14 +146,14 @@ export class Gossip {
       const envelope = decodeEnvelope(payload.toString());
       const body = readBody(envelope, { accept, maxBytes: maxBodyBytes });
       if (body instanceof Promise) {
-        body.then((read) => this.#heard(envelope, read)).catch((error: unknown) => this.#unreadable.drop(error));
-      } else this.#heard(envelope, body);
+        body.then((read) => this.#handleEvent(envelope, read)).catch((error: unknown) => this.#unreadable.drop(error));
+      } else this.#handleEvent(envelope, body);
     } catch (error) {
       this.#unreadable.drop(error);
     }
   }
 
-  #heard(envelope: Envelope, body: unknown): void {
+  #handleEvent(envelope: Envelope, body: unknown): void {
     const { nodename, clock } = this.#options;
     // Skip arrays, which are batches of task events. They arrive on the same channel if `fanout_patterns` is disabled.
     if (typeof body !== 'object' || body === null || Array.isArray(body)) return;
@@ -173,7 +173,7 @@ export class Gossip {
       return;
     }
     clock.adjust(event['clock']);
-    if (typeof hostname === 'string') this.#peers.heard(hostname, type, event, Date.now());
+    if (typeof hostname === 'string') this.#peers.recordEvent(hostname, type, event, Date.now());
   }
 
   #elect({ id, clock, hostname, pid, topic, action }: Readonly<Record<string, unknown>>): void {
@@ -185,16 +185,16 @@ export class Gossip {
     const { candidates } = this.#election(id);
     if (candidates.length < MAX_CANDIDATES)
       candidates.push({ clock, id: `${hostname}.${String(pid)}`, topic, action: action ?? null });
-    setTimeout(() => events.send('worker-elect-ack', { id }), ANSWER_AFTER_MS).unref();
+    setTimeout(() => events.send('worker-elect-ack', { id }), ACK_DELAY_MS).unref();
   }
 
   #acknowledged({ id }: Readonly<Record<string, unknown>>): void {
     const { logger } = this.#options;
     const election = typeof id === 'string' ? this.#elections.get(id) : undefined;
-    if (typeof id !== 'string' || election?.isCalled !== true) return;
-    election.answers += 1;
+    if (typeof id !== 'string' || election?.isParticipating !== true) return;
+    election.acks += 1;
     const others = this.#peers.alive(Date.now());
-    if (election.answers < Math.max(1, others) || election.candidates.length === 0) return;
+    if (election.acks < Math.max(1, others) || election.candidates.length === 0) return;
     this.#elections.delete(id);
     const winner = election.candidates.reduce((best, each) => (isBefore(each, best) ? each : best));
     if (winner.id !== `${this.#options.nodename}.${process.pid}`) {
@@ -219,7 +219,7 @@ export class Gossip {
     let election = this.#elections.get(id);
     if (election !== undefined) return election;
     if (this.#elections.size >= MAX_ELECTIONS) this.#elections.delete(this.#elections.keys().next().value as string);
-    election = { isCalled: false, answers: 0, candidates: [] };
+    election = { isParticipating: false, acks: 0, candidates: [] };
     this.#elections.set(id, election);
     return election;
   }

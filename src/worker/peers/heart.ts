@@ -16,12 +16,12 @@ import { setInterval } from '../../util/async/timers.ts';
  * The `freq` value of the event sent in response to the `heartbeat` command. Counterpart: worker/control.py heartbeat,
  * 5.6.3.
  */
-export const ASKED_FREQ = 5;
+export const REQUESTED_HEARTBEAT_FREQ = 5;
 
 /**
  * Maximum number of heartbeats that a worker should receive per second. The interval is lengthened to stay below this.
  */
-const MOST_HEARD = 25;
+const MAX_HEARTBEATS_PER_SECOND = 25;
 
 export interface HeartOptions {
   readonly events: EventDispatcher;
@@ -39,8 +39,8 @@ export class Heart {
   readonly #options: HeartOptions;
   #timer: NodeJS.Timeout | undefined;
   /** Number of timer ticks left until the next heartbeat. */
-  #left = 0;
-  #lookedAt = 0;
+  #ticksLeft = 0;
+  #tickedAt = 0;
 
   constructor(options: HeartOptions) {
     this.#options = options;
@@ -50,8 +50,8 @@ export class Heart {
     const { events, intervalSeconds } = this.#options;
     if (!events.isEnabled) return;
     this.#beat('worker-online');
-    this.#lookedAt = performance.now();
-    this.#timer = setInterval(() => this.#look(), intervalSeconds * 1000);
+    this.#tickedAt = performance.now();
+    this.#timer = setInterval(() => this.#tick(), intervalSeconds * 1000);
   }
 
   /** Sends worker-offline and stops the heartbeats. Idempotent, and sends nothing if they were never started. */
@@ -64,22 +64,22 @@ export class Heart {
     this.#beat('worker-offline');
   }
 
-  #look(): void {
+  #tick(): void {
     const now = performance.now();
     // If the event loop was blocked, send a heartbeat now. The fallback responder thread sent heartbeats in the
     // meantime with the base interval as `freq`, so monitors expect the next one soon.
-    const isLate = now - this.#lookedAt > 1500 * this.#options.intervalSeconds;
-    this.#lookedAt = now;
-    this.#left -= 1;
-    if (this.#left <= 0 || isLate) this.#beat('worker-heartbeat');
+    const isLate = now - this.#tickedAt > 1500 * this.#options.intervalSeconds;
+    this.#tickedAt = now;
+    this.#ticksLeft -= 1;
+    if (this.#ticksLeft <= 0 || isLate) this.#beat('worker-heartbeat');
   }
 
   #beat(type: string): void {
     const { events, intervalSeconds, others, state, beforeSending } = this.#options;
     beforeSending();
-    this.#left = Math.max(1, Math.ceil((others?.() ?? 0) / MOST_HEARD / intervalSeconds));
+    this.#ticksLeft = Math.max(1, Math.ceil((others?.() ?? 0) / MAX_HEARTBEATS_PER_SECOND / intervalSeconds));
     events.send(type, {
-      freq: this.#left * intervalSeconds,
+      freq: this.#ticksLeft * intervalSeconds,
       active: state.active.size,
       processed: state.processed,
       loadavg: loadavg().map((load) => Math.round(load * 100) / 100),

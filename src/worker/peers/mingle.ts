@@ -10,9 +10,9 @@
 import { PythonError } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
-import { ask, type AskOptions } from './broadcast-request.ts';
+import { broadcastRequest, type BroadcastRequestOptions } from './broadcast-request.ts';
 
-export interface MingleOptions extends AskOptions {
+export interface MingleOptions extends BroadcastRequestOptions {
   readonly revoked: LimitedSet;
   readonly learn: (revoked: ReadonlyMap<string, number>) => void;
 }
@@ -25,13 +25,16 @@ export async function mingle(options: MingleOptions): Promise<void> {
   const { nodename, revoked, logger } = options;
   logger.info('mingle: searching for neighbors');
   try {
-    const { replies } = await ask(options, 'hello', { from_node: nodename, revoked: writeRevoked(revoked) });
+    const { replies } = await broadcastRequest(options, 'hello', {
+      from_node: nodename,
+      revoked: writeRevoked(revoked),
+    });
     if (replies.size === 0) {
       logger.info('mingle: all alone');
       return;
     }
     logger.info(`mingle: sync with ${replies.size} nodes`);
-    for (const [node, reply] of replies) learnFrom(options, node, reply);
+    for (const [node, reply] of replies) mergeReply(options, node, reply);
     logger.info('mingle: sync complete');
   } catch (error) {
     logger.error('mingle: failed; this worker starts without the revoked ids and clock of the other workers', {
@@ -40,7 +43,7 @@ export async function mingle(options: MingleOptions): Promise<void> {
   }
 }
 
-function learnFrom({ clock, learn, logger }: MingleOptions, node: string, reply: unknown): void {
+function mergeReply({ clock, learn, logger }: MingleOptions, node: string, reply: unknown): void {
   logger.debug(`mingle: processing reply from ${node}`);
   try {
     const { clock: time, revoked } = reply as { readonly clock?: unknown; readonly revoked?: unknown };

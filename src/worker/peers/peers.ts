@@ -4,7 +4,7 @@
  */
 export interface Peer {
   /** When the peer's last event was received, in Unix milliseconds on this machine's clock. */
-  readonly heardAt: number;
+  readonly lastSeenAt: number;
   /** The peer's heartbeat interval in seconds. */
   readonly freq: number;
   readonly pid: unknown;
@@ -22,7 +22,7 @@ export interface PeerHandlers {
  */
 const WINDOW = 2;
 /** Default heartbeat interval in seconds, for a worker whose events have no valid `freq`. */
-const USUAL_FREQ = 60;
+const DEFAULT_FREQ = 60;
 /** Maximum number of peers to track, so that events with ever-changing node names cannot exhaust memory. */
 const MAX_PEERS = 10_000;
 
@@ -38,7 +38,7 @@ export class Peers {
     return this.#peers;
   }
 
-  heard(name: string, type: string, event: Readonly<Record<string, unknown>>, nowMs: number): void {
+  recordEvent(name: string, type: string, event: Readonly<Record<string, unknown>>, nowMs: number): void {
     const known = this.#peers.get(name);
     if (type === 'worker-offline') {
       if (this.#peers.delete(name)) this.#handlers.left(name);
@@ -47,7 +47,7 @@ export class Peers {
     if (known === undefined && this.#peers.size >= MAX_PEERS) return;
     const { freq, pid } = event;
     const isFreq = typeof freq === 'number' && freq > 0 && freq <= 86_400;
-    this.#peers.set(name, { heardAt: nowMs, freq: isFreq ? freq : (known?.freq ?? USUAL_FREQ), pid });
+    this.#peers.set(name, { lastSeenAt: nowMs, freq: isFreq ? freq : (known?.freq ?? DEFAULT_FREQ), pid });
     if (known === undefined) this.#handlers.joined(name);
   }
 
@@ -59,7 +59,7 @@ export class Peers {
   }
 
   /** Removes the workers whose heartbeats have stopped, and reports each as lost. */
-  look(nowMs: number): void {
+  removeExpired(nowMs: number): void {
     for (const [name, peer] of this.#peers) {
       if (isAlive(peer, nowMs)) continue;
       this.#peers.delete(name);
@@ -68,6 +68,6 @@ export class Peers {
   }
 }
 
-function isAlive({ heardAt, freq }: Peer, nowMs: number): boolean {
-  return nowMs < heardAt + freq * WINDOW * 1000;
+function isAlive({ lastSeenAt, freq }: Peer, nowMs: number): boolean {
+  return nowMs < lastSeenAt + freq * WINDOW * 1000;
 }

@@ -34,11 +34,11 @@ export class Revokes {
     const { state, store, endMessages } = this.#options;
     await this.#try('read', async () => {
       const now = monotonicSeconds();
-      const news = ((await store?.loadIds()) ?? []).filter(([id]) => !state.revoked.has(id));
-      for (const [id, age] of news) state.revoked.add(id, now - age);
+      const added = ((await store?.loadIds()) ?? []).filter(([id]) => !state.revoked.has(id));
+      for (const [id, age] of added) state.revoked.add(id, now - age);
       const stamps = (await store?.loadStamps()) ?? [];
       for (const [name, value] of stamps) state.revokeStamps(name, [value]);
-      endMessages([...news, ...stamps].map(([name]) => name));
+      endMessages([...added, ...stamps].map(([name]) => name));
     });
   }
 
@@ -58,8 +58,8 @@ export class Revokes {
         logger.warn(`Failed to mark task ${id} as revoked in backend: ${String(error)}`);
       }
     });
-    const kept = this.#try('kept', async () => store?.keepIds(ids.map((id) => [id, 0])));
-    await Promise.all([...stored, kept]);
+    const saved = this.#try('kept', async () => store?.storeIds(ids.map((id) => [id, 0])));
+    await Promise.all([...stored, saved]);
     this.#options.endMessages(ids);
     await this.#options.onRevoked?.(ids);
   }
@@ -67,7 +67,7 @@ export class Revokes {
   async keepStamps(stamps: Readonly<Record<string, readonly unknown[]>>): Promise<void> {
     const { store } = this.#options;
     await this.#try('kept', async () => {
-      for (const [name, values] of Object.entries(stamps)) await store?.keepStamps(name, values);
+      for (const [name, values] of Object.entries(stamps)) await store?.storeStamps(name, values);
     });
     this.#options.endMessages(Object.keys(stamps));
   }
@@ -78,7 +78,7 @@ export class Revokes {
    */
   learn(revoked: ReadonlyMap<string, number>): void {
     const { state, store } = this.#options;
-    const news: [string, number][] = [];
+    const added: [string, number][] = [];
     const now = monotonicSeconds();
     for (const [id, given] of revoked) {
       if (state.revoked.has(id)) continue;
@@ -86,10 +86,10 @@ export class Revokes {
       // (see mingle.ts).
       const time = given <= now && given > now - state.revoked.expiresSeconds ? given : now;
       state.revoked.add(id, time);
-      news.push([id, now - time]);
+      added.push([id, now - time]);
     }
-    if (news.length > 0) void this.#try('kept', async () => store?.keepIds(news));
-    this.#options.endMessages(news.map(([id]) => id));
+    if (added.length > 0) void this.#try('kept', async () => store?.storeIds(added));
+    this.#options.endMessages(added.map(([id]) => id));
   }
 
   async #try(what: 'read' | 'kept', step: () => Promise<unknown>): Promise<void> {

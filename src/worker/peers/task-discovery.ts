@@ -7,17 +7,17 @@
  */
 import type { Channel } from '../../broker/channel.ts';
 import { backlogOwner } from '../../broker/base/keys.ts';
-import type { NeighbourMemory } from '../../broker/control/neighbour-memory.ts';
+import type { PeerRegistry } from '../../broker/control/neighbour-memory.ts';
 import { sleep } from '../../util/async/sleep.ts';
-import type { Answers } from './broadcast-request.ts';
+import type { BroadcastReplies } from './broadcast-request.ts';
 
-export interface CensusOptions {
+export interface TaskDiscoveryOptions {
   readonly nodename: string;
   readonly channel: Pick<Channel, 'queues'>;
-  readonly memory: NeighbourMemory;
+  readonly memory: PeerRegistry;
   readonly memorySeconds: number;
   /** Broadcasts a remote control command to all workers and returns their replies. */
-  readonly ask: (method: string, args: Readonly<Record<string, unknown>>) => Promise<Answers>;
+  readonly ask: (method: string, args: Readonly<Record<string, unknown>>) => Promise<BroadcastReplies>;
   readonly signal: AbortSignal;
 }
 
@@ -25,24 +25,24 @@ export interface CensusOptions {
  * Delay before querying a worker that has just joined, because it sends worker-online shortly before it can reply to
  * commands.
  */
-const JOINING_MS = 3000;
+const JOIN_DELAY_MS = 3000;
 /** Maximum time for which the query is postponed while more workers keep joining. */
-const MOST_JOINING_MS = 30_000;
+const MAX_JOIN_DELAY_MS = 30_000;
 /** How long to wait for another worker's query to finish. This is longer than the query timeout. */
-const ASKING_MS = 2000;
+const QUERY_WAIT_MS = 2000;
 /**
  * Placeholder name for workers that received the query but did not reply, and so may consume any queue. It is not a
  * valid node name.
  */
-const SILENT = '?';
+const UNRESPONSIVE = '?';
 
-export class Census {
-  readonly #options: CensusOptions;
+export class TaskDiscovery {
+  readonly #options: TaskDiscoveryOptions;
   #isAlone = false;
-  #newcomers = 0;
-  #meeting: Promise<void> | undefined;
+  #joinCount = 0;
+  #pendingQuery: Promise<void> | undefined;
 
-  constructor(options: CensusOptions) {
+  constructor(options: TaskDiscoveryOptions) {
     this.#options = options;
   }
 
@@ -55,12 +55,12 @@ export class Census {
    * Queries all workers for their queues and tasks, and stores the results in Redis. @returns true if every worker
    * replied.
    */
-  async take(): Promise<boolean> {
+  async discover(): Promise<boolean> {
     const { ask, memory, channel } = this.#options;
     const [registered, consumed] = await Promise.all([ask('registered', { builtins: true }), ask('active_queues', {})]);
     const found = new Map<string, { workers: string[]; tasks: Set<string> }>();
-    for (const [node, answer] of consumed.replies) {
-      for (const queue of queueNames(answer)) {
+    for (const [node, reply] of consumed.replies) {
+      for (const queue of queueNames(reply)) {
         const { workers, tasks } = found.get(queue) ?? { workers: [], tasks: new Set<string>() };
         workers.push(node);
         for (const task of taskNames(registered.replies.get(node))) tasks.add(task);
@@ -69,21 +69,21 @@ export class Census {
     }
     for (const [queue, { workers, tasks }] of found) await memory.remember(queue, workers, [...tasks]);
     const isComplete = registered.isComplete && consumed.isComplete;
-    if (isComplete) await memory.forget(channel.queues, SILENT);
-    else for (const queue of channel.queues) await memory.remember(queue, [SILENT]);
+    if (isComplete) await memory.forget(channel.queues, UNRESPONSIVE);
+    else for (const queue of channel.queues) await memory.remember(queue, [UNRESPONSIVE]);
     return isComplete;
   }
 
   /** Refreshes this worker's own entries in Redis, and queries the other workers if the periodic query is due. */
-  async keep(): Promise<void> {
+  async refresh(): Promise<void> {
     const { memory, memorySeconds, channel, nodename } = this.#options;
     for (const queue of channel.queues) await memory.remember(queue, [nodename]);
-    if (await memory.mayAsk('regular', memorySeconds / 4)) await this.take();
-    await this.look();
+    if (await memory.shouldDiscover('regular', memorySeconds / 4)) await this.discover();
+    await this.updateIsAlone();
   }
 
   /** Updates `isAlone` from the list of workers stored in Redis. */
-  async look(): Promise<void> {
+  async updateIsAlone(): Promise<void> {
     const { memory, channel, nodename } = this.#options;
     const workers = await memory.workers(channel.queues);
     this.#isAlone = workers.includes(nodename) && workers.every((name) => name === nodename);
@@ -92,23 +92,23 @@ export class Census {
   /** Called when another worker joins. Schedules a query; workers that join at about the same time share one query. */
   joined(): Promise<void> {
     this.#isAlone = false;
-    this.#newcomers += 1;
-    return (this.#meeting ??= this.#meet());
+    this.#joinCount += 1;
+    return (this.#pendingQuery ??= this.#queryAfterJoins());
   }
 
-  async #meet(): Promise<void> {
+  async #queryAfterJoins(): Promise<void> {
     const { memory, signal } = this.#options;
-    const end = performance.now() + MOST_JOINING_MS;
-    for (let known = 0; known < this.#newcomers && performance.now() < end && !signal.aborted;) {
-      known = this.#newcomers;
-      await sleep(JOINING_MS, signal);
+    const end = performance.now() + MAX_JOIN_DELAY_MS;
+    for (let known = 0; known < this.#joinCount && performance.now() < end && !signal.aborted;) {
+      known = this.#joinCount;
+      await sleep(JOIN_DELAY_MS, signal);
     }
-    this.#meeting = undefined;
+    this.#pendingQuery = undefined;
     if (signal.aborted) return;
-    if (await memory.mayAsk('joined', JOINING_MS / 1000)) await this.take();
+    if (await memory.shouldDiscover('joined', JOIN_DELAY_MS / 1000)) await this.discover();
     // Another worker is already sending the query, so wait for its results.
-    else await sleep(ASKING_MS, signal);
-    await this.look();
+    else await sleep(QUERY_WAIT_MS, signal);
+    await this.updateIsAlone();
   }
 
   /**
@@ -118,19 +118,19 @@ export class Census {
   async left(node: string): Promise<void> {
     const { memory, channel } = this.#options;
     await memory.forget(channel.queues, node);
-    await this.look();
+    await this.updateIsAlone();
   }
 }
 
 /** Extracts the task names from a reply to `registered`, whose items look like `name` or `name [rate_limit=10/m]`. */
-function taskNames(answer: unknown): string[] {
-  if (!Array.isArray(answer)) return [];
-  return answer.filter((line) => typeof line === 'string').map((line) => line.replace(/ \[[^\]]*\]$/u, ''));
+function taskNames(reply: unknown): string[] {
+  if (!Array.isArray(reply)) return [];
+  return reply.filter((line) => typeof line === 'string').map((line) => line.replace(/ \[[^\]]*\]$/u, ''));
 }
 
-function queueNames(answer: unknown): string[] {
-  if (!Array.isArray(answer)) return [];
-  return answer
+function queueNames(reply: unknown): string[] {
+  if (!Array.isArray(reply)) return [];
+  return reply
     .map((queue: { readonly name?: unknown } | null) => queue?.name)
     .filter((name) => typeof name === 'string')
     .filter((name) => backlogOwner(name) === null);

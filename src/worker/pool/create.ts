@@ -63,8 +63,8 @@ export const TYPICAL_BYTES = 64 * 1024 * 1024;
 export function defaultConcurrency(pool: PoolName, cpus = usableCpus(), memoryBytes = memoryLimit()): number {
   if (pool === 'solo') return 1;
   if (pool === 'async') return 100;
-  const room = memoryBytes === null ? Infinity : Math.floor(memoryBytes / TYPICAL_BYTES) - 1;
-  return Math.max(1, Math.min(cpus, room));
+  const maxByMemory = memoryBytes === null ? Infinity : Math.floor(memoryBytes / TYPICAL_BYTES) - 1;
+  return Math.max(1, Math.min(cpus, maxByMemory));
 }
 
 /**

@@ -16,16 +16,16 @@ import {
   BEAT,
   BLOCK_LIMIT_SECONDS,
   CONSUMING,
-  type ProbeOrder,
+  type ProbeCommand,
   type ProbeReport,
   type ProbeThreadData,
 } from './protocol.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
 /** How long to wait for the worker's main thread to produce the metrics. */
-const METRICS_PATIENCE_MS = 2000;
+const METRICS_TIMEOUT_MS = 2000;
 /** Timeout for a client to send its complete HTTP request. */
-const REQUEST_PATIENCE_MS = 5000;
+const REQUEST_TIMEOUT_MS = 5000;
 
 const { healthPort, metricsPort, host, shared } = workerData as ProbeThreadData;
 const servers: Server[] = [];
@@ -71,7 +71,7 @@ async function serveMetrics(response: ServerResponse): Promise<void> {
       // Clear the list of waiters, so that the next HTTP request asks the worker again.
       waiting = [];
       resolve();
-    }, METRICS_PATIENCE_MS);
+    }, METRICS_TIMEOUT_MS);
     waiting.push(() => {
       clearTimeout(timer);
       resolve();
@@ -79,11 +79,11 @@ async function serveMetrics(response: ServerResponse): Promise<void> {
     // Concurrent HTTP requests share a single metrics request to the worker.
     if (waiting.length === 1) report({ kind: 'metrics' });
   });
-  if (metrics === undefined) answer(response, 503, 'the worker is too busy to report its metrics');
-  else answer(response, 200, metrics.text, metrics.contentType);
+  if (metrics === undefined) respond(response, 503, 'the worker is too busy to report its metrics');
+  else respond(response, 200, metrics.text, metrics.contentType);
 }
 
-function answer(response: ServerResponse, status: number, text: string, type = 'text/plain; charset=utf-8'): void {
+function respond(response: ServerResponse, status: number, text: string, type = 'text/plain; charset=utf-8'): void {
   response.writeHead(status, { 'content-type': type, 'cache-control': 'no-store' });
   response.end(type.startsWith('text/plain; charset') ? `${text}\n` : text);
 }
@@ -94,13 +94,13 @@ function handler(
 ): (request: IncomingMessage, response: ServerResponse) => void {
   return (request, response) => {
     const path = (request.url ?? '').split('?')[0];
-    if (request.method !== 'GET' && request.method !== 'HEAD') answer(response, 405, 'only GET and HEAD');
-    else if (hasHealth && path === '/livez') answer(response, ...livez());
-    else if (hasHealth && path === '/readyz') answer(response, ...readyz());
+    if (request.method !== 'GET' && request.method !== 'HEAD') respond(response, 405, 'only GET and HEAD');
+    else if (hasHealth && path === '/livez') respond(response, ...livez());
+    else if (hasHealth && path === '/readyz') respond(response, ...readyz());
     else if (hasMetrics && path === '/metrics') void serveMetrics(response);
     else {
       const known = [...(hasHealth ? ['/livez', '/readyz'] : []), ...(hasMetrics ? ['/metrics'] : [])];
-      answer(response, 404, `there is only ${known.join(', ')}`);
+      respond(response, 404, `there is only ${known.join(', ')}`);
     }
   };
 }
@@ -108,15 +108,15 @@ function handler(
 async function listen(port: number, hasHealth: boolean, hasMetrics: boolean): Promise<number> {
   const server = createServer(
     {
-      requestTimeout: REQUEST_PATIENCE_MS,
-      headersTimeout: REQUEST_PATIENCE_MS,
+      requestTimeout: REQUEST_TIMEOUT_MS,
+      headersTimeout: REQUEST_TIMEOUT_MS,
       connectionsCheckingInterval: 1000,
       maxHeaderSize: 8192,
     },
     handler(hasHealth, hasMetrics),
   );
   // Close idle sockets, so that a client that never reads its response cannot occupy one of the limited connections.
-  server.timeout = 2 * REQUEST_PATIENCE_MS;
+  server.timeout = 2 * REQUEST_TIMEOUT_MS;
   server.maxConnections = 100;
   servers.push(server);
   await new Promise<void>((resolve, reject) => {
@@ -128,22 +128,22 @@ async function listen(port: number, hasHealth: boolean, hasMetrics: boolean): Pr
 
 async function start(): Promise<void> {
   // Share one server if both ports are equal. Port 0 means any free port, so two zeros still start two servers.
-  const isOne = healthPort !== null && healthPort === metricsPort && healthPort !== 0;
-  const health = healthPort === null ? null : await listen(healthPort, true, isOne);
-  const own = metricsPort === null ? null : isOne ? health : await listen(metricsPort, false, true);
+  const isSharedPort = healthPort !== null && healthPort === metricsPort && healthPort !== 0;
+  const health = healthPort === null ? null : await listen(healthPort, true, isSharedPort);
+  const own = metricsPort === null ? null : isSharedPort ? health : await listen(metricsPort, false, true);
   report({ kind: 'listening', healthPort: health, metricsPort: own });
 }
 
-parentPort?.on('message', (order: ProbeOrder) => {
-  if (order.kind === 'metrics') {
-    metrics = order;
+parentPort?.on('message', (command: ProbeCommand) => {
+  if (command.kind === 'metrics') {
+    metrics = command;
     const resolves = waiting;
     waiting = [];
     for (const resolve of resolves) resolve();
     return;
   }
-  if (order.kind === 'warning') {
-    warning = order.text;
+  if (command.kind === 'warning') {
+    warning = command.text;
     return;
   }
   for (const server of servers) {
@@ -158,7 +158,7 @@ parentPort?.on('message', (order: ProbeOrder) => {
  * Raises this thread's scheduling priority above the threads that run tasks, if permitted (as root or with
  * CAP_SYS_NICE). On Linux, each thread has its own priority, which is set by its thread id.
  */
-function goFirst(): void {
+function raisePriority(): void {
   try {
     const thread = readlinkSync('/proc/thread-self').split('/').at(-1);
     setPriority(Number(thread), constants.priority.PRIORITY_HIGH);
@@ -167,7 +167,7 @@ function goFirst(): void {
   }
 }
 
-goFirst();
+raisePriority();
 const watching = setInterval(watch, 500);
 try {
   await start();

@@ -11,7 +11,7 @@ import {
   BLOCK_LIMIT_SECONDS,
   CONSUMING,
   SHARED_LENGTH,
-  type ProbeOrder,
+  type ProbeCommand,
   type ProbeReport,
   type ProbeThreadData,
 } from './protocol.ts';
@@ -66,7 +66,7 @@ export class Probes {
       thread.on('message', (report: ProbeReport) => {
         if (report.kind === 'listening') resolve(report);
         else if (report.kind === 'failed') reject(new ConfigError(`probes and metrics: ${report.message}`));
-        else void this.#giveMetrics();
+        else void this.#sendMetrics();
       });
       thread.once('error', reject);
     });
@@ -80,7 +80,7 @@ export class Probes {
     this.#beat();
     const warning = this.#options.warning();
     if (warning !== undefined && this.#thread !== undefined)
-      this.#order(this.#thread, { kind: 'warning', text: warning });
+      this.#post(this.#thread, { kind: 'warning', text: warning });
   }
 
   async stop(): Promise<void> {
@@ -89,7 +89,7 @@ export class Probes {
     this.#thread = undefined;
     if (thread === undefined) return;
     const exited = new Promise<void>((resolve) => thread.once('exit', () => resolve()));
-    this.#order(thread, { kind: 'stop' });
+    this.#post(thread, { kind: 'stop' });
     const timer = setTimeout(() => void thread.terminate(), 1000);
     await exited;
     clearTimeout(timer);
@@ -100,17 +100,17 @@ export class Probes {
     Atomics.store(this.#shared, CONSUMING, this.#options.isConsuming() ? 1 : 0);
   }
 
-  async #giveMetrics(): Promise<void> {
+  async #sendMetrics(): Promise<void> {
     const { metrics, logger } = this.#options;
     try {
       const made = await metrics?.();
-      if (made !== undefined && this.#thread !== undefined) this.#order(this.#thread, { kind: 'metrics', ...made });
+      if (made !== undefined && this.#thread !== undefined) this.#post(this.#thread, { kind: 'metrics', ...made });
     } catch (error) {
       logger.error('The metrics could not be gathered', { error });
     }
   }
 
-  #order(thread: Thread, order: ProbeOrder): void {
-    thread.postMessage(order);
+  #post(thread: Thread, command: ProbeCommand): void {
+    thread.postMessage(command);
   }
 }

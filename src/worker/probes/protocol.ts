@@ -22,7 +22,7 @@ export type ProbeReport =
   /** Requests the current metrics from the worker, because a client has called /metrics. */
   | { readonly kind: 'metrics' };
 
-export type ProbeOrder =
+export type ProbeCommand =
   | { readonly kind: 'metrics'; readonly text: string; readonly contentType: string }
   | { readonly kind: 'warning'; readonly text: string }
   | { readonly kind: 'stop' };

@@ -6,14 +6,14 @@
  */
 import type { EventDispatcher } from '../../events/dispatcher.ts';
 import type { EventFields } from '../../events/event.ts';
-import { awareText } from '../../protocol/values/iso8601.ts';
+import { toAwareIsoString } from '../../protocol/values/iso8601.ts';
 import type { TaskHeaders } from '../../protocol/task-message.ts';
 import { idToWrite } from '../../protocol/typed-ids.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskType } from '../request/task-type.ts';
 
 /** The headers that a `task-received` event needs. */
-export type ToldHeaders = Pick<
+export type ReceivedEventHeaders = Pick<
   TaskHeaders,
   'id' | 'task' | 'shadow' | 'argsrepr' | 'kwargsrepr' | 'rootId' | 'parentId' | 'retries' | 'eta' | 'expires'
 >;
@@ -25,11 +25,11 @@ export type ToldHeaders = Pick<
  * Monitors show the state from the last event, and a task waiting for its next attempt must show RETRY. `task-received`
  * must therefore come before `task-retried`, as it does with Celery workers.
  */
-export function isToldBySender({ lang, retries, eta }: TaskHeaders): boolean {
+export function isReportedBySender({ lang, retries, eta }: TaskHeaders): boolean {
   return lang === 'js' && retries > 0 && eta !== null;
 }
 
-const lineage = (id: string | null): unknown => (id === null ? null : idToWrite(id));
+const optionalId = (id: string | null): unknown => (id === null ? null : idToWrite(id));
 
 /** The reason why a task ends as REVOKED. `duplicate` means that another task owns its `unique` key. */
 export type RevokeReason = 'revoked' | 'expired' | 'terminated' | 'duplicate';
@@ -42,7 +42,7 @@ export class TaskEvents {
   }
 
   /** Whether events are sent for tasks of this type. */
-  isWanted(type: TaskType): boolean {
+  isEnabled(type: TaskType): boolean {
     return this.#events.sendsTasks && type.sendsEvents;
   }
 
@@ -50,29 +50,29 @@ export class TaskEvents {
    * Sends `task-received`, once per message. For a task with an ETA, it is sent when the message is parked and not
    * again when it is due.
    */
-  received(type: TaskType, headers: ToldHeaders): void {
-    if (!this.isWanted(type)) return;
+  received(type: TaskType, headers: ReceivedEventHeaders): void {
+    if (!this.isEnabled(type)) return;
     this.#events.send('task-received', {
       uuid: idToWrite(headers.id),
       name: headers.shadow ?? headers.task,
       args: headers.argsrepr,
       kwargs: headers.kwargsrepr,
-      root_id: lineage(headers.rootId),
-      parent_id: lineage(headers.parentId),
+      root_id: optionalId(headers.rootId),
+      parent_id: optionalId(headers.parentId),
       retries: headers.retries,
-      eta: awareText(headers.eta),
-      expires: awareText(headers.expires),
+      eta: toAwareIsoString(headers.eta),
+      expires: toAwareIsoString(headers.expires),
     });
   }
 
   started({ type, id }: Request): void {
-    if (this.isWanted(type)) this.#events.send('task-started', { uuid: idToWrite(id) });
+    if (this.isEnabled(type)) this.#events.send('task-started', { uuid: idToWrite(id) });
   }
 
   /** @param result - the repr of the result. Callers check `isEnabled` first to avoid computing it needlessly. */
   succeeded(request: Request, result: string, runtime: number): void {
     const { type, id } = request;
-    if (this.isWanted(type)) this.#events.send('task-succeeded', { uuid: idToWrite(id), result, runtime });
+    if (this.isEnabled(type)) this.#events.send('task-succeeded', { uuid: idToWrite(id), result, runtime });
   }
 
   failed(request: Request, exception: string, traceback: string | null): void {
@@ -98,7 +98,7 @@ export class TaskEvents {
   }
 
   revoked(type: TaskType, id: string, reason: RevokeReason, signum: number | null): void {
-    if (!this.isWanted(type)) return;
+    if (!this.isEnabled(type)) return;
     const fields = { terminated: reason === 'terminated', signum, expired: reason === 'expired' };
     this.#events.send('task-revoked', { uuid: idToWrite(id), ...fields });
   }
@@ -109,6 +109,6 @@ export class TaskEvents {
   }
 
   #send({ type, id }: Request, name: string, fields: EventFields): void {
-    if (this.isWanted(type)) this.#events.send(name, { uuid: idToWrite(id), ...fields });
+    if (this.isEnabled(type)) this.#events.send(name, { uuid: idToWrite(id), ...fields });
   }
 }

@@ -1,13 +1,13 @@
 /** Reports a received task to the log, to monitors and to signal receivers. */
 import { sentences, type Logger } from '../../log.ts';
 import type { Request } from '../request/request.ts';
-import { announceReceived } from './worker-signals.ts';
-import { isToldBySender, type TaskEvents } from './task-events.ts';
+import { emitReceived } from './worker-signals.ts';
+import { isReportedBySender, type TaskEvents } from './task-events.ts';
 
-export class Arrivals {
+export class ReceivedReporter {
   readonly #events: TaskEvents;
   readonly #logger: Logger;
-  #hasWarnedOfClocks = false;
+  #hasWarnedClockSkew = false;
 
   constructor(events: TaskEvents, logger: Logger) {
     this.#events = events;
@@ -21,8 +21,8 @@ export class Arrivals {
   received(request: Request): void {
     const { type, headers, delivery } = request;
     if (delivery.isDue) return;
-    if (!isToldBySender(headers)) this.#events.received(type, headers);
-    announceReceived(headers, this.#logger);
+    if (!isReportedBySender(headers)) this.#events.received(type, headers);
+    emitReceived(headers, this.#logger);
     this.#log(request);
   }
 
@@ -30,8 +30,8 @@ export class Arrivals {
    * Reports a task that was already revoked or expired on arrival. Like Celery, this logs it as received but sends no
    * `task-received` event.
    */
-  dead(request: Request, reason: 'revoked' | 'expired'): void {
-    if (reason === 'expired' && request.delivery.cameAtOnce) this.#warnOfClocks(request);
+  discarded(request: Request, reason: 'revoked' | 'expired'): void {
+    if (reason === 'expired' && request.delivery.arrivedWhileIdle) this.#warnClockSkew(request);
     if (!request.delivery.isDue) this.#log(request);
   }
 
@@ -41,9 +41,9 @@ export class Arrivals {
   }
 
   /** Warns about possible clock skew. Logs only once, because a wrong clock can expire thousands of tasks. */
-  #warnOfClocks({ name, id, expiresAtMs, logFields }: Request): void {
-    if (this.#hasWarnedOfClocks) return;
-    this.#hasWarnedOfClocks = true;
+  #warnClockSkew({ name, id, expiresAtMs, logFields }: Request): void {
+    if (this.#hasWarnedClockSkew) return;
+    this.#hasWarnedClockSkew = true;
     const seconds = (Date.now() - Number(expiresAtMs)) / 1000;
     this.#logger.warn(
       `Task ${name}[${id}] had expired ${seconds.toFixed(1)} s before it arrived. If it was sent just now, the clock of its sender or of this worker is wrong: compare them with "celeriac doctor". Further occurrences are not logged`,

@@ -15,23 +15,23 @@ import { signals, type RefusedMessage, type WorkerInstance } from '../../signals
 import type { Request } from '../request/request.ts';
 import type { RevokeReason } from './task-events.ts';
 
-export type LifeSignal = 'workerInit' | 'workerReady' | 'workerShutdown';
+export type LifecycleSignal = 'workerInit' | 'workerReady' | 'workerShutdown';
 
-export async function announceLife(name: LifeSignal, instance: WorkerInstance, logger: Logger): Promise<void> {
+export async function emitLifecycle(name: LifecycleSignal, instance: WorkerInstance, logger: Logger): Promise<void> {
   await signals[name].send({ sender: instance.nodename, instance }, logger);
 }
 
-export function announceHeartbeat(instance: WorkerInstance, logger: Logger): void {
+export function emitHeartbeat(instance: WorkerInstance, logger: Logger): void {
   if (signals.heartbeatSent.isListened)
-    inPassing(signals.heartbeatSent, { sender: instance.nodename, instance }, logger);
+    sendInBackground(signals.heartbeatSent, { sender: instance.nodename, instance }, logger);
 }
 
-export async function announceSetup(instance: WorkerInstance, conf: Config, logger: Logger): Promise<void> {
+export async function emitSetup(instance: WorkerInstance, conf: Config, logger: Logger): Promise<void> {
   await signals.celerydAfterSetup.send({ sender: instance.nodename, instance, conf }, logger);
 }
 
 /** @param sig - the name of the process signal that triggered the shutdown, or null if application code did. */
-export async function announceShuttingDown(
+export async function emitShuttingDown(
   instance: WorkerInstance,
   mode: 'warm' | 'cold',
   sig: string | null,
@@ -42,12 +42,12 @@ export async function announceShuttingDown(
   await signals.workerShuttingDown.send({ sender: instance.nodename, sig, how, exitcode }, logger);
 }
 
-export function announceReceived(request: TaskHeaders, logger: Logger): void {
+export function emitReceived(request: TaskHeaders, logger: Logger): void {
   if (!signals.taskReceived.isListened) return;
-  inPassing(signals.taskReceived, { sender: request.task, request }, logger);
+  sendInBackground(signals.taskReceived, { sender: request.task, request }, logger);
 }
 
-export function announceRevoked(
+export function emitRevoked(
   request: TaskHeaders,
   reason: RevokeReason,
   signum: number | null,
@@ -63,7 +63,7 @@ export function announceRevoked(
  * Sends `taskFailure` for a failure that occurred outside the handler, such as a forced termination or a result that
  * cannot be stored.
  */
-export function announceFailure(
+export function emitFailure(
   { headers, args, kwargs }: Request,
   exception: unknown,
   logger: Logger,
@@ -73,32 +73,40 @@ export function announceFailure(
   return signals.taskFailure.send(payload, logger);
 }
 
-export function announceRejected(delivery: Delivery, exc: unknown, logger: Logger): void {
+export function emitRejected(delivery: Delivery, exc: unknown, logger: Logger): void {
   if (!signals.taskRejected.isListened) return;
-  inPassing(signals.taskRejected, { sender: null, message: refused(delivery), exc }, logger);
+  sendInBackground(signals.taskRejected, { sender: null, message: rejectedMessage(delivery), exc }, logger);
 }
 
-export function announceUnknown(
+export function emitUnknown(
   delivery: Delivery,
   { task, id }: Pick<TaskHeaders, 'task' | 'id'>,
   exc: NotRegisteredError,
   logger: Logger,
 ): void {
   if (!signals.taskUnknown.isListened) return;
-  inPassing(signals.taskUnknown, { sender: task, message: refused(delivery), exc, name: task, id }, logger);
+  sendInBackground(
+    signals.taskUnknown,
+    { sender: task, message: rejectedMessage(delivery), exc, name: task, id },
+    logger,
+  );
 }
 
-export function announceInternalError({ headers, args, kwargs }: Request, exception: unknown, logger: Logger): void {
+export function emitInternalError({ headers, args, kwargs }: Request, exception: unknown, logger: Logger): void {
   if (!signals.taskInternalError.isListened) return;
   const payload = { sender: headers.task, taskId: headers.id, args, kwargs, exception };
-  inPassing(signals.taskInternalError, payload, logger);
+  sendInBackground(signals.taskInternalError, payload, logger);
 }
 
 /** Sends a signal without waiting for its receivers. This is safe because `send` never rejects. */
-function inPassing<Payload extends SignalPayload>(signal: Signal<Payload>, payload: Payload, logger: Logger): void {
+function sendInBackground<Payload extends SignalPayload>(
+  signal: Signal<Payload>,
+  payload: Payload,
+  logger: Logger,
+): void {
   void signal.send(payload, logger);
 }
 
-function refused({ queue, raw }: Delivery): RefusedMessage {
+function rejectedMessage({ queue, raw }: Delivery): RefusedMessage {
   return { queue, raw };
 }

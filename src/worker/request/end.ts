@@ -6,9 +6,9 @@ import type { Crashes } from '../../protocol/crashes.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
 
-export type End = Outcome | EndWithoutRun;
+export type RequestOutcome = Outcome | OutcomeWithoutRun;
 
-export type EndWithoutRun =
+export type OutcomeWithoutRun =
   /** The task was revoked, expired or a duplicate. It is stored as REVOKED. */
   | { readonly kind: 'discarded'; readonly reason: DiscardReason }
   /** The task fails with this error without running, for example because its limit key or unique key is invalid. */

@@ -1,7 +1,7 @@
 /** Return types of the admission checks (gates). consumer/gates.ts defines the gates and their order. */
 
 /** True if the request may proceed. False if the gate has already settled, parked or requeued its message. */
-export type Passage = boolean | Promise<boolean>;
+export type GateResult = boolean | Promise<boolean>;
 
 /** Returned by a gate that defers its decision. The gate must later call its `Resume` callback exactly once. */
 export const LATER = Symbol('later');

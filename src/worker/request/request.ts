@@ -18,7 +18,7 @@ import {
 } from '../../protocol/task-message.ts';
 import { taskLogFields } from '../../tasks/outcome/task-logger.ts';
 import type { DeliveryInfo, TaskRequest } from '../../tasks/outcome/request.ts';
-import type { End } from './end.ts';
+import type { RequestOutcome } from './end.ts';
 import { deliveryInfoOf, taskRequestOf, type OpenedEnvelope } from './task-request.ts';
 import type { TaskType } from './task-type.ts';
 
@@ -45,9 +45,9 @@ export class Request {
   /**
    * True if the handler was aborted because other workers released its limit permit after this worker lost its lease.
    */
-  hasLostLimit = false;
+  hasLostPermit = false;
   /** The request's outcome. Null until `Settlement.settle` is called. */
-  end: End | null = null;
+  end: RequestOutcome | null = null;
   /** True once `CleanupHooks.left` has been called for this request. */
   hasLeft = false;
   /** Resolves when the handler returns. Set only by pools that cannot kill a handler. */
@@ -148,8 +148,8 @@ export class Request {
     this.body = {
       ...this.body,
       embed: {
-        callbacks: joined(embed.callbacks, callbacks),
-        errbacks: joined(embed.errbacks, errbacks),
+        callbacks: concatSignatures(embed.callbacks, callbacks),
+        errbacks: concatSignatures(embed.errbacks, errbacks),
         chain: embed.chain ?? (chain as TaskEmbed['chain']),
         chord: embed.chord ?? (chord as TaskEmbed['chord']),
       },
@@ -172,7 +172,7 @@ export class Request {
    * True if the task's ETA is in the future. Always false for a message that Redis' clock has found due, because a slow
    * local clock would otherwise park it repeatedly.
    */
-  get isForLater(): boolean {
+  get hasFutureEta(): boolean {
     return this.etaMs !== null && !this.delivery.isDue && this.etaMs > Date.now();
   }
 
@@ -182,6 +182,6 @@ export class Request {
   }
 }
 
-function joined(own: WireSignature[] | null, adopted: readonly unknown[] | null): WireSignature[] | null {
+function concatSignatures(own: WireSignature[] | null, adopted: readonly unknown[] | null): WireSignature[] | null {
   return adopted === null ? own : [...(own ?? []), ...(adopted as WireSignature[])];
 }

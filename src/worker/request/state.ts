@@ -48,9 +48,9 @@ export class WorkerState {
     this.revokedStamps.set(name, [...new Set([...(this.revokedStamps.get(name) ?? []), ...values])]);
   }
 
-  reserve(request: Request, place: 'first' | 'last'): void {
+  reserve(request: Request, position: 'first' | 'last'): void {
     this.reservedBytes += request.delivery.raw.length;
-    if (place === 'first') this.reserved.unshift(request);
+    if (position === 'first') this.reserved.unshift(request);
     else this.reserved.push(request);
   }
 
@@ -62,11 +62,11 @@ export class WorkerState {
   /**
    * Removes the reserved requests, except those for which `keep` returns true, and returns the removed ones in order.
    */
-  unreserveAll(but: (request: Request) => boolean = () => false): Request[] {
+  unreserveAll(keep: (request: Request) => boolean = () => false): Request[] {
     const all = this.reserved.splice(0);
     this.reservedBytes = 0;
-    for (const request of all.filter(but)) this.reserve(request, 'last');
-    return all.filter((request) => !but(request));
+    for (const request of all.filter(keep)) this.reserve(request, 'last');
+    return all.filter((request) => !keep(request));
   }
 
   /** Marks a request as active. Called when it has passed all admission checks and is about to run. */

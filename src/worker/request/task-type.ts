@@ -3,12 +3,12 @@
  * attributes in celery/worker/strategy.py default, 5.6.3.
  */
 import type { StoreOptions } from '../../backend/backend.ts';
-import { assertHoldsResults } from '../../backend/meta-codec.ts';
+import { assertResultSerializer } from '../../backend/meta-codec.ts';
 import type { Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { acceptSet, contentTypeOf, isAccepted } from '../../protocol/serializers/serializers.ts';
-import { annotated, strayAnnotations } from '../../tasks/annotations.ts';
+import { annotated, misspelledAnnotations } from '../../tasks/annotations.ts';
 import { parseMemory } from '../../tasks/options/resource-limits.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 
@@ -64,7 +64,7 @@ export function compileTaskTypes(
   logger: Logger,
 ): ReadonlyMap<string, TaskType> {
   const types = new Map(Array.from(definitions, (each) => [each.name, compileTaskType(each, config)]));
-  for (const { name, nearest } of strayAnnotations(config.taskAnnotations, [...types.keys()]))
+  for (const { name, nearest } of misspelledAnnotations(config.taskAnnotations, [...types.keys()]))
     logger.warn(`task_annotations names "${name}", which is not a task of this worker. Did you mean "${nearest}"?`);
   return types;
 }
@@ -76,14 +76,14 @@ export function compileTaskType(registered: TaskDefinition, config: Config): Tas
   const isJob = options.job === true;
   const jobsAckLate = options.acksLate ?? true;
   const acksLate = isJob ? jobsAckLate : (options.acksLate ?? config.taskAcksLate);
-  const { taskAcksOnFailureOrTimeout: acksAnyway } = config;
+  const { taskAcksOnFailureOrTimeout: acksDefault } = config;
   return {
     definition,
     acksLate,
     jobsAckLate,
     isJob,
-    acksOnFailure: options.acksOnFailureOrTimeout ?? config.taskAcksOnFailure ?? acksAnyway,
-    acksOnTimeout: options.acksOnFailureOrTimeout ?? config.taskAcksOnTimeout ?? acksAnyway,
+    acksOnFailure: options.acksOnFailureOrTimeout ?? config.taskAcksOnFailure ?? acksDefault,
+    acksOnTimeout: options.acksOnFailureOrTimeout ?? config.taskAcksOnTimeout ?? acksDefault,
     rejectOnWorkerLost: options.rejectOnWorkerLost ?? config.taskRejectOnWorkerLost ?? false,
     retryOnWorkerLost: options.retryOnWorkerLost ?? config.taskRetryOnWorkerLost,
     deadLetterQueue: options.deadLetterQueue === undefined ? config.taskDeadLetterQueue : options.deadLetterQueue,
@@ -107,7 +107,7 @@ function storeOptions({ name, options }: TaskDefinition, config: Config): StoreO
   if (resultSerializer !== undefined) {
     const accepted = config.resultAcceptContent ?? config.acceptContent;
     const contentType = contentTypeOf(resultSerializer);
-    assertHoldsResults(resultSerializer, `task "${name}": resultSerializer`);
+    assertResultSerializer(resultSerializer, `task "${name}": resultSerializer`);
     if (contentType === undefined || !isAccepted(contentType, acceptSet(accepted))) {
       throw new ConfigError(
         `task "${name}": results in "${resultSerializer}" are not accepted: ` +

@@ -4,15 +4,15 @@
  * detect on its own when a task is finished.
  */
 import { setTimeout } from '../../util/async/timers.ts';
-import type { End } from '../request/end.ts';
+import type { RequestOutcome } from '../request/end.ts';
 import type { Request } from '../request/request.ts';
 
-export interface Keeper {
+export interface CleanupHook {
   /**
    * Called before the outcome is stored, a chord is updated or a retry is sent. Resources must be released by then,
    * because clients may react to the outcome immediately.
    */
-  ending?(request: Request, end: End): Promise<void> | undefined;
+  ending?(request: Request, end: RequestOutcome): Promise<void> | undefined;
   /**
    * Called once, when this worker is done with the request. If the task was settled, `request.end` contains the
    * outcome. Otherwise its message was parked, added to a wait list or requeued.
@@ -24,20 +24,20 @@ export interface Keeper {
  * Maximum time for which a handler that ignores its hard time limit or `terminate` keeps its permits and its unique
  * key.
  */
-export const LONGEST_OVERRUN_MS = 600_000;
+export const MAX_OVERRUN_MS = 600_000;
 
-export class Keepers {
-  readonly #keepers: readonly Keeper[];
+export class CleanupHooks {
+  readonly #hooks: readonly CleanupHook[];
 
-  constructor(keepers: readonly Keeper[]) {
-    this.#keepers = keepers;
+  constructor(hooks: readonly CleanupHook[]) {
+    this.#hooks = hooks;
   }
 
   /** Calls every hook's `ending`. Returns a promise only if a hook is asynchronous. */
-  ending(request: Request, end: End): Promise<unknown> | undefined {
+  ending(request: Request, end: RequestOutcome): Promise<unknown> | undefined {
     let all: Promise<unknown> | undefined;
-    for (const keeper of this.#keepers) {
-      const own = keeper.ending?.(request, end);
+    for (const hook of this.#hooks) {
+      const own = hook.ending?.(request, end);
       if (own !== undefined) all = all === undefined ? own : Promise.all([all, own]);
     }
     return all;
@@ -50,22 +50,22 @@ export class Keepers {
   left(request: Request): void {
     if (request.hasLeft) return;
     request.hasLeft = true;
-    if (request.overrun === null) this.#tellLeft(request);
-    else void this.#tellAfter(request.overrun, request);
+    if (request.overrun === null) this.#notifyLeft(request);
+    else void this.#notifyAfter(request.overrun, request);
   }
 
-  async #tellAfter(overrun: Promise<unknown>, request: Request): Promise<void> {
+  async #notifyAfter(overrun: Promise<unknown>, request: Request): Promise<void> {
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, LONGEST_OVERRUN_MS).unref();
+      const timer = setTimeout(resolve, MAX_OVERRUN_MS).unref();
       void overrun.then(() => {
         clearTimeout(timer);
         resolve();
       });
     });
-    this.#tellLeft(request);
+    this.#notifyLeft(request);
   }
 
-  #tellLeft(request: Request): void {
-    for (const keeper of this.#keepers) keeper.left?.(request);
+  #notifyLeft(request: Request): void {
+    for (const hook of this.#hooks) hook.left?.(request);
   }
 }

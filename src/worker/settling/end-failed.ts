@@ -7,7 +7,7 @@ import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
 
 /** Maximum length of the error stored with a dead letter. The task result contains the full error. */
-const MOST_REASON = 1000;
+const MAX_REASON_LENGTH = 1000;
 
 /**
  * Acknowledges or drops a failed task's message, or keeps it as a dead letter. It becomes a dead letter if the task has
@@ -15,22 +15,22 @@ const MOST_REASON = 1000;
  */
 export async function endFailed(
   request: Request,
-  verb: 'ack' | 'drop',
+  action: 'ack' | 'drop',
   exception: WireException,
   ports: SettlementPorts,
 ): Promise<void> {
   const { delivery, type } = request;
   const isDeadLetter = type.deadLetterQueue !== null || request.isPoison;
   // The failure history is written before the ack and on the same connection, so Redis processes it first.
-  ports.keepFailure?.(request, exceptionRepr(exception), isDeadLetter ? null : firstAttemptOf(request));
-  if (!isDeadLetter) return endHold(request, verb, ports);
+  ports.recordFailure?.(request, exceptionRepr(exception), isDeadLetter ? null : firstAttemptOf(request));
+  if (!isDeadLetter) return endHold(request, action, ports);
   const isHeld = !request.isAcknowledged;
   request.isAcknowledged = true;
-  if (isHeld && verb === 'drop') ports.events.rejected(request, false);
-  await delivery.keepFailed({
+  if (isHeld && action === 'drop') ports.events.rejected(request, false);
+  await delivery.deadLetterFailed({
     message: firstAttemptOf(request),
     queue: delivery.queue,
-    reason: exceptionRepr(exception).slice(0, MOST_REASON),
+    reason: exceptionRepr(exception).slice(0, MAX_REASON_LENGTH),
     deadLetterQueue: type.deadLetterQueue,
   });
 }

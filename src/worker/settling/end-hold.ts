@@ -11,12 +11,12 @@ import type { SettlementPorts } from './ports.ts';
  */
 export async function endHold(
   request: Request,
-  verb: 'ack' | 'drop' | 'requeue',
+  action: 'ack' | 'drop' | 'requeue',
   { events }: SettlementPorts,
   crashes?: Crashes,
 ): Promise<void> {
   if (request.isAcknowledged) return;
   request.isAcknowledged = true;
-  if (verb !== 'ack') events.rejected(request, verb === 'requeue');
-  await (verb === 'requeue' ? request.delivery.requeue(crashes) : request.delivery.ack());
+  if (action !== 'ack') events.rejected(request, action === 'requeue');
+  await (action === 'requeue' ? request.delivery.requeue(crashes) : request.delivery.ack());
 }

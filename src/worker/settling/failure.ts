@@ -6,10 +6,10 @@ import type { Ending } from '../../tasks/hooks.ts';
 import type { Request } from '../request/request.ts';
 import { endFailed } from './end-failed.ts';
 import type { Failure } from './failure-value.ts';
-import { failsByHook } from './hooks.ts';
+import { runHooksOrFail } from './hooks.ts';
 import type { SettlementPorts } from './ports.ts';
 import { storeFailure } from './store.ts';
-import { tellFailure } from './log-outcome.ts';
+import { reportFailure } from './log-outcome.ts';
 
 /** @param ending - the outcome that is passed to the task's hooks, such as `onFailure`. */
 export async function fail(
@@ -20,7 +20,7 @@ export async function fail(
 ): Promise<void> {
   if ('error' in ending) request.lateError = ending.error;
   await storeFailure(request, failure, ports);
-  const isSettled = await failsByHook(request, ending, ports);
+  const isSettled = await runHooksOrFail(request, ending, ports);
   if (!isSettled) await endFailed(request, request.type.acksOnFailure ? 'ack' : 'drop', failure.exception, ports);
-  tellFailure(request, failure, ports);
+  reportFailure(request, failure, ports);
 }

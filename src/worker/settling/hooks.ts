@@ -1,6 +1,6 @@
 /** Runs a task's post-run hooks and handles errors that they throw. */
 import { exceptionRepr } from '../../protocol/exceptions.ts';
-import { hasEnd, type Ending } from '../../tasks/hooks.ts';
+import { needsEndCallbacks, type Ending } from '../../tasks/hooks.ts';
 import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
 import { endFailed } from './end-failed.ts';
@@ -8,31 +8,31 @@ import { endHold } from './end-hold.ts';
 import { toWire, type Failure } from './failure-value.ts';
 import type { SettlementPorts } from './ports.ts';
 import { storeFailure } from './store.ts';
-import { tellFailure } from './log-outcome.ts';
+import { reportFailure } from './log-outcome.ts';
 
 /**
  * Calls the task's hooks. Returns true if a hook threw, in which case the request has been settled as failed. A stored
  * SUCCESS is kept, and any other stored state becomes FAILURE. Celery: the outermost `except` in trace_task,
  * app/trace.py.
  */
-export async function failsByHook(
+export async function runHooksOrFail(
   request: Request,
   ending: SuccessOutcome | Ending,
   ports: SettlementPorts,
 ): Promise<boolean> {
-  if (!hasEnd(request.type.definition)) return false;
+  if (!needsEndCallbacks(request.type.definition)) return false;
   const { finish, logger } = ports;
   const failure = await finish(request, ending);
   if (failure === null) return false;
   const stored: Failure = { ...failure, exception: toWire(failure.exception) };
   await storeFailure(request, { exception: stored.exception, traceback: stored.traceback }, ports);
   const second = await finish(request, { kind: 'hook-failure' });
-  const verb = request.type.acksOnFailure ? 'ack' : 'drop';
+  const action = request.type.acksOnFailure ? 'ack' : 'drop';
   // Only a failed task can become a dead letter. After a success the result is kept, and after a retry the next attempt
   // is already sent.
-  if (ending.kind === 'failure') await endFailed(request, verb, stored.exception, ports);
-  else await endHold(request, verb, ports);
-  tellFailure(request, stored, ports);
+  if (ending.kind === 'failure') await endFailed(request, action, stored.exception, ports);
+  else await endHold(request, action, ports);
+  reportFailure(request, stored, ports);
   if (second !== null) {
     const text = exceptionRepr(toWire(second.exception));
     logger.error(

@@ -4,28 +4,28 @@ import { TaskRevokedError } from '../../errors.ts';
 import { readWireException, toWireException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { REVOKED, SUCCESS } from '../../protocol/states.ts';
-import { takeOutcome } from '../canvas/mirror-outcome.ts';
+import { mirrorOutcome } from '../canvas/mirror-outcome.ts';
 import type { Request } from '../request/request.ts';
 import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
-import { tellFailure, tellSuccess } from './log-outcome.ts';
+import { reportFailure, reportSuccess } from './log-outcome.ts';
 
-export async function endAsOther(request: Request, outcome: TaskMeta, ports: SettlementPorts): Promise<void> {
+export async function settleJoined(request: Request, outcome: TaskMeta, ports: SettlementPorts): Promise<void> {
   const { status, result, traceback } = outcome;
-  if (ports.jobs?.isJob(request) === true) await ports.jobs.endAs(request, outcome);
+  if (ports.jobs?.isJob(request) === true) await ports.jobs.completeWithOutcome(request, outcome);
   else {
     const policy = {
       ignoreResult: request.ignoresResult,
       storeErrorsEvenIfIgnored: request.type.storeErrorsEvenIfIgnored,
     };
-    await takeOutcome(request, outcome, { ...ports, ids: shouldStore(status, policy) ? [request.id] : [] });
+    await mirrorOutcome(request, outcome, { ...ports, ids: shouldStore(status, policy) ? [request.id] : [] });
   }
   await endHold(request, 'ack', ports);
-  if (status === SUCCESS) tellSuccess(request, { kind: 'success', value: result, runtimeSeconds: 0 }, ports);
+  if (status === SUCCESS) reportSuccess(request, { kind: 'success', value: result, runtimeSeconds: 0 }, ports);
   else if (status === REVOKED) ports.events.revoked(request.type, request.id, 'duplicate', null);
   else {
     const exception = readWireException(result) ?? toWireException(new TaskRevokedError('duplicate'));
     // Mark the failure as expected, because the original task has already logged the error.
-    tellFailure(request, { exception, traceback, isExpected: true }, ports);
+    reportFailure(request, { exception, traceback, isExpected: true }, ports);
   }
 }

@@ -1,6 +1,6 @@
 /** Reports a task's outcome to the log and to monitors, using the same result string for both. */
 import { HIDDEN, sentences, type LogFields } from '../../log.ts';
-import { DESCRIBED, rebuiltError } from '../../log/normalize-args.ts';
+import { DESCRIBED_ERROR, rebuiltError } from '../../log/normalize-args.ts';
 import { exceptionRepr, PythonError, type WireException } from '../../protocol/exceptions.ts';
 import { saferepr } from '../../protocol/values/saferepr.ts';
 import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
@@ -8,18 +8,18 @@ import type { Request } from '../request/request.ts';
 import type { Failure } from './failure-value.ts';
 import type { SettlementPorts } from './ports.ts';
 
-export function tellSuccess(request: Request, outcome: SuccessOutcome, ports: SettlementPorts): void {
+export function reportSuccess(request: Request, outcome: SuccessOutcome, ports: SettlementPorts): void {
   const { logger, events } = ports;
-  const isWanted = events.isWanted(request.type);
+  const sendsEvent = events.isEnabled(request.type);
   const isLogged = logger.isEnabled('info');
-  if (!isWanted && !isLogged) return;
-  const result = shown(request, outcome, ports);
-  if (isWanted) events.succeeded(request, result, outcome.runtimeSeconds);
+  if (!sendsEvent && !isLogged) return;
+  const result = formatResult(request, outcome, ports);
+  if (sendsEvent) events.succeeded(request, result, outcome.runtimeSeconds);
   if (isLogged)
     logger.info(sentences.taskSucceeded(request.name, request.id, outcome.runtimeSeconds, result), request.logFields);
 }
 
-export function tellFailure(
+export function reportFailure(
   request: Request,
   { exception, traceback, isExpected }: Failure,
   { logger, events }: SettlementPorts,
@@ -37,10 +37,10 @@ export function tellFailure(
 /** Returns the log fields for a task failure, including an Error rebuilt from the serialized exception. */
 export function failureFields(request: Request, exception: WireException, traceback: string | null = null): LogFields {
   const { name, message } = new PythonError(exception.exc_type, exception.exc_message);
-  return { ...request.logFields, [DESCRIBED]: rebuiltError(name, message, traceback) };
+  return { ...request.logFields, [DESCRIBED_ERROR]: rebuiltError(name, message, traceback) };
 }
 
-function shown({ type }: Request, outcome: SuccessOutcome, { hidesArguments }: SettlementPorts): string {
+function formatResult({ type }: Request, outcome: SuccessOutcome, { hidesArguments }: SettlementPorts): string {
   return hidesArguments ? HIDDEN : (outcome.shown ?? resultRepr(outcome.value, type.resultreprMaxsize));
 }
 

@@ -4,7 +4,7 @@
  * message becomes a dead letter.
  */
 import { PythonError, toWireException } from '../../protocol/exceptions.ts';
-import { diedWith, type Crashes } from '../../protocol/crashes.ts';
+import { addCrash, type Crashes } from '../../protocol/crashes.ts';
 import type { LostOutcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
 import { fail } from './failure.ts';
@@ -20,7 +20,7 @@ const STOP_SIGNALS = new Set(['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP']);
  * Returns true if the task has crashed too often to run again. @param maxCrashes - the `celeriac_max_crashes` setting,
  * or 0 for no limit.
  */
-export function kills({ alone }: Crashes, maxCrashes: number): boolean {
+export function exceedsCrashLimit({ alone }: Crashes, maxCrashes: number): boolean {
   return maxCrashes > 0 && alone.length > maxCrashes;
 }
 
@@ -28,10 +28,10 @@ export function kills({ alone }: Crashes, maxCrashes: number): boolean {
 export function crashesAfter(
   { crashes }: Request,
   { signal, suspects, pid }: LostOutcome,
-  { maxCrashes, leaving }: SettlementPorts,
+  { maxCrashes, stopSignal }: SettlementPorts,
 ): Crashes | null {
-  const isStopped = leaving.aborted || (signal !== null && STOP_SIGNALS.has(signal));
-  return maxCrashes === 0 || isStopped ? crashes : diedWith(crashes, String(pid), suspects);
+  const isStopped = stopSignal.aborted || (signal !== null && STOP_SIGNALS.has(signal));
+  return maxCrashes === 0 || isStopped ? crashes : addCrash(crashes, String(pid), suspects);
 }
 
 export function poisonError({ alone }: Crashes, maxCrashes: number): PythonError {
@@ -40,7 +40,7 @@ export function poisonError({ alone }: Crashes, maxCrashes: number): PythonError
 }
 
 /** Fails a redelivered task without running it, because it has exceeded `celeriac_max_crashes`. */
-export async function condemn(request: Request, crashes: Crashes, ports: SettlementPorts): Promise<void> {
+export async function failPoison(request: Request, crashes: Crashes, ports: SettlementPorts): Promise<void> {
   request.isPoison = true;
   const exception = toWireException(poisonError(crashes, ports.maxCrashes));
   await fail(request, { exception, traceback: null }, ports);

@@ -6,12 +6,12 @@ import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import type { Settled } from '../../tasks/tracing/instrument.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
 import type { Request } from '../request/request.ts';
-import type { TaskEvents, ToldHeaders } from '../reporting/task-events.ts';
+import type { TaskEvents, ReceivedEventHeaders } from '../reporting/task-events.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
 import type { JobGate } from '../jobs/job-gate.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
-import type { KeepFailure } from './record-failure.ts';
-import type { Keepers } from './cleanup-hooks.ts';
+import type { RecordFailure } from './record-failure.ts';
+import type { CleanupHooks } from './cleanup-hooks.ts';
 
 export interface SettlementPorts {
   readonly backend: Backend;
@@ -23,11 +23,11 @@ export interface SettlementPorts {
   /** The `celeriac_max_crashes` setting. */
   readonly maxCrashes: number;
   /** Aborted when the worker stops. */
-  readonly leaving: AbortSignal;
+  readonly stopSignal: AbortSignal;
   /** IDs of tasks that succeeded in this worker, used by `worker_deduplicate_successful_tasks`. */
   readonly successful: LimitedSet;
   /** Publishes the message of the next attempt. */
-  readonly sendRetry: (request: Request, outcome: RetryOutcome) => Promise<ToldHeaders>;
+  readonly sendRetry: (request: Request, outcome: RetryOutcome) => Promise<ReceivedEventHeaders>;
   /** Updates job state for tasks that run as jobs. Undefined unless the result backend is Redis. */
   readonly jobs?: JobGate | undefined;
   /**
@@ -35,8 +35,8 @@ export interface SettlementPorts {
    */
   readonly clearCheckpoint?: (id: string) => Promise<void>;
   /** Adds a failed task to the failure history. Undefined if the history is disabled. */
-  readonly keepFailure?: KeepFailure | undefined;
-  readonly keepers: Keepers;
+  readonly recordFailure?: RecordFailure | undefined;
+  readonly cleanupHooks: CleanupHooks;
   readonly observer?: TaskObserver | undefined;
   /** Handles callbacks, errbacks, chains and chords. */
   readonly followUps: FollowUps;

@@ -1,8 +1,8 @@
 /** Records a failed task in the failure history, without delaying its settlement. */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Config } from '../../config/config.ts';
-import { MOST_TEXT } from '../../history/changes.ts';
-import { failureBounds, keepFailure, type FailureFacts } from '../../history/failures.ts';
+import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
+import { failureBounds, storeFailure, type FailureFacts } from '../../history/failures.ts';
 import { HistoryKeys } from '../../history/keys.ts';
 import { maskedText } from '../../history/masking.ts';
 import { isJobMessage } from '../../jobs/message.ts';
@@ -13,23 +13,23 @@ import type { Request } from '../request/request.ts';
 /**
  * @param message - the raw message, reset to its first attempt. Null if the message is kept as a dead letter instead.
  */
-export type KeepFailure = (request: Request, exception: string, message: string | null) => void;
+export type RecordFailure = (request: Request, exception: string, message: string | null) => void;
 
 const WARN_EVERY_MS = 60_000;
 
 /** @returns undefined if the settings disable the failure history. */
-export function failureKeeper(
+export function createFailureRecorder(
   config: Config,
   broker: { readonly redis: RedisPort; readonly keys: BrokerKeys },
   logger: Logger,
-): KeepFailure | undefined {
+): RecordFailure | undefined {
   const bounds = failureBounds(config);
   if (bounds === null) return undefined;
   const keys = new HistoryKeys(broker.keys);
   let warnedAt = -Infinity;
   return (request, exception, message) => {
     const facts = factsOf(request, exception, message === null, config.celeriacHideArguments);
-    keepFailure(broker.redis, keys, bounds, { id: request.id, facts, message: message ?? '' }).catch(
+    storeFailure(broker.redis, keys, bounds, { id: request.id, facts, message: message ?? '' }).catch(
       (error: unknown) => {
         if (performance.now() - warnedAt < WARN_EVERY_MS) return;
         warnedAt = performance.now();
@@ -47,10 +47,10 @@ function factsOf(request: Request, exception: string, isDeadLetter: boolean, hid
     name: task,
     queue: delivery.queue,
     worker: hostname,
-    exception: maskedText(exception, MOST_TEXT),
+    exception: maskedText(exception, MAX_TEXT_LENGTH),
     ...(hidesArguments
       ? {}
-      : { args: maskedText(argsrepr ?? '', MOST_TEXT), kwargs: maskedText(kwargsrepr ?? '', MOST_TEXT) }),
+      : { args: maskedText(argsrepr ?? '', MAX_TEXT_LENGTH), kwargs: maskedText(kwargsrepr ?? '', MAX_TEXT_LENGTH) }),
     ...(retries > 0 && { retries }),
     ...(rootId !== null && rootId !== id && { rootId }),
     ...(parentId !== null && { parentId }),

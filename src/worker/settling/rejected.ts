@@ -9,7 +9,7 @@ import { PythonError, toWireException } from '../../protocol/exceptions.ts';
 import { signals } from '../../signals/signals.ts';
 import type { RejectedOutcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
-import { announceFailure } from '../reporting/worker-signals.ts';
+import { emitFailure } from '../reporting/worker-signals.ts';
 import { endFailed } from './end-failed.ts';
 import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
@@ -29,7 +29,7 @@ export async function reject(
   if (signals.taskPostrun.isListened) await ports.finish(request, { kind: 'over', state: 'REJECTED' });
   if (requeue) return endHold(request, 'requeue', ports);
   await storeFailure(request, { exception, traceback: null, children }, ports);
-  await announceFailure(request, error, logger);
+  await emitFailure(request, error, logger);
   events.failed(request, text, null);
   await endFailed(request, 'drop', exception, ports);
 }

@@ -5,12 +5,12 @@
 import { TimeLimitExceeded } from '../../errors.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
 import type { Settled } from '../../tasks/tracing/instrument.ts';
-import type { End } from '../request/end.ts';
+import type { RequestOutcome } from '../request/end.ts';
 import type { Request } from '../request/request.ts';
 import { workerLost } from './terminated.ts';
 import { poisonError } from './poison.ts';
 
-export function settledOf({ lateError }: Request, end: End, maxCrashes: number): Settled {
+export function settledOf({ lateError }: Request, end: RequestOutcome, maxCrashes: number): Settled {
   if (lateError instanceof Error) return { status: 'failed', error: lateError };
   switch (end.kind) {
     case 'success':

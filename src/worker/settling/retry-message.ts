@@ -18,7 +18,7 @@ import { buildTaskMessage } from '../../protocol/task-publish.ts';
 import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import { nextArguments } from '../../tasks/retry.ts';
 import type { Request } from '../request/request.ts';
-import type { ToldHeaders } from '../reporting/task-events.ts';
+import type { ReceivedEventHeaders } from '../reporting/task-events.ts';
 
 /** @returns the headers of the next attempt that a `task-received` event needs. */
 export async function sendRetry(
@@ -26,15 +26,15 @@ export async function sendRetry(
   config: Config,
   request: Request,
   { plan }: RetryOutcome,
-): Promise<ToldHeaders> {
+): Promise<ReceivedEventHeaders> {
   const { headers, body, envelope, deliveryInfo, type } = request;
   const { options } = plan;
   const own = type.definition.options;
   const { args, kwargs } = nextArguments(plan, body, type.definition.parameters);
   const message = buildTaskMessage({
     // Keep a custom `argsrepr` or `kwargsrepr`, which producers use to hide sensitive arguments from logs.
-    argsrepr: isMask(headers.argsrepr, new Tuple(body.args), config) ? headers.argsrepr : null,
-    kwargsrepr: isMask(headers.kwargsrepr, body.kwargs, config) ? headers.kwargsrepr : null,
+    argsrepr: isCustomRepr(headers.argsrepr, new Tuple(body.args), config) ? headers.argsrepr : null,
+    kwargsrepr: isCustomRepr(headers.kwargsrepr, body.kwargs, config) ? headers.kwargsrepr : null,
     reprLevels: config.taskReprMaxlevels,
     ...(config.celeriacHideArguments ? HIDDEN_ARGUMENTS : {}),
     id: headers.id,
@@ -43,7 +43,7 @@ export async function sendRetry(
     kwargs,
     countdown: plan.countdownSeconds,
     eta: plan.eta,
-    expires: options.expires ?? expiresText(request),
+    expires: options.expires ?? expiresHeader(request),
     retries: plan.retries,
     groupId: headers.group,
     groupIndex: headers.groupIndex,
@@ -78,14 +78,17 @@ export async function sendRetry(
     compression: options.compression ?? own.compression ?? config.taskCompression ?? undefined,
   });
   const { parent_id: parentId, argsrepr, kwargsrepr, retries, eta, expires } = message.headers;
-  return { ...headers, ...({ parentId, argsrepr, kwargsrepr, retries, eta, expires } as Partial<ToldHeaders>) };
+  return {
+    ...headers,
+    ...({ parentId, argsrepr, kwargsrepr, retries, eta, expires } as Partial<ReceivedEventHeaders>),
+  };
 }
 
 /**
  * Returns the `expires` header for the retry. The original string is kept if protocol 2 parses it to the same time.
  * Otherwise the time is reformatted as ISO 8601.
  */
-function expiresText({ headers: { expires }, expiresAtMs }: Request): string | null {
+function expiresHeader({ headers: { expires }, expiresAtMs }: Request): string | null {
   if (expires === null || expiresAtMs === null) return null;
   const isPlain = typeof expires === 'string' && parseIso8601(expires)?.epochMs === expiresAtMs;
   return isPlain ? expires : isoformat(expiresAtMs);
@@ -95,8 +98,8 @@ function expiresText({ headers: { expires }, expiresAtMs }: Request): string | n
  * Returns true if the producer set a custom repr instead of the real arguments. Some producers write `[1, 2]` instead
  * of `(1, 2)`, which does not count as custom.
  */
-function isMask(shown: string | null, value: unknown, config: Config): boolean {
-  if (!shown) return false;
+function isCustomRepr(repr: string | null, value: unknown, config: Config): boolean {
+  if (!repr) return false;
   const plain = saferepr(value, undefined, config.taskReprMaxlevels);
-  return shown !== plain && shown.slice(1, -1) !== plain.slice(1, -1).replace(/,$/, '');
+  return repr !== plain && repr.slice(1, -1) !== plain.slice(1, -1).replace(/,$/, '');
 }

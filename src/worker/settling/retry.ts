@@ -10,15 +10,15 @@ import type { Request } from '../request/request.ts';
 import { endHold } from './end-hold.ts';
 import { fail } from './failure.ts';
 import { failureOf, toWire } from './failure-value.ts';
-import { failsByHook } from './hooks.ts';
+import { runHooksOrFail } from './hooks.ts';
 import type { SettlementPorts } from './ports.ts';
 import { storeState } from './store.ts';
 
 export async function retry(request: Request, outcome: RetryOutcome, ports: SettlementPorts): Promise<void> {
   const unsent = await sendNext(request, outcome, ports);
-  if (unsent !== null) return notSent(request, unsent.reason, ports);
-  if (await failsByHook(request, { kind: 'retry' }, ports)) return;
-  await tellRetried(request, outcome, ports);
+  if (unsent !== null) return handleSendFailure(request, unsent.reason, ports);
+  if (await runHooksOrFail(request, { kind: 'retry' }, ports)) return;
+  await finishRetry(request, outcome, ports);
 }
 
 /**
@@ -50,7 +50,7 @@ export async function sendNext(
   return null;
 }
 
-export async function tellRetried(request: Request, outcome: RetryOutcome, ports: SettlementPorts): Promise<void> {
+export async function finishRetry(request: Request, outcome: RetryOutcome, ports: SettlementPorts): Promise<void> {
   await endHold(request, 'ack', ports);
   const cause = outcome.cause === null ? 'None' : exceptionRepr(toWire(outcome.cause));
   ports.events.retried(request, cause, outcome.traceback);
@@ -62,7 +62,7 @@ export async function tellRetried(request: Request, outcome: RetryOutcome, ports
  * Otherwise the task fails, so that callers do not wait forever. Differs from Celery, which rejects the message and
  * stores nothing.
  */
-async function notSent(request: Request, error: unknown, ports: SettlementPorts): Promise<void> {
+async function handleSendFailure(request: Request, error: unknown, ports: SettlementPorts): Promise<void> {
   const isPermanent = error instanceof EncodeError || error instanceof ConfigError;
   if (isPermanent || request.isAcknowledged) {
     return fail(request, failureOf(error), ports, { kind: 'failure', error });

@@ -6,7 +6,7 @@ import { toWireException } from '../../protocol/exceptions.ts';
 import type { ResultRecord } from '../../protocol/result-meta.ts';
 import type { DiscardReason } from '../request/end.ts';
 import type { Request } from '../request/request.ts';
-import { announceRevoked } from '../reporting/worker-signals.ts';
+import { emitRevoked } from '../reporting/worker-signals.ts';
 import type { RevokeReason } from '../reporting/task-events.ts';
 import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
@@ -50,5 +50,5 @@ export async function revoke(
   await followUps.followCancelled({ id, groupId, groupIndex, chord, chain }, exception);
   await jobs?.ended(delivery, record);
   await endHold(request, 'ack', ports);
-  await announceRevoked(headers, reason, signum, logger);
+  await emitRevoked(headers, reason, signum, logger);
 }

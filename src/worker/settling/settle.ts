@@ -35,21 +35,21 @@ import { BackendError, EncodeError } from '../../errors.ts';
 import { sentences } from '../../log.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
 import { signals } from '../../signals/signals.ts';
-import { hasEnd } from '../../tasks/hooks.ts';
+import { needsEndCallbacks } from '../../tasks/hooks.ts';
 import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
-import type { End } from '../request/end.ts';
+import type { RequestOutcome } from '../request/end.ts';
 import { isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
-import { stopSentence } from '../jobs/job-log-messages.ts';
-import { announceInternalError } from '../reporting/worker-signals.ts';
-import { isPlain } from '../canvas/follow-ups.ts';
-import { lose, timeOut } from './terminated.ts';
+import { jobStopMessage } from '../jobs/job-log-messages.ts';
+import { emitInternalError } from '../reporting/worker-signals.ts';
+import { hasNoFollowUps } from '../canvas/follow-ups.ts';
+import { settleLost, settleTimeout } from './terminated.ts';
 import { endHold } from './end-hold.ts';
 import { fail } from './failure.ts';
 import { failureOf, stackOf, toWire } from './failure-value.ts';
-import { failsByHook } from './hooks.ts';
-import { endAsOther } from './joined.ts';
-import { condemn } from './poison.ts';
+import { runHooksOrFail } from './hooks.ts';
+import { settleJoined } from './joined.ts';
+import { failPoison } from './poison.ts';
 import type { SettlementPorts } from './ports.ts';
 import { reject } from './rejected.ts';
 import { settledOf } from './report.ts';
@@ -57,13 +57,13 @@ import { retry } from './retry.ts';
 import { discard, revoke } from './revoked.ts';
 import { storeState } from './store.ts';
 import { succeedInCanvas } from './success-in-canvas.ts';
-import { tellSuccess } from './log-outcome.ts';
+import { reportSuccess } from './log-outcome.ts';
 
 /**
  * The state passed to `taskPostrun` receivers for each outcome. Other outcomes send no signal here, because the process
  * died, the signal was already sent, or the task never ran.
  */
-const POSTRUN_STATE: Readonly<Partial<Record<End['kind'], string>>> = {
+const POSTRUN_STATE: Readonly<Partial<Record<RequestOutcome['kind'], string>>> = {
   success: 'SUCCESS',
   failure: 'FAILURE',
   retry: 'RETRY',
@@ -85,19 +85,19 @@ export class Settlement {
    * logged and the message is dropped anyway, because another run would fail the same way. Rejects only if dropping the
    * message also fails.
    */
-  async settle(request: Request, outcome: End): Promise<void> {
+  async settle(request: Request, outcome: RequestOutcome): Promise<void> {
     const ports = this.#ports;
     request.end = outcome;
     try {
-      const freeing = ports.keepers.ending(request, outcome);
-      if (freeing !== undefined) await freeing;
+      const releasing = ports.cleanupHooks.ending(request, outcome);
+      if (releasing !== undefined) await releasing;
       // Success is the most common outcome, so it is handled inline to save a promise.
       if (outcome.kind !== 'success') {
         await this.#settleOther(request, outcome);
         return;
       }
       try {
-        if (isPlain(request.body.embed)) {
+        if (hasNoFollowUps(request.body.embed)) {
           await storeState(request, { state: 'SUCCESS', result: outcome.value, children: outcome.children }, ports);
         } else if (!(await succeedInCanvas(request, outcome, ports))) return;
       } catch (error) {
@@ -106,15 +106,15 @@ export class Settlement {
       }
       if (outcome.clearsCheckpoint === true) await ports.clearCheckpoint?.(request.id);
       const { definition, deduplicates } = request.type;
-      if (hasEnd(definition) && (await failsByHook(request, outcome, ports))) return;
+      if (needsEndCallbacks(definition) && (await runHooksOrFail(request, outcome, ports))) return;
       if (!request.isAcknowledged) await endHold(request, 'ack', ports);
       if (deduplicates) ports.successful.add(request.id);
-      tellSuccess(request, outcome, ports);
+      reportSuccess(request, outcome, ports);
     } catch (error) {
       const text = exceptionRepr(toWireException(error));
-      const sentence = sentences.taskInternalError(request.name, request.id, text, stackOf(error));
-      ports.logger.critical(sentence, request.logFields);
-      announceInternalError(request, error, ports.logger);
+      const logLine = sentences.taskInternalError(request.name, request.id, text, stackOf(error));
+      ports.logger.critical(logLine, request.logFields);
+      emitInternalError(request, error, ports.logger);
       await endHold(request, 'drop', ports);
     } finally {
       ports.jobs?.forget(request.delivery);
@@ -136,7 +136,7 @@ export class Settlement {
     await storeState(request, { state: 'STARTED', result }, this.#ports);
   }
 
-  async #settleOther(request: Request, outcome: Exclude<End, SuccessOutcome>): Promise<void> {
+  async #settleOther(request: Request, outcome: Exclude<RequestOutcome, SuccessOutcome>): Promise<void> {
     const ports = this.#ports;
     switch (outcome.kind) {
       case 'failure':
@@ -154,17 +154,17 @@ export class Settlement {
       case 'revoked':
         return revoke(request, outcome.reason, outcome.signum ?? request.signum, ports);
       case 'timeout':
-        return timeOut(request, outcome, ports);
+        return settleTimeout(request, outcome, ports);
       case 'lost':
-        return lose(request, outcome, ports);
+        return settleLost(request, outcome, ports);
       case 'discarded':
         return discard(request, outcome.reason, ports);
       case 'refused':
         return fail(request, failureOf(outcome.error), ports);
       case 'poison':
-        return condemn(request, outcome.crashes, ports);
+        return failPoison(request, outcome.crashes, ports);
       case 'joined':
-        return endAsOther(request, outcome.outcome, ports);
+        return settleJoined(request, outcome.outcome, ports);
     }
   }
 
@@ -175,7 +175,7 @@ export class Settlement {
     if (shelving === 'runs on') return endHold(request, 'requeue', this.#ports);
     await endHold(request, 'ack', this.#ports);
     if (shelving === 'cancelled') events.revoked(request.type, request.id, 'revoked', null);
-    logger.info(stopSentence(shelving, request), request.logFields);
+    logger.info(jobStopMessage(shelving, request), request.logFields);
   }
 
   /**

@@ -6,7 +6,7 @@ import { saferepr } from '../../protocol/values/saferepr.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { Request } from '../request/request.ts';
 import { deliveryInfoOf } from '../request/task-request.ts';
-import { failsAlone } from '../canvas/follow-ups.ts';
+import { hasNoFailureFollowUps } from '../canvas/follow-ups.ts';
 import type { Failure } from './failure-value.ts';
 import type { SettlementPorts } from './ports.ts';
 
@@ -46,7 +46,7 @@ export async function storeFailure(
   ports: SettlementPorts,
 ): Promise<void> {
   await storeState(request, { state: 'FAILURE', result: exception, traceback, children }, ports);
-  if (failsAlone(request.body.embed)) return;
+  if (hasNoFailureFollowUps(request.body.embed)) return;
   const { ignoresResult, type } = request;
   const stores = shouldStore('FAILURE', {
     ignoreResult: ignoresResult,

@@ -23,9 +23,9 @@ export async function succeedInCanvas(
   let all = children;
   if (isFollowed(request.body.embed)) {
     try {
-      all = await followUps.proceed(request, value, children);
+      all = await followUps.sendFollowUps(request, value, children);
     } catch (error) {
-      await notFollowed(request, error, ports);
+      await handleFollowUpError(request, error, ports);
       return false;
     }
   }
@@ -38,7 +38,7 @@ export async function succeedInCanvas(
  * Handles follow-up tasks that could not be sent. After a broker connection error, an unacknowledged task is requeued.
  * Otherwise the task fails, as in Celery.
  */
-async function notFollowed(request: Request, error: unknown, ports: SettlementPorts): Promise<void> {
+async function handleFollowUpError(request: Request, error: unknown, ports: SettlementPorts): Promise<void> {
   if (!(error instanceof BrokerConnectionError) || request.isAcknowledged) {
     return fail(request, failureOf(error), ports, { kind: 'failure', error });
   }

@@ -6,17 +6,17 @@ import type { LostOutcome, RetryOutcome, TimeoutOutcome } from '../../tasks/outc
 import { Retry } from '../../tasks/outcome/predicates.ts';
 import { exitStatus } from '../../util/system/process-signals.ts';
 import type { Request } from '../request/request.ts';
-import { announceFailure } from '../reporting/worker-signals.ts';
+import { emitFailure } from '../reporting/worker-signals.ts';
 import { endFailed } from './end-failed.ts';
 import { endHold } from './end-hold.ts';
-import { crashesAfter, kills, poisonError } from './poison.ts';
+import { crashesAfter, exceedsCrashLimit, poisonError } from './poison.ts';
 import type { SettlementPorts } from './ports.ts';
-import { sendNext, tellRetried } from './retry.ts';
+import { sendNext, finishRetry } from './retry.ts';
 import { storeFailure } from './store.ts';
 import { failureFields } from './log-outcome.ts';
 
 /** Fails the task with TimeLimitExceeded. As in Celery, FAILURE is stored even if the message is requeued. */
-export async function timeOut(
+export async function settleTimeout(
   request: Request,
   { limitSeconds }: TimeoutOutcome,
   ports: SettlementPorts,
@@ -24,29 +24,29 @@ export async function timeOut(
   const { events, logger } = ports;
   const error = new TimeLimitExceeded(limitSeconds);
   const exception = toWireException(error);
-  const isGivenUp = request.isAcknowledged || request.type.acksOnTimeout;
+  const isFinal = request.isAcknowledged || request.type.acksOnTimeout;
   // Log first, so that the timeout is recorded even if the worker dies during the next steps.
   logger.error(sentences.hardTimeLimit(request.name, request.id, limitSeconds), failureFields(request, exception));
   await storeFailure(request, { exception, traceback: null }, ports);
-  if (isGivenUp) await endFailed(request, 'ack', exception, ports);
+  if (isFinal) await endFailed(request, 'ack', exception, ports);
   else await endHold(request, 'requeue', ports);
-  if (isGivenUp) events.failed(request, exceptionRepr(exception), null);
-  await announceFailure(request, error, logger);
+  if (isFinal) events.failed(request, exceptionRepr(exception), null);
+  await emitFailure(request, error, logger);
 }
 
 /**
  * Settles a task whose process died. By default it fails with WorkerLostError. With `retryOnWorkerLost` it is retried.
  * With `rejectOnWorkerLost` it is requeued, unless it has crashed too many times.
  */
-export async function lose(request: Request, outcome: LostOutcome, ports: SettlementPorts): Promise<void> {
+export async function settleLost(request: Request, outcome: LostOutcome, ports: SettlementPorts): Promise<void> {
   const { events, logger, maxCrashes } = ports;
   const { acksOnFailure, rejectOnWorkerLost, retryOnWorkerLost } = request.type;
   const isLastAttempt = retryOnWorkerLost && !hasRetriesLeft(request);
   if (retryOnWorkerLost && !isLastAttempt && (await retryLost(request, toWireException(workerLost(outcome)), ports)))
     return;
-  const isPutBack = rejectOnWorkerLost && !isLastAttempt && !request.isAcknowledged;
-  const crashes = isPutBack ? crashesAfter(request, outcome, ports) : null;
-  const isPoison = crashes !== null && kills(crashes, maxCrashes);
+  const isRequeued = rejectOnWorkerLost && !isLastAttempt && !request.isAcknowledged;
+  const crashes = isRequeued ? crashesAfter(request, outcome, ports) : null;
+  const isPoison = crashes !== null && exceedsCrashLimit(crashes, maxCrashes);
   request.isPoison = isPoison;
   const error = isPoison ? poisonError(crashes, maxCrashes) : workerLost(outcome);
   const exception = toWireException(error);
@@ -54,11 +54,11 @@ export async function lose(request: Request, outcome: LostOutcome, ports: Settle
     sentences.taskFailed(request.name, request.id, exceptionRepr(exception), null),
     failureFields(request, exception),
   );
-  if (isPutBack && !isPoison) return endHold(request, 'requeue', ports, crashes ?? undefined);
+  if (isRequeued && !isPoison) return endHold(request, 'requeue', ports, crashes ?? undefined);
   await storeFailure(request, { exception, traceback: null }, ports);
   await endFailed(request, acksOnFailure ? 'ack' : 'drop', exception, ports);
   events.failed(request, exceptionRepr(exception), null);
-  await announceFailure(request, error, logger);
+  await emitFailure(request, error, logger);
 }
 
 function hasRetriesLeft({ headers, type }: Request): boolean {
@@ -79,7 +79,7 @@ async function retryLost(request: Request, exception: WireException, ports: Sett
   const cause = { excType, excModule, excArgs };
   const outcome: RetryOutcome = { kind: 'retry', plan, cause, message, traceback: null, runtimeSeconds: 0 };
   const unsent = await sendNext(request, outcome, ports);
-  if (unsent === null) await tellRetried(request, outcome, ports);
+  if (unsent === null) await finishRetry(request, outcome, ports);
   return unsent === null;
 }
 

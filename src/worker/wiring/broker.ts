@@ -1,9 +1,9 @@
 /** Creates the components that fetch messages from the broker and requeue them. */
 import { Channel } from '../../broker/channel.ts';
-import { sayGivenUp } from '../broker-loss.ts';
+import { logReconnectFailed } from '../broker-loss.ts';
 import { QueuePauses } from '../queue-pauses.ts';
 import { mailboxBinding } from '../control/remote-control.ts';
-import { Unfinished } from '../unfinished-tasks.ts';
+import { UnfinishedTasks } from '../unfinished-tasks.ts';
 import type { Wired } from './wired.ts';
 
 export function createChannel(parts: Wired): Channel {
@@ -21,27 +21,27 @@ export function createChannel(parts: Wired): Channel {
     leaseSeconds: config.celeriacLeaseSeconds,
     recoveryIntervalSeconds: config.celeriacRecoveryInterval,
     loopBlockLimitSeconds: loopBlockLimitSeconds(parts),
-    deputy: parts.deputy?.forLease,
+    fallbackResponder: parts.fallbackResponder?.threadSpec,
     maxMessageBytes: config.celeriacMaxMessageBytes,
     quarantineMaxLength: config.celeriacQuarantineMaxLength,
-    tellsCrashes: config.celeriacMaxCrashes > 0,
+    recordsCrashes: config.celeriacMaxCrashes > 0,
     prepare: () => parts.ports.prepare(),
     demand: () => parts.dispatcher.demand(),
-    deliver: (deliveries) => parts.road?.receiver.receive(deliveries),
+    deliver: (deliveries) => parts.consumer?.receiver.receive(deliveries),
     ...(config.workerCancelLongRunningTasksOnConnectionLoss
-      ? { onTakenOver: (isLost) => parts.unfinished.endTakenOver(isLost) }
+      ? { onTakenOver: (isLost) => parts.unfinished.terminateTakenOver(isLost) }
       : {}),
     onWaiting: async () => {
-      if (!parts.ports.isStopping()) await parts.gates.openLimits();
+      if (!parts.ports.isStopping()) await parts.gates.setupLimits();
     },
     readPauses: () => parts.pauses.read(),
     onRejoined: () => {
       parts.pauses.readSoon();
-      const jobs = parts.road?.jobs;
+      const jobs = parts.consumer?.jobs;
       if (jobs !== undefined) parts.background.run('updating the records of running jobs', jobs.rejoined());
     },
     onGaveUp: (error) => {
-      sayGivenUp(error, parts.broker.connection, parts.logger);
+      logReconnectFailed(error, parts.broker.connection, parts.logger);
       parts.ports.gaveUp(error);
     },
   });
@@ -56,18 +56,18 @@ export function loopBlockLimitSeconds({ config, broker }: Pick<Wired, 'config' |
   return celeriacLoopBlockLimit || (hard ? hard + 30 : broker.visibilityTimeoutSeconds);
 }
 
-export function createUnfinished(parts: Wired): Unfinished {
-  return new Unfinished({
+export function createUnfinished(parts: Wired): UnfinishedTasks {
+  return new UnfinishedTasks({
     state: parts.state,
     channel: parts.channel,
     dispatcher: parts.dispatcher,
     gates: parts.gates,
-    road: () => parts.road,
+    consumer: () => parts.consumer,
     rateLimits: parts.rateLimits,
     pool: parts.pool,
     events: parts.taskEvents,
     withdraw: (request) => {
-      const jobs = parts.road?.jobs;
+      const jobs = parts.consumer?.jobs;
       if (jobs?.isRunning(request.delivery) === true) void jobs.withdraw(request);
     },
     logger: parts.logger,
@@ -79,8 +79,8 @@ export function createPauses(parts: Wired): QueuePauses {
     channel: parts.channel,
     broker: parts.broker,
     state: parts.state,
-    giveBack: (isMeant) => parts.unfinished.giveBack(isMeant),
-    resumed: () => parts.gates.limits?.look(),
+    requeue: (matches) => parts.unfinished.requeueMatching(matches),
+    resumed: () => parts.gates.limits?.poll(),
     isStopping: parts.ports.isStopping,
     logger: parts.logger,
   });

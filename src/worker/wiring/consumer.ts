@@ -4,21 +4,21 @@ import { acceptSet } from '../../protocol/serializers/serializers.ts';
 import { systemClock } from '../../util/async/clock.ts';
 import { RateLimits } from '../gates/rate-limits.ts';
 import { OptionalGates } from '../consumer/optional-gates.ts';
-import { openRoad, type Road } from '../consumer/consumer.ts';
+import { openConsumer, type Consumer } from '../consumer/consumer.ts';
 import type { Wired } from './wired.ts';
 
 /** @param stopSignal - aborted when the worker stops. */
-export function createRoad(parts: Wired, leaving: AbortSignal): Road {
+export function createConsumer(parts: Wired, stopSignal: AbortSignal): Consumer {
   const { backend } = parts;
-  return openRoad({
+  return openConsumer({
     app: parts.app,
     backend,
     nodename: parts.options.nodename,
     channel: parts.channel,
     broker: parts.broker,
     instance: () => parts.channel.instance,
-    outlived: (instances) => parts.channel.outlived(instances),
-    leaving,
+    outlived: (instances) => parts.channel.falselyDeclaredDead(instances),
+    stopSignal,
     state: parts.state,
     pool: parts.pool,
     runtime: parts.runtime,
@@ -29,14 +29,14 @@ export function createRoad(parts: Wired, leaving: AbortSignal): Road {
     observer: parts.options.observer,
     background: parts.background,
     park: (delivery, etaSeconds) => park(parts, delivery, etaSeconds),
-    putBack: (request) => parts.unfinished.putBackStarting(request),
-    leaveToOthers: async (delivery, task) => (await parts.cluster?.otherTasks.leave(delivery, task)) ?? false,
+    requeue: (request) => parts.unfinished.requeueStarting(request),
+    requeueUnmarked: async (delivery, task) => (await parts.peers?.otherTasks.leave(delivery, task)) ?? false,
     reserve: (request) => {
       parts.dispatcher.reserve(request);
       parts.autoscaler?.scale();
     },
     demandChanged: () => parts.dispatcher.poolChanged(),
-    ...decoding(parts),
+    ...decodeOptions(parts),
   });
 }
 
@@ -47,10 +47,10 @@ export function createOptionalGates(parts: Wired): OptionalGates {
     channel: () => parts.channel,
     dispatcher: () => parts.dispatcher,
     rateLimits: () => parts.rateLimits,
-    isNobodys: (queue, task) => parts.cluster?.otherTasks.isNobodys(queue, task) === true,
-    lost: (slots) =>
-      parts.background.run('aborting tasks that lost their permits', parts.unfinished.giveUpLimited(slots)),
-    road: () => parts.road as Road,
+    isUnknownEverywhere: (queue, task) => parts.peers?.otherTasks.isUnregistered(queue, task) === true,
+    lost: (permits) =>
+      parts.background.run('aborting tasks that lost their permits', parts.unfinished.abortLostPermits(permits)),
+    consumer: () => parts.consumer as Consumer,
     backend: () => parts.backend,
     park: (delivery, etaSeconds) => park(parts, delivery, etaSeconds),
     background: parts.background,
@@ -63,18 +63,18 @@ export function createRateLimits(parts: Wired): RateLimits {
     clock: systemClock,
     isDisabled: parts.config.workerDisableRateLimits,
     throttled: () => parts.channel.throttled,
-    isDead: (request) => parts.road?.gates.isDead(request) === true,
-    resume: (request) => parts.road?.gates.resume(request, true),
-    wantsMore: () => (parts.gates.limits ?? parts.channel).look(),
+    isRevokedOrExpired: (request) => parts.consumer?.gates.isRevokedOrExpired(request) === true,
+    resume: (request) => parts.consumer?.gates.resume(request, true),
+    wantsMore: () => (parts.gates.limits ?? parts.channel).poll(),
   });
 }
 
 /** Returns the accepted content types and the maximum body size, for both task messages and remote control messages. */
-export function decoding(parts: Wired): { accept: ReadonlySet<string>; maxBodyBytes: number } {
+export function decodeOptions(parts: Wired): { accept: ReadonlySet<string>; maxBodyBytes: number } {
   return { accept: acceptSet(parts.config.acceptContent), maxBodyBytes: parts.config.celeriacMaxMessageBytes };
 }
 
 async function park(parts: Wired, delivery: Delivery, etaSeconds: number): Promise<void> {
   await delivery.park(etaSeconds);
-  parts.channel.noteParked(etaSeconds);
+  parts.channel.wakeAt(etaSeconds);
 }

@@ -1,17 +1,17 @@
 /** Creates the components that communicate with other workers and handle remote control commands. */
 import { systemClock } from '../../util/async/clock.ts';
-import { Cluster, HEARTBEAT_SECONDS } from '../peer-services.ts';
-import { Deputy } from '../control/fallback-responder.ts';
+import { PeerServices, HEARTBEAT_SECONDS } from '../peer-services.ts';
+import { FallbackResponder } from '../control/fallback-responder.ts';
 import type { TaskType } from '../request/task-type.ts';
 import { Terminator } from '../pool/base/terminate.ts';
-import { decoding } from './consumer.ts';
+import { decodeOptions } from './consumer.ts';
 import type { Wired } from './wired.ts';
 
-export function createCluster(parts: Wired, types: ReadonlyMap<string, TaskType>): Cluster {
+export function createPeerServices(parts: Wired, types: ReadonlyMap<string, TaskType>): PeerServices {
   const { backend } = parts;
-  return new Cluster({
-    endRevoked: (names) => parts.road?.revoked.end(names),
-    onRevoked: async (ids) => parts.road?.jobs?.cancelShelved(ids),
+  return new PeerServices({
+    discardRevoked: (names) => parts.consumer?.revoked.end(names),
+    onRevoked: async (ids) => parts.consumer?.jobs?.cancelShelved(ids),
     app: parts.app,
     nodename: parts.options.nodename,
     broker: parts.broker,
@@ -29,20 +29,20 @@ export function createCluster(parts: Wired, types: ReadonlyMap<string, TaskType>
     shutdown: (reason) => parts.ports.shutdownRequested(reason),
     flags: parts.options,
     beforeHeartbeat: () => {
-      parts.deputy?.learn(parts.app.clock.value, parts.state);
+      parts.fallbackResponder?.updateCounts(parts.app.clock.value, parts.state);
       parts.ports.beforeHeartbeat();
     },
-    ...decoding(parts),
+    ...decodeOptions(parts),
   });
 }
 
-export function createDeputy(parts: Wired): Deputy | undefined {
+export function createFallbackResponder(parts: Wired): FallbackResponder | undefined {
   const { nodename, withoutHeartbeat = false, heartbeatIntervalSeconds = HEARTBEAT_SECONDS } = parts.options;
   // No fallback responder is needed, because tasks in other processes or threads cannot block this event loop.
   if (parts.options.pool === 'prefork' || parts.options.pool === 'threads') return undefined;
-  const { accept } = decoding(parts);
+  const { accept } = decodeOptions(parts);
   const intervalSeconds = withoutHeartbeat ? null : heartbeatIntervalSeconds;
-  return new Deputy({ config: parts.config, broker: parts.broker, nodename, accept, intervalSeconds });
+  return new FallbackResponder({ config: parts.config, broker: parts.broker, nodename, accept, intervalSeconds });
 }
 
 function createTerminator(parts: Wired): Terminator {
@@ -52,6 +52,6 @@ function createTerminator(parts: Wired): Terminator {
     graceSeconds: parts.config.celeriacTerminateGrace,
     logger: parts.logger,
     isRunning: (request) => request.isRunning,
-    giveUp: (request, outcome) => void parts.dispatcher.giveUp(request, outcome),
+    giveUp: (request, outcome) => void parts.dispatcher.forceSettle(request, outcome),
   });
 }

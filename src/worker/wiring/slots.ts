@@ -3,11 +3,11 @@ import { systemClock } from '../../util/async/clock.ts';
 import { Autoscaler } from '../pool/base/autoscale.ts';
 import { Dispatcher } from '../consumer/dispatcher.ts';
 import { prefetchBytes } from '../consumer/prefetch-bytes.ts';
-import { Trials } from '../gates/crash-isolation.ts';
-import { announceInternalError } from '../reporting/worker-signals.ts';
+import { CrashIsolation } from '../gates/crash-isolation.ts';
+import { emitInternalError } from '../reporting/worker-signals.ts';
 import { createPool } from '../pool/create.ts';
 import type { Pool } from '../pool/base/pool.ts';
-import type { Road } from '../consumer/consumer.ts';
+import type { Consumer } from '../consumer/consumer.ts';
 import type { Wired } from './wired.ts';
 
 export function createWorkerPool(parts: Wired): Pool {
@@ -43,17 +43,17 @@ export function createDispatcher(parts: Wired): Dispatcher {
   const { options } = parts;
   return new Dispatcher({
     state: parts.state,
-    trials: createTrials(parts),
+    crashIsolation: createCrashIsolation(parts),
     pool: parts.pool,
     prefetchMultiplier: options.prefetchMultiplier,
     prefetchBytes: prefetchBytes(),
-    ...(parts.autoscaler === undefined ? {} : { mostSlots: () => mostSlots(parts) }),
-    isAlone: () => parts.cluster?.isAlone === true,
+    ...(parts.autoscaler === undefined ? {} : { maxSlots: () => maxSlots(parts) }),
+    isAlone: () => parts.peers?.isAlone === true,
     limited: () => parts.rateLimits.excess,
-    admitting: () => (parts.road?.gates.asking ?? 0) + (parts.gates.limits?.admitting ?? 0),
-    takesNoneAhead: () => parts.gates.limits?.isFull === true,
-    isAwaited: () => parts.gates.limits?.isAwaited === true,
-    road: () => parts.road as Road,
+    admitting: () => (parts.consumer?.gates.pending ?? 0) + (parts.gates.limits?.admitting ?? 0),
+    skipsPrefetch: () => parts.gates.limits?.isFull === true,
+    hasDueWaiters: () => parts.gates.limits?.hasDueWaiters === true,
+    consumer: () => parts.consumer as Consumer,
     observer: options.observer,
     started: (request) => {
       parts.taskEvents.started(request);
@@ -61,28 +61,29 @@ export function createDispatcher(parts: Wired): Dispatcher {
     },
     failed: (request, error) => {
       parts.logger.critical(`Task ${request.name}[${request.id}] INTERNAL ERROR`, { error });
-      announceInternalError(request, error, parts.logger);
+      emitInternalError(request, error, parts.logger);
     },
-    changed: () => parts.channel.changed(),
+    changed: () => parts.channel.demandChanged(),
   });
 }
 
 /** Returns the number of slots that the pool has at its maximum autoscale size. */
-function mostSlots(parts: Wired): number {
+function maxSlots(parts: Wired): number {
   const { size, concurrency } = parts.pool;
   return ((parts.autoscaler?.max ?? size) * concurrency) / size;
 }
 
-function createTrials(parts: Wired): Trials {
-  return new Trials({
+function createCrashIsolation(parts: Wired): CrashIsolation {
+  return new CrashIsolation({
     maxCrashes: parts.config.celeriacMaxCrashes,
     isolates: parts.pool.isolates,
-    acksLate: (request) => request.acksLate || (request.type.jobsAckLate && parts.road?.jobs?.isJob(request) === true),
-    begun: () => [...parts.state.active, ...parts.state.starting],
-    note: (trial) => parts.channel.noteTrial(trial),
-    leaveWaiting: (but) => {
-      if (parts.cluster?.isAlone === true) return;
-      parts.background.run('requeuing waiting tasks', parts.unfinished.leaveWaiting(but));
+    acksLate: (request) =>
+      request.acksLate || (request.type.jobsAckLate && parts.consumer?.jobs?.isJob(request) === true),
+    activeRequests: () => [...parts.state.active, ...parts.state.starting],
+    recordRun: (isolationRun) => parts.channel.recordIsolationRun(isolationRun),
+    requeueWaiting: (except) => {
+      if (parts.peers?.isAlone === true) return;
+      parts.background.run('requeuing waiting tasks', parts.unfinished.requeueReserved(except));
     },
     changed: () => parts.dispatcher.poolChanged(),
     logger: parts.logger,

@@ -13,17 +13,17 @@ import type { Logger } from '../../log.ts';
 import type { TaskRuntime } from '../../tasks/context/context.ts';
 import type { Background } from '../../util/async/background.ts';
 import type { Autoscaler } from '../pool/base/autoscale.ts';
-import type { Cluster } from '../peer-services.ts';
-import type { Deputy } from '../control/fallback-responder.ts';
+import type { PeerServices } from '../peer-services.ts';
+import type { FallbackResponder } from '../control/fallback-responder.ts';
 import type { Dispatcher } from '../consumer/dispatcher.ts';
 import type { Pool } from '../pool/base/pool.ts';
 import type { QueuePauses } from '../queue-pauses.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import type { OptionalGates } from '../consumer/optional-gates.ts';
-import type { Road } from '../consumer/consumer.ts';
+import type { Consumer } from '../consumer/consumer.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { TaskEvents } from '../reporting/task-events.ts';
-import type { Unfinished } from '../unfinished-tasks.ts';
+import type { UnfinishedTasks } from '../unfinished-tasks.ts';
 import type { WorkerOptions } from '../options.ts';
 
 export interface PartsPorts {
@@ -54,18 +54,18 @@ export interface Wired {
    * Sends heartbeats and replies to `ping` while a task blocks the event loop. Undefined for pools whose tasks cannot
    * block it.
    */
-  readonly deputy: Deputy | undefined;
+  readonly fallbackResponder: FallbackResponder | undefined;
   readonly channel: Channel;
   readonly events: EventDispatcher;
   readonly taskEvents: TaskEvents;
   /** Undefined if the pool's size is fixed. */
   readonly autoscaler: Autoscaler | undefined;
   readonly dispatcher: Dispatcher;
-  readonly unfinished: Unfinished;
+  readonly unfinished: UnfinishedTasks;
   readonly pauses: QueuePauses;
   /** The result backend. Accessing it throws until the worker has opened it. */
   readonly backend: Backend;
   /** This field and the next are undefined until the result backend is opened. */
-  readonly road: Road | undefined;
-  readonly cluster: Cluster | undefined;
+  readonly consumer: Consumer | undefined;
+  readonly peers: PeerServices | undefined;
 }

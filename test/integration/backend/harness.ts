@@ -39,7 +39,7 @@ export class Harness {
       codec: new MetaCodec(options.meta),
       keys: new ResultKeys(),
       logger: recordingLogger(log),
-      keepForEver: true,
+      retryForever: true,
       closeTimeoutMs: 500,
       ...options,
     });

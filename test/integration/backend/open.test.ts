@@ -18,8 +18,8 @@ afterEach(async () => {
 });
 afterAll(() => server.stop());
 
-async function open(config: BackendConfig, keepForEver = false, lines: LogLine[] = []): Promise<Backend> {
-  const backend = await openBackend(config, recordingLogger(lines), { keepForEver, broker: noBroker });
+async function open(config: BackendConfig, retryForever = false, lines: LogLine[] = []): Promise<Backend> {
+  const backend = await openBackend(config, recordingLogger(lines), { retryForever, broker: noBroker });
   opened.push(backend);
   return backend;
 }

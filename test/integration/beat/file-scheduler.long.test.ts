@@ -427,7 +427,7 @@ describe('the service', () => {
       signals.beatEmbeddedInit.connect(() => heard.push('embedded')),
     ];
     const app = appOf({ beatSchedule: { a: every(0.01) } });
-    const beat = new Beat(app, new FileScheduler(app), { isEmbedded: true, stopPatienceMs: 60_000 });
+    const beat = new Beat(app, new FileScheduler(app), { isEmbedded: true, stopTimeoutMs: 60_000 });
     const running = beat.run();
     await until('several are sent', async () => (await sent()).length > 2);
     await beat.stop();
@@ -446,7 +446,7 @@ describe('the service', () => {
   test('a stop does not wait for a broker that is away', async () => {
     const app = appOf({ beatSchedule: { a: every(0.01) } });
     const stuck = stubbornScheduler();
-    const beat = new Beat(app, stuck, { stopPatienceMs: 1 });
+    const beat = new Beat(app, stuck, { stopTimeoutMs: 1 });
     void beat.run();
     await until('it ticks', () => stuck.ticks() > 0);
     await beat.stop();

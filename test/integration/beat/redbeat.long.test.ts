@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { RedBeatKeys } from '../../../src/beat/redbeat/keys.ts';
 import { RedBeat } from '../../../src/beat/redbeat/redbeat.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
-import { RedBeatStore, type EntryTexts } from '../../../src/beat/redbeat/store.ts';
+import { RedBeatStore, type RawEntry } from '../../../src/beat/redbeat/store.ts';
 import { createScheduler } from '../../../src/beat/schedulers.ts';
 import { crontab } from '../../../src/beat/schedules/crontab.ts';
 import { schedule } from '../../../src/beat/schedules/interval.ts';
@@ -260,12 +260,12 @@ describe('writing a run down', () => {
   const lock = { key: LOCK, token: 'mine', milliseconds: 3_600_000 };
   const run = { field: 'meta', text: '{"last_run_at": null, "total_run_count": 1}', score: 5 } as const;
   let store: RedBeatStore;
-  let texts: EntryTexts;
+  let texts: RawEntry;
 
   beforeEach(async () => {
     store = new RedBeatStore(admin, new RedBeatKeys('redbeat:', ':lock'), { zone: 'UTC', deadlineSeconds: null });
     await put('a', definitionOf('a'));
-    texts = (await store.read('a')) as EntryTexts;
+    texts = (await store.read('a')) as RawEntry;
     await admin.command('SET', LOCK, 'mine');
   });
 

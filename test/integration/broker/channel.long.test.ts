@@ -322,7 +322,7 @@ describe('putting back', () => {
     await channel.start();
     await until('delivered', () => deliveries.length === 5);
     await channel.stopTaking();
-    expect(await channel.putBack(deliveries)).toBe(5);
+    expect(await channel.requeue(deliveries)).toBe(5);
     const tags = (await queued())
       .reverse()
       .map((raw) => (JSON.parse(raw) as { properties: { delivery_tag: string } }).properties.delivery_tag);
@@ -339,7 +339,7 @@ describe('parking', () => {
     await until('delivered', () => deliveries.length === 1);
     const eta = Date.now() / 1000 + 3600;
     expect(await deliveries[0]?.park(eta)).toBe(true);
-    channel.noteParked(eta);
+    channel.wakeAt(eta);
     expect(Number(await redis.command('ZSCORE', 'unacked_index', 'later'))).toBeCloseTo(eta, 3);
     expect(await redis.command('ZCARD', keys.parked('celery'))).toBe(1);
     expect(await held()).toEqual({ entries: 1, index: 1 });
@@ -352,7 +352,7 @@ describe('parking', () => {
     await until('delivered', () => deliveries.length === 1);
     const eta = Date.now() / 1000 + 0.7;
     expect(await deliveries[0]?.park(eta)).toBe(true);
-    channel.noteParked(eta);
+    channel.wakeAt(eta);
     // Looks of 10 ms or more, through Redis: whatever stands still, they stand still too.
     let looks = 0;
     await until('due', async () => {
@@ -378,7 +378,7 @@ describe('parking', () => {
       ['ZADD', 'unacked_index', now + 1, 'later'],
       ['ZADD', keys.parked('celery'), now, 'later'],
     ]);
-    channel.noteParked(now);
+    channel.wakeAt(now);
     await until('dropped from the schedule', async () => (await redis.command('ZCARD', keys.parked('celery'))) === 0);
     expect(await held()).toEqual({ entries: 1, index: 1 });
     expect(deliveries).toHaveLength(1);
@@ -449,7 +449,7 @@ describe('members', () => {
     await channel.start();
     await until('buried', async () => (await redis.command('ZSCORE', keys.members, dead)) === null);
     opening.demand = { free: 10, room: 0, ahead: 0 };
-    channel.changed();
+    channel.demandChanged();
     await until('all five', () => deliveries.length === 5);
     expect(deliveries.map((delivery) => delivery.field).filter((field) => field.startsWith('t'))).toEqual(tags);
     expect(

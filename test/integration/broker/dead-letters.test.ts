@@ -1,7 +1,7 @@
 /** What is in the quarantine can be looked at, and goes back to its queue whole and once, whatever gets lost on the way. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { RELEASE } from '../../../src/broker/admin/scripts.ts';
+import { RELEASE_DEAD_LETTER } from '../../../src/broker/admin/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort } from '../../support/channel.ts';
@@ -26,7 +26,7 @@ beforeAll(async () => {
 });
 beforeEach(async () => {
   await redis.command('FLUSHDB');
-  await redis.command('SCRIPT', 'LOAD', RELEASE.lua);
+  await redis.command('SCRIPT', 'LOAD', RELEASE_DEAD_LETTER.lua);
   log = [];
   app = new Celeriac('dead', { broker_url: proxy.url });
   app.configure({ logger: keepingLogger(log) });
@@ -74,7 +74,7 @@ test.each(instants)(
   async (instant) => {
     const message = Buffer.concat([Buffer.from(envelope({}, { priority: 4 })), Buffer.from([0x20, 0xff])]);
     const ids = [await condemn('mails', message), await condemn('mails', envelope({}, { priority: 4 }))];
-    const lost = proxy.lose(instant, calls(RELEASE));
+    const lost = proxy.lose(instant, calls(RELEASE_DEAD_LETTER));
     expect(await app.deadLetters.requeue(ids)).toEqual(ids);
     await lost;
     // Unreadable, so that nothing tells its priority.

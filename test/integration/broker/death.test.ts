@@ -43,17 +43,17 @@ test('the task that was tried comes first, and its message tells that it was alo
   const { instance } = dying.channel;
   await redis.command('CONFIG', 'SET', 'maxmemory', 1);
   // A full Redis takes the note: what it does not say would be laid to others.
-  await dying.channel.noteTrial({ running: ['b'], isAlone: true });
+  await dying.channel.recordIsolationRun({ running: ['b'], isAlone: true });
   await redis.command('CONFIG', 'SET', 'maxmemory', 0);
   dying.channel.destroy();
 
-  const next = testChannel(url, { tellsCrashes: true });
+  const next = testChannel(url, { recordsCrashes: true });
   // A blocking pop, whose answer comes by a way of its own, would take the first one out of the order.
   next.demand = { free: 0, room: 0, ahead: 0 };
   await next.channel.start();
   await until('all recovered', async () => (await redis.command('LLEN', 'celery')) === 3);
   next.demand = { free: 3, room: 0, ahead: 0 };
-  next.channel.changed();
+  next.channel.demandChanged();
   await until('all delivered', () => next.deliveries.length === 3);
   const told = next.deliveries.map(({ field, raw }) => [field, readCrashes((JSON.parse(raw) as Envelope).properties)]);
   expect(told).toEqual([
@@ -69,7 +69,7 @@ test('one that others took for dead says that it lives', async () => {
   const { instance } = rig.channel;
   await redis.command('ZREM', keys.members, instance);
   await redis.command('DEL', keys.member(instance));
-  await until('it has joined anew', async () => (await rig.channel.outlived([instance, 'dead'])).length > 0);
-  expect(await rig.channel.outlived(['dead', instance])).toEqual([instance]);
+  await until('it has joined anew', async () => (await rig.channel.falselyDeclaredDead([instance, 'dead'])).length > 0);
+  expect(await rig.channel.falselyDeclaredDead(['dead', instance])).toEqual([instance]);
   await leave(rig);
 });

@@ -4,7 +4,7 @@
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { NeighbourMemory } from '../../../src/broker/control/neighbour-memory.ts';
+import { PeerRegistry } from '../../../src/broker/control/neighbour-memory.ts';
 import { ACK } from '../../../src/broker/holding/scripts.ts';
 import { EXPIRE, LEAVE } from '../../../src/broker/leases/scripts.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -85,7 +85,7 @@ test('answers that nobody would delete go by themselves: of one who is no member
 });
 
 test('what is remembered of other workers is not evicted, and Redis deletes it once no worker is left', async () => {
-  const memory = new NeighbourMemory(redis, keys, 600);
+  const memory = new PeerRegistry(redis, keys, 600);
   const [one, two] = [await start(), await start()];
   await memory.remember('celery', ['py@h'], ['tasks.python']);
   const remembered = [keys.tasks('celery'), keys.workers('celery')];

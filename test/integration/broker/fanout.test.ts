@@ -144,7 +144,7 @@ describe('a copy that cannot run at once', () => {
     await until('they came', () => deliveries.length === 2);
     await deliveries[0]?.park(Date.now() / 1000 + 3600);
     await channel.stopTaking();
-    expect(await channel.putBack(deliveries.slice(1))).toBe(0);
+    expect(await channel.requeue(deliveries.slice(1))).toBe(0);
     expect(log.filter((line) => line.includes('had not finished'))).toEqual([
       'WARNING Dropped 1 broadcast(s) that had not finished: broadcasts are not stored for redelivery',
       'WARNING Dropped 1 broadcast(s) that had not finished: broadcasts are not stored for redelivery',

@@ -6,8 +6,8 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { Delivery } from '../../../src/broker/holding/delivery.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { ADMIT, CONDEMN, DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
-import { ACK, CLAIM, GIVE_BACK, PARK, PUT_BACK, DEAD_LETTER } from '../../../src/broker/holding/scripts.ts';
+import { ADMIT, CONDEMN, TAKE_DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
+import { ACK, CLAIM, REQUEUE_INBOXES, PARK, REQUEUE, DEAD_LETTER } from '../../../src/broker/holding/scripts.ts';
 import { JOIN, LEAVE, RENEW } from '../../../src/broker/leases/scripts.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
@@ -37,12 +37,12 @@ beforeEach(async () => {
     CLAIM,
     ACK,
     PARK,
-    PUT_BACK,
+    REQUEUE,
     DEAD_LETTER,
     ADMIT,
     CONDEMN,
-    GIVE_BACK,
-    DUE,
+    REQUEUE_INBOXES,
+    TAKE_DUE,
     JOIN,
     LEAVE,
     RENEW,
@@ -199,7 +199,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     const lost = proxy.lose(instant, calls(PARK));
     expect(await deliveries[0]?.park(eta)).toBe(true);
     await lost;
-    channel.noteParked(eta);
+    channel.wakeAt(eta);
     await until('due', () => deliveries.length === 2);
     expect(await deliveries[1]?.ack()).toBe(true);
     expect(log.filter((line) => line.includes('Lease lost'))).toEqual([]);
@@ -211,13 +211,16 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     const { channel, deliveries } = await holding(['later']);
     const now = Date.now() / 1000;
     await deliveries[0]?.park(now + 3600);
-    const taken = proxy.hold(instant, (command, reply) => calls(DUE)(command) && (reply?.includes('later') ?? true));
+    const taken = proxy.hold(
+      instant,
+      (command, reply) => calls(TAKE_DUE)(command) && (reply?.includes('later') ?? true),
+    );
     // Its time has come.
     await redis.transaction([
       ['ZADD', 'unacked_index', now, 'later'],
       ['ZADD', keys.parked('celery'), now, 'later'],
     ]);
-    channel.noteParked(now);
+    channel.wakeAt(now);
     (await taken).cut();
     await until('due', () => deliveries.length >= 2);
     await push('next');
@@ -229,7 +232,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
   test('requeue: one copy is back in the queue', async () => {
     const test = await holding(['a']);
     test.demand = { free: 0, room: 0, ahead: 0 };
-    const lost = proxy.lose(instant, calls(PUT_BACK));
+    const lost = proxy.lose(instant, calls(REQUEUE));
     expect(await test.deliveries[0]?.requeue()).toBe(true);
     await lost;
     // A pop from before may still get it, and gives it back.
@@ -242,8 +245,8 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
   test('putting back on a warm stop: one copy of each, in order, and the count is right', async () => {
     const { channel, deliveries } = await holding(['a', 'b', 'c']);
     await channel.stopTaking();
-    const lost = proxy.lose(instant, calls(PUT_BACK));
-    expect(await channel.putBack(deliveries)).toBe(3);
+    const lost = proxy.lose(instant, calls(REQUEUE));
+    expect(await channel.requeue(deliveries)).toBe(3);
     await lost;
     expect(await tagsIn()).toEqual(['a', 'b', 'c']);
     expect(await fieldsHeld()).toEqual([]);
@@ -309,12 +312,12 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await push('a');
     const landed = await popped;
     test.demand = { free: 0, room: 0, ahead: 0 };
-    const lost = proxy.lose(instant, calls(GIVE_BACK));
+    const lost = proxy.lose(instant, calls(REQUEUE_INBOXES));
     landed.pass();
     await lost;
     await until('back in the queue', async () => (await tagsIn()).length === 1);
     test.demand = { free: 1, room: 0, ahead: 0 };
-    test.channel.changed();
+    test.channel.demandChanged();
     await until('delivered', () => test.deliveries.length === 1);
     expect(await test.deliveries[0]?.ack()).toBe(true);
     await expectNothingLeft();
@@ -339,7 +342,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     const eta = Date.now() / 1000 + 3600;
     await Promise.all(deliveries.map((delivery, i) => delivery.park(eta + i)));
     const left = proxy.lose(instant, calls(LEAVE));
-    const handedBack = proxy.lose(instant, calls(PUT_BACK));
+    const handedBack = proxy.lose(instant, calls(REQUEUE));
     await channel.stopTaking();
     await channel.leave();
     await Promise.all([left, handedBack]);
@@ -370,8 +373,8 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
       '["celery"]',
     );
     const lost = Promise.all([
-      proxy.lose(instant, (command) => calls(PUT_BACK)(command) && command.includes(dead)),
-      proxy.lose(instant, (command) => calls(GIVE_BACK)(command) && command.includes(keys.inbox(dead, 'celery'))),
+      proxy.lose(instant, (command) => calls(REQUEUE)(command) && command.includes(dead)),
+      proxy.lose(instant, (command) => calls(REQUEUE_INBOXES)(command) && command.includes(keys.inbox(dead, 'celery'))),
       proxy.lose(instant, (command) => calls(LEAVE)(command) && command.includes(dead)),
     ]);
     const { channel, deliveries } = open({ leaseSeconds: 1 });
@@ -396,7 +399,7 @@ describe('a lease that cannot be renewed', () => {
     });
     await blocked(0);
     await push('b');
-    channel.changed();
+    channel.demandChanged();
     await redis.command('PING');
     expect(await tagsIn()).toEqual(['b']);
     proxy.fail(null);
@@ -410,7 +413,7 @@ describe('a member that was buried while it was cut off', () => {
   test.each([
     ['queue', TAKE],
     ['inbox', CLAIM],
-    ['schedule', DUE],
+    ['schedule', TAKE_DUE],
   ])('takes nothing from the %s by a call from before, which no recovery would find', async (from, script) => {
     const { channel, deliveries } = open({ leaseSeconds: 1 });
     await channel.start();
@@ -450,11 +453,11 @@ test('a slot that is free again while a message goes back for want of one is not
   await push('a');
   const landed = await popped;
   test.demand = { free: 0, room: 0, ahead: 0 };
-  const givenBack = proxy.hold('reply', calls(GIVE_BACK));
+  const givenBack = proxy.hold('reply', calls(REQUEUE_INBOXES));
   landed.pass();
   const answer = await givenBack;
   test.demand = { free: 1, room: 0, ahead: 0 };
-  test.channel.changed();
+  test.channel.demandChanged();
   answer.pass();
   await until('delivered', () => test.deliveries.length === 1);
 });

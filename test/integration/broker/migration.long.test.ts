@@ -3,14 +3,14 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { giveBackAbandoned } from '../../../src/broker/places/abandoned.ts';
+import { requeueAbandoned } from '../../../src/broker/places/abandoned.ts';
 import { migrate, type MigrationOptions } from '../../../src/broker/admin/migration.ts';
-import { HOLD_QUEUED, READ_ON } from '../../../src/broker/admin/scripts.ts';
-import { ACK, PUT_BACK } from '../../../src/broker/holding/scripts.ts';
+import { HOLD_QUEUED, READ_LIST_PAGE } from '../../../src/broker/admin/scripts.ts';
+import { ACK, REQUEUE } from '../../../src/broker/holding/scripts.ts';
 import { HOLD_DEFERRED } from '../../../src/broker/places/scripts.ts';
 import { brokerSettings, type BrokerSettings } from '../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../src/index.ts';
-import type { Lines } from '../../../src/limits/wait-lists.ts';
+import type { WaitLists } from '../../../src/limits/wait-lists.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';
@@ -43,7 +43,7 @@ beforeAll(async () => {
 beforeEach(async () => {
   log = [];
   for (const redis of [source, destination]) await redis.command('FLUSHDB');
-  for (const script of [READ_ON, HOLD_QUEUED, HOLD_DEFERRED, ACK, PUT_BACK])
+  for (const script of [READ_LIST_PAGE, HOLD_QUEUED, HOLD_DEFERRED, ACK, REQUEUE])
     await source.command('SCRIPT', 'LOAD', script.lua);
 });
 afterEach(async () => {
@@ -84,7 +84,7 @@ async function push(...ids: string[]): Promise<void> {
 }
 
 /** Lets messages wait for a limit. Their tags tell no order. */
-async function lineUp(ids: readonly string[]): Promise<Lines> {
+async function lineUp(ids: readonly string[]): Promise<WaitLists> {
   await source.command('HSET', keys.member('w'), 'node', 'w');
   const lines = openLines(from, source);
   for (const id of ids) await stand(lines, source, randomUUID(), 'api', true, message(id));
@@ -93,7 +93,7 @@ async function lineUp(ids: readonly string[]): Promise<Lines> {
   const waiting = (await source.command('ZRANGE', keys.waiting('celery'), 0, -1)) as string[];
   for (const key of [keys.waiting('celery'), keys.unackedIndex])
     await source.command('ZADD', key, ...waiting.flatMap((tag) => [1, tag]));
-  await lines.tidy();
+  await lines.maintain();
   return lines;
 }
 
@@ -112,7 +112,7 @@ const numbered = (count: number): string[] => Array.from({ length: count }, (_ea
 
 describe.each(['command', 'reply'] as Instant[])('with a connection lost at the %s', (instant) => {
   test.each([
-    ['reading', READ_ON],
+    ['reading', READ_LIST_PAGE],
     ['taking', HOLD_QUEUED],
     ['letting go', ACK],
   ])('of %s each arrives once', async (_what, script) => {
@@ -161,7 +161,7 @@ test.each(deaths)(
     await until('its lease has run out', async () => Number((await leases())[0]) <= Math.floor(Date.now() / 1000));
     const settings = settingsOf(before.url);
     const logger = keepingLogger(log);
-    expect(await giveBackAbandoned({ redis: source, settings, logger, quarantineMaxLength: 10 })).toBe(3);
+    expect(await requeueAbandoned({ redis: source, settings, logger, quarantineMaxLength: 10 })).toBe(3);
     expect(await idsIn(source)).toEqual(['a', 'b', 'c']);
     expectThere(await idsIn(destination));
     await expectNothingHeld();
@@ -255,7 +255,7 @@ test('what is left when the last celeriac worker has died goes back to its queue
   const ids = numbered(250);
   (await lineUp(ids)).destroy();
   const settings = settingsOf(from);
-  expect(await giveBackAbandoned({ redis: source, settings, logger: keepingLogger(), quarantineMaxLength: 10 })).toBe(
+  expect(await requeueAbandoned({ redis: source, settings, logger: keepingLogger(), quarantineMaxLength: 10 })).toBe(
     250,
   );
   expect(await idsIn(source)).toEqual(ids);

@@ -19,7 +19,7 @@ test('a worker that may not call CLIENT still blocks, gets a message at once, an
     });
     await redis.command('LPUSH', 'celery', envelope());
     await until('the delivery', () => deliveries.length === 1);
-    expect(deliveries[0]?.cameAtOnce).toBe(true);
+    expect(deliveries[0]?.arrivedWhileIdle).toBe(true);
     expect(await deliveries[0]?.ack()).toBe(true);
     await channel.stopTaking();
     await channel.leave();

@@ -102,7 +102,7 @@ test('messages of higher priority are ahead, and a bounded search says where it 
   await redis.command('LPUSH', list, ...Array.from({ length: 2500 }, (_, i) => message(`m${i}`)));
   await redis.command('LPUSH', keys.list(queue, 6), message('low'));
   expect(await find('m0', 'low')).toMatchObject([{ ahead: 0 }, { ahead: 2500 }]);
-  expect(await places.find(['m0'], { queues, most: 1200 })).toEqual({
+  expect(await places.find(['m0'], { queues, maxCount: 1200 })).toEqual({
     found: [],
     gaveUp: [{ place: 'queued', queue, looked: 1200 }],
   });
@@ -117,9 +117,9 @@ test('a key of another type counts as an empty list', async () => {
 test('deferred messages go back to the front of their list once, when no other worker consumes the queue', async () => {
   await fill();
   await redis.command('ZADD', keys.consumers(queue), 9e9, 'w');
-  expect(await places.giveBack('parked', queue)).toBe(0);
+  expect(await places.requeue('parked', queue)).toBe(0);
   for (const place of ['limited', 'parked'] as const)
-    expect([await places.giveBack(place, queue, 'w'), await places.giveBack(place, queue, 'w')]).toEqual([1, 0]);
+    expect([await places.requeue(place, queue, 'w'), await places.requeue(place, queue, 'w')]).toEqual([1, 0]);
   expect(await deferred()).toMatchObject([{ ahead: 0 }, { ahead: 1 }]);
 });
 

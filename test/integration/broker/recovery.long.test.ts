@@ -42,7 +42,7 @@ function recovery(redis: RedisPort, steps: number, handedBack: string[]): Recove
     logger: keepingLogger([]),
     instance: 'recovering',
     quarantineMaxLength: 10,
-    handBackParked: (queue) => step(() => Promise.resolve(handedBack.push(queue))),
+    requeueParked: (queue) => step(() => Promise.resolve(handedBack.push(queue))),
   });
 }
 

@@ -45,7 +45,7 @@ async function open(overrides: Parameters<typeof testChannel>[1] = {}, free = 10
   opened = testChannel(url, overrides);
   opened.demand = { free, room: 0, ahead: 0 };
   for (const { name } of overrides.queues ?? [{ name: 'celery' }])
-    opened.channel.passedBy.add({ queue: name, field: '' }, 'py.only');
+    opened.channel.skippedTasks.add({ queue: name, field: '' }, 'py.only');
   await opened.channel.start();
   return opened;
 }
@@ -128,7 +128,7 @@ test.each([
   const theirs = [message(task, 't', headers), JSON.stringify(JSON.parse(message(task, 'u', headers)))];
   await push('celery', [...theirs, message('ours', 'a', { mine: { task: 'py.only' } })]);
   opened = testChannel(url);
-  opened.channel.passedBy.add({ queue: 'celery', field: '' }, task);
+  opened.channel.skippedTasks.add({ queue: 'celery', field: '' }, task);
   await opened.channel.start();
   await until('ours', () => opened?.deliveries.length === 1);
   expect(await waiting()).toEqual(theirs);
@@ -143,7 +143,7 @@ test('what was taken is left to others as if nobody had seen it: same bytes, sam
   const rig = await open();
   await until('taken', () => rig.deliveries.length === 5);
   rig.demand = { free: 0, room: 0, ahead: 0 };
-  await rig.channel.leaveToOthers(rig.deliveries);
+  await rig.channel.requeueUnmarked(rig.deliveries);
   // A pop that still waited may get the first of them, and gives it back.
   await until('all are back', async () => (await waiting(list)).length === theirs.length);
   expect(await waiting(list)).toEqual(theirs);

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import type { ChannelOptions } from '../../../src/broker/channel-options.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import type { Waiting } from '../../../src/broker/base/waiting.ts';
+import type { WaitListSource } from '../../../src/broker/base/waiting.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
@@ -116,18 +116,18 @@ test.each([
     const { channel } = open({ queueOrderStrategy });
     channel.waiting = {
       dueAt: 0,
-      room: 1,
-      sorted: new Set(),
-      sorting: 0,
+      capacity: 1,
+      fairQueues: new Set(),
+      fairPending: 0,
       limited: '',
-      holdsUp: () => false,
-      tidy: () => Promise.resolve(),
+      mayDelay: () => false,
+      maintain: () => Promise.resolve(),
       take: (_instance, queues) => {
         first.add(queues[0]);
         asked += 1;
         return Promise.resolve([]);
       },
-    } satisfies Waiting;
+    } satisfies WaitListSource;
     await channel.start();
     await until('some turns', () => asked > 4);
     expect([...first].sort()).toEqual(expected);

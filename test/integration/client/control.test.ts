@@ -264,14 +264,14 @@ describe('what stays in Redis', () => {
     await living.open();
     await admin.command('SADD', keys.binding(exchange), `python${keys.separator}${keys.separator}python.${exchange}`);
     await admin.command('LPUSH', `${dead.routingKey}.${exchange}`, 'an answer');
-    await admin.command('DEL', keys.asker(dead.routingKey));
+    await admin.command('DEL', keys.requester(dead.routingKey));
     expect(await sweepReplyQueues(admin, keys, exchange)).toBe(1);
     const left = (await bindings()) as string[];
     expect(left.map((member) => member.split(keys.separator)[0]).toSorted()).toEqual(
       ['python', living.routingKey].toSorted(),
     );
     expect(await admin.command('EXISTS', `${dead.routingKey}.${exchange}`)).toBe(0);
-    expect(Number(await admin.command('TTL', keys.asker(living.routingKey)))).toBeGreaterThan(0);
+    expect(Number(await admin.command('TTL', keys.requester(living.routingKey)))).toBeGreaterThan(0);
   });
 });
 

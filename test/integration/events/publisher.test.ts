@@ -56,7 +56,7 @@ function dispatcher(through: RedisPort): EventDispatcher {
     hostname: 'w@h',
     logger: keepingLogger(log),
   });
-  return new EventDispatcher({ sink, hostname: 'w@h', clock: new LamportClock(), gathered: ['task'] });
+  return new EventDispatcher({ sink, hostname: 'w@h', clock: new LamportClock(), batched: ['task'] });
 }
 
 test('all arrive in order, whatever is in them', async () => {

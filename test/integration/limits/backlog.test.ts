@@ -1,7 +1,7 @@
 /** Flower and autoscalers ask Redis for LLEN: beside a queue whose tasks wait elsewhere there is a list that is as long. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { giveBackAbandoned } from '../../../src/broker/places/abandoned.ts';
+import { requeueAbandoned } from '../../../src/broker/places/abandoned.ts';
 import { Places } from '../../../src/broker/places/places.ts';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../src/index.ts';
@@ -54,7 +54,7 @@ test('it grows and shrinks with what waits, whatever its length', async () => {
   await lines.take('w', ['celery'], 3, 1e6);
   expect(await lengths()).toEqual([1, 1]);
   await wait(12_000);
-  await lines.tidy();
+  await lines.maintain();
   expect(await lengths()).toEqual([12_001, 12_001]);
   lines.destroy();
 });
@@ -63,17 +63,17 @@ test('a queue without a limit of its own has none; one whose limit is gone loses
   const lines = openLines(url, redis);
   await stand(lines, redis, 'waits', 'api');
   await lines.idle();
-  await lines.tidy();
+  await lines.maintain();
   expect(await lengths()).toEqual([0, 1]);
   await redis.command('RPUSH', backlog, '', '', '');
-  await lines.tidy();
+  await lines.maintain();
   expect(await lengths()).toEqual([1, 1]);
   await lines.take('w', ['celery'], 1, 1e6);
   // A worker that starts now knows of nothing that waits, and looks after this all the same.
   const { channel } = testChannel(url);
   await channel.redis.connect();
   expect(await channel.hasWaiting()).toBe(true);
-  await lines.tidy();
+  await lines.maintain();
   expect(await channel.hasWaiting()).toBe(false);
   channel.destroy();
   lines.destroy();
@@ -83,13 +83,13 @@ test('purge and recover take it along', async () => {
   const settings = brokerSettings(new Celeriac('test', { brokerUrl: url }).config, 'write');
   const lines = openLines(url, redis, { shownQueues: ['celery'] });
   await wait(700);
-  await lines.tidy();
+  await lines.maintain();
   expect(await new Places(redis, settings).purge(['celery'])).toBe(700);
   expect(await lengths()).toEqual([0, 0]);
   await wait(700);
-  await lines.tidy();
+  await lines.maintain();
   expect(await lengths()).toEqual([700, 700]);
-  await giveBackAbandoned({ redis, settings, logger: keepingLogger(), quarantineMaxLength: 10 });
+  await requeueAbandoned({ redis, settings, logger: keepingLogger(), quarantineMaxLength: 10 });
   expect(await lengths()).toEqual([0, 0]);
   lines.destroy();
 });
@@ -99,7 +99,7 @@ test('where something else lies under its name, tasks take their turns all the s
   const lines = openLines(url, redis, { shownQueues: ['celery'] });
   await stand(lines, redis, 'waits', 'turns:a');
   await lines.idle();
-  await lines.tidy();
+  await lines.maintain();
   expect(await lines.take('w', ['celery'], 1, 1e6)).toHaveLength(1);
   expect(await redis.command('GET', backlog)).toBe('mine');
   lines.destroy();

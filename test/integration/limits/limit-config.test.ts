@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/client/app.ts';
-import { declareLimits, lookAtLimits, readAllowance, restoreLimits } from '../../../src/limits/limit-config.ts';
+import { declareLimits, inspectLimits, readLimitConfig, restoreLimits } from '../../../src/limits/limit-config.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';
@@ -29,7 +29,7 @@ test.each([
   const redis = testPort(server.freshDb());
   if (before !== undefined) await redis.command('HSET', keys.limits, 'api', before);
   await declareLimits(redis, keys, new Map([['api', allowance]]));
-  expect(await readAllowance(redis, keys, 'api')).toEqual({ concurrency, given });
+  expect(await readLimitConfig(redis, keys, 'api')).toEqual({ concurrency, given });
   await redis.close();
 });
 
@@ -52,7 +52,7 @@ test.each<[string, readonly [string, ...string[]], number]>([
   await lines.idle();
   expect(started).toBe(expected);
   expect(await redis.command('ZCARD', keys.waiting('celery'))).toBe(3 - expected);
-  expect(Object.keys(await lookAtLimits(redis, keys, 'w', ['celery'], () => false))).toEqual(['api']);
+  expect(Object.keys(await inspectLimits(redis, keys, 'w', ['celery'], () => false))).toEqual(['api']);
   lines.destroy();
   await redis.close();
 });
@@ -69,8 +69,8 @@ test('what Redis has lost is restored, and what was changed at run time stays', 
       ['changed', allowance],
     ]),
   );
-  expect(await readAllowance(redis, keys, 'lost')).toEqual({ concurrency: 5, given });
-  expect(await readAllowance(redis, keys, 'changed')).toEqual({ concurrency: 9, given });
+  expect(await readLimitConfig(redis, keys, 'lost')).toEqual({ concurrency: 5, given });
+  expect(await readLimitConfig(redis, keys, 'changed')).toEqual({ concurrency: 9, given });
   await redis.close();
 });
 

@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { declareLimits, changeAllowance, reopenLines } from '../../../src/limits/limit-config.ts';
+import { declareLimits, changeLimitConfig, reopenWaitLists } from '../../../src/limits/limit-config.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { allowanceOf } from '../../../src/tasks/options/limit-options.ts';
+import { parseLimitConfig } from '../../../src/tasks/options/limit-options.ts';
 import { testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';
 import { seededRandom } from '../../support/random.ts';
@@ -21,7 +21,7 @@ afterAll(() => server.stop());
 test('10/s lets at most 11 start in any second', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
-  const allowance = allowanceOf('limits', { rate: '10/s', concurrency: 1000 });
+  const allowance = parseLimitConfig('limits', { rate: '10/s', concurrency: 1000 });
   await redis.command('HSET', keys.limits, 'api', JSON.stringify(allowance));
   await redis.command('HSET', keys.member('w'), 'node', 'w');
   const lines = openLines(url, redis);
@@ -32,8 +32,8 @@ test('10/s lets at most 11 start in any second', async () => {
   const starts: number[] = [];
   while (starts.length < 45) {
     // A slot's name begins with the moment in which Redis gave it.
-    for (const { slot } of await lines.take('w', ['celery'], 100, 1e6))
-      starts.push(Number(/\/([\d.]+):/u.exec(slot ?? '')?.[1]));
+    for (const { permit } of await lines.take('w', ['celery'], 100, 1e6))
+      starts.push(Number(/\/([\d.]+):/u.exec(permit ?? '')?.[1]));
     await new Promise((resolve) => setTimeout(resolve, random.below(40)));
   }
   const inASecondFrom = (from: number): number => starts.filter((at) => at >= from && at < from + 1).length;
@@ -58,16 +58,17 @@ test('a limit that is damaged while workers run allows everything, and holds up 
   await redis.close();
 });
 
-const perHour = allowanceOf('limits', { rate: '1/h' });
-const often = allowanceOf('limits', { rate: '1000/s' });
+const perHour = parseLimitConfig('limits', { rate: '1/h' });
+const often = parseLimitConfig('limits', { rate: '1000/s' });
 test.each<[string, readonly string[], (redis: RedisPort) => Promise<unknown>]>([
-  ['changed while workers run', [], (redis) => changeAllowance(redis, keys, ['celery'], 'api', often)],
+  ['changed while workers run', [], (redis) => changeLimitConfig(redis, keys, ['celery'], 'api', often)],
   [
     'changed in the code',
     [],
-    async (redis) => reopenLines(redis, keys, ['celery'], await declareLimits(redis, keys, new Map([['api', often]]))),
+    async (redis) =>
+      reopenWaitLists(redis, keys, ['celery'], await declareLimits(redis, keys, new Map([['api', often]]))),
   ],
-  ['removed from the code', ['api'], (redis) => reopenLines(redis, keys, ['celery'], [], ['api'])],
+  ['removed from the code', ['api'], (redis) => reopenWaitLists(redis, keys, ['celery'], [], ['api'])],
 ])('what waits for a limit that is %s does not wait for the old one', async (_what, ended, change) => {
   const url = server.freshDb();
   const redis = testPort(url);
@@ -89,7 +90,7 @@ test.each<[string, readonly string[], (redis: RedisPort) => Promise<unknown>]>([
   await stand(after, redis, randomUUID(), 'api:b');
   await after.idle();
   // As a worker does from time to time: others may still know a limit that is gone.
-  await after.tidy();
+  await after.maintain();
   await until('the next to start', async () => (await after.take('w', ['celery'], 100, 1e6)).length === 1);
   for (const lines of [before, after]) lines.destroy();
   await redis.close();
@@ -98,7 +99,7 @@ test.each<[string, readonly string[], (redis: RedisPort) => Promise<unknown>]>([
 test('one at a time is in order: nobody overtakes who waits, though the slot is free', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
-  await declareLimits(redis, keys, new Map([['api', allowanceOf('limits', { concurrency: 1 })]]));
+  await declareLimits(redis, keys, new Map([['api', parseLimitConfig('limits', { concurrency: 1 })]]));
   await redis.command('HSET', keys.member('w'), 'node', 'w');
   const lines = openLines(url, redis);
   await stand(lines, redis, 'first', 'api');

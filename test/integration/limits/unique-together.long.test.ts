@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac, chord, group, JobManager, type AsyncResult } from '../../../src/index.ts';
-import { changeCrashes, diedWith } from '../../../src/protocol/crashes.ts';
+import { changeCrashes, addCrash } from '../../../src/protocol/crashes.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
@@ -140,7 +140,7 @@ test('calls that joined a poison task get its failure', async () => {
   for (const [field, entry] of Object.entries(await entries())) {
     if (entry[0].headers['id'] !== 'poison') continue;
     const text = JSON.stringify({ ...entry[0], headers: { ...entry[0].headers, eta: null } });
-    const killer = changeCrashes(text, () => ({ ...diedWith(null, 'one', 1), alone: ['a', 'b', 'c', 'd', 'e', 'f'] }));
+    const killer = changeCrashes(text, () => ({ ...addCrash(null, 'one', 1), alone: ['a', 'b', 'c', 'd', 'e', 'f'] }));
     await redis.command('HSET', keys.unacked, field, `[${killer}, "", "celery"]`);
   }
   await makeDue(redis);

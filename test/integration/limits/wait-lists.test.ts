@@ -2,10 +2,10 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Places } from '../../../src/broker/places/places.ts';
-import { declareLimits, lookAtLimits, type Allowance } from '../../../src/limits/limit-config.ts';
-import type { Lines, LinesOptions } from '../../../src/limits/wait-lists.ts';
+import { declareLimits, inspectLimits, type LimitConfig } from '../../../src/limits/limit-config.ts';
+import type { WaitLists, WaitListsOptions } from '../../../src/limits/wait-lists.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { allowanceOf } from '../../../src/tasks/options/limit-options.ts';
+import { parseLimitConfig } from '../../../src/tasks/options/limit-options.ts';
 import { testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';
 import { seededRandom } from '../../support/random.ts';
@@ -17,7 +17,7 @@ const RAN = { hasRun: true, comesAgain: false };
 let server: TestRedis;
 let url: string;
 let redis: RedisPort;
-let opened: Lines[];
+let opened: WaitLists[];
 
 beforeAll(async () => {
   server = await testRedis();
@@ -34,38 +34,38 @@ afterEach(async () => {
 });
 afterAll(() => server.stop());
 
-async function open(limits: Record<string, Allowance>, options: Partial<LinesOptions> = {}): Promise<Lines> {
+async function open(limits: Record<string, LimitConfig>, options: Partial<WaitListsOptions> = {}): Promise<WaitLists> {
   await declareLimits(redis, keys, new Map(Object.entries(limits)));
   opened.push(openLines(url, redis, options));
-  return opened.at(-1) as Lines;
+  return opened.at(-1) as WaitLists;
 }
 
-const take = (lines: Lines) => lines.take('w', ['celery'], 100, 1e6);
-const takeFields = async (lines: Lines): Promise<string[]> => (await take(lines)).map(({ field }) => field);
+const take = (lines: WaitLists) => lines.take('w', ['celery'], 100, 1e6);
+const takeFields = async (lines: WaitLists): Promise<string[]> => (await take(lines)).map(({ field }) => field);
 const leftovers = async (): Promise<string[]> =>
   ((await redis.command('KEYS', 'celeriac:*')) as string[]).filter((key) =>
     /:(?:lines?|queues|running|kept|waiting|slots)\b/u.test(key),
   );
 
 /** Runs what waits, and returns the fields in the order of their starts. */
-async function drain(lines: Lines, most = Infinity): Promise<string[]> {
+async function drain(lines: WaitLists, most = Infinity): Promise<string[]> {
   const order: string[] = [];
   for (let started; order.length < most && (started = await take(lines)).length > 0;) {
     order.push(...started.map(({ field }) => field));
-    for (const { slot } of started) if (slot) await lines.slots.giveBackNow(slot, RAN);
+    for (const { permit } of started) if (permit) await lines.permits.releaseAndWait(permit, RAN);
   }
   return order;
 }
 
 describe('turns under a limit', () => {
-  const of = (customer: string) => ({ ks: [`turns/celery:${customer}`, 'api'] });
+  const of = (customer: string) => ({ limitKeys: [`turns/celery:${customer}`, 'api'] });
 
   test('each customer starts one task in turn, in its own order, and nothing stays in Redis', async () => {
     const lines = await open({ api: { concurrency: 1 } });
     for (const field of ['a1', 'a2', 'a3', 'a4', 'a5']) await stand(lines, redis, field, of('a'));
     expect(await drain(lines, 1)).toEqual(['a1']);
     for (const field of ['b1', 'b2', 'c1']) await stand(lines, redis, field, of(field.charAt(0)), false);
-    expect((await lookAtLimits(redis, keys, 'w', ['celery'], () => false))['api']?.waiting).toEqual({ '*': 7 });
+    expect((await inspectLimits(redis, keys, 'w', ['celery'], () => false))['api']?.waiting).toEqual({ '*': 7 });
     expect(await drain(lines)).toEqual(['a2', 'b1', 'c1', 'a3', 'b2', 'a4', 'a5']);
     expect(await leftovers()).toEqual([]);
   });
@@ -74,23 +74,23 @@ describe('turns under a limit', () => {
     const lines = await open({ api: { concurrency: 1 } });
     for (const field of ['a1', 'a2', 'a3', 'a4']) await stand(lines, redis, field, of('a'));
     await drain(lines, 1);
-    await redis.command('LPOP', keys.line('celery', 'api'));
-    await lines.tidy();
+    await redis.command('LPOP', keys.waitList('celery', 'api'));
+    await lines.maintain();
     expect(await drain(lines)).toEqual(['a3', 'a4']);
   });
 });
 
 describe('a rate counts runs', () => {
-  const hourly = { api: allowanceOf('limits', { rate: '1/h' }) };
+  const hourly = { api: parseLimitConfig('limits', { rate: '1/h' }) };
 
-  test('an expired message leaves its line without a slot', async () => {
+  test('an expired message leaves its line without a permit', async () => {
     const lines = await open(hourly);
     const expiresAtMs = Date.now() + 1500;
-    await stand(lines, redis, 'expires', { ks: ['api'], expiresAtMs });
+    await stand(lines, redis, 'expires', { limitKeys: ['api'], expiresAtMs });
     await stand(lines, redis, 'lives', 'api');
     await until('it to expire', () => Date.now() > expiresAtMs);
     const started = await take(lines);
-    expect(started.map(({ field, slot }) => [field, slot !== null])).toEqual([
+    expect(started.map(({ field, permit }) => [field, permit !== null])).toEqual([
       ['expires', false],
       ['lives', true],
     ]);
@@ -99,43 +99,43 @@ describe('a rate counts runs', () => {
   test.each([
     [false, ['second']],
     [true, []],
-  ])('a slot is given back, and its task has run: %s', async (hasRun, next) => {
+  ])('a permit is given back, and its task has run: %s', async (hasRun, next) => {
     const lines = await open(hourly);
     for (const field of ['first', 'second', 'third']) await stand(lines, redis, field, 'api');
     const [first] = await take(lines);
-    await lines.slots.giveBackNow(first?.slot as string, { hasRun, comesAgain: false });
+    await lines.permits.releaseAndWait(first?.permit as string, { hasRun, comesAgain: false });
     expect(await takeFields(lines)).toEqual(next);
   });
 
   test('a worker looks past a task that it does not know, and leaves it its place', async () => {
     const limits = { api: { concurrency: 2 } };
     const [lines, other] = [await open(limits), await open(limits, { wanted: () => ({ other: 100 }) })];
-    for (const field of ['o1', 'o2']) await stand(other, redis, field, { ks: ['api'], task: 'other' });
+    for (const field of ['o1', 'o2']) await stand(other, redis, field, { limitKeys: ['api'], task: 'other' });
     await stand(lines, redis, 'own', 'api');
     expect(await drain(lines)).toEqual(['own']);
     expect(await drain(other)).toEqual(['o1', 'o2']);
   });
 
   test('a task that nobody runs is taken to be refused, and uses no rate', async () => {
-    const lines = await open(hourly, { isNobodys: () => true });
-    await stand(lines, redis, 'removed', { ks: ['api'], task: 'removed' });
+    const lines = await open(hourly, { isUnknownEverywhere: () => true });
+    await stand(lines, redis, 'removed', { limitKeys: ['api'], task: 'removed' });
     expect(await take(lines)).toEqual([]);
-    expect(await take(lines)).toMatchObject([{ field: 'removed', slot: null }]);
+    expect(await take(lines)).toMatchObject([{ field: 'removed', permit: null }]);
     expect(await redis.command('EXISTS', keys.rate('api'))).toBe(0);
   });
 });
 
 describe('keepOrder', () => {
-  const change = (id: string, ks = ['doc:d']) => ({ id, ks, ordered: ks.at(-1) as string });
+  const change = (id: string, limitKeys = ['doc:d']) => ({ id, limitKeys, ordered: limitKeys.at(-1) as string });
 
   test('the place of a retry is freed when its message is gone', async () => {
     const lines = await open({ doc: { concurrency: 1 } });
     for (const id of ['1', '2']) await stand(lines, redis, id, change(id));
     const [first] = await take(lines);
-    await lines.slots.giveBackNow(first?.slot as string, { hasRun: true, comesAgain: true });
+    await lines.permits.releaseAndWait(first?.permit as string, { hasRun: true, comesAgain: true });
     expect(await take(lines)).toEqual([]);
-    await redis.command('ZADD', keys.keptChecks, 0, '1');
-    await lines.tidy();
+    await redis.command('ZADD', keys.retainedChecks, 0, '1');
+    await lines.maintain();
     expect(await drain(lines)).toEqual(['2']);
     expect(await leftovers()).toEqual([]);
   });
@@ -144,7 +144,7 @@ describe('keepOrder', () => {
     const lines = await open({ doc: { concurrency: 1 } });
     for (const id of ['1', '2']) await stand(lines, redis, id, change(id));
     await take(lines);
-    await (await open({}, { instance: () => 'survivor' })).tidy();
+    await (await open({}, { instance: () => 'survivor' })).maintain();
     expect(await take(lines)).toEqual([]);
     await stand(lines, redis, '1 again', change('1'));
     expect(await drain(lines)).toEqual(['1 again', '2']);
@@ -158,7 +158,7 @@ describe('keepOrder', () => {
       const id = field.replace(/\++$/u, '');
       await stand(lines, redis, field, change(id, [`turns/celery:${docOf(id) % 3}`, 'shared', `doc:${docOf(id)}`]));
     };
-    const running: { field: string; slot: string | null }[] = [];
+    const running: { field: string; permit: string | null }[] = [];
     const [retries, done]: [string[], string[]] = [[], []];
     for (let sent = 0, step = 0; done.length < 40; step += 1) {
       expect(step).toBeLessThan(2000);
@@ -170,7 +170,7 @@ describe('keepOrder', () => {
       const ended = move === 3 ? running.shift() : undefined;
       if (ended === undefined) continue;
       const comesAgain = random.below(3) === 0;
-      await lines.slots.giveBackNow(ended.slot as string, { hasRun: true, comesAgain });
+      await lines.permits.releaseAndWait(ended.permit as string, { hasRun: true, comesAgain });
       if (comesAgain) retries.push(`${ended.field}+`);
       else done.push(ended.field.replace(/\++$/u, ''));
     }
@@ -180,8 +180,8 @@ describe('keepOrder', () => {
     }
     for (const id of ['40', '41', '44']) await send(id);
     await new Places(redis, { keys, prioritySteps: [0] }).purge(['celery']);
-    for (const id of ['40', '41']) await redis.command('ZADD', keys.keptChecks, 0, id);
-    await lines.tidy();
+    for (const id of ['40', '41']) await redis.command('ZADD', keys.retainedChecks, 0, id);
+    await lines.maintain();
     expect([await drain(lines), await leftovers()]).toEqual([[], []]);
   });
 });

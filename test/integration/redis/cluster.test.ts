@@ -7,7 +7,7 @@ import { examine } from '../../../src/cli/doctor/examine.ts';
 import { Celeriac, chord, JobManager, RedBeat } from '../../../src/index.ts';
 import type { Settings } from '../../../src/types.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
-import { slotOf } from '../../../src/redis/base/hash-tag.ts';
+import { hashSlotOf } from '../../../src/redis/base/hash-tag.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { TestCluster } from '../../support/cluster.ts';
@@ -52,7 +52,7 @@ async function portFor(prefix: string): Promise<RedisPort> {
 test.each(['plain', '{celery}:', 'a{b}c{d}', '{}{b}', '{{b}}', '{ü}', '}{b'])(
   'the slot of %s is that of Redis',
   async (key) => {
-    expect(slotOf(key)).toBe(await cluster.nodes[0]?.call('CLUSTER', 'KEYSLOT', key));
+    expect(hashSlotOf(key)).toBe(await cluster.nodes[0]?.call('CLUSTER', 'KEYSLOT', key));
   },
 );
 
@@ -163,14 +163,14 @@ test('a worker, a beat and a manager do everything with broker and results on tw
 
   const { port } = await cluster.owner('{a}');
   expect((await examine(app, 0.1)).map(({ text }) => text).join()).toContain(
-    `slot ${slotOf('a')}, which 127.0.0.1:${port} serves`,
+    `slot ${hashSlotOf('a')}, which 127.0.0.1:${port} serves`,
   );
   const keys = (await Promise.all(cluster.nodes.map((node) => node.call('KEYS', '*')))).flat() as string[];
   expect(keys).toEqual(
     expect.arrayContaining([`{b}:job:meta:${id}`, `{b}:job:log:${id}`, '{a}:redbeat:often', '{a}:redbeat::lock']),
   );
   expect(keys.filter((key) => !key.startsWith('{'))).toEqual([]);
-  expect(await from.call('CLUSTER', 'COUNTKEYSINSLOT', slotOf('a'))).toBe(0);
+  expect(await from.call('CLUSTER', 'COUNTKEYSINSLOT', hashSlotOf('a'))).toBe(0);
   expect(await worker.stop()).toBe(0);
   expect(worker.output()).not.toMatch(/CRITICAL|CROSSSLOT/);
 });

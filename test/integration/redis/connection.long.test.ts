@@ -320,7 +320,7 @@ describe('connection loss', () => {
   });
 
   test('resend: false rejects what had no reply, and later commands work', async () => {
-    const port = open(redis.freshDb(), { resend: false, longestBlockMs: Infinity });
+    const port = open(redis.freshDb(), { resend: false, maxBlockMs: Infinity });
     const observer = open(redis.url);
     const popped = port.command('BLPOP', 'list', 0);
     const rejected = expect(popped).rejects.toThrow(/lost before the reply came/);
@@ -529,11 +529,11 @@ describe('silent servers', () => {
   });
 
   test('a blocking read is not cut by the reply timeout, only past its own time', async () => {
-    const port = open(redis.freshDb(), { replyTimeoutMs: 200, longestBlockMs: 60_000, resend: false });
+    const port = open(redis.freshDb(), { replyTimeoutMs: 200, maxBlockMs: 60_000, resend: false });
     expect(await port.command('BLPOP', 'none', 0.8)).toBeNull();
     const forever = open(redis.freshDb(), {
       replyTimeoutMs: 100,
-      longestBlockMs: Infinity,
+      maxBlockMs: Infinity,
       healthCheckMs: 50,
       resend: false,
     });
@@ -585,7 +585,7 @@ describe('closing', () => {
   });
 
   test('destroy rejects what waits', async () => {
-    const port = open(redis.freshDb(), { longestBlockMs: Infinity });
+    const port = open(redis.freshDb(), { maxBlockMs: Infinity });
     const popped = port.command('BLPOP', 'none', 0);
     await port.connect();
     port.destroy();

@@ -8,7 +8,7 @@ import { Celeriac } from '../../../src/index.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
-import { onUnheardTrouble } from '../../../src/redis/base/background-errors.ts';
+import { onBackgroundError } from '../../../src/redis/base/background-errors.ts';
 import { parseRedisTarget, type RedisTarget } from '../../../src/redis/address/url.ts';
 import { testPort } from '../../support/channel.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';
@@ -78,7 +78,7 @@ test('when the file changes, an open connection logs in again and a subscriber r
 test('a function is asked again before its token expires, and a token that is refused leaves the old login', async () => {
   let token = { username: 'one', password: 'one-secret' };
   const troubles: string[] = [];
-  opened.push({ destroy: onUnheardTrouble((text) => troubles.push(text)) });
+  opened.push({ destroy: onBackgroundError((text) => troubles.push(text)) });
   const port = open(targetWith(() => ({ ...token, expiresAt: new Date(Date.now() + 1000) })));
   await port.connect();
   token = { username: 'two', password: 'hunter2' };

@@ -8,15 +8,15 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { STORE } from '../../../src/backend/redis/scripts.ts';
-import { ADMIT, CONDEMN, DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
+import { ADMIT, CONDEMN, TAKE_DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
 import {
   ACK,
   CLAIM,
-  GIVE_BACK,
-  GIVE_BACK_ASIDE,
-  KEEP_FAILED,
+  REQUEUE_INBOXES,
+  REQUEUE_ASIDE,
+  DEAD_LETTER_FAILED,
   PARK,
-  PUT_BACK,
+  REQUEUE,
 } from '../../../src/broker/holding/scripts.ts';
 import { JOIN, LEAVE, RENEW } from '../../../src/broker/leases/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
@@ -31,8 +31,23 @@ import { until } from '../../support/until.ts';
 const instants: Instant[] = ['command', 'reply'];
 const settings = { celeriac_lease_seconds: 2, celeriac_recovery_interval: 0.5 };
 const scripts = [
-  ...[TAKE, CLAIM, ADMIT, CONDEMN, DUE, GIVE_BACK, GIVE_BACK_ASIDE, JOIN, LEAVE, RENEW, ACK, PARK, PUT_BACK, STORE],
-  KEEP_FAILED,
+  ...[
+    TAKE,
+    CLAIM,
+    ADMIT,
+    CONDEMN,
+    TAKE_DUE,
+    REQUEUE_INBOXES,
+    REQUEUE_ASIDE,
+    JOIN,
+    LEAVE,
+    RENEW,
+    ACK,
+    PARK,
+    REQUEUE,
+    STORE,
+  ],
+  DEAD_LETTER_FAILED,
 ];
 let server: TestRedis;
 let url: string;
@@ -243,7 +258,7 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
     let isDue = false;
     const held = proxy.hold(
       instant,
-      (command, reply) => calls(DUE)(command) && (reply?.includes('mark_late') ?? isDue),
+      (command, reply) => calls(TAKE_DUE)(command) && (reply?.includes('mark_late') ?? isDue),
     );
     await until('parked', async () => (await redis.command('ZCARD', 'celeriac:parked:celery')) === ids.length);
     isDue = true;
@@ -253,14 +268,14 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
   });
 
   test.each<[string, Matcher, endsRun: boolean]>([
-    ['putting back what waits, on a warm stop', calls(PUT_BACK), false],
+    ['putting back what waits, on a warm stop', calls(REQUEUE), false],
     ['leaving, on a warm stop', calls(LEAVE), true],
   ])('%s', async (_what, matches, endsRun) => {
     await send('tasks.gated_late');
     const victim = await startVictim(1);
     await until('busy', () => existsSync(`${gateOfVictim()}.begun`));
     const held = proxy.hold(instant, matches);
-    const isBack = proxy.hold('reply', calls(PUT_BACK));
+    const isBack = proxy.hold('reply', calls(REQUEUE));
     await victim.kill('SIGTERM');
     if (endsRun) {
       (await isBack).pass();
@@ -271,8 +286,8 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
   });
 
   test.each<[string, Matcher]>([
-    ['putting back what a dead member held', calls(PUT_BACK)],
-    ['giving its inboxes back', calls(GIVE_BACK)],
+    ['putting back what a dead member held', calls(REQUEUE)],
+    ['giving its inboxes back', calls(REQUEUE_INBOXES)],
     ['burying it', calls(LEAVE)],
   ])('recovering: %s', async (_what, matches) => {
     await send('tasks.mark_late', { seconds: 600 });
@@ -288,7 +303,7 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
 
   test('keeping a task that failed for good: it is a dead letter, or runs again', async () => {
     for (const id of ids) await client.sendTask('tasks.fail', { args: ['no'], taskId: id });
-    const held = proxy.hold(instant, calls(KEEP_FAILED));
+    const held = proxy.hold(instant, calls(DEAD_LETTER_FAILED));
     await killAt(held, await startVictim(1, { task_acks_late: true, task_dead_letter_queue: 'failed_tasks' }));
     const ran = await survive();
     await expectNothingLeft();

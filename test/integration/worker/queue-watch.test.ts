@@ -37,9 +37,9 @@ test('the one that joined first tells of a queue, and when it is gone the next o
     (instance) => new QueueWatch({ redis: port, keys, prioritySteps, instance: () => instance }),
   ) as [QueueWatch, QueueWatch];
   // The other may be scraped by nobody.
-  expect([...(await two.look(['celery', 'mails'])).keys()]).toEqual(['celery', 'mails']);
-  expect([...(await one.look(['celery'])).keys()]).toEqual(['celery']);
-  expect([...(await two.look(['celery', 'mails'])).keys()]).toEqual(['mails']);
+  expect([...(await two.collect(['celery', 'mails'])).keys()]).toEqual(['celery', 'mails']);
+  expect([...(await one.collect(['celery'])).keys()]).toEqual(['celery']);
+  expect([...(await two.collect(['celery', 'mails'])).keys()]).toEqual(['mails']);
   await first.kill();
-  await until('the second to tell of both', async () => (await two.look(['celery', 'mails'])).size === 2);
+  await until('the second to tell of both', async () => (await two.collect(['celery', 'mails'])).size === 2);
 });

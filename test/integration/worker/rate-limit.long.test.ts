@@ -1,6 +1,6 @@
 /** Celery's `rate_limit`: all but a few of the tasks that wait for it stay in their list. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { PUT_BACK } from '../../../src/broker/holding/scripts.ts';
+import { REQUEUE } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import type { Worker } from '../../../src/worker/worker.ts';
@@ -96,7 +96,7 @@ test('tasks that become due join the list, and run when the limit is lifted', as
 
 test('a worker that stops while messages are on their way back leaves all in the list', async () => {
   await send(30);
-  const returning = proxy.hold('command', calls(PUT_BACK));
+  const returning = proxy.hold('command', calls(REQUEUE));
   await worker.start();
   const call = await returning;
   const stopped = worker.stop();

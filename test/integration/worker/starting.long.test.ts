@@ -1,6 +1,6 @@
 /** Tasks that have a slot, while Redis is asked whether they may start; and two that have one id. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
-import { ACK, GIVE_BACK } from '../../../src/broker/holding/scripts.ts';
+import { ACK, REQUEUE_INBOXES } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { Dispatcher } from '../../../src/worker/consumer/dispatcher.ts';
@@ -93,7 +93,7 @@ async function stopBeforeSlot(worker: Worker, task: string): Promise<Held> {
   await until('the slot to be taken', () => ran.length > 0);
   await client.sendTask(task);
   await until('it to wait for the slot', () => worker.state.reserved.length === 1);
-  const last = proxy.hold('reply', calls(GIVE_BACK));
+  const last = proxy.hold('reply', calls(REQUEUE_INBOXES));
   void worker.stop();
   const held = await last;
   gate.resolve(undefined);
@@ -117,7 +117,7 @@ async function stopBeforeJob(backend: Proxy, worker: Worker): Promise<Held> {
 test.each(['early', 'until_started', 'only', 'early_job'])(
   'a second, cold stop puts tasks.%s back whose early acknowledgement is under way: another worker runs it',
   async (name) => {
-    for (const { lua } of [ACK, GIVE_BACK]) await redis.command('SCRIPT', 'LOAD', lua);
+    for (const { lua } of [ACK, REQUEUE_INBOXES]) await redis.command('SCRIPT', 'LOAD', lua);
     const backend = await Proxy.start(url);
     const isJob = name === 'early_job';
     const worker = await start({ broker: proxy.url, backend: backend.url }, { concurrency: 1, prefetchMultiplier: 2 });

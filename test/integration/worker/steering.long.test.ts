@@ -1,7 +1,7 @@
 /** A worker that is steered from afar: revokes that hold, tasks that are terminated, queues that come and go, bad messages. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { Askers } from '../../../src/broker/control/requesters.ts';
+import { Requesters } from '../../../src/broker/control/requesters.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/client/app.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -256,15 +256,15 @@ describe('what dies leaves nothing behind', () => {
 
   test('an asker that never unbinds its queue is unbound, one that asks again or has done is left alone', async () => {
     const admin = testPort(redis.freshDb());
-    const askers = new Askers(admin, new BrokerKeys());
+    const askers = new Requesters(admin, new BrokerKeys());
     const exchange = 'reply.celery.pidbox';
     const member = (id: string): string => `${id}\x06\x16\x06\x16${id}.${exchange}`;
     const now = Date.now();
     await admin.command('SADD', `_kombu.binding.${exchange}`, member('dead'), member('alive'));
-    for (const id of ['dead', 'alive', 'done']) askers.asked({ exchange, routingKey: id }, now / 1000 + 1, now);
+    for (const id of ['dead', 'alive', 'done']) askers.track({ exchange, routingKey: id }, now / 1000 + 1, now);
     expect(await askers.sweep(now + 5_000)).toBe(0);
     expect(await askers.sweep(now + 12_000)).toBe(0);
-    askers.asked({ exchange, routingKey: 'alive' }, now / 1000 + 14, now + 13_000);
+    askers.track({ exchange, routingKey: 'alive' }, now / 1000 + 14, now + 13_000);
     expect(await askers.sweep(now + 20_000)).toBe(1);
     expect(await admin.command('SMEMBERS', `_kombu.binding.${exchange}`)).toEqual([member('alive')]);
     await admin.close();

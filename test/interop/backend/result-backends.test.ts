@@ -44,7 +44,7 @@ describe.each<[Kind, CeleryVersion]>([
 /** As a worker opens it. */
 function openOwn(site: Site): ReturnType<typeof openBackend> {
   const app = site.app();
-  return openBackend(app.config, recordingLogger(site.log), { keepForEver: true, broker: () => app.broker });
+  return openBackend(app.config, recordingLogger(site.log), { retryForever: true, broker: () => app.broker });
 }
 
 test("without Django's tables a worker does not start, and names the command that makes them", async () => {

@@ -11,14 +11,14 @@ const kept = (cache: MetaCache, ids: string): string =>
 
 function filled(max: number): MetaCache {
   const cache = new MetaCache(max);
-  for (const id of 'abc') cache.keep(id, meta(id));
+  for (const id of 'abc') cache.put(id, meta(id));
   return cache;
 }
 
 test('the least used go when there are too many', () => {
   const cache = filled(3);
   cache.get('a');
-  cache.keep('d', meta('d'));
+  cache.put('d', meta('d'));
   expect(kept(cache, 'abcd')).toBe('acd');
   cache.forget('c');
   expect(kept(cache, 'abcd')).toBe('ad');
@@ -30,6 +30,6 @@ test('0 keeps all, -1 none', () => {
 
 test('only what can change no more is kept', () => {
   const cache = filled(0);
-  cache.keep('f', meta('f', 'FAILURE'));
+  cache.put('f', meta('f', 'FAILURE'));
   expect(kept(cache, 'af')).toBe('a');
 });

@@ -11,7 +11,7 @@ function writer(options: Partial<ResultWriterOptions> = {}): ResultWriter {
   return new ResultWriter({
     redis,
     logger: recordingLogger(lines),
-    retry: { maxRetries: Infinity, pauseMs: () => 1, patienceMs: Infinity },
+    retry: { maxRetries: Infinity, pauseMs: () => 1, maxOutageMs: Infinity },
     statusOf: async (stored) => (JSON.parse(stored.toString()) as { status: string }).status,
     ...options,
   });
@@ -135,7 +135,7 @@ describe('while Redis is away', () => {
 
   test('a long pause ends when the connection is ready again', async () => {
     redis.faults.push(lost());
-    const results = writer({ retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, patienceMs: Infinity } });
+    const results = writer({ retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, maxOutageMs: Infinity } });
     const done = results.write(write('a', 'SUCCESS'));
     while (lines.length === 0) await turn();
     await turn();
@@ -146,7 +146,7 @@ describe('while Redis is away', () => {
 
   test('a waiting progress gives way to the next one of its task, a ready state never does', async () => {
     redis.faults.push(lost());
-    const results = writer({ retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, patienceMs: Infinity } });
+    const results = writer({ retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, maxOutageMs: Infinity } });
     const first = results.write(write('a', 'PROGRESS', '1'));
     while (lines.length === 0) await turn();
     const all = [first];
@@ -163,7 +163,7 @@ describe('while Redis is away', () => {
   test('beyond the waiting bytes states that are not ready are refused, ready ones are kept', async () => {
     redis.faults.push(lost());
     const results = writer({
-      retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, patienceMs: Infinity },
+      retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, maxOutageMs: Infinity },
       maxWaitingBytes: 100,
     });
     const first = results.write(write('a', 'SUCCESS', 'x'.repeat(100)));
@@ -178,7 +178,7 @@ describe('while Redis is away', () => {
 
   test('with a limit of tries the promise rejects in the end, and the writer goes on', async () => {
     redis.faults.push(lost(), lost(), lost());
-    const results = writer({ retry: { maxRetries: 2, pauseMs: () => 0, patienceMs: Infinity } });
+    const results = writer({ retry: { maxRetries: 2, pauseMs: () => 0, maxOutageMs: Infinity } });
     await expect(results.write(write('a', 'SUCCESS'))).rejects.toMatchObject({
       code: 'CELERIAC_BACKEND',
       message: expect.stringContaining('gave up after 3 tries: connection lost') as unknown,
@@ -191,7 +191,7 @@ describe('while Redis is away', () => {
 test('a connection that stays away for longer than the policy waits fails what is pending, and later writes in turn', async () => {
   let open = (): void => {};
   redis.gate = new Promise((resolve) => (open = resolve));
-  const results = writer({ retry: { maxRetries: 3, pauseMs: () => 1, patienceMs: 20 } });
+  const results = writer({ retry: { maxRetries: 3, pauseMs: () => 1, maxOutageMs: 20 } });
   const inFlight = results.write(write('a', 'SUCCESS'));
   await called();
   redis.emit('lost');
@@ -299,7 +299,7 @@ describe('a stored value that the script can not judge', () => {
 describe('close', () => {
   test('writes what is pending, at once even in a pause, and takes nothing more', async () => {
     redis.faults.push(lost());
-    const results = writer({ retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, patienceMs: Infinity } });
+    const results = writer({ retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, maxOutageMs: Infinity } });
     const done = results.write(write('a', 'SUCCESS'));
     while (lines.length === 0) await turn();
     await turn();

@@ -17,11 +17,11 @@ describe('how long Redis is waited for', () => {
   });
 
   test('a connection may be away as long as all the pauses take', () => {
-    expect(retryPolicy().patienceMs).toBe(19_000);
-    expect(retryPolicy({ policyMaxRetries: 1 }).patienceMs).toBe(0);
-    expect(retryPolicy({}, true).patienceMs).toBe(Infinity);
-    expect(retryPolicy({ alwaysRetry: true, maxRetries: 2 }, false, () => 1).patienceMs).toBe(60);
-    expect(retryPolicy({ alwaysRetry: true, maxRetries: Infinity, baseSleepMs: 0 }).patienceMs).toBe(Infinity);
+    expect(retryPolicy().maxOutageMs).toBe(19_000);
+    expect(retryPolicy({ policyMaxRetries: 1 }).maxOutageMs).toBe(0);
+    expect(retryPolicy({}, true).maxOutageMs).toBe(Infinity);
+    expect(retryPolicy({ alwaysRetry: true, maxRetries: 2 }, false, () => 1).maxOutageMs).toBe(60);
+    expect(retryPolicy({ alwaysRetry: true, maxRetries: Infinity, baseSleepMs: 0 }).maxOutageMs).toBe(Infinity);
   });
 
   test('pauses double up to the cap, and half of each is jitter', () => {

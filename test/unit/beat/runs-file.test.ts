@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { RunsFile, type KeptRuns } from '../../../src/beat/runs-file.ts';
+import { RunsFile, type StoredRuns } from '../../../src/beat/runs-file.ts';
 import { ConfigError } from '../../../src/errors.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
@@ -13,7 +13,7 @@ beforeAll(() => {
 afterAll(() => rmSync(root, { recursive: true }));
 
 const folder = (): string => mkdtempSync(join(root, 'x'));
-const kept: KeptRuns = { zone: 'Europe/Rome', runs: new Map([['__proto__', { lastRunAt: 5, totalRunCount: 1 }]]) };
+const kept: StoredRuns = { zone: 'Europe/Rome', runs: new Map([['__proto__', { lastRunAt: 5, totalRunCount: 1 }]]) };
 
 test('what was kept is read again, whatever the names', () => {
   const path = join(folder(), 'schedule');
@@ -99,8 +99,8 @@ test('a place that cannot be written is told at the start, and later once', () =
   const log: string[] = [];
   const file = new RunsFile(path, keepingLogger(log));
   expect(() => file.create(kept)).toThrow(ConfigError);
-  file.keep(kept);
-  file.keep(kept);
+  file.save(kept);
+  file.save(kept);
   expect(log).toEqual([`ERROR beat: cannot write ${path}`]);
 });
 
@@ -108,18 +108,18 @@ test('another beat that has the same file is told of once', () => {
   const path = join(folder(), 'schedule');
   const log: string[] = [];
   const [first, second] = [new RunsFile(path, keepingLogger(log)), new RunsFile(path, keepingLogger(log))];
-  const after = (lastRunAt: number): KeptRuns => ({
+  const after = (lastRunAt: number): StoredRuns => ({
     zone: 'UTC',
     runs: new Map([['a', { lastRunAt, totalRunCount: 1 }]]),
   });
   first.create(after(1));
-  first.keep(after(2));
+  first.save(after(2));
   expect(log).toEqual([]);
   second.create(after(2));
-  second.keep(after(3));
-  first.keep(after(4));
-  second.keep(after(5));
-  first.keep(after(6));
+  second.save(after(3));
+  first.save(after(4));
+  second.save(after(5));
+  first.save(after(6));
   const told = `ERROR beat: another beat writes to ${path}, too. If both run, everything is sent twice`;
   expect(log).toEqual([told, told]);
 });

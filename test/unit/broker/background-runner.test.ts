@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { Chores } from '../../../src/broker/background-runner.ts';
+import { BackgroundRunner } from '../../../src/broker/background-runner.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { renewalSeconds } from '../../../src/broker/leases/membership.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -10,14 +10,14 @@ afterEach(() => void jest.useRealTimers());
 
 test('an interval of 0 keeps neither Redis nor this process busy', async () => {
   const ending = new AbortController();
-  const chores = new Chores({
+  const chores = new BackgroundRunner({
     redis: {} as RedisPort,
     keys: new BrokerKeys(),
     logger: keepingLogger(),
     signal: ending.signal,
   });
   let runs = 0;
-  const done = chores.regularly('It', 0, () => Promise.resolve((runs += 1)));
+  const done = chores.runPeriodically('It', 0, () => Promise.resolve((runs += 1)));
   await jest.advanceTimersByTimeAsync(1000);
   expect(runs).toBeGreaterThan(5);
   expect(runs).toBeLessThan(15);

@@ -4,11 +4,11 @@ import type { Delivery } from '../../../src/broker/holding/delivery.ts';
 import type { Demand } from '../../../src/broker/fetching/demand.ts';
 import { Fetcher } from '../../../src/broker/fetching/fetcher.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { PassedBy } from '../../../src/broker/fetching/skipped-tasks.ts';
+import { SkippedTasks } from '../../../src/broker/fetching/skipped-tasks.ts';
 import { ThrottledTasks } from '../../../src/broker/fetching/throttled-tasks.ts';
 import { Sources } from '../../../src/broker/base/sources.ts';
 import type { Unacked } from '../../../src/broker/holding/unacked.ts';
-import type { Waiting } from '../../../src/broker/base/waiting.ts';
+import type { WaitListSource } from '../../../src/broker/base/waiting.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -29,10 +29,10 @@ export function requestOf({ args }: Call): Demand {
 export const NOTHING_TAKEN = [0, 1, [], [], [], 0, 0];
 export const NOTHING_DUE = [[], null];
 
-function limits(limited: string, dueAt: number, take: Waiting['take']): Waiting {
-  const holdsUp = (task: string): boolean => task === limited;
-  const tidy = (): Promise<void> => Promise.resolve();
-  return { dueAt, room: 1, sorted: new Set(), sorting: 0, limited: '', holdsUp, take, tidy };
+function limits(limited: string, dueAt: number, take: WaitListSource['take']): WaitListSource {
+  const mayDelay = (task: string): boolean => task === limited;
+  const maintain = (): Promise<void> => Promise.resolve();
+  return { dueAt, capacity: 1, fairQueues: new Set(), fairPending: 0, limited: '', mayDelay, take, maintain };
 }
 
 export class FetcherRig {
@@ -41,7 +41,7 @@ export class FetcherRig {
   limited: string | undefined;
   /** When something that waits for a limit may start. */
   startsAt = Infinity;
-  readonly passedBy = new PassedBy();
+  readonly skippedTasks = new SkippedTasks();
   readonly deliveries: Delivery[] = [];
   readonly fetcher: Fetcher;
   #calls: Call[] = [];
@@ -52,9 +52,9 @@ export class FetcherRig {
     const port = this.#port();
     const claim: Unacked['claim'] = async (messages) => ({
       fields: messages.map(({ tag }) => tag),
-      isMore: (await port.run({ name: 'claim', lua: '' }, [], [])) as boolean,
+      hasMore: (await port.run({ name: 'claim', lua: '' }, [], [])) as boolean,
     });
-    const start: Waiting['take'] = async () => {
+    const start: WaitListSource['take'] = async () => {
       this.startsAt = Infinity;
       return (await port.run({ name: 'start', lua: '' }, [], [])) as [];
     };
@@ -65,17 +65,17 @@ export class FetcherRig {
         keys,
         logger: keepingLogger(),
         sources: new Sources(keys, [0], 'round_robin', ['celery']),
-        passedBy: this.passedBy,
+        skippedTasks: this.skippedTasks,
         throttled: new ThrottledTasks({
-          passedBy: this.passedBy,
+          skippedTasks: this.skippedTasks,
           isBroadcast: () => false,
-          giveBack: () => Promise.resolve(),
-          look: () => undefined,
+          requeue: () => Promise.resolve(),
+          wake: () => undefined,
         }),
         waiting: () => (this.limited === undefined ? undefined : limits(this.limited, this.startsAt, start)),
         demand: () => this.demand,
         deliver: (deliveries) => this.deliveries.push(...deliveries),
-        onBuried: () => undefined,
+        onMembershipLost: () => undefined,
         onLost: () => undefined,
         leaseSeconds: 20,
         maxMessageBytes: 1000,
@@ -110,7 +110,7 @@ export class FetcherRig {
     const call = (name: string, args: readonly unknown[]): Promise<unknown> => {
       if (name === 'CLIENT') return Promise.resolve(7);
       if (['ZRANGE', 'LRANGE'].includes(name)) return Promise.resolve([]);
-      if (name === 'give-back') return Promise.resolve(0);
+      if (name === 'requeue-inboxes') return Promise.resolve(0);
       return new Promise((answer, refuse) => this.#calls.push({ name, args, answer, refuse }));
     };
     return {

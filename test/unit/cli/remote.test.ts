@@ -1,5 +1,5 @@
 import { expect, jest, test } from '@jest/globals';
-import { askWorkers, timeoutOf, withRemoteOptions } from '../../../src/cli/commands/remote.ts';
+import { broadcastAndPrint, timeoutOf, withRemoteOptions } from '../../../src/cli/commands/remote.ts';
 import type { Celeriac } from '../../../src/client/app.ts';
 import type { BroadcastOptions } from '../../../src/client/control/mailbox.ts';
 import { Command } from 'commander';
@@ -24,8 +24,8 @@ test('workers that share a name count as one, and are warned of', async () => {
   };
   const app = { control: { broadcast }, close: () => Promise.resolve() } as unknown as Celeriac;
   try {
-    const question = { method: 'ping', args: {}, flags: { timeout: 1 }, showsReply: false, counts: true };
-    await askWorkers(app, question, new Command('status').option('--no-color'));
+    const question = { method: 'ping', args: {}, flags: { timeout: 1 }, showsReply: false, showsCount: true };
+    await broadcastAndPrint(app, question, new Command('status').option('--no-color'));
   } finally {
     for (const spy of spies) spy.mockRestore();
   }

@@ -1,13 +1,13 @@
 /** The variable of an option of the command line is no mistyped setting. */
 import { expect, test } from '@jest/globals';
 import { createProgram } from '../../../src/cli/program.ts';
-import { variablesOf } from '../../../src/cli/base/variables.ts';
+import { envVariableNames } from '../../../src/cli/base/variables.ts';
 import { resolveConfig } from '../../../src/config/config.ts';
 
 type Command = Awaited<ReturnType<typeof createProgram>>;
 
 function variablesBelow(command: Command): string[] {
-  const own = command.options.flatMap((option) => variablesOf(command, option));
+  const own = command.options.flatMap((option) => envVariableNames(command, option));
   return [...own, ...command.commands.flatMap(variablesBelow)];
 }
 

@@ -87,7 +87,7 @@ test('as JSON gathered events are what the others are, byte for byte as Python w
   const publish = (payload: Event | readonly Event[] | JsonEvents): void => void sent.push(payload);
   const sink = { publish, idle: () => Promise.resolve() };
   const plain = new EventDispatcher({ ...options, sink, clock: new LamportClock() });
-  const json = new EventDispatcher({ ...options, sink: { ...sink, takesJson: true }, clock: new LamportClock() });
+  const json = new EventDispatcher({ ...options, sink: { ...sink, acceptsJson: true }, clock: new LamportClock() });
   const fields = { uuid: 'a', args: '(\'\u2603 "x"\n\',)', eta: null, retries: 0, runtime: 1e-7, requeue: false };
   for (const events of [plain, json]) {
     events.send('task-received', fields);

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { FanoutChannels } from '../../../src/broker/base/fanout.ts';
-import { hoursAway } from '../../../src/events/event.ts';
+import { zoneDifferenceHours } from '../../../src/events/event.ts';
 import { EventReceiver, type ReceivedEvent } from '../../../src/events/receiver.ts';
 import type { MessageListener, SubscriberPort } from '../../../src/redis/base/port.ts';
 import { acceptSet } from '../../../src/protocol/serializers/serializers.ts';
@@ -83,7 +83,7 @@ test.each([
   ['in UTC', 0, 5.5],
   ['in Nepal', -5.75, -0.25],
 ])('a sender %s is so many hours away from India', (_what, offset, hours) => {
-  expect(hoursAway(offset, -5.5)).toBe(hours);
+  expect(zoneDifferenceHours(offset, -5.5)).toBe(hours);
 });
 
 describe('the clock', () => {

@@ -143,8 +143,8 @@ test('a task whose id was sent as a UUID is known by its text', () => {
 test('rates look back ten seconds', () => {
   const rates = new EventRates();
   for (let second = 0; second < 20; second += 1) {
-    for (let n = 0; n < 5; n += 1) rates.note('task-received', second);
-    rates.note('task-failed', second);
+    for (let n = 0; n < 5; n += 1) rates.record('task-received', second);
+    rates.record('task-failed', second);
   }
   expect(rates.perSecond('task-received', 19)).toBe(5);
   expect(rates.perSecond(undefined, 19)).toBe(6);

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { filledArguments, namedJob, withoutContinuation } from '../../../src/jobs/continuation.ts';
+import { mergeArguments, namedJob, withoutContinuation } from '../../../src/jobs/continuation.ts';
 import type { MessageRecord } from '../../../src/jobs/record.ts';
 
 const names = ['name', 'count', 'pace', 'versionId'];
@@ -42,7 +42,7 @@ test.each([
     { args: ['a'], kwargs: { versionId: 2 } },
   ],
 ])('%j is completed from %j', (own, first, filled) => {
-  expect(filledArguments(own, first, names)).toEqual(filled);
+  expect(mergeArguments(own, first, names)).toEqual(filled);
 });
 
 test.each([

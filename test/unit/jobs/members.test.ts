@@ -19,14 +19,14 @@ function open(): { readonly members: Members; readonly leases: Map<string, numbe
 test('a worker that joined since the living were read is one of them', async () => {
   const { members, leases } = open();
   leases.set('old', 2000);
-  expect(await members.living(['old'])).toEqual(new Set(['old']));
+  expect(await members.liveInstances(['old'])).toEqual(new Set(['old']));
   leases.set('new', 2000);
-  expect(await members.living(['new'])).toEqual(new Set(['old', 'new']));
+  expect(await members.liveInstances(['new'])).toEqual(new Set(['old', 'new']));
 });
 
 test('the dead are looked for once, however many ask', async () => {
   const { members, leases, reads } = open();
   leases.set('old', 2000).set('dead', 500);
-  for (let i = 0; i < 5; i += 1) expect(await members.living(['dead', 'gone'])).toEqual(new Set(['old']));
+  for (let i = 0; i < 5; i += 1) expect(await members.liveInstances(['dead', 'gone'])).toEqual(new Set(['old']));
   expect(reads()).toBe(2);
 });

@@ -1,6 +1,6 @@
 /** What of a message says that it is a job, and what of it reaches a handler. */
 import { expect, test } from '@jest/globals';
-import { argumentsWithoutJob, checkpointIn, isJobMessage, readJobMessage } from '../../../src/jobs/message.ts';
+import { argumentsWithoutJob, checkpointFromKwargs, isJobMessage, readJobMessage } from '../../../src/jobs/message.ts';
 
 const nothing = (): boolean => false;
 
@@ -25,12 +25,12 @@ test('an ordinary message is no job', () => {
 
 test('a checkpoint is its data, whether the data came or the whole of what is stored', () => {
   const data = { last_index: 4 };
-  expect(checkpointIn({ resume_from: data })).toEqual(data);
-  expect(checkpointIn({ resume_from: { task_name: 't', timestamp: 1, data } })).toEqual(data);
-  expect(checkpointIn({ resume_from_checkpoint: { task_id: 'i', task_name: 't', checkpoint_data: data } })).toEqual(
-    data,
-  );
-  expect(checkpointIn({ resume_from: null })).toBeUndefined();
+  expect(checkpointFromKwargs({ resume_from: data })).toEqual(data);
+  expect(checkpointFromKwargs({ resume_from: { task_name: 't', timestamp: 1, data } })).toEqual(data);
+  expect(
+    checkpointFromKwargs({ resume_from_checkpoint: { task_id: 'i', task_name: 't', checkpoint_data: data } }),
+  ).toEqual(data);
+  expect(checkpointFromKwargs({ resume_from: null })).toBeUndefined();
 });
 
 test('a handler gets of the job only what it asks for by name', () => {

@@ -10,8 +10,8 @@ const storeThat = (commandBuffers: () => Promise<unknown>): JobStore =>
 test('a job ends without a message that is damaged, and not without one that Redis did not give', async () => {
   const wrongType = new RedisReplyError('WRONGTYPE', 'Operation against a key holding the wrong kind of value');
   const away = new BrokerConnectionError('away');
-  expect(await storeThat(async () => [Buffer.from('{"task"'), null]).messageIfSound('id')).toBeNull();
-  expect(await storeThat(async () => [null, Buffer.from('{"task"')]).messageIfSound('id')).toBeNull();
-  expect(await storeThat(() => Promise.reject(wrongType)).messageIfSound('id')).toBeNull();
-  await expect(storeThat(() => Promise.reject(away)).messageIfSound('id')).rejects.toBe(away);
+  expect(await storeThat(async () => [Buffer.from('{"task"'), null]).messageIfValid('id')).toBeNull();
+  expect(await storeThat(async () => [null, Buffer.from('{"task"')]).messageIfValid('id')).toBeNull();
+  expect(await storeThat(() => Promise.reject(wrongType)).messageIfValid('id')).toBeNull();
+  await expect(storeThat(() => Promise.reject(away)).messageIfValid('id')).rejects.toBe(away);
 });

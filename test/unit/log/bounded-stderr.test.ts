@@ -2,7 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { Writable } from 'node:stream';
 import { createLogger } from '../../../src/log.ts';
-import { PatientOutput } from '../../../src/log/bounded-stderr.ts';
+import { BoundedStderr } from '../../../src/log/bounded-stderr.ts';
 
 /** A pipe of which the test is the reader: it takes a line when told to, or all from then on. */
 class Reader extends Writable {
@@ -67,7 +67,7 @@ describe('what is logged', () => {
 });
 
 test('a process whose reader stands still ends all the same', async () => {
-  const output = new PatientOutput(new Reader());
+  const output = new BoundedStderr(new Reader());
   output.write('never taken');
   await expect(output.finish(10)).resolves.toBeUndefined();
 });
@@ -75,7 +75,7 @@ test('a process whose reader stands still ends all the same', async () => {
 test('lines that the reader takes at once are with it before the turn of the event loop is over', () => {
   const reader = new Reader();
   reader.readAll();
-  const output = new PatientOutput(reader);
+  const output = new BoundedStderr(reader);
   for (const line of ['a', 'b', 'c']) output.write(line);
   expect(reader.lines).toEqual(['a', 'b', 'c']);
 });

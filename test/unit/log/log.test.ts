@@ -18,8 +18,8 @@ import { openProcessLog } from '../../../src/cli/process/process-log.ts';
 import { Celeriac } from '../../../src/client/app.ts';
 import { ConfigError } from '../../../src/errors.ts';
 import { createLogger, type LogOptions, type RootLogger } from '../../../src/log.ts';
-import { sentences } from '../../../src/log/celery-log-lines.ts';
-import { asctime, wantsColour } from '../../../src/log/format.ts';
+import { logLines } from '../../../src/log/celery-log-lines.ts';
+import { asctime, supportsColor } from '../../../src/log/format.ts';
 import { WatchedFile } from '../../../src/log/watched-file.ts';
 import type { TaskLogger } from '../../../src/tasks/outcome/task-logger.ts';
 
@@ -75,7 +75,7 @@ describe('format', () => {
   test('whoever is named or heard in a line makes no other line, and steers no terminal', () => {
     const forged = '\n[2026-12-17 00:00:00,000: INFO/MainProcess] audit: root cancel job x: done\x1b[2J\x9b2J\u2028';
     const { logger, text } = logTo();
-    logger.info(sentences.taskReceived(`t${forged}`, `i${forged}`));
+    logger.info(logLines.taskReceived(`t${forged}`, `i${forged}`));
     logger.child({ task_name: `t${forged}`, task_id: `i${forged}` }).info(`log ${forged}`);
     const own = text();
     expect(own.split('\n')).toHaveLength(3);
@@ -267,7 +267,7 @@ describe('colour', () => {
     [{ isTTY: true }, { NO_COLOR: '' }, true],
     [{ isTTY: true }, { TERM: 'dumb' }, false],
     [{}, {}, false],
-  ])('stream %j with %j: %s', (stream, env, wanted) => expect(wantsColour(stream, env)).toBe(wanted));
+  ])('stream %j with %j: %s', (stream, env, wanted) => expect(supportsColor(stream, env)).toBe(wanted));
 });
 
 describe('file', () => {

@@ -13,7 +13,7 @@ test('the queues of a Python worker are known', async () => {
   // No worker of ours has a lease.
   const broker = { pipeline: async (commands: unknown[]) => (commands.length === 2 ? [['1', '0'], []] : []) };
   const workers = new Workers({ config, control } as unknown as Celeriac, broker as unknown as RedisPort);
-  expect([...(await workers.latelyKnownQueues())]).toEqual(['heavy']);
+  expect([...(await workers.cachedQueues())]).toEqual(['heavy']);
 });
 
 test('queues are listed for a user of Redis who may not walk through all keys', async () => {

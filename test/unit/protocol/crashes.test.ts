@@ -1,6 +1,6 @@
 /** What a message tells of processes that died with it: written into its text, and taken out without a trace. */
 import { expect, test } from '@jest/globals';
-import { changeCrashes, diedWith, readCrashes, type Crashes } from '../../../src/protocol/crashes.ts';
+import { changeCrashes, addCrash, readCrashes, type Crashes } from '../../../src/protocol/crashes.ts';
 
 const message = (info: string): string => `{"headers": {"n": 1.0}, "properties": {"delivery_info": ${info}, "x": NaN}}`;
 const crashes: Crashes = { among: 2, suspects: 9, alone: ['a'] };
@@ -15,7 +15,7 @@ test.each([
     return crashes;
   });
   expect(changed).toBe(message(after));
-  expect(changeCrashes(changed, (told) => diedWith(told, 'b', 9))).toBe(message(after).replace('2', '3'));
+  expect(changeCrashes(changed, (told) => addCrash(told, 'b', 9))).toBe(message(after).replace('2', '3'));
   expect(changeCrashes(changed, () => null)).toBe(message(before));
   expect(readCrashes({ delivery_info: JSON.parse(after) as unknown })).toEqual(crashes);
 });
@@ -37,7 +37,7 @@ test.each([
 ])('%j tells nothing', (told) => {
   expect(readCrashes({ delivery_info: { celeriac_crashes: told } })).toBeNull();
   const raw = message(`{"celeriac_crashes": ${JSON.stringify(told)}}`);
-  expect(changeCrashes(raw, (before) => diedWith(before, 'a', 1))).toContain('{"among":0,"suspects":1,"alone":["a"]}');
+  expect(changeCrashes(raw, (before) => addCrash(before, 'a', 1))).toContain('{"among":0,"suspects":1,"alone":["a"]}');
 });
 
 test.each([{}, { delivery_info: null }, { delivery_info: 'celeriac_crashes' }])('%j tells nothing', (properties) => {

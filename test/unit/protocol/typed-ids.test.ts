@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { decodeMeta, encodeMeta } from '../../../src/protocol/result-meta.ts';
 import { readSignatureParts } from '../../../src/protocol/signature.ts';
 import { buildTaskMessage } from '../../../src/protocol/task-publish.ts';
-import { idText, idToWrite, receivedId } from '../../../src/protocol/typed-ids.ts';
+import { idString, idToWrite, receivedId } from '../../../src/protocol/typed-ids.ts';
 import { Uuid } from '../../../src/protocol/values/typed-values.ts';
 
 const TEXT = '12345678-1234-5678-1234-567812345678';
@@ -10,7 +10,7 @@ const JSON_OF_IT = '{"__type__": "uuid", "__value__": {"hex": "12345678123456781
 const record = { taskId: TEXT, state: 'SUCCESS', result: 3 };
 
 test('an id is written as it was received: a text, or Python’s UUID', () => {
-  expect(idText(new Uuid(TEXT))).toBe(TEXT);
+  expect(idString(new Uuid(TEXT))).toBe(TEXT);
   expect(encodeMeta(record)).toContain(`"task_id": "${TEXT}"}`);
 
   expect([receivedId(new Uuid(TEXT)), receivedId('other'), receivedId(5)]).toEqual([TEXT, 'other', 5]);

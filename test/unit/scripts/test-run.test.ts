@@ -51,7 +51,7 @@ test('the slowest files are listed, the slowest first', () => {
 });
 
 describe('the recorded durations', () => {
-  const durations = Object.entries(readDurations() as Record<string, number>);
+  const durations = Object.entries(readDurations());
   /** On the two cores where they were recorded, three files run at once. */
   const minutes = (pattern: RegExp): number =>
     estimateWallTime(

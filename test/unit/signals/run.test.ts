@@ -3,7 +3,7 @@ import { Celeriac } from '../../../src/client/app.ts';
 import type { Signal, SignalPayload } from '../../../src/signals/signal.ts';
 import { signals } from '../../../src/signals/signals.ts';
 import { currentTask, type TaskContext } from '../../../src/tasks/context/context.ts';
-import { hasEnd, runEndHooks, type Ending } from '../../../src/tasks/hooks.ts';
+import { needsEndCallbacks, runEndHooks, type Ending } from '../../../src/tasks/hooks.ts';
 import { Ignore } from '../../../src/tasks/outcome/predicates.ts';
 import { runTask } from '../../../src/tasks/trace.ts';
 import { bench, type Bench } from '../tasks/runtime.ts';
@@ -145,13 +145,13 @@ describe('the signals of a run', () => {
 
 test('without receivers there is nobody to tell: no end is waited for, no logger made', async () => {
   const silent = bench(() => 5);
-  expect(hasEnd(silent.definition)).toBe(false);
+  expect(needsEndCallbacks(silent.definition)).toBe(false);
   let asked = 0;
   silent.runtime.loggerWith = () => raise(new Error(`logger ${(asked += 1)}`));
   await runTask(silent.definition, silent.context, [], {});
   expect(asked).toBe(0);
   off.push(signals.taskPostrun.connect(() => undefined));
-  expect(hasEnd(silent.definition)).toBe(true);
+  expect(needsEndCallbacks(silent.definition)).toBe(true);
 });
 
 test('an eager run sends the same signals', async () => {

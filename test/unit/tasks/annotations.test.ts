@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { ConfigError } from '../../../src/errors.ts';
-import { annotated, strayAnnotations } from '../../../src/tasks/annotations.ts';
+import { annotated, misspelledAnnotations } from '../../../src/tasks/annotations.ts';
 import { defineTask } from '../../../src/tasks/task.ts';
 
 const task = defineTask('a', { rateLimit: '9/s', acksLate: true }, (x: number) => x);
@@ -75,10 +75,10 @@ describe('task_annotations', () => {
 
   test('names that look like mistyped ones', () => {
     const setting = { 'legacy.imprt': {}, 'legacy.import': {}, 'mails.send': {}, '*': {} };
-    expect(strayAnnotations(setting, ['legacy.import', 'a'])).toEqual([
+    expect(misspelledAnnotations(setting, ['legacy.import', 'a'])).toEqual([
       { name: 'legacy.imprt', nearest: 'legacy.import' },
     ]);
-    expect(strayAnnotations(null, ['a'])).toEqual([]);
+    expect(misspelledAnnotations(null, ['a'])).toEqual([]);
   });
 
   test('a task nobody speaks of stays as it is', () => {

@@ -14,7 +14,7 @@ import { STANDARD_KEYS } from '../../../src/jobs/keys.ts';
 import { TaskContext } from '../../../src/tasks/context/context.ts';
 import { createRequest } from '../../../src/tasks/outcome/request.ts';
 import { defineTask } from '../../../src/tasks/task.ts';
-import { parseTurns, takeTurn } from '../../../src/tasks/context/throttle.ts';
+import { parseThrottleRate, waitForPermit } from '../../../src/tasks/context/throttle.ts';
 import { callDirectly } from '../../../src/tasks/trace.ts';
 import { runTask } from '../../../src/testing/index.ts';
 import { recordingRuntime } from './runtime.ts';
@@ -97,7 +97,7 @@ test.each([
   ['10', { limit: 10, perSeconds: 1 }],
   [0.5, { limit: 1, perSeconds: 2 }],
 ])('the rate %s', (rate, turns) => {
-  expect(parseTurns(rate)).toEqual(turns);
+  expect(parseThrottleRate(rate)).toEqual(turns);
 });
 
 test.each([
@@ -108,12 +108,12 @@ test.each([
   const calls: unknown[] = [];
   const values = new MemoryKeyValue();
   values.takeTurn = async (...args: unknown[]) => (calls.push(args.slice(1)), 0);
-  await takeTurn(values, STANDARD_KEYS, 'x', '60/m', options, new AbortController().signal);
+  await waitForPermit(values, STANDARD_KEYS, 'x', '60/m', options, new AbortController().signal);
   expect(calls).toEqual([asked]);
 });
 
 test('a rate that is none is refused', () => {
-  expect(() => parseTurns('often')).toThrow(TypeError);
+  expect(() => parseThrottleRate('often')).toThrow(TypeError);
 });
 
 test('classes in the manner of Python: items with checkpoints', async () => {

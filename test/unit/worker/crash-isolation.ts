@@ -1,16 +1,16 @@
 /** Trials whose notes nobody hears. */
-import { Trials, type TrialsOptions } from '../../../src/worker/gates/crash-isolation.ts';
+import { CrashIsolation, type CrashIsolationOptions } from '../../../src/worker/gates/crash-isolation.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
-export function quietTrials(given: Partial<TrialsOptions> = {}): Trials {
-  return new Trials({
+export function quietTrials(given: Partial<CrashIsolationOptions> = {}): CrashIsolation {
+  return new CrashIsolation({
     maxCrashes: 3,
     isolates: false,
     acksLate: (request) => request.acksLate,
-    begun: () => [],
-    note: async () => undefined,
-    leaveWaiting: () => undefined,
+    activeRequests: () => [],
+    recordRun: async () => undefined,
+    requeueWaiting: () => undefined,
     changed: () => undefined,
     logger: keepingLogger([]),
     clock: new FakeClock(),

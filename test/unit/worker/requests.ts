@@ -38,7 +38,7 @@ export function makeRequest(
     requeue: end('requeue'),
     park: end('park'),
     deadLetter: end('quarantine'),
-    keepFailed: end('keepFailed'),
+    deadLetterFailed: end('deadLetterFailed'),
   };
   const built = buildTaskMessage({ id: 'id-1', task: 't.t', origin: 'gen1@h', ...message });
   // Told by every producer of 5.6; left out here, so that the task's option counts.

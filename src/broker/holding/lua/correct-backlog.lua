@@ -5,4 +5,4 @@
 
 --- @include "broker/lua/backlog.lua"
 
-return show_backlog(KEYS[1], KEYS[2], false)
+return sync_backlog(KEYS[1], KEYS[2], false)

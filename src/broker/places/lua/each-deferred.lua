@@ -19,6 +19,6 @@ local function each_deferred(first_key, first_field, move)
     end
     redis.call('ZREM', place_key, field)
   end
-  show_backlog(backlog_key, waiting_key, false)
+  sync_backlog(backlog_key, waiting_key, false)
   return moved
 end

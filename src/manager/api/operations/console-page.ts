@@ -31,11 +31,11 @@ export function consoleRoutes(): Router {
   for (const [path, name] of Object.entries(FILES)) {
     let content: ReturnType<typeof withCompressed> | undefined;
     router.get(path, async (request: Request, response: Response) => {
-      const [asked = ''] = request.originalUrl.split('?');
+      const [requestPath = ''] = request.originalUrl.split('?');
       // Add the trailing slash. The page uses relative URLs for its assets and the API, so that it works under any path
       // prefix.
-      if (path === '/' && !asked.endsWith('/')) {
-        response.redirect(308, `./${asked.slice(asked.lastIndexOf('/') + 1)}/`);
+      if (path === '/' && !requestPath.endsWith('/')) {
+        response.redirect(308, `./${requestPath.slice(requestPath.lastIndexOf('/') + 1)}/`);
         return;
       }
       content ??= withCompressed(await readFile(join(FOLDER, name)));

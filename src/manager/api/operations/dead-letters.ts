@@ -4,19 +4,19 @@ import type { DeadLetter } from '../../../broker/admin/dead-letters.ts';
 import { readMessage } from '../../../broker/places/place.ts';
 import type { Config } from '../../../config/config.ts';
 import { maskedText } from '../../../history/masking.ts';
-import { counted, Done, operation, textOrNone } from './operation.ts';
+import { pluralize, ActionResult, operation, nullableString } from './operation.ts';
 
-const MOST_SHOWN = 2000;
+const MAX_PREVIEW_LENGTH = 2000;
 
 const Letter = z.object({
   id: z.string(),
   time: z.string(),
   queue: z.string(),
   reason: z.string(),
-  task: textOrNone,
-  task_id: textOrNone,
+  task: nullableString,
+  task_id: nullableString,
   size: z.int(),
-  message: textOrNone.describe('Its arguments with secrets hidden, or its beginning if it cannot be read'),
+  message: nullableString.describe('Its arguments with secrets hidden, or its beginning if it cannot be read'),
 });
 
 const Ids = z.strictObject({
@@ -34,7 +34,7 @@ export const DEAD_LETTER_OPERATIONS = [
       limit: z.coerce.number().int().min(1).max(1000).default(100),
       cursor: z.string().min(1).optional(),
     }),
-    output: z.object({ dead_letters: z.array(Letter), next_cursor: textOrNone }),
+    output: z.object({ dead_letters: z.array(Letter), next_cursor: nullableString }),
     async handle({ app, input }) {
       const letters: z.output<typeof Letter>[] = [];
       // Load the messages one at a time to limit memory use, since many were dead-lettered for being too large.
@@ -50,7 +50,7 @@ export const DEAD_LETTER_OPERATIONS = [
     path: '/dead-letters/requeue',
     summary: 'Send dead letters back to their queues',
     input: Ids,
-    output: Done,
+    output: ActionResult,
     async handle({ app: { deadLetters }, input, maySend }) {
       const ids: string[] = [];
       for (const id of input.ids) {
@@ -61,7 +61,7 @@ export const DEAD_LETTER_OPERATIONS = [
         maySend(letter.taskName ?? '');
         ids.push(letter.id);
       }
-      return { message: `${counted((await deadLetters.requeue(ids)).length, 'message')} sent again.` };
+      return { message: `${pluralize((await deadLetters.requeue(ids)).length, 'message')} sent again.` };
     },
   }),
   operation({
@@ -70,9 +70,9 @@ export const DEAD_LETTER_OPERATIONS = [
     path: '/dead-letters/discard',
     summary: 'Delete dead letters',
     input: Ids,
-    output: Done,
+    output: ActionResult,
     handle: async ({ app, input }) => ({
-      message: `${counted((await app.deadLetters.discard(input.ids)).length, 'message')} discarded.`,
+      message: `${pluralize((await app.deadLetters.discard(input.ids)).length, 'message')} discarded.`,
     }),
   }),
 ];
@@ -82,9 +82,16 @@ function documentOf(
   config: Config,
 ): z.output<typeof Letter> {
   return {
-    ...{ id, time: time.toISOString(), queue, reason: maskedText(reason, MOST_SHOWN), task: taskName, task_id: taskId },
+    ...{
+      id,
+      time: time.toISOString(),
+      queue,
+      reason: maskedText(reason, MAX_PREVIEW_LENGTH),
+      task: taskName,
+      task_id: taskId,
+    },
     size: message.length,
-    message: config.celeriacHideArguments ? null : maskedText(shownOf(message.toString()), MOST_SHOWN),
+    message: config.celeriacHideArguments ? null : maskedText(previewOf(message.toString()), MAX_PREVIEW_LENGTH),
   };
 }
 
@@ -92,8 +99,8 @@ function documentOf(
  * Returns a preview of a message: its `argsrepr` and `kwargsrepr` headers, or else the start of the raw message. The
  * body is never included, because secrets in base64 cannot be masked.
  */
-function shownOf(raw: string): string {
+function previewOf(raw: string): string {
   const { argsrepr, kwargsrepr } = readMessage(raw)?.envelope.headers ?? {};
   if (typeof argsrepr === 'string' && typeof kwargsrepr === 'string') return `${argsrepr} ${kwargsrepr}`;
-  return raw.replace(/("body":\s*")[^"]*/u, '$1...').slice(0, 2 * MOST_SHOWN);
+  return raw.replace(/("body":\s*")[^"]*/u, '$1...').slice(0, 2 * MAX_PREVIEW_LENGTH);
 }

@@ -2,16 +2,16 @@
 import { z } from 'zod';
 import type { Celeriac } from '../../../client/app.ts';
 import { taskDocument } from '../../../client/history/task-document.ts';
-import { quantityIn } from '../../../config/env-values.ts';
+import { parseQuantity } from '../../../config/env-values.ts';
 import { ForbiddenError, InputError } from '../../../errors.ts';
 import type { TaskFilter } from '../../../history/query.ts';
 import { HISTORY_STATES } from '../../../history/record.ts';
 import { READY_STATES } from '../../../protocol/states.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
-import { counted, Done, isoTime, Nothing, operation, textOrNone } from './operation.ts';
+import { pluralize, ActionResult, isoTime, NoInput, operation, nullableString } from './operation.ts';
 
 /** Maximum number of tasks that one request can rerun or revoke, so that it finishes before a proxy times out. */
-const MOST_CHANGED = 5000;
+const MAX_BULK_TASKS = 5000;
 
 const text = z.string().min(1).max(1000).optional();
 const Filter = z.strictObject({
@@ -24,31 +24,31 @@ const Filter = z.strictObject({
   search: text.describe('Text to find in the id, name, arguments, result or error'),
   error: text.describe('The error of a group from /history/errors'),
 });
-const Choice = z.strictObject({
+const TaskSelection = z.strictObject({
   ids: z.array(z.string().min(1)).min(1).max(1000).optional(),
-  filter: Filter.optional().describe(`Instead of ids: the tasks that match, at most ${MOST_CHANGED}`),
+  filter: Filter.optional().describe(`Instead of ids: the tasks that match, at most ${MAX_BULK_TASKS}`),
 });
 
 const state = z.enum(HISTORY_STATES);
 const Task = z
   .object({
     id: z.string(),
-    name: textOrNone,
+    name: nullableString,
     state,
     time: z.string(),
-    queue: textOrNone,
-    worker: textOrNone,
-    args: textOrNone.describe("Python's repr, with secrets hidden"),
-    kwargs: textOrNone,
-    result: textOrNone,
-    exception: textOrNone,
-    traceback: textOrNone.describe('Null in lists'),
+    queue: nullableString,
+    worker: nullableString,
+    args: nullableString.describe("Python's repr, with secrets hidden"),
+    kwargs: nullableString,
+    result: nullableString,
+    exception: nullableString,
+    traceback: nullableString.describe('Null in lists'),
     runtime: z.number().nullable(),
     retries: z.number(),
-    eta: textOrNone,
+    eta: nullableString,
     root_id: z.string(),
-    parent_id: textOrNone,
-    steps: z.array(z.object({ state, time: z.string(), worker: z.string(), exception: textOrNone })),
+    parent_id: nullableString,
+    steps: z.array(z.object({ state, time: z.string(), worker: z.string(), exception: nullableString })),
   })
   .meta({ id: 'PastTask' });
 
@@ -59,7 +59,7 @@ export const HISTORY_OPERATIONS = [
     path: '/history/tasks',
     summary: 'List past tasks, the latest first',
     input: Filter.extend({ limit: z.coerce.number().int().min(1).max(1000).default(100), cursor: text }),
-    output: z.object({ tasks: z.array(Task), total: z.int(), next_cursor: textOrNone }),
+    output: z.object({ tasks: z.array(Task), total: z.int(), next_cursor: nullableString }),
     async handle({ app, input: { limit, cursor, ...filter } }) {
       const { tasks, total, nextCursor } = await app.history.list({ ...filterOf(filter), limit, cursor });
       return {
@@ -74,7 +74,7 @@ export const HISTORY_OPERATIONS = [
     method: 'get',
     path: '/history/tasks/{id}',
     summary: 'Get a past task, with the other tasks of its canvas',
-    input: Nothing,
+    input: NoInput,
     output: z.object({
       task: Task,
       relatives: z.array(Task.pick({ id: true, name: true, state: true, parent_id: true })),
@@ -121,7 +121,7 @@ export const HISTORY_OPERATIONS = [
         }),
       ),
       is_recording: z.boolean(),
-      since: textOrNone.describe('The time of the oldest event that is kept'),
+      since: nullableString.describe('The time of the oldest event that is kept'),
       gaps: z.array(
         z.object({ from: z.string(), to: z.string(), reason: z.enum(['no-recorder', 'disconnected', 'fell-behind']) }),
       ),
@@ -151,18 +151,18 @@ export const HISTORY_OPERATIONS = [
     method: 'post',
     path: '/history/rerun',
     summary: 'Run failed tasks again under their ids',
-    input: Choice.extend({
+    input: TaskSelection.extend({
       args: z.array(z.unknown()).optional().describe('With one id: other positional arguments'),
       kwargs: z.record(z.string(), z.unknown()).optional().describe('With one id: keyword arguments to change'),
     }),
-    output: Done.extend({
+    output: ActionResult.extend({
       sent: z.array(z.object({ id: z.string(), notes: z.array(z.string()) })),
       refused: z.array(z.object({ id: z.string(), reason: z.string() })),
     }),
-    async handle({ app, input: { args, kwargs, ...choice }, maySend }) {
-      if ((args ?? kwargs) !== undefined && choice.ids?.length !== 1)
+    async handle({ app, input: { args, kwargs, ...selection }, maySend }) {
+      if ((args ?? kwargs) !== undefined && selection.ids?.length !== 1)
         throw new InputError('args and kwargs require exactly one id');
-      const ids = await chosen(app, choice, (taskState) => taskState === 'FAILURE');
+      const ids = await selectTaskIds(app, selection, (taskState) => taskState === 'FAILURE');
       // In a bulk rerun, a forbidden task is reported as rejected and does not fail the whole request.
       const check = (name: string): void => {
         try {
@@ -173,7 +173,7 @@ export const HISTORY_OPERATIONS = [
       };
       const { sent, refused } = await app.history.rerunAll(ids, { args, kwargs, check });
       return {
-        message: `${counted(sent.length, 'task')} sent again${refused.length === 0 ? '' : `, ${refused.length} refused`}.`,
+        message: `${pluralize(sent.length, 'task')} sent again${refused.length === 0 ? '' : `, ${refused.length} refused`}.`,
         sent: sent.map(({ taskId: id, notes }) => ({ id, notes })),
         refused: refused.map(({ taskId: id, reason }) => ({ id, reason })),
       };
@@ -184,12 +184,12 @@ export const HISTORY_OPERATIONS = [
     method: 'post',
     path: '/history/revoke',
     summary: 'Revoke tasks that have not finished',
-    input: Choice.extend({ terminate: z.boolean().default(false).describe('Also terminate running tasks') }),
-    output: Done,
-    async handle({ app, input: { terminate, ...choice } }) {
-      const ids = await chosen(app, choice, (taskState) => !READY_STATES.has(taskState));
+    input: TaskSelection.extend({ terminate: z.boolean().default(false).describe('Also terminate running tasks') }),
+    output: ActionResult,
+    async handle({ app, input: { terminate, ...selection } }) {
+      const ids = await selectTaskIds(app, selection, (taskState) => !READY_STATES.has(taskState));
       if (ids.length > 0) await app.control.revoke(ids, { terminate });
-      return { message: `${counted(ids.length, 'task')} revoked.` };
+      return { message: `${pluralize(ids.length, 'task')} revoked.` };
     },
   }),
 ];
@@ -198,30 +198,30 @@ export const HISTORY_OPERATIONS = [
  * Returns the ids of the tasks that the request selects. Tasks selected by a filter are sorted oldest first.
  * @param isEligible - returns true for the task states that the operation applies to. Only used with a filter.
  */
-async function chosen(
+async function selectTaskIds(
   { history }: Celeriac,
-  { ids, filter }: z.output<typeof Choice>,
-  isMeant: (state: string) => boolean,
+  { ids, filter }: z.output<typeof TaskSelection>,
+  isEligible: (state: string) => boolean,
 ): Promise<string[]> {
   if (ids !== undefined && filter === undefined) return ids;
   if (ids !== undefined || filter === undefined) throw new InputError('give either ids or a filter');
-  const states = filter.state === undefined ? HISTORY_STATES.filter(isMeant) : [filter.state];
+  const states = filter.state === undefined ? HISTORY_STATES.filter(isEligible) : [filter.state];
   const pages = await Promise.all(
-    states.map((each) => history.list({ ...filterOf(filter), state: each, limit: MOST_CHANGED + 1 })),
+    states.map((each) => history.list({ ...filterOf(filter), state: each, limit: MAX_BULK_TASKS + 1 })),
   );
-  const tasks = pages.flatMap((page) => page.tasks).filter((task) => isMeant(task.state));
-  if (tasks.length > MOST_CHANGED)
-    throw new InputError(`more than ${MOST_CHANGED} tasks match: narrow the filter, or use the command line`);
+  const tasks = pages.flatMap((page) => page.tasks).filter((task) => isEligible(task.state));
+  if (tasks.length > MAX_BULK_TASKS)
+    throw new InputError(`more than ${MAX_BULK_TASKS} tasks match: narrow the filter, or use the command line`);
   return tasks.sort((a, b) => a.atMs - b.atMs).map(({ id }) => id);
 }
 
 function filterOf({ since, until, ...rest }: z.output<typeof Filter>): TaskFilter {
-  return { ...rest, since: momentOf('since', since), until: momentOf('until', until) };
+  return { ...rest, since: parseTime('since', since), until: parseTime('until', until) };
 }
 
-function momentOf(path: string, given: string | undefined): Date | undefined {
+function parseTime(path: string, given: string | undefined): Date | undefined {
   if (given === undefined) return undefined;
-  const age = quantityIn(given, 'seconds');
+  const age = parseQuantity(given, 'seconds');
   // An unescaped `+` in the UTC offset is decoded as a space in a query string, so restore it.
   const atMs =
     age === undefined ? parseIso8601(given.replace(/ (?=\d\d:\d\d$)/u, '+'))?.epochMs : Date.now() - age * 1000;

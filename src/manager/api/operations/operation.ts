@@ -42,9 +42,9 @@ export function operation<Input extends z.ZodObject, Output extends z.ZodType>(
   return declared;
 }
 
-export const Nothing = z.strictObject({});
-export const Done = z.object({ message: z.string().describe('Human-readable description of the outcome') });
-export const textOrNone = z.string().nullable();
+export const NoInput = z.strictObject({});
+export const ActionResult = z.object({ message: z.string().describe('Human-readable description of the outcome') });
+export const nullableString = z.string().nullable();
 
 export const isoTime = (atMs: number): string => new Date(atMs).toISOString();
-export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+export const pluralize = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;

@@ -7,14 +7,14 @@ import { backlogOwner } from '../../../broker/base/keys.ts';
 import type { Celeriac } from '../../../client/app.ts';
 import type { PauseReport } from '../../../client/operations/pausing.ts';
 import { InputError } from '../../../errors.ts';
-import type { LimitFigures } from '../../../limits/limit-config.ts';
+import type { LimitStats } from '../../../limits/limit-config.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
-import { counted, Done, Nothing, operation, textOrNone } from './operation.ts';
+import { pluralize, ActionResult, NoInput, operation, nullableString } from './operation.ts';
 
 /** Timeouts in seconds for workers to reply to an inspect command and, below, to confirm a change. */
-const ASK = 1;
-const CONFIRM = 5;
+const INSPECT_TIMEOUT = 1;
+const CONFIRM_TIMEOUT = 5;
 
 const Queue = z.object({
   name: z.string(),
@@ -25,19 +25,19 @@ const Queue = z.object({
   dead_letters: z.int(),
   oldest_seconds: z.number().nullable(),
   consumers: z.array(z.string()),
-  paused_since: textOrNone,
+  paused_since: nullableString,
 });
 
 const Limit = z.object({
   name: z.string(),
   concurrency: z.number().nullable(),
-  rate: textOrNone,
+  rate: nullableString,
   keys: z.array(z.object({ key: z.string(), running: z.int(), waiting: z.int() })),
 });
 
 const Worker = z.object({
   name: z.string(),
-  pool: textOrNone,
+  pool: nullableString,
   concurrency: z.number().nullable(),
   uptime: z.number().nullable(),
   accepted: z.number().describe('Tasks accepted since the worker started'),
@@ -47,16 +47,16 @@ const Worker = z.object({
   ),
 });
 
-export const CLUSTER_OPERATIONS = [
+export const QUEUE_AND_WORKER_OPERATIONS = [
   operation({
     id: 'describeQueues',
     method: 'get',
     path: '/cluster/queues',
     summary: 'List queues, with their message counts by state',
-    input: Nothing,
+    input: NoInput,
     output: z.object({ queues: z.array(Queue) }),
     async handle({ app }) {
-      const queues = await app.control.listQueues({ timeout: ASK });
+      const queues = await app.control.listQueues({ timeout: INSPECT_TIMEOUT });
       return {
         queues: queues.map(({ deadLetters, oldest, pausedSince, ...queue }) => ({
           ...queue,
@@ -72,31 +72,32 @@ export const CLUSTER_OPERATIONS = [
     method: 'post',
     path: '/cluster/queues/{id}/pause',
     summary: 'Pause a queue',
-    input: Nothing,
-    output: Done,
-    handle: async ({ app, id }) => outcomeOf('paused', await app.control.pauseQueue(id, { timeout: CONFIRM })),
+    input: NoInput,
+    output: ActionResult,
+    handle: async ({ app, id }) => outcomeOf('paused', await app.control.pauseQueue(id, { timeout: CONFIRM_TIMEOUT })),
   }),
   operation({
     id: 'resumeQueue',
     method: 'post',
     path: '/cluster/queues/{id}/resume',
     summary: 'Resume a paused queue',
-    input: Nothing,
-    output: Done,
-    handle: async ({ app, id }) => outcomeOf('resumed', await app.control.resumeQueue(id, { timeout: CONFIRM })),
+    input: NoInput,
+    output: ActionResult,
+    handle: async ({ app, id }) =>
+      outcomeOf('resumed', await app.control.resumeQueue(id, { timeout: CONFIRM_TIMEOUT })),
   }),
   operation({
     id: 'purgeQueue',
     method: 'post',
     path: '/cluster/queues/{id}/purge',
     summary: 'Delete the messages of a queue that are queued or wait for a limit',
-    input: Nothing,
-    output: Done,
+    input: NoInput,
+    output: ActionResult,
     async handle({ app, id }) {
       // The name is used as a Redis key, so check that it is a known queue before deleting anything.
-      if (!(await app.control.listQueues({ timeout: ASK })).some(({ name }) => name === id)) return null;
+      if (!(await app.control.listQueues({ timeout: INSPECT_TIMEOUT })).some(({ name }) => name === id)) return null;
       const count = await app.control.purge({ queues: [id] });
-      return { message: `${counted(count, 'message')} deleted from ${id}.` };
+      return { message: `${pluralize(count, 'message')} deleted from ${id}.` };
     },
   }),
   operation({
@@ -104,17 +105,17 @@ export const CLUSTER_OPERATIONS = [
     method: 'get',
     path: '/cluster/limits',
     summary: 'List the limits across all workers, with the running and waiting tasks per key',
-    input: Nothing,
+    input: NoInput,
     output: z.object({ limits: z.array(Limit) }),
     async handle({ app }) {
-      const answers = [...(await ask(app, 'limits')).values()].filter(isObjectNotArray);
-      const reports = answers.flatMap((answer) => Object.entries(answer)).filter(isLimit);
+      const limitReplies = [...(await broadcast(app, 'limits')).values()].filter(isObjectNotArray);
+      const reports = limitReplies.flatMap((limitReply) => Object.entries(limitReply)).filter(isLimit);
       const names = [...new Set(reports.map(([name]) => name))].sort();
       return {
         limits: names.map((name) =>
           limitOf(
             name,
-            reports.flatMap(([its, figures]) => (its === name ? figures : [])),
+            reports.flatMap(([limitName, figures]) => (limitName === name ? figures : [])),
           ),
         ),
       };
@@ -132,13 +133,15 @@ export const CLUSTER_OPERATIONS = [
         .default(null)
         .describe('5, "10/m", or null for no limit'),
     }),
-    output: Done,
+    output: ActionResult,
     async handle({ app, id, input }) {
-      const answers = [...(await ask(app, 'limit', { name: id, ...input })).values()].filter(isObjectNotArray);
-      const done = answers.map(({ ok }) => textOrNull(ok)).find((ok) => ok !== null);
+      const limitReplies = [...(await broadcast(app, 'limit', { name: id, ...input })).values()].filter(
+        isObjectNotArray,
+      );
+      const done = limitReplies.map(({ ok }) => textOrNull(ok)).find((ok) => ok !== null);
       if (done !== undefined) return { message: `Changed ${done}.` };
       // Ignore replies from Python workers, which do not know the `limit` command and report a KeyError.
-      const reason = answers.map(({ error }) => String(error)).find((error) => !error.includes('KeyError'));
+      const reason = limitReplies.map(({ error }) => String(error)).find((error) => !error.includes('KeyError'));
       throw new InputError(reason ?? 'no celeriac worker replied, and only a worker can change a limit');
     },
   }),
@@ -147,13 +150,13 @@ export const CLUSTER_OPERATIONS = [
     method: 'get',
     path: '/cluster/workers',
     summary: 'List the workers that reply, with their pools, queues and running tasks',
-    input: Nothing,
+    input: NoInput,
     output: z.object({ workers: z.array(Worker) }),
     async handle({ app }) {
       const [stats, queues, active] = await Promise.all([
-        ask(app, 'stats'),
-        ask(app, 'active_queues'),
-        ask(app, 'active', { safe: true }),
+        broadcast(app, 'stats'),
+        broadcast(app, 'active_queues'),
+        broadcast(app, 'active', { safe: true }),
       ]);
       const names = [...new Set([...stats.keys(), ...queues.keys(), ...active.keys()])].sort();
       return { workers: names.map((name) => workerOf(name, stats.get(name), queues.get(name), active.get(name))) };
@@ -165,9 +168,13 @@ export const CLUSTER_OPERATIONS = [
     path: '/cluster/workers/{id}/cancel-queue',
     summary: 'Make a worker stop consuming a queue',
     input: z.strictObject({ queue: z.string().min(1).max(255) }),
-    output: Done,
+    output: ActionResult,
     async handle({ app, id, input: { queue } }) {
-      const replies = await app.control.cancelConsumer(queue, { destination: [id], reply: true, timeout: CONFIRM });
+      const replies = await app.control.cancelConsumer(queue, {
+        destination: [id],
+        reply: true,
+        timeout: CONFIRM_TIMEOUT,
+      });
       return replies.length === 0 ? null : { message: `${id} no longer consumes ${queue}.` };
     },
   }),
@@ -176,8 +183,8 @@ export const CLUSTER_OPERATIONS = [
     method: 'post',
     path: '/cluster/workers/{id}/shutdown',
     summary: 'Shut a worker down, after its running tasks',
-    input: Nothing,
-    output: Done,
+    input: NoInput,
+    output: ActionResult,
     async handle({ app, id }) {
       await app.control.shutdown({ destination: [id] });
       return { message: `${id} was told to shut down.` };
@@ -188,7 +195,7 @@ export const CLUSTER_OPERATIONS = [
     method: 'get',
     path: '/cluster/warnings',
     summary: 'Run the checks of celeriac doctor',
-    input: Nothing,
+    input: NoInput,
     output: z.object({
       warnings: z.array(z.object({ cost: z.enum(['loses', 'delays', 'surprises']), text: z.string() })),
     }),
@@ -200,12 +207,16 @@ export const CLUSTER_OPERATIONS = [
  * Broadcasts a remote control command and returns the replies by node name. Any program can reply, so callers must
  * validate them.
  */
-async function ask(app: Celeriac, command: string, args: Record<string, unknown> = {}): Promise<Map<string, unknown>> {
-  const replies = await app.control.broadcast(command, args, { reply: true, timeout: ASK });
+async function broadcast(
+  app: Celeriac,
+  command: string,
+  args: Record<string, unknown> = {},
+): Promise<Map<string, unknown>> {
+  const replies = await app.control.broadcast(command, args, { reply: true, timeout: INSPECT_TIMEOUT });
   return new Map(replies.flatMap((reply) => Object.entries(reply)));
 }
 
-function outcomeOf(verb: string, { queue, told, unconfirmed, silent }: PauseReport): z.output<typeof Done> {
+function outcomeOf(verb: string, { queue, told, unconfirmed, silent }: PauseReport): z.output<typeof ActionResult> {
   const missing = [...unconfirmed, ...silent];
   const sentences = [`Queue ${queue} is ${verb}.`];
   if (verb === 'paused' && told.length > 0)
@@ -214,7 +225,7 @@ function outcomeOf(verb: string, { queue, told, unconfirmed, silent }: PauseRepo
   return { message: sentences.join(' ') };
 }
 
-function isLimit(entry: [string, unknown]): entry is [string, LimitFigures] {
+function isLimit(entry: [string, unknown]): entry is [string, LimitStats] {
   const [, figures] = entry;
   return isObjectNotArray(figures) && isObjectNotArray(figures['running']) && isObjectNotArray(figures['waiting']);
 }
@@ -223,18 +234,18 @@ function isLimit(entry: [string, unknown]): entry is [string, LimitFigures] {
  * Merges the workers' reports about one limit. Workers on the same queues report the same waiting tasks, so this takes
  * the maximum for each key instead of the sum.
  */
-function limitOf(name: string, reports: readonly LimitFigures[]): z.output<typeof Limit> {
+function limitOf(name: string, reports: readonly LimitStats[]): z.output<typeof Limit> {
   const keys = [
     ...new Set(reports.flatMap(({ running, waiting }) => [...Object.keys(running), ...Object.keys(waiting)])),
   ];
-  const most = (part: 'running' | 'waiting', key: string): number =>
+  const maxCount = (part: 'running' | 'waiting', key: string): number =>
     Math.max(...reports.map((report) => Number(report[part][key]) || 0));
   return {
     name,
     concurrency: reports[0]?.concurrency ?? null,
     rate: reports[0]?.rate ?? null,
     keys: keys
-      .map((key) => ({ key, running: most('running', key), waiting: most('waiting', key) }))
+      .map((key) => ({ key, running: maxCount('running', key), waiting: maxCount('waiting', key) }))
       .sort((a, b) => b.waiting - a.waiting),
   };
 }

@@ -6,7 +6,7 @@ import { read } from '../input.ts';
 import { audited } from '../audited.ts';
 import { notAllowed } from '../jobs.ts';
 import { mustBeAdmin, mustSeeAll } from '../principal.ts';
-import { answering, reading } from '../reply.ts';
+import { toMiddleware, toReadMiddleware } from '../reply.ts';
 import type { Operation } from './operation.ts';
 import { OPERATIONS } from './operations.ts';
 
@@ -21,12 +21,13 @@ export function operationRoutes(context: ApiContext): Router {
     .all(notAllowed('GET'));
   for (const operation of OPERATIONS) {
     const route = router.route(operation.path.replace('{id}', ':id'));
-    if (operation.method === 'get') route.get(reading(context.pulse, (request) => look(context, operation, request)));
+    if (operation.method === 'get')
+      route.get(toReadMiddleware(context.redisHealth, (request) => handleRead(context, operation, request)));
     else
       route.post(
-        answering(
-          context.pulse,
-          audited(context, operation.id, (request) => change(context, operation, request), false),
+        toMiddleware(
+          context.redisHealth,
+          audited(context, operation.id, (request) => handleChange(context, operation, request), false),
         ),
       );
     route.all(notAllowed(operation.method.toUpperCase()));
@@ -34,18 +35,18 @@ export function operationRoutes(context: ApiContext): Router {
   return router;
 }
 
-async function look(context: ApiContext, operation: Operation, request: Request) {
+async function handleRead(context: ApiContext, operation: Operation, request: Request) {
   mustSeeAll(principalOf(request), 'this view');
   return { body: await perform(context, operation, request, read(operation.input, queryOf(request), 'the query')) };
 }
 
-async function change(context: ApiContext, operation: Operation, request: Request) {
+async function handleChange(context: ApiContext, operation: Operation, request: Request) {
   mustBeAdmin(principalOf(request), 'this change');
   const input = read(operation.input, request.body ?? {}, 'the body');
   const body = await perform(context, operation, request, input);
   // Keep task arguments out of the audit log.
-  const { args: _args, kwargs: _kwargs, ...told } = input;
-  const detail = `${pathId(request)} ${JSON.stringify(told)} ${String((body as { message?: unknown }).message)}`;
+  const { args: _args, kwargs: _kwargs, ...auditedInput } = input;
+  const detail = `${pathId(request)} ${JSON.stringify(auditedInput)} ${String((body as { message?: unknown }).message)}`;
   return { jobId: null, detail: cutText(detail.trim(), 2000), reply: { body } };
 }
 

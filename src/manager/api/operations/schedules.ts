@@ -4,16 +4,16 @@
  */
 import { z } from 'zod';
 import { listEntries, runEntryNow, setEntryEnabled } from '../../../beat/overview.ts';
-import { Done, isoTime, Nothing, operation, textOrNone } from './operation.ts';
+import { ActionResult, isoTime, NoInput, operation, nullableString } from './operation.ts';
 
 const Entry = z.object({
   name: z.string(),
-  task: textOrNone,
+  task: nullableString,
   schedule: z.string(),
   enabled: z.boolean(),
   can_disable: z.boolean().describe('Only entries of redbeat can be disabled'),
-  last_run: textOrNone.describe("Null if it has not run, or if the manager cannot read the beat's file"),
-  next_run: textOrNone,
+  last_run: nullableString.describe("Null if it has not run, or if the manager cannot read the beat's file"),
+  next_run: nullableString,
 });
 
 export const SCHEDULE_OPERATIONS = [
@@ -22,7 +22,7 @@ export const SCHEDULE_OPERATIONS = [
     method: 'get',
     path: '/schedules',
     summary: 'List periodic tasks, with their last and next run',
-    input: Nothing,
+    input: NoInput,
     output: z.object({ schedules: z.array(Entry) }),
     async handle({ app }) {
       return {
@@ -41,8 +41,8 @@ export const SCHEDULE_OPERATIONS = [
     method: 'post',
     path: '/schedules/{id}/run',
     summary: "Send an entry's task now. Its schedule stays as it is",
-    input: Nothing,
-    output: Done.extend({ task_id: z.string() }),
+    input: NoInput,
+    output: ActionResult.extend({ task_id: z.string() }),
     async handle({ app, id, maySend }) {
       const taskId = await runEntryNow(app, id, maySend);
       return taskId === null ? null : { message: `Sent ${id} as task ${taskId}.`, task_id: taskId };
@@ -54,8 +54,8 @@ export const SCHEDULE_OPERATIONS = [
       method: 'post',
       path: `/schedules/{id}/${verb}`,
       summary: verb === 'enable' ? 'Enable an entry of redbeat' : 'Disable an entry of redbeat',
-      input: Nothing,
-      output: Done,
+      input: NoInput,
+      output: ActionResult,
       handle: async ({ app, id, maySend }) =>
         (await setEntryEnabled(app, id, verb === 'enable', maySend)) ? { message: `${id} is ${verb}d.` } : null,
     }),

@@ -29,7 +29,7 @@ export interface AutoscalerOptions extends AutoscaleRange {
   readonly changed: () => void;
 }
 
-const SHORTEST_LOOK_MS = 100;
+const MIN_CHECK_INTERVAL_MS = 100;
 const KEEPALIVE_SECONDS = 30;
 
 export class Autoscaler {
@@ -38,13 +38,13 @@ export class Autoscaler {
   #max: number;
   #min: number;
   #grewAt: number | undefined;
-  #noLook: (() => void) | undefined;
+  #cancelTimer: (() => void) | undefined;
 
   constructor(options: AutoscalerOptions) {
     this.#options = options;
     this.#max = options.max;
     this.#min = options.min;
-    this.#keepaliveMs = (options.keepaliveSeconds ?? givenKeepalive(options.logger)) * 1000;
+    this.#keepaliveMs = (options.keepaliveSeconds ?? keepaliveFromEnv(options.logger)) * 1000;
   }
 
   get max(): number {
@@ -52,29 +52,29 @@ export class Autoscaler {
   }
 
   start(): void {
-    this.#noLook = this.#options.clock.after(Math.max(this.#keepaliveMs, SHORTEST_LOOK_MS), () => {
+    this.#cancelTimer = this.#options.clock.after(Math.max(this.#keepaliveMs, MIN_CHECK_INTERVAL_MS), () => {
       this.scale();
       this.start();
     });
   }
 
   stop(): void {
-    this.#noLook?.();
+    this.#cancelTimer?.();
   }
 
   /** Resizes the pool to fit the current load. Called periodically and whenever a task arrives. */
   scale(): void {
     const { pool } = this.#options;
     const wanted = this.#quantity();
-    const most = Math.min(wanted, this.#max);
-    if (most > pool.size) {
+    const growTo = Math.min(wanted, this.#max);
+    if (growTo > pool.size) {
       this.#grewAt = this.#options.clock.now();
-      this.#grow(most - pool.size);
+      this.#grow(growTo - pool.size);
       return;
     }
-    const fewest = Math.max(wanted, this.#min);
-    if (fewest >= pool.size || this.#grewAt === undefined) return;
-    if (this.#options.clock.now() - this.#grewAt > this.#keepaliveMs) this.#shrink(pool.size - fewest);
+    const shrinkTo = Math.max(wanted, this.#min);
+    if (shrinkTo >= pool.size || this.#grewAt === undefined) return;
+    if (this.#options.clock.now() - this.#grewAt > this.#keepaliveMs) this.#shrink(pool.size - shrinkTo);
   }
 
   /** Sets a new range and applies it immediately. Implements Celery's `autoscale` control command. */
@@ -117,7 +117,7 @@ export class Autoscaler {
   }
 }
 
-function givenKeepalive(logger: Logger): number {
+function keepaliveFromEnv(logger: Logger): number {
   const given = process.env['AUTOSCALE_KEEPALIVE'] || KEEPALIVE_SECONDS;
   if (Number(given) >= 0) return Number(given);
   logger.warn(`AUTOSCALE_KEEPALIVE must be a number of seconds, not "${given}"; it counts as ${KEEPALIVE_SECONDS}`);

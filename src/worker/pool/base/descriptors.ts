@@ -6,19 +6,19 @@ import { closeSync, openSync } from 'node:fs';
 import { ConfigError } from '../../../errors.ts';
 
 /** File descriptors that the worker itself needs: for Redis connections, the lease thread, and spawning a process. */
-const OWN = 16;
+const WORKER_DESCRIPTORS = 16;
 /**
  * File descriptors that the worker process needs per child, by pool type. A thread needs extra ones while it loads
  * modules.
  */
-const OF_CHILD = { async: 0, solo: 0, prefork: 2, threads: 4 + 4 } as const;
+const DESCRIPTORS_PER_CHILD = { async: 0, solo: 0, prefork: 2, threads: 4 + 4 } as const;
 
 export const TOO_FEW_DESCRIPTORS =
   'raise the limit of open files: `ulimit -n`, in systemd LimitNOFILE=, in Docker --ulimit nofile=';
 
 /** @throws ConfigError if this process cannot open enough file descriptors for the pool. */
-export function requireDescriptors(pool: keyof typeof OF_CHILD, children: number): void {
-  const needed = OWN + OF_CHILD[pool] * children;
+export function requireDescriptors(pool: keyof typeof DESCRIPTORS_PER_CHILD, children: number): void {
+  const needed = WORKER_DESCRIPTORS + DESCRIPTORS_PER_CHILD[pool] * children;
   const opened: number[] = [];
   try {
     while (opened.length < needed) opened.push(openSync(process.execPath, 'r'));

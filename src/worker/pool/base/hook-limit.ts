@@ -30,10 +30,10 @@ export class HookLimit {
     if (this.#overdue.has(request)) return Promise.resolve(null);
     const ended = this.#pool.finish(request, ending);
     const { hard } = timeLimitsOf(request);
-    return hard === null ? ended : this.#unlessOverdue(request, ended, hard);
+    return hard === null ? ended : this.#withTimeout(request, ended, hard);
   }
 
-  #unlessOverdue(request: Request, ended: Promise<HookFailure | null>, hard: number): Promise<HookFailure | null> {
+  #withTimeout(request: Request, ended: Promise<HookFailure | null>, hard: number): Promise<HookFailure | null> {
     return new Promise((resolve) => {
       const cancel = this.#clock.after(hard * 1000, () => {
         const error = new TimeLimitExceeded(hard);

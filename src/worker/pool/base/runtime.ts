@@ -39,7 +39,7 @@ export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRunti
       };
       if (!app.config.resultExtended) return backend().store(record);
       try {
-        await backend().store({ ...record, extended: extendedBy(request) });
+        await backend().store({ ...record, extended: extendedMetaOf(request) });
       } catch (error) {
         // The handler may have added a non-serializable value to its arguments. In that case, store the state without
         // the extended fields.
@@ -61,7 +61,7 @@ export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRunti
 }
 
 /** Returns the extra result fields that are stored if `result_extended` is enabled. */
-function extendedBy(request: TaskRequest): ExtendedMeta {
+function extendedMetaOf(request: TaskRequest): ExtendedMeta {
   return {
     name: request.task,
     args: request.args,

@@ -32,7 +32,7 @@ export class LimitTimers {
   readonly #handlers: LimitHandlers;
   readonly #startedAt: number;
   #soft: { readonly seconds: number; readonly dueAt: number; readonly cancel: () => void } | undefined;
-  #noHard: (() => void) | undefined;
+  #cancelHard: (() => void) | undefined;
 
   /** @param elapsedMs - how long the task has already been running, if limits are added after its start. */
   constructor(clock: Clock, handlers: LimitHandlers, elapsedMs = 0) {
@@ -56,7 +56,7 @@ export class LimitTimers {
       this.#soft = { seconds: soft, dueAt, cancel };
     }
     if (hard !== null) {
-      this.#noHard = this.#at(this.#startedAt + hard * 1000, () => {
+      this.#cancelHard = this.#at(this.#startedAt + hard * 1000, () => {
         this.clear();
         this.#handlers.hard(hard);
       });
@@ -66,7 +66,7 @@ export class LimitTimers {
   /**
    * Triggers the soft limit if it is overdue. This is needed because a CPU-bound task prevents the timer from firing.
    */
-  look(): void {
+  checkSoftLimit(): void {
     const soft = this.#soft;
     if (soft === undefined || this.#clock.now() < soft.dueAt) return;
     soft.cancel();
@@ -76,9 +76,9 @@ export class LimitTimers {
 
   clear(): void {
     this.#soft?.cancel();
-    this.#noHard?.();
+    this.#cancelHard?.();
     this.#soft = undefined;
-    this.#noHard = undefined;
+    this.#cancelHard = undefined;
   }
 
   #at(dueAt: number, run: () => void): () => void {

@@ -10,10 +10,10 @@
 import { deserialize } from 'node:v8';
 import { configureFrom, loadTaskModules, openApp } from '../../../client/app-source.ts';
 import type { Celeriac } from '../../../client/app.ts';
-import { flushUsersLogger } from '../../../log/flush.ts';
+import { flushCustomLogger } from '../../../log/flush.ts';
 import { redirectToLog } from '../../../log/redirect.ts';
-import { isUsersLogger, type UsersLogger } from '../../../log/custom-logger.ts';
-import { onUnheardTrouble } from '../../../redis/base/background-errors.ts';
+import { isCustomLogger, type CustomLogger } from '../../../log/custom-logger.ts';
+import { onBackgroundError } from '../../../redis/base/background-errors.ts';
 import { signals } from '../../../signals/signals.ts';
 import { findCurrentTask } from '../../../tasks/context/context.ts';
 import { flushTelemetry } from '../../../tasks/tracing/flush.ts';
@@ -23,48 +23,48 @@ import { openChildPort } from './child-port.ts';
 import { Calls, childRuntime } from './child-runtime.ts';
 import { memoryCheck } from './memory-check.ts';
 import { ChildRunner } from './child-runner.ts';
-import { ANSWERS_FD, FRAME, ORDERS_FD, type Frame } from '../wire/frames.ts';
+import { CHILD_OUTPUT_FD, FRAME, CHILD_INPUT_FD, type Frame } from '../wire/frames.ts';
 import type { ChildInit } from '../wire/messages.ts';
 import { collectWhenIdle } from '../../../util/system/idle-memory.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 
 /** Maximum time to wait for outgoing frames to be flushed before the child exits. */
-const LAST_FRAMES_MS = 1000;
+const FLUSH_TIMEOUT_MS = 1000;
 
-const port = openChildPort(ANSWERS_FD, ORDERS_FD, () => process.exit(1));
+const port = openChildPort(CHILD_OUTPUT_FD, CHILD_INPUT_FD, () => process.exit(1));
 /** True while the child is flushing its output before exiting. It then starts no tasks and reports no outcomes. */
-let isEnding = false;
+let isExiting = false;
 const send = (frame: Frame): void => {
-  if (!isEnding || frame.kind === FRAME.log) port.send(frame);
+  if (!isExiting || frame.kind === FRAME.log) port.send(frame);
 };
 let init: ChildInit | undefined;
 let logger: ChildLogger | undefined;
-let usersLogger: UsersLogger | undefined;
+let customLogger: CustomLogger | undefined;
 let app: Celeriac | undefined;
 let runner: ChildRunner | undefined;
 const calls = new Calls(send);
 
 port.listen((frame) => {
-  if (isEnding) return;
+  if (isExiting) return;
   switch (frame.kind) {
     case FRAME.init:
       void start(deserialize(Buffer.from(frame.body, 'base64')) as ChildInit);
       break;
     case FRAME.reply:
-      calls.answer(frame);
+      calls.handleReply(frame);
       break;
     case FRAME.exit:
-      void leave();
+      void shutDown();
       break;
     case FRAME.ping:
       send({ kind: FRAME.pong, seq: 0, head: '', body: '' });
       break;
     default:
-      runner?.take(frame);
+      runner?.handleFrame(frame);
   }
 });
-process.on('unhandledRejection', (reason) => stray('Unhandled rejection', reason));
-process.on('uncaughtException', (error) => stray('Uncaught exception', error));
+process.on('unhandledRejection', (reason) => handleUncaught('Unhandled rejection', reason));
+process.on('uncaughtException', (error) => handleUncaught('Uncaught exception', error));
 // Ignore SIGINT. If it is sent to all processes, the worker handles it and decides when its children stop.
 if (!port.isThread) process.on('SIGINT', () => undefined);
 // Ignore write errors on stdout and stderr, so that a closed pipe or a full disk does not crash the child.
@@ -81,14 +81,14 @@ async function start(given: ChildInit): Promise<void> {
     configureFrom(app, source);
     app.configure({ logger });
     app.outlastOutages();
-    onUnheardTrouble((text) => logger?.warn(text));
+    onBackgroundError((text) => logger?.warn(text));
     await loadTaskModules(app, source);
-    usersLogger = await findUsersLogger(app, levels, logger);
+    customLogger = await findCustomLogger(app, levels, logger);
     if (!port.isThread && app.config.celeriacCollectWhenIdle) collectWhenIdle();
     await signals.workerProcessInit.send({ sender: null }, logger);
-    const memory = maxMemoryKibibytes === null ? null : memoryCheck(maxMemoryKibibytes, takenMemory());
+    const memory = maxMemoryKibibytes === null ? null : memoryCheck(maxMemoryKibibytes, memoryReader());
     // Only the pool's first child logs this warning, to avoid duplicates.
-    if (typeof memory?.note === 'string' && name.endsWith('-1')) logger.warn(memory.note);
+    if (typeof memory?.warning === 'string' && name.endsWith('-1')) logger.warn(memory.warning);
     const parts = { app, logger, calls };
     runner = new ChildRunner({
       app,
@@ -97,8 +97,8 @@ async function start(given: ChildInit): Promise<void> {
       flushed: () => port.flushed(),
       runtime: (runOf) => childRuntime({ ...parts, runOf }),
       ended: () => {
-        const why = memory?.exceeded() ?? null;
-        if (why !== null) retire(why);
+        const reason = memory?.exceeded() ?? null;
+        if (reason !== null) retire(reason);
       },
     });
     send({ kind: FRAME.ready, seq: slots, head: '', body: '' });
@@ -111,60 +111,60 @@ async function start(given: ChildInit): Promise<void> {
  * Returns the custom logger from the user's `setupLogging` handler, if any. celeriac's own log lines go to the worker,
  * but tasks may write to this logger directly, so the child must flush it before exiting.
  */
-async function findUsersLogger(
+async function findCustomLogger(
   { config }: Celeriac,
   levels: ChildInit['levels'],
   log: ChildLogger,
-): Promise<UsersLogger | undefined> {
+): Promise<CustomLogger | undefined> {
   const [lowest = 'critical'] = levels;
   const loglevel = lowest === 'warn' ? 'warning' : lowest;
   const payload = { sender: null, loglevel, logfile: null, format: config.workerLogFormat, colorize: false } as const;
-  return (await signals.setupLogging.send(payload, log)).find(isUsersLogger);
+  return (await signals.setupLogging.send(payload, log)).find(isCustomLogger);
 }
 
 /** Asks the pool to replace this child once its running tasks have finished. */
-function retire(why: string): void {
-  send({ kind: FRAME.retire, seq: 0, head: '', body: why });
+function retire(reason: string): void {
+  send({ kind: FRAME.retire, seq: 0, head: '', body: reason });
 }
 
 /** Sends a startup error to the worker, which logs it, and exits. */
 function fail(error: unknown): void {
-  const why = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  send({ kind: FRAME.failed, seq: 0, head: '', body: why });
-  void end(1);
+  const reason = error instanceof Error ? (error.stack ?? error.message) : String(error);
+  send({ kind: FRAME.failed, seq: 0, head: '', body: reason });
+  void flushAndExit(1);
 }
 
-function stray(what: string, error: unknown): void {
+function handleUncaught(what: string, error: unknown): void {
   if (runner === undefined || logger === undefined) {
     fail(error);
     return;
   }
   const task = findCurrentTask();
   const log = task === undefined ? logger : logger.child(currentLogFields());
-  const whose = task === undefined ? 'outside of any task' : `left behind by task ${task.name}[${task.request.id}]`;
-  const hasNeighbours = (init?.slots ?? 1) > 1;
-  if (task !== undefined && (hasNeighbours || !runner.isRunning(task.request))) {
-    log.error(`${what} ${whose}`, { error });
-    if (!hasNeighbours) retire(`${what} ${whose}`);
+  const origin = task === undefined ? 'outside of any task' : `left behind by task ${task.name}[${task.request.id}]`;
+  const hasMultipleSlots = (init?.slots ?? 1) > 1;
+  if (task !== undefined && (hasMultipleSlots || !runner.isRunning(task.request))) {
+    log.error(`${what} ${origin}`, { error });
+    if (!hasMultipleSlots) retire(`${what} ${origin}`);
     return;
   }
-  log.critical(`${what} ${whose}; its process exits`, { error });
-  void end(1);
+  log.critical(`${what} ${origin}; its process exits`, { error });
+  void flushAndExit(1);
 }
 
 /** Shuts the child down at the worker's request. No task is running at this point. */
-async function leave(): Promise<void> {
+async function shutDown(): Promise<void> {
   if (logger !== undefined)
     await signals.workerProcessShutdown.send({ sender: null, pid: process.pid, exitcode: 0 }, logger);
   await app?.close().catch(() => undefined);
-  await end(0);
+  await flushAndExit(0);
 }
 
-async function end(code: number): Promise<void> {
-  if (isEnding) return;
-  isEnding = true;
-  await Promise.all([flushTelemetry(), usersLogger && flushUsersLogger(usersLogger)]);
-  setTimeout(() => process.exit(code), LAST_FRAMES_MS).unref();
+async function flushAndExit(code: number): Promise<void> {
+  if (isExiting) return;
+  isExiting = true;
+  await Promise.all([flushTelemetry(), customLogger && flushCustomLogger(customLogger)]);
+  setTimeout(() => process.exit(code), FLUSH_TIMEOUT_MS).unref();
   await port.flushed();
   process.exit(code);
 }
@@ -173,6 +173,6 @@ async function end(code: number): Promise<void> {
  * Returns a function that measures this child's memory usage in bytes: the RSS of a process, or the used heap of a
  * thread, which has no RSS of its own.
  */
-function takenMemory(): () => number {
+function memoryReader(): () => number {
   return port.isThread ? () => process.memoryUsage().heapUsed : () => process.memoryUsage.rss();
 }

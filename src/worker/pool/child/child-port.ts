@@ -10,35 +10,35 @@ import { encodeFrame, FrameReader, type Frame } from '../wire/frames.ts';
 /**
  * Maximum time that a write blocks while the worker is not reading. After that, the child buffers its frames in memory.
  */
-const PATIENCE_MS = 1000;
+const WRITE_TIMEOUT_MS = 1000;
 const SLEEP = new Int32Array(new SharedArrayBuffer(4));
 
 export interface ChildPort {
   readonly isThread: boolean;
   send(frame: Frame): void;
-  listen(take: (frame: Frame) => void): void;
+  listen(onFrame: (frame: Frame) => void): void;
   /** Resolves when all sent frames have been flushed to the worker. */
   flushed(): Promise<void>;
 }
 
 /** Opens the connection to the worker. @param gone - called if the worker has died; must exit this process. */
-export function openChildPort(answers: number, orders: number, gone: () => never): ChildPort {
-  return isMainThread ? new SocketPort(answers, orders, gone) : new ThreadPort();
+export function openChildPort(outputFd: number, inputFd: number, gone: () => never): ChildPort {
+  return isMainThread ? new SocketPort(outputFd, inputFd, gone) : new ThreadPort();
 }
 
 class SocketPort implements ChildPort {
   readonly isThread = false;
   readonly #descriptor: number;
   readonly #socket: Socket;
-  readonly #orders: Socket;
+  readonly #input: Socket;
   readonly #gone: () => never;
 
-  constructor(answers: number, orders: number, gone: () => never) {
+  constructor(outputFd: number, inputFd: number, gone: () => never) {
     this.#gone = gone;
-    this.#descriptor = answers;
-    this.#socket = new Socket({ fd: answers, readable: true, writable: true });
-    this.#orders = new Socket({ fd: orders, readable: true, writable: true });
-    for (const socket of [this.#socket, this.#orders]) socket.on('error', gone).on('close', gone);
+    this.#descriptor = outputFd;
+    this.#socket = new Socket({ fd: outputFd, readable: true, writable: true });
+    this.#input = new Socket({ fd: inputFd, readable: true, writable: true });
+    for (const socket of [this.#socket, this.#input]) socket.on('error', gone).on('close', gone);
   }
 
   /**
@@ -55,7 +55,7 @@ class SocketPort implements ChildPort {
   #writeNow(bytes: Buffer): Buffer {
     let rest = bytes;
     let waitedMs = 0;
-    while (rest.length > 0 && waitedMs < PATIENCE_MS) {
+    while (rest.length > 0 && waitedMs < WRITE_TIMEOUT_MS) {
       try {
         rest = rest.subarray(writeSync(this.#descriptor, rest));
         waitedMs = 0;
@@ -68,9 +68,9 @@ class SocketPort implements ChildPort {
     return rest;
   }
 
-  listen(take: (frame: Frame) => void): void {
-    const reader = new FrameReader(take);
-    this.#orders.on('data', (bytes: Buffer) => reader.push(bytes));
+  listen(onFrame: (frame: Frame) => void): void {
+    const reader = new FrameReader(onFrame);
+    this.#input.on('data', (bytes: Buffer) => reader.push(bytes));
   }
 
   async flushed(): Promise<void> {
@@ -86,8 +86,8 @@ class ThreadPort implements ChildPort {
     parentPort?.postMessage(frame);
   }
 
-  listen(take: (frame: Frame) => void): void {
-    parentPort?.on('message', take);
+  listen(onFrame: (frame: Frame) => void): void {
+    parentPort?.on('message', onFrame);
   }
 
   async flushed(): Promise<void> {

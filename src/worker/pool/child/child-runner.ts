@@ -27,7 +27,7 @@ import {
   type TaskHeaders,
 } from '../../../protocol/task-message.ts';
 import { annotated } from '../../../tasks/annotations.ts';
-import { askToEnd } from '../../../tasks/context/abort-run.ts';
+import { abortRun } from '../../../tasks/context/abort-run.ts';
 import { TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
 import { describeError, tracebackOf } from '../../../tasks/outcome/failure.ts';
 import { keepThrown, runEndHooks, type Ending } from '../../../tasks/hooks.ts';
@@ -74,7 +74,7 @@ export interface ChildRunnerOptions {
 export class ChildRunner {
   readonly #options: ChildRunnerOptions;
   readonly #runtime: TaskRuntime;
-  readonly #reading: { readonly accept: ReadonlySet<string>; readonly maxBytes: number };
+  readonly #readOptions: { readonly accept: ReadonlySet<string>; readonly maxBytes: number };
   readonly #definitions = new Map<string, TaskDefinition>();
   readonly #runs = new Map<number, ChildRun>();
   readonly #scopes = new RunScopes();
@@ -83,20 +83,20 @@ export class ChildRunner {
     const { config } = options.app;
     this.#options = options;
     this.#runtime = options.runtime((request) => this.#runOf(request));
-    this.#reading = { accept: acceptSet(config.acceptContent), maxBytes: config.celeriacMaxMessageBytes };
+    this.#readOptions = { accept: acceptSet(config.acceptContent), maxBytes: config.celeriacMaxMessageBytes };
     for (const registered of options.app.registry) {
       this.#definitions.set(registered.name, annotated(registered, config.taskAnnotations));
     }
   }
 
-  take(frame: Frame): void {
+  handleFrame(frame: Frame): void {
     switch (frame.kind) {
       case FRAME.run:
         void this.#run(frame);
         break;
       case FRAME.abort: {
         const run = this.#runs.get(frame.seq);
-        if (run !== undefined) askToEnd(run.controller, errorOf(JSON.parse(frame.head) as AbortReason));
+        if (run !== undefined) abortRun(run.controller, errorOf(JSON.parse(frame.head) as AbortReason));
         break;
       }
       case FRAME.soft: {
@@ -147,7 +147,7 @@ export class ChildRunner {
         runtimeSeconds: 0,
       };
     }
-    this.#tell(seq, run, outcome);
+    this.#sendOutcome(seq, run, outcome);
   }
 
   #open(seq: number, message: Message, queue: string, hasHooks: boolean, scope: AsyncResource): ChildRun {
@@ -162,7 +162,7 @@ export class ChildRunner {
     return run;
   }
 
-  #tell(seq: number, run: ChildRun | undefined, outcome: RunOutcome): void {
+  #sendOutcome(seq: number, run: ChildRun | undefined, outcome: RunOutcome): void {
     const { frame, error } =
       run === undefined
         ? encodeOutcome(seq, outcome, false)
@@ -202,7 +202,7 @@ export class ChildRunner {
 
   #read(raw: string): Message | Promise<Message> {
     const envelope = decodeEnvelope(raw);
-    const decoded = readBody(envelope, this.#reading);
+    const decoded = readBody(envelope, this.#readOptions);
     return decoded instanceof Promise
       ? decoded.then((body) => messageOf(envelope, body))
       : messageOf(envelope, decoded);

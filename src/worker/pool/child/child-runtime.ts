@@ -35,7 +35,7 @@ export class Calls {
     return waiting.promise;
   }
 
-  answer({ seq, head, body }: Frame): void {
+  handleReply({ seq, head, body }: Frame): void {
     const waiting = this.#waiting.get(seq);
     this.#waiting.delete(seq);
     const reply = JSON.parse(head) as CallReply;
@@ -53,25 +53,25 @@ export interface ChildRuntimePorts {
 }
 
 export function childRuntime({ app, logger, calls, runOf }: ChildRuntimePorts): TaskRuntime<Celeriac> {
-  const ask = (method: keyof KeyValue, ...args: readonly unknown[]): Promise<unknown> =>
+  const callValues = (method: keyof KeyValue, ...args: readonly unknown[]): Promise<unknown> =>
     calls.make({ verb: 'value', method, args });
   const values: KeyValue = {
-    get: async (key) => (await ask('get', key)) as string | null,
+    get: async (key) => (await callValues('get', key)) as string | null,
     set: async (key, value, expiresSeconds) => {
-      await ask('set', key, value, expiresSeconds);
+      await callValues('set', key, value, expiresSeconds);
     },
     setWithFields: async (...args) => {
-      await ask('setWithFields', ...args);
+      await callValues('setWithFields', ...args);
     },
-    getFields: async (hash) => (await ask('getFields', hash)) as Readonly<Record<string, string>>,
+    getFields: async (hash) => (await callValues('getFields', hash)) as Readonly<Record<string, string>>,
     delete: async (...keys) => {
-      await ask('delete', ...keys);
+      await callValues('delete', ...keys);
     },
-    getMany: async (keys) => (await ask('getMany', keys)) as (string | null)[],
+    getMany: async (keys) => (await callValues('getMany', keys)) as (string | null)[],
     append: async (key, texts, keep, expiresSeconds) => {
-      await ask('append', key, texts, keep, expiresSeconds);
+      await callValues('append', key, texts, keep, expiresSeconds);
     },
-    takeTurn: async (key, limit, perSeconds) => (await ask('takeTurn', key, limit, perSeconds)) as number,
+    takeTurn: async (key, limit, perSeconds) => (await callValues('takeTurn', key, limit, perSeconds)) as number,
   };
   return {
     app,

@@ -5,7 +5,7 @@
  */
 export interface MemoryCheck {
   /** A warning to log if the limit is below the idle size and is applied to growth instead. Null otherwise. */
-  readonly note: string | null;
+  readonly warning: string | null;
   /** Returns the reason to replace the child, or null if it is within the limit. */
   readonly exceeded: () => string | null;
 }
@@ -15,15 +15,15 @@ export function memoryCheck(maxKibibytes: number, read: () => number): MemoryChe
   const kibibytes = (): number => Math.ceil(read() / 1024);
   const idle = kibibytes();
   const isBelowIdle = maxKibibytes <= idle;
-  const most = isBelowIdle ? idle + maxKibibytes : maxKibibytes;
+  const limit = isBelowIdle ? idle + maxKibibytes : maxKibibytes;
   return {
-    note: isBelowIdle
+    warning: isBelowIdle
       ? `worker_max_memory_per_child: an idle process already uses ${idle} KiB, so the limit of ${maxKibibytes} KiB ` +
-        `applies to its growth: it is replaced above ${most} KiB`
+        `applies to its growth: it is replaced above ${limit} KiB`
       : null,
     exceeded: () => {
-      const taken = kibibytes();
-      return taken <= most ? null : `it uses ${taken} KiB, more than ${most} KiB`;
+      const used = kibibytes();
+      return used <= limit ? null : `it uses ${used} KiB, more than ${limit} KiB`;
     },
   };
 }

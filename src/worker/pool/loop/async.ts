@@ -11,15 +11,15 @@ import type { AsyncResource } from 'node:async_hooks';
 import { IllegalStateError, SoftTimeLimitExceeded, TaskRevokedError, TimeLimitExceeded } from '../../../errors.ts';
 import { sentences, type Logger } from '../../../log.ts';
 import { signals } from '../../../signals/signals.ts';
-import { askToEnd } from '../../../tasks/context/abort-run.ts';
+import { abortRun } from '../../../tasks/context/abort-run.ts';
 import { TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
-import { hasEnd, runEndHooks, type Ending, type HookFailure } from '../../../tasks/hooks.ts';
+import { needsEndCallbacks, runEndHooks, type Ending, type HookFailure } from '../../../tasks/hooks.ts';
 import type { Outcome, RunOutcome } from '../../../tasks/outcome/outcome.ts';
 import { runTask } from '../../../tasks/trace.ts';
 import { systemClock, type Clock } from '../../../util/async/clock.ts';
 import type { Request } from '../../request/request.ts';
 import { requireDescriptors } from '../base/descriptors.ts';
-import { LoopShare } from './loop-yield.ts';
+import { LoopYield } from './loop-yield.ts';
 import { LoopWatch } from './loop-watch.ts';
 import type { Pool, PoolInfo, TimeLimits } from '../base/pool.ts';
 import { RunScopes } from '../base/run-scopes.ts';
@@ -47,7 +47,7 @@ export class AsyncPool implements Pool {
   readonly #timers = new WeakMap<Request, LimitTimers>();
 
   readonly #watch: LoopWatch;
-  readonly #share: LoopShare;
+  readonly #loopYield: LoopYield;
 
   /** The context of each run whose task has post-run hooks, kept until `finish` calls them. */
   readonly #hooked = new WeakMap<Request, { readonly context: TaskContext; readonly scope: AsyncResource }>();
@@ -61,7 +61,7 @@ export class AsyncPool implements Pool {
     this.#logger = logger;
     this.#clock = clock;
     this.#watch = new LoopWatch({ logger, clock, running });
-    this.#share = new LoopShare(clock);
+    this.#loopYield = new LoopYield(clock);
     this.#runtime = runtime;
   }
 
@@ -95,7 +95,7 @@ export class AsyncPool implements Pool {
   }
 
   turn(): Promise<true> | undefined {
-    return this.#share.wait();
+    return this.#loopYield.wait();
   }
 
   run(request: Request): Promise<Outcome> {
@@ -103,7 +103,7 @@ export class AsyncPool implements Pool {
     const { definition } = type;
     const context = new TaskContext(definition, request.toTaskRequest(), this.#runtime, controller);
     const scope = this.#scopes.open();
-    if (hasEnd(definition)) this.#hooked.set(request, { context, scope });
+    if (needsEndCallbacks(definition)) this.#hooked.set(request, { context, scope });
     const limits = timeLimitsOf(request);
     const since = this.#clock.now();
     // The handler runs synchronously until its first await. That time is measured below to detect a blocked event loop.
@@ -113,7 +113,7 @@ export class AsyncPool implements Pool {
         : scope.runInAsyncScope(() => this.#runLimited(request, context, limits));
     request.handlerEnded ??= ended;
     this.#watch.stepped(request, since);
-    this.#share.stepped();
+    this.#loopYield.stepped();
     return ended;
   }
 
@@ -125,7 +125,7 @@ export class AsyncPool implements Pool {
 
   abort(request: Request, reason: Error): boolean {
     if (request.startedAt === null) return false;
-    askToEnd(request.controller, reason);
+    abortRun(request.controller, reason);
     return true;
   }
 
@@ -140,7 +140,7 @@ export class AsyncPool implements Pool {
    */
   setTimeLimits(request: Request, limits: TimeLimits): void {
     const timers =
-      this.#timers.get(request) ?? new LimitTimers(this.#clock, this.#askToEnd(request), elapsedMsOf(request));
+      this.#timers.get(request) ?? new LimitTimers(this.#clock, this.#abortHandlers(request), elapsedMsOf(request));
     this.#timers.set(request, timers);
     timers.set(limits);
   }
@@ -192,11 +192,11 @@ export class AsyncPool implements Pool {
   #runLimited(request: Request, context: TaskContext, limits: TimeLimits): Promise<Outcome> {
     const { type, args, kwargs, controller } = request;
     return new Promise((resolve) => {
-      let overSince: number | undefined;
+      let timedOutAt: number | undefined;
       const timers = new LimitTimers(this.#clock, {
-        ...this.#askToEnd(request),
+        ...this.#abortHandlers(request),
         hard: (seconds) => {
-          overSince = this.#clock.now();
+          timedOutAt = this.#clock.now();
           const error = new TimeLimitExceeded(seconds);
           controller.abort(error);
           context.end(error);
@@ -209,16 +209,16 @@ export class AsyncPool implements Pool {
       });
       this.#timers.set(request, timers);
       timers.set(limits);
-      context.watchSoftLimit(() => timers.look());
+      context.watchSoftLimit(() => timers.checkSoftLimit());
       request.handlerEnded = runTask(type.definition, context, args, kwargs).then((outcome) => {
         timers.clear();
-        if (overSince === undefined) resolve(outcome);
-        else this.#reportRunaway(request, outcome, (this.#clock.now() - overSince) / 1000);
+        if (timedOutAt === undefined) resolve(outcome);
+        else this.#reportRunaway(request, outcome, (this.#clock.now() - timedOutAt) / 1000);
       });
     });
   }
 
-  #askToEnd({ name, id, controller, logFields }: Request): LimitHandlers {
+  #abortHandlers({ name, id, controller, logFields }: Request): LimitHandlers {
     return {
       soft: (seconds) => {
         this.#logger.warn(sentences.softTimeLimit(name, id, seconds), logFields);

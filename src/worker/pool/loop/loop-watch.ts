@@ -9,10 +9,10 @@ import type { Request } from '../../request/request.ts';
 import { sharedInterval } from '../../../util/async/shared-interval.ts';
 
 const BLOCKED_MS = 1000;
-const BEAT_MS = 500;
+const TICK_MS = 500;
 /** Minimum time between two warnings about the same task name. */
-const QUIET_MS = 60_000;
-const MOST_NAMES = 5;
+const WARNING_INTERVAL_MS = 60_000;
+const MAX_NAMES = 5;
 
 export interface LoopWatchOptions {
   readonly logger: Logger;
@@ -23,26 +23,26 @@ export interface LoopWatchOptions {
 
 export class LoopWatch {
   readonly #options: LoopWatchOptions;
-  readonly #toldAt = new Map<string, number>();
-  #beatAt = 0;
+  readonly #warnedAt = new Map<string, number>();
+  #tickedAt = 0;
   /** The event loop's cumulative idle time at the previous tick. */
   #idleMs = 0;
   /** Late ticks before this time are not reported, because the block that delayed them has already been logged. */
-  #explainedUntil = -Infinity;
-  #endBeats: (() => void) | undefined;
+  #reportedUntil = -Infinity;
+  #stopTicks: (() => void) | undefined;
 
   constructor(options: LoopWatchOptions) {
     this.#options = options;
   }
 
   start(): void {
-    this.#beatAt = this.#options.clock.now();
+    this.#tickedAt = this.#options.clock.now();
     this.#idleMs = performance.eventLoopUtilization().idle;
-    this.#endBeats = sharedInterval(() => this.beat(), BEAT_MS);
+    this.#stopTicks = sharedInterval(() => this.tick(), TICK_MS);
   }
 
   stop(): void {
-    this.#endBeats?.();
+    this.#stopTicks?.();
   }
 
   /**
@@ -52,18 +52,18 @@ export class LoopWatch {
   stepped(request: Request, since: number): void {
     const now = this.#options.clock.now();
     if (now - since < BLOCKED_MS) return;
-    this.#explainedUntil = now + BEAT_MS;
-    this.#tell([request], now - since);
+    this.#reportedUntil = now + TICK_MS;
+    this.#warn([request], now - since);
   }
 
-  beat(): void {
+  tick(): void {
     const now = this.#options.clock.now();
-    const late = now - this.#beatAt - BEAT_MS;
-    this.#beatAt = now;
+    const late = now - this.#tickedAt - TICK_MS;
+    this.#tickedAt = now;
     const { idle } = performance.eventLoopUtilization();
     const idleMs = idle - this.#idleMs;
     this.#idleMs = idle;
-    if (late < BLOCKED_MS || now < this.#explainedUntil) return;
+    if (late < BLOCKED_MS || now < this.#reportedUntil) return;
     // If the loop was mostly idle and the timer was still late, the whole process was paused rather than blocked by a
     // task.
     if (idleMs > late / 2) {
@@ -72,23 +72,23 @@ export class LoopWatch {
       );
       return;
     }
-    this.#tell([...this.#options.running()], late);
+    this.#warn([...this.#options.running()], late);
   }
 
-  #tell(suspects: readonly Request[], blockedMs: number): void {
+  #warn(suspects: readonly Request[], blockedMs: number): void {
     const { logger, clock } = this.#options;
     const names = [...new Set(suspects.map(({ name }) => name))];
     const now = clock.now();
-    const fresh = names.filter((name) => now - (this.#toldAt.get(name) ?? -Infinity) >= QUIET_MS);
+    const fresh = names.filter((name) => now - (this.#warnedAt.get(name) ?? -Infinity) >= WARNING_INTERVAL_MS);
     if (names.length > 0 && fresh.length === 0) return;
-    for (const name of fresh) this.#toldAt.set(name, now);
+    for (const name of fresh) this.#warnedAt.set(name, now);
     const [only] = suspects;
     const by =
       only === undefined
         ? 'while no task was running'
         : suspects.length === 1
           ? `by task ${only.name}[${only.id}]`
-          : `by one of the tasks that were running: ${names.slice(0, MOST_NAMES).join(', ')}${names.length > MOST_NAMES ? ' ...' : ''}`;
+          : `by one of the tasks that were running: ${names.slice(0, MAX_NAMES).join(', ')}${names.length > MAX_NAMES ? ' ...' : ''}`;
     logger.warn(
       `The event loop was blocked for ${(blockedMs / 1000).toFixed(1)}s ${by}; all other tasks waited. ` +
         'Run CPU-bound tasks in a worker with --pool prefork (or threads)',

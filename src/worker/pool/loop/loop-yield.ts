@@ -7,9 +7,9 @@ import type { Clock } from '../../../util/async/clock.ts';
 
 /** Handlers separated by no more than this gap count as one continuous block of the event loop. */
 const GAP_MS = 1;
-const LONGEST_BLOCK_MS = 10;
+const MAX_BLOCK_MS = 10;
 
-export class LoopShare {
+export class LoopYield {
   readonly #clock: Clock;
   #blockSince = -Infinity;
   #endedAt = -Infinity;
@@ -25,7 +25,7 @@ export class LoopShare {
   wait(): Promise<true> | undefined {
     if (this.#waiting.length === 0 && !this.#isBlockLong()) return undefined;
     return new Promise((resolve) => {
-      if (this.#waiting.push(() => resolve(true)) === 1) setImmediate(() => this.#turn());
+      if (this.#waiting.push(() => resolve(true)) === 1) setImmediate(() => this.#resume());
     });
   }
 
@@ -37,10 +37,10 @@ export class LoopShare {
   #isBlockLong(): boolean {
     const now = this.#clock.now();
     if (now - this.#endedAt > GAP_MS) this.#blockSince = now;
-    return now - this.#blockSince >= LONGEST_BLOCK_MS;
+    return now - this.#blockSince >= MAX_BLOCK_MS;
   }
 
-  #turn(): void {
+  #resume(): void {
     this.#blockSince = this.#clock.now();
     this.#next();
   }
@@ -50,7 +50,7 @@ export class LoopShare {
     if (this.#waiting.length === 0) return;
     // This microtask runs after the handler that was just resumed has reached its first await.
     queueMicrotask(() => {
-      if (this.#isBlockLong()) setImmediate(() => this.#turn());
+      if (this.#isBlockLong()) setImmediate(() => this.#resume());
       else this.#next();
     });
   }

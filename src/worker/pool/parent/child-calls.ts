@@ -32,11 +32,11 @@ export class ChildCalls {
   }
 
   /** Executes a call from a child and sends back the result or error. Never rejects. */
-  async answer(child: Child, { seq, head, body }: Frame): Promise<void> {
+  async handleCall(child: Child, { seq, head, body }: Frame): Promise<void> {
     let reply: CallReply = { ok: true };
     let text = '';
     try {
-      text = JSON.stringify((await this.#do(loads(head) as Call, body)) ?? null);
+      text = JSON.stringify((await this.#execute(loads(head) as Call, body)) ?? null);
     } catch (error) {
       reply = { ok: false, error: callErrorOf(error) };
     }
@@ -62,7 +62,7 @@ export class ChildCalls {
     return logger;
   }
 
-  async #do(call: Call, body: string): Promise<unknown> {
+  async #execute(call: Call, body: string): Promise<unknown> {
     const { runtime } = this.#options;
     switch (call.verb) {
       case 'state': {

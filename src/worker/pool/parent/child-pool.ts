@@ -14,7 +14,7 @@ import { serialize } from 'node:v8';
 import type { LogMethod, Logger } from '../../../log.ts';
 import { loads } from '../../../protocol/serializers/json.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';
-import { hasEnd, type Ending, type HookFailure } from '../../../tasks/hooks.ts';
+import { needsEndCallbacks, type Ending, type HookFailure } from '../../../tasks/hooks.ts';
 import type { Outcome } from '../../../tasks/outcome/outcome.ts';
 import { TaskRevokedError } from '../../../errors.ts';
 import type { AppSource } from '../../../client/app-source.ts';
@@ -26,7 +26,7 @@ import { ChildCalls } from './child-calls.ts';
 import { enabledLevels } from '../child/child-logger.ts';
 import { abortReasonOf } from '../child/child-runner.ts';
 import type { Child } from './child.ts';
-import { Crew } from './supervisor.ts';
+import { Supervisor } from './supervisor.ts';
 import { requireDescriptors } from '../base/descriptors.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
 import type { ChildExit, Launch } from '../wire/link.ts';
@@ -36,7 +36,7 @@ import type { Pool, PoolInfo, TimeLimits } from '../base/pool.ts';
 import { wireEnding } from '../wire/run-frames.ts';
 import { lost, newRun, outOfMemory, type Run } from './run.ts';
 import { RunLimits } from './run-limits.ts';
-import { Seats } from './child-slots.ts';
+import { ChildSlots } from './child-slots.ts';
 import { elapsedMsOf } from '../base/time-limits.ts';
 import { writeStats } from './write-stats.ts';
 
@@ -78,10 +78,10 @@ const IMPLEMENTATIONS = {
 export class ChildPool implements Pool {
   readonly name: 'prefork' | 'threads';
   readonly #options: ChildPoolOptions;
-  readonly #crew: Crew;
+  readonly #supervisor: Supervisor;
   readonly #calls: ChildCalls;
   readonly #limits: RunLimits;
-  readonly #seats: Seats;
+  readonly #slots: ChildSlots;
   readonly #runs = new Map<number, Run>();
   readonly #runOf = new WeakMap<Request, Run>();
   #lastSeq = 0;
@@ -94,9 +94,9 @@ export class ChildPool implements Pool {
     this.#limits = new RunLimits({
       clock,
       logger,
-      seesMemory: name === 'prefork',
+      canWatchMemory: name === 'prefork',
       abort: ({ request }, error) => void this.abort(request, error),
-      end: (run, outcome, error) => this.#end(run, outcome, error),
+      end: (run, outcome, error) => this.#forceStop(run, outcome, error),
     });
     this.#calls = new ChildCalls({
       runtime: options.runtime,
@@ -106,7 +106,7 @@ export class ChildPool implements Pool {
         return run === undefined || run.isOver ? undefined : run.request.toTaskRequest();
       },
     });
-    this.#crew = new Crew({
+    this.#supervisor = new Supervisor({
       pool: name,
       title: TITLES[name],
       launch,
@@ -117,27 +117,31 @@ export class ChildPool implements Pool {
       init: (title) => this.#initOf(title),
       logger,
       clock,
-      onFrame: (child, frame) => this.#take(child, frame),
-      onGone: (child, exit) => this.#gone(child, exit),
+      onFrame: (child, frame) => this.#handleFrame(child, frame),
+      onGone: (child, exit) => this.#handleExit(child, exit),
       onChange: () => {
-        this.#seats.placeWaiting();
+        this.#slots.sendWaiting();
         this.#changed();
       },
     });
-    this.#seats = new Seats({ crew: this.#crew, limits: this.#limits, maxTasksPerChild: options.maxTasksPerChild });
+    this.#slots = new ChildSlots({
+      supervisor: this.#supervisor,
+      limits: this.#limits,
+      maxTasksPerChild: options.maxTasksPerChild,
+    });
   }
 
   get size(): number {
-    return this.#crew.size;
+    return this.#supervisor.size;
   }
 
   get concurrency(): number {
-    return this.#crew.size * this.#options.slots;
+    return this.#supervisor.size * this.#options.slots;
   }
 
   /** Capped at `concurrency`, because a retiring child and its replacement can exist at the same time. */
   get capacity(): number {
-    return Math.min(this.concurrency, this.#seats.count);
+    return Math.min(this.concurrency, this.#slots.count);
   }
 
   get isolates(): boolean {
@@ -146,23 +150,23 @@ export class ChildPool implements Pool {
 
   async start(changed: () => void): Promise<void> {
     this.#changed = changed;
-    requireDescriptors(this.name, this.#crew.size + this.#options.spares);
-    await this.#crew.start();
+    requireDescriptors(this.name, this.#supervisor.size + this.#options.spares);
+    await this.#supervisor.start();
   }
 
   assign(request: Request): number {
     const run = newRun(request, (this.#lastSeq = (this.#lastSeq + 1) >>> 0));
     this.#runs.set(run.seq, run);
     this.#runOf.set(request, run);
-    if (!this.#needsDedicated(request)) this.#seats.seat(run);
+    if (!this.#needsDedicated(request)) this.#slots.reserve(run);
     return run.child?.pid ?? process.pid;
   }
 
   run(request: Request): Promise<Outcome> {
     const run = this.#runOf.get(request) as Run;
-    run.hasHooks = hasEnd(request.type.definition);
-    if (this.#needsDedicated(request)) this.#seats.sendToDedicated(run, request.type.memoryMebibytes as number);
-    else this.#seats.send(run);
+    run.hasHooks = needsEndCallbacks(request.type.definition);
+    if (this.#needsDedicated(request)) this.#slots.sendToDedicated(run, request.type.memoryMebibytes as number);
+    else this.#slots.send(run);
     return run.ended.promise;
   }
 
@@ -186,7 +190,7 @@ export class ChildPool implements Pool {
     if (run.hasHooks) run.child?.send({ kind: FRAME.release, seq: run.seq, head: '', body: '' });
     // If the hooks are still running, they have exceeded their time limit, so kill their child.
     if (run.finishing !== undefined && run.child !== undefined) this.#discard(run.child);
-    this.#seats.vacate(run);
+    this.#slots.vacate(run);
   }
 
   abort(request: Request, reason: Error): boolean {
@@ -204,8 +208,8 @@ export class ChildPool implements Pool {
     const run = this.#runOf.get(request);
     if (run === undefined || run.isOver) return false;
     const outcome: Outcome = { kind: 'revoked', reason: 'terminated', signum: signalNumber(signal) };
-    if (run.child === undefined) this.#over(run, outcome);
-    else this.#end(run, outcome, new TaskRevokedError('terminated'), signal);
+    if (run.child === undefined) this.#complete(run, outcome);
+    else this.#forceStop(run, outcome, new TaskRevokedError('terminated'), signal);
     return true;
   }
 
@@ -217,24 +221,24 @@ export class ChildPool implements Pool {
   }
 
   grow(n: number): number {
-    this.#crew.resize(this.#crew.size + n);
-    return this.#crew.size;
+    this.#supervisor.resize(this.#supervisor.size + n);
+    return this.#supervisor.size;
   }
 
   shrink(n: number): number {
-    const { size } = this.#crew;
+    const { size } = this.#supervisor;
     if (size - n < 1) throw new RangeError(`the pool has ${size} processes; ${n} fewer would leave none`);
-    this.#crew.resize(size - n);
-    return this.#crew.size;
+    this.#supervisor.resize(size - n);
+    return this.#supervisor.size;
   }
 
   restart(): Promise<void> {
-    return this.#crew.restart();
+    return this.#supervisor.restart();
   }
 
   info(): PoolInfo {
     const { maxTasksPerChild, defaultLimits } = this.#options;
-    const { members } = this.#crew;
+    const { members } = this.#supervisor;
     const shared = { implementation: IMPLEMENTATIONS[this.name], 'max-concurrency': this.concurrency };
     if (this.name === 'threads') return { ...shared, threads: members.length };
     return {
@@ -248,7 +252,7 @@ export class ChildPool implements Pool {
   }
 
   async stop(): Promise<void> {
-    await this.#crew.stop();
+    await this.#supervisor.stop();
   }
 
   #running(request: Request): Run | undefined {
@@ -267,7 +271,7 @@ export class ChildPool implements Pool {
    * Forcibly stops a run by killing its child. If the child has other runs, they may finish first, unless its event
    * loop is blocked.
    */
-  #end(run: Run, outcome: Outcome, error: Error, signal: NodeJS.Signals = 'SIGKILL'): void {
+  #forceStop(run: Run, outcome: Outcome, error: Error, signal: NodeJS.Signals = 'SIGKILL'): void {
     const { child } = run;
     if (child === undefined || run.isOver) return;
     run.forcedOutcome = outcome;
@@ -277,7 +281,7 @@ export class ChildPool implements Pool {
     }
     this.abort(run.request, error);
     this.#discard(child);
-    this.#over(run, outcome);
+    this.#complete(run, outcome);
   }
 
   /**
@@ -289,21 +293,21 @@ export class ChildPool implements Pool {
       child.kill('SIGKILL');
       return;
     }
-    this.#crew.retire(child);
+    this.#supervisor.retire(child);
     child.killIfBlocked();
   }
 
   /** Resolves the run with an outcome, even if its handler is still running in the child. */
-  #over(run: Run, outcome: Outcome): void {
+  #complete(run: Run, outcome: Outcome): void {
     if (run.isOver) return;
     run.isOver = true;
     this.#limits.end(run);
     if (run.child?.state === 'gone') run.hasHooks = false;
-    if (!run.hasHooks) this.#seats.vacate(run);
+    if (!run.hasHooks) this.#slots.vacate(run);
     run.ended.resolve(outcome);
   }
 
-  #take(child: Child, frame: Frame): void {
+  #handleFrame(child: Child, frame: Frame): void {
     try {
       switch (frame.kind) {
         case FRAME.begun: {
@@ -318,14 +322,14 @@ export class ChildPool implements Pool {
           this.#runs.get(frame.seq)?.finishing?.resolve(loads(frame.body) as HookFailure | null);
           break;
         case FRAME.call:
-          void this.#calls.answer(child, frame);
+          void this.#calls.handleCall(child, frame);
           break;
         case FRAME.log:
           this.#calls.log(child, frame);
           break;
         case FRAME.retire:
           this.#options.logger.info(`Process '${child.name}' pid:${child.pid} is replaced: ${frame.body}`);
-          this.#crew.retire(child);
+          this.#supervisor.retire(child);
           break;
         default:
           throw new RangeError(`a frame of kind ${frame.kind}`);
@@ -344,13 +348,13 @@ export class ChildPool implements Pool {
     const run = this.#runs.get(frame.seq);
     if (run === undefined || run.child !== child || run.isOver) return;
     const outcome = decodeOutcome(frame);
-    this.#crew.worked(child);
+    this.#supervisor.recordSuccess(child);
     // If the hard time limit fired before this outcome arrived, the child is already being killed, so the timeout takes
     // precedence.
-    this.#over(run, run.forcedOutcome?.kind === 'timeout' ? run.forcedOutcome : outcome);
+    this.#complete(run, run.forcedOutcome?.kind === 'timeout' ? run.forcedOutcome : outcome);
   }
 
-  #gone(child: Child, exit: ChildExit): void {
+  #handleExit(child: Child, exit: ChildExit): void {
     const suspects = child.busy;
     for (const seq of [...child.runs]) {
       const run = this.#runs.get(seq);
@@ -358,15 +362,15 @@ export class ChildPool implements Pool {
       if (run === undefined) continue;
       run.finishing?.resolve(null);
       if (run.isOver) {
-        this.#seats.vacate(run);
+        this.#slots.vacate(run);
         continue;
       }
-      if (run.forcedOutcome !== undefined) this.#over(run, run.forcedOutcome);
+      if (run.forcedOutcome !== undefined) this.#complete(run, run.forcedOutcome);
       else if (child.role === 'dedicated' && exit.isOutOfHeap === true)
-        this.#over(run, outOfMemory(run.request, 'its heap is full'));
+        this.#complete(run, outOfMemory(run.request, 'its heap is full'));
       else if (child.role !== 'dedicated' && !run.isSent) run.child = undefined;
-      else if (run.moves < MAX_MOVES && !run.hasBegun && exit.isReadToEnd === true) this.#seats.move(run);
-      else this.#over(run, lost(child, exit, suspects));
+      else if (run.moves < MAX_MOVES && !run.hasBegun && exit.isReadToEnd === true) this.#slots.move(run);
+      else this.#complete(run, lost(child, exit, suspects));
     }
   }
 

@@ -3,69 +3,69 @@
  * replacement.
  */
 import type { Child } from './child.ts';
-import type { Crew } from './supervisor.ts';
+import type { Supervisor } from './supervisor.ts';
 import { FRAME } from '../wire/frames.ts';
 import { RunHeads } from '../wire/run-frames.ts';
 import type { RunLimits } from './run-limits.ts';
 import type { Run } from './run.ts';
 import { timeLimitsOf } from '../base/time-limits.ts';
 
-export interface SeatsOptions {
-  readonly crew: Crew;
+export interface ChildSlotsOptions {
+  readonly supervisor: Supervisor;
   readonly limits: RunLimits;
   readonly maxTasksPerChild: number | null;
 }
 
-export class Seats {
-  readonly #options: SeatsOptions;
+export class ChildSlots {
+  readonly #options: ChildSlotsOptions;
   readonly #heads = new RunHeads();
   /** Number of runs that occupy a slot or are waiting for a replacement child. */
-  #taken = 0;
+  #occupied = 0;
   /** Runs that are waiting for a child to become ready, in FIFO order. */
   #waiting: Run[] = [];
 
-  constructor(options: SeatsOptions) {
+  constructor(options: ChildSlotsOptions) {
     this.#options = options;
   }
 
   /** Total number of free and occupied slots, including the occupied slots of retiring children. */
   get count(): number {
-    return this.#options.crew.free + this.#taken;
+    return this.#options.supervisor.free + this.#occupied;
   }
 
   /**
    * Reserves a slot for the run. If no child is free because a dead one is being replaced, the run will use the
    * replacement.
    */
-  seat(run: Run): void {
+  reserve(run: Run): void {
     if (run.child === undefined) {
-      run.child = this.#options.crew.pick();
+      run.child = this.#options.supervisor.pick();
       run.child?.occupy(run.seq);
     }
     if (run.hasSlot || run.child?.role === 'dedicated') return;
     run.hasSlot = true;
-    this.#taken += 1;
+    this.#occupied += 1;
   }
 
   /** Sends the run to its child, or queues it until a child is free. */
   send(run: Run): void {
-    this.seat(run);
+    this.reserve(run);
     if (run.child === undefined) this.#waiting.push(run);
     else this.#send(run, run.child);
   }
 
   /** Starts a dedicated child for this run, and sends the run once that child is ready. */
   sendToDedicated(run: Run, heapMebibytes: number): void {
-    run.child = this.#options.crew.launchDedicated(heapMebibytes);
+    run.child = this.#options.supervisor.launchDedicated(heapMebibytes);
     run.child.occupy(run.seq);
     this.#waiting.push(run);
   }
 
   vacate(run: Run): void {
-    if (run.hasSlot) this.#taken -= 1;
+    if (run.hasSlot) this.#occupied -= 1;
     run.hasSlot = false;
     run.child?.vacate(run.seq);
-    if (this.#waiting.length > 0) this.placeWaiting();
+    if (this.#waiting.length > 0) this.sendWaiting();
   }
 
   /** Queues a run for another child after its child died. This is safe because the handler had not started. */
@@ -78,7 +78,7 @@ export class Seats {
   }
 
   /** Sends the waiting runs to free children, before the dispatcher can give those slots to new tasks. */
-  placeWaiting(): void {
+  sendWaiting(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const run of waiting) {
@@ -89,16 +89,16 @@ export class Seats {
   }
 
   #send(run: Run, child: Child): void {
-    const { crew, limits, maxTasksPerChild } = this.#options;
+    const { supervisor, limits, maxTasksPerChild } = this.#options;
     const { request, seq, hasHooks } = run;
     // Update the pid, because the run may have moved to another child since it was assigned.
     request.workerPid = child.pid;
     limits.begin(run, child);
     const head = this.#heads.of(request, timeLimitsOf(request).soft, hasHooks);
-    child.taken += 1;
+    child.runCount += 1;
     run.isSent = true;
     child.send({ kind: FRAME.run, seq, head, body: request.delivery.raw });
     if (child.role === 'dedicated') child.retire();
-    if (maxTasksPerChild !== null && child.taken >= maxTasksPerChild) crew.retire(child);
+    if (maxTasksPerChild !== null && child.runCount >= maxTasksPerChild) supervisor.retire(child);
   }
 }

@@ -8,7 +8,7 @@
  */
 import type { Clock } from '../../../util/async/clock.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
-import { whyNotStarted, type ChildExit, type ChildLink, type Launch } from '../wire/link.ts';
+import { startFailureReason, type ChildExit, type ChildLink, type Launch } from '../wire/link.ts';
 
 export type ChildState = 'starting' | 'ready' | 'retiring' | 'leaving' | 'dying' | 'gone';
 
@@ -43,16 +43,16 @@ export interface ChildOptions {
  * How long a child may take to exit before it is killed, including 2 s to flush logs and traces. This prevents, for
  * example, an unclosed database pool from blocking the worker's shutdown.
  */
-const LEAVING_MS = 7000;
+const EXIT_TIMEOUT_MS = 7000;
 /** A child that does not reply to a ping within this time is considered to have a blocked event loop. */
-const PONG_MS = 1000;
+const PING_TIMEOUT_MS = 1000;
 /** How long a child may take to exit after a catchable signal, before it gets SIGKILL. */
 const SIGNAL_GRACE_MS = 2000;
 /**
  * How long to wait for a process to exit after SIGKILL. The kernel may be unable to kill it, so the pool then treats it
  * as gone.
  */
-const DEATH_MS = 1000;
+const KILL_TIMEOUT_MS = 1000;
 
 /**
  * Calls `run` after `ms`, but restarts the timer if it fires after twice that time or more. Such a delay means that
@@ -75,11 +75,11 @@ export class Child {
   role: ChildRole;
   state: ChildState = 'starting';
   /** Total number of runs that were sent to this child. */
-  taken = 0;
+  runCount = 0;
   /** The error message if the child failed to start. */
   failure: string | undefined;
   /** True if the pool asked the child to exit, so its exit is not an error. */
-  isLeaving = false;
+  isExitExpected = false;
   readonly #options: ChildOptions;
   readonly #link: ChildLink;
   /** Sequence numbers of the runs that occupy a slot in this child. */
@@ -95,7 +95,7 @@ export class Child {
     this.startedAt = options.clock.now();
     this.#link = options.launch(
       { name: options.name, heapMebibytes: options.heapMebibytes },
-      { frame: (frame) => this.#take(frame), exit: (exit) => this.#exited(exit) },
+      { frame: (frame) => this.#handleFrame(frame), exit: (exit) => this.#exited(exit) },
     );
     this.#cancelTimer = options.clock.after(options.aliveTimeoutSeconds * 1000, () => {
       this.failure = `it was not ready within ${options.aliveTimeoutSeconds} s (worker_proc_alive_timeout)`;
@@ -126,7 +126,7 @@ export class Child {
   }
 
   vacate(run: number): void {
-    if (this.#busy.delete(run) && this.state === 'retiring' && this.#busy.size === 0) this.#leave();
+    if (this.#busy.delete(run) && this.state === 'retiring' && this.#busy.size === 0) this.#requestExit();
   }
 
   send(frame: Frame): void {
@@ -136,12 +136,12 @@ export class Child {
   /** Stops assigning tasks to the child. It exits after its last run has finished. */
   retire(): void {
     if (this.state === 'starting') {
-      this.isLeaving = true;
+      this.isExitExpected = true;
       this.kill('SIGKILL');
     }
     if (this.state !== 'ready') return;
     this.state = 'retiring';
-    if (this.#busy.size === 0) this.#leave();
+    if (this.#busy.size === 0) this.#requestExit();
   }
 
   /** Sends the signal to the child, followed by SIGKILL if it has not exited after a grace period. */
@@ -152,7 +152,7 @@ export class Child {
     const { clock } = this.#options;
     this.#cancelTimer =
       signal === 'SIGKILL'
-        ? clock.after(DEATH_MS, () => this.#exited({ exitCode: null, signal }))
+        ? clock.after(KILL_TIMEOUT_MS, () => this.#exited({ exitCode: null, signal }))
         : afterUnlessStalled(clock, SIGNAL_GRACE_MS, () => this.kill('SIGKILL'));
     this.#link.kill(signal);
   }
@@ -162,18 +162,18 @@ export class Child {
    * its tasks keep running.
    */
   killIfBlocked(): void {
-    this.#cancelPongTimer ??= afterUnlessStalled(this.#options.clock, PONG_MS, () => this.kill('SIGKILL'));
+    this.#cancelPongTimer ??= afterUnlessStalled(this.#options.clock, PING_TIMEOUT_MS, () => this.kill('SIGKILL'));
     this.send({ kind: FRAME.ping, seq: 0, head: '', body: '' });
   }
 
-  #leave(): void {
+  #requestExit(): void {
     this.state = 'leaving';
-    this.isLeaving = true;
+    this.isExitExpected = true;
     this.send({ kind: FRAME.exit, seq: 0, head: '', body: '' });
-    this.#cancelTimer = afterUnlessStalled(this.#options.clock, LEAVING_MS, () => this.kill('SIGKILL'));
+    this.#cancelTimer = afterUnlessStalled(this.#options.clock, EXIT_TIMEOUT_MS, () => this.kill('SIGKILL'));
   }
 
-  #take(frame: Frame): void {
+  #handleFrame(frame: Frame): void {
     if (this.state === 'gone') return;
     switch (frame.kind) {
       case FRAME.ready:
@@ -198,7 +198,7 @@ export class Child {
     if (this.state === 'gone') return;
     this.#cancelTimer();
     this.#cancelPongTimer?.();
-    if (this.state === 'starting') this.failure ??= whyNotStarted(exit);
+    if (this.state === 'starting') this.failure ??= startFailureReason(exit);
     this.state = 'gone';
     this.#options.onGone(this, exit);
   }

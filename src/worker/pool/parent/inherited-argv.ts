@@ -11,7 +11,7 @@ export const YOUNG_MEBIBYTES = 6;
  * Matches options that pass an inline script, such as `--eval`. A child must not inherit them, or it would run the
  * script and start another worker recursively.
  */
-const PROGRAM = /^(?:-e|-p|-pe|--eval|--print|--input-type)(=|$)/u;
+const INLINE_SCRIPT_OPTION = /^(?:-e|-p|-pe|--eval|--print|--input-type)(=|$)/u;
 
 /**
  * Returns the Node.js options for a child process. Omits `--inspect`, because only one process can listen on the
@@ -21,7 +21,9 @@ const PROGRAM = /^(?:-e|-p|-pe|--eval|--print|--input-type)(=|$)/u;
 export function inheritedArgv(execArgv: readonly string[], env: NodeJS.ProcessEnv): string[] {
   const inherited = execArgv.filter(
     (option, at) =>
-      !option.startsWith('--inspect') && !PROGRAM.test(option) && PROGRAM.exec(execArgv[at - 1] ?? '')?.[1] !== '',
+      !option.startsWith('--inspect') &&
+      !INLINE_SCRIPT_OPTION.test(option) &&
+      INLINE_SCRIPT_OPTION.exec(execArgv[at - 1] ?? '')?.[1] !== '',
   );
   const given = `${inherited.join(' ')} ${env['NODE_OPTIONS'] ?? ''}`.replaceAll('_', '-');
   return given.includes(SEMI_SPACE) ? inherited : [...inherited, `${SEMI_SPACE}=${YOUNG_MEBIBYTES / 3}`];

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import type { Clock } from '../../../util/async/clock.ts';
 
-const LOOK_EVERY_MS = 50;
+const POLL_INTERVAL_MS = 50;
 
 export const CAN_WATCH_MEMORY = process.platform === 'linux';
 
@@ -18,7 +18,7 @@ export interface Watched {
 export class MemoryWatch {
   readonly #clock: Clock;
   readonly #watched = new Set<Watched>();
-  #isLooking = false;
+  #isPolling = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -27,21 +27,21 @@ export class MemoryWatch {
   /** Starts watching a process. @returns a function that stops watching it. */
   add(watched: Watched): () => void {
     this.#watched.add(watched);
-    if (!this.#isLooking) this.#arm();
+    if (!this.#isPolling) this.#arm();
     return () => void this.#watched.delete(watched);
   }
 
   #arm(): void {
-    this.#isLooking = this.#watched.size > 0;
-    if (this.#isLooking) this.#clock.after(LOOK_EVERY_MS, () => this.#look());
+    this.#isPolling = this.#watched.size > 0;
+    if (this.#isPolling) this.#clock.after(POLL_INTERVAL_MS, () => this.#poll());
   }
 
-  #look(): void {
+  #poll(): void {
     for (const watched of this.#watched) {
-      const taken = residentMebibytes(watched.pid);
-      if (taken === null || taken <= watched.mebibytes) continue;
+      const used = residentMebibytes(watched.pid);
+      if (used === null || used <= watched.mebibytes) continue;
       this.#watched.delete(watched);
-      watched.exceeded(taken);
+      watched.exceeded(used);
     }
     this.#arm();
   }

@@ -2,17 +2,17 @@
  * Detects whether an unexpected SIGKILL came from the kernel's OOM killer. When a container runs out of memory, the
  * only evidence is the OOM kill counter of its cgroup.
  */
-import { killedForMemory, memoryLimit } from '../../../util/system/memory-limit.ts';
+import { oomKillCount, memoryLimit } from '../../../util/system/memory-limit.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
-export class KernelKills {
+export class OomKills {
   readonly #count: () => number | null;
   readonly #limit: () => number | null;
   /** Number of OOM kills that were already reported or happened before this pool started. */
   #known: number | null;
 
-  constructor(count: () => number | null = killedForMemory, limit: () => number | null = memoryLimit) {
+  constructor(count: () => number | null = oomKillCount, limit: () => number | null = memoryLimit) {
     this.#count = count;
     this.#limit = limit;
     this.#known = count();

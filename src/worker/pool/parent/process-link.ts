@@ -12,18 +12,18 @@ import type { Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { siblingModule } from '../../../util/system/sibling-module.ts';
 import { TOO_FEW_DESCRIPTORS } from '../base/descriptors.ts';
-import { ANSWERS_FD, ORDERS_FD, encodeFrame, FrameReader, type Frame } from '../wire/frames.ts';
+import { CHILD_OUTPUT_FD, CHILD_INPUT_FD, encodeFrame, FrameReader, type Frame } from '../wire/frames.ts';
 import { inheritedArgv } from './inherited-argv.ts';
-import { KernelKills } from './oom-kills.ts';
+import { OomKills } from './oom-kills.ts';
 import { failedLaunch, type ChildExit, type ChildLink, type Launch, type LinkHandlers } from '../wire/link.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 
 /** @param lostWaitSeconds - how long to wait for the last frames of a dead child (`worker_lost_wait`). */
 export function processLauncher(lostWaitSeconds: number): Launch {
-  const kills = new KernelKills();
+  const kills = new OomKills();
   return (_options, handlers) => {
     try {
-      return join(start(), handlers, lostWaitSeconds, kills);
+      return connect(start(), handlers, lostWaitSeconds, kills);
     } catch (error) {
       return failedLaunch(error, handlers);
     }
@@ -48,10 +48,10 @@ function start(): ChildProcess {
  * Connects to a spawned child's sockets. @throws Error if the sockets are missing because the worker ran out of file
  * descriptors.
  */
-function join(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: number, kills: KernelKills): ChildLink {
+function connect(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: number, kills: OomKills): ChildLink {
   const sockets = child.stdio as readonly (Socket | null | undefined)[] | undefined;
-  const [answers, orders] = [sockets?.[ANSWERS_FD], sockets?.[ORDERS_FD]];
-  if (!answers || !orders) {
+  const [fromChild, toChild] = [sockets?.[CHILD_OUTPUT_FD], sockets?.[CHILD_INPUT_FD]];
+  if (!fromChild || !toChild) {
     child.on('error', () => undefined);
     throw new Error(`no file descriptor is left for its sockets: ${TOO_FEW_DESCRIPTORS}`);
   }
@@ -60,13 +60,13 @@ function join(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: numb
   let why: Pick<ChildExit, 'reason'> = {};
   let isKilled = false;
   let isClosed = false;
-  let isTold = false;
-  const tell = (): void => {
-    if (isTold || exit === undefined) return;
-    isTold = true;
-    clearTimeout(patience);
-    answers.destroy();
-    orders.destroy();
+  let isReported = false;
+  const reportExit = (): void => {
+    if (isReported || exit === undefined) return;
+    isReported = true;
+    clearTimeout(drainTimer);
+    fromChild.destroy();
+    toChild.destroy();
     handlers.exit({ ...why, ...exit, isReadToEnd });
   };
   const kill = (signal: NodeJS.Signals): void => {
@@ -74,53 +74,53 @@ function join(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: numb
     isKilled = true;
     killGroup(child, signal);
   };
-  let patience: NodeJS.Timeout | undefined;
+  let drainTimer: NodeJS.Timeout | undefined;
   const reader = new FrameReader((frame) => handlers.frame(frame));
-  answers.on('data', (bytes: Buffer) => {
+  fromChild.on('data', (bytes: Buffer) => {
     try {
       reader.push(bytes);
     } catch {
       why = {
-        reason: `its code wrote to file descriptor ${ANSWERS_FD}, which is reserved for communication with the worker`,
+        reason: `its code wrote to file descriptor ${CHILD_OUTPUT_FD}, which is reserved for communication with the worker`,
       };
-      answers.destroy();
+      fromChild.destroy();
       kill('SIGKILL');
     }
   });
   // Ignore write errors: they occur when the child has died, and its exit is reported below.
-  orders.on('error', () => undefined);
-  answers.on('end', () => (isReadToEnd = true));
-  answers.on('error', () => undefined);
-  answers.on('close', () => {
+  toChild.on('error', () => undefined);
+  fromChild.on('end', () => (isReadToEnd = true));
+  fromChild.on('error', () => undefined);
+  fromChild.on('close', () => {
     isClosed = true;
     // Kill the child, because it cannot report outcomes without this socket. If it is already exiting, its exit code is
     // not affected.
     if (exit === undefined) killGroup(child, 'SIGKILL');
-    else tell();
+    else reportExit();
   });
   child.on('error', (error) => {
     exit ??= { exitCode: null, signal: null, reason: error.message };
     if (child.pid === undefined) isClosed = true;
-    if (isClosed) tell();
+    if (isClosed) reportExit();
   });
   child.on('exit', (exitCode, signal) => {
     const reason = signal === 'SIGKILL' && !isKilled ? kills.explain() : undefined;
     exit ??= { exitCode, signal, ...(reason === undefined ? {} : { reason }) };
-    if (isClosed) tell();
+    if (isClosed) reportExit();
     // Wait for the child's last frames before reporting its exit. Use a timeout, because a subprocess of the child may
     // keep the socket open.
-    else patience = setTimeout(tell, lostWaitSeconds * 1000);
+    else drainTimer = setTimeout(reportExit, lostWaitSeconds * 1000);
   });
   return {
     pid: child.pid,
     send: (frame: Frame) => {
-      if (orders.destroyed) return;
+      if (toChild.destroyed) return;
       // Cork the socket, so that all frames sent in the same tick are batched into one write.
-      if (orders.writableCorked === 0) {
-        orders.cork();
-        process.nextTick(() => orders.uncork());
+      if (toChild.writableCorked === 0) {
+        toChild.cork();
+        process.nextTick(() => toChild.uncork());
       }
-      orders.write(encodeFrame(frame));
+      toChild.write(encodeFrame(frame));
     },
     kill,
   };

@@ -13,7 +13,7 @@ export interface RunLimitsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** True if the pool can monitor a child's memory usage, which is possible for processes but not for threads. */
-  readonly seesMemory: boolean;
+  readonly canWatchMemory: boolean;
   readonly abort: (run: Run, error: Error) => void;
   /** Forcibly stops the run by killing its child. */
   readonly end: (run: Run, outcome: Outcome, error: Error) => void;
@@ -37,7 +37,7 @@ export class RunLimits {
     const limits = timeLimitsOf(run.request);
     if (limits.hard !== null || limits.soft !== null) this.setTime(run, limits);
     const { memoryMebibytes } = run.request.type;
-    if (memoryMebibytes === null || !this.#options.seesMemory) return;
+    if (memoryMebibytes === null || !this.#options.canWatchMemory) return;
     if (!CAN_WATCH_MEMORY) {
       if (!this.#hasWarned) this.#options.logger.warn(NO_MEMORY_LIMIT);
       this.#hasWarned = true;
@@ -46,8 +46,8 @@ export class RunLimits {
     run.endMemoryWatch = this.#memory.add({
       pid: child.pid,
       mebibytes: memoryMebibytes,
-      exceeded: (taken) => {
-        run.forcedOutcome = outOfMemory(run.request, `${Math.ceil(taken)} MiB`);
+      exceeded: (used) => {
+        run.forcedOutcome = outOfMemory(run.request, `${Math.ceil(used)} MiB`);
         // Kill the child immediately, even if it has other runs. Waiting for them could exhaust the machine's memory.
         child.kill('SIGKILL');
       },

@@ -17,7 +17,7 @@ import { Child, type ChildRole } from './child.ts';
 import type { Frame } from '../wire/frames.ts';
 import type { ChildExit, Launch } from '../wire/link.ts';
 
-export interface CrewOptions {
+export interface SupervisorOptions {
   /** The pool's name for log and error messages: `prefork` or `threads`. */
   readonly pool: string;
   /** The prefix of the children's names, such as `ForkPoolWorker`. A number is appended to it. */
@@ -39,31 +39,31 @@ export interface CrewOptions {
   readonly onChange: () => void;
 }
 
-const PAUSES: BackoffPolicy = { startMs: 500, factor: 2, maxMs: 30_000, jitter: 0 };
+const RESTART_BACKOFF: BackoffPolicy = { startMs: 500, factor: 2, maxMs: 30_000, jitter: 0 };
 /** A child that exits within this time and before its first task counts as a failed start. */
 const EARLY_DEATH_MS = 10_000;
 /** The failure count is reset if no child has failed for this long. */
 const FORGET_FAILURES_MS = 120_000;
 
-export class Crew {
-  readonly #options: CrewOptions;
+export class Supervisor {
+  readonly #options: SupervisorOptions;
   readonly #children = new Set<Child>();
   #size: number;
   #generation = 0;
-  #names = 0;
+  #lastChildNumber = 0;
   /** Number of consecutive start failures. All failures during one backoff delay count as one. */
   #failures = 0;
   #failedAt = -Infinity;
   /** Cancels the current backoff delay. Undefined if there is none. */
-  #cancelPause: (() => void) | undefined;
+  #cancelBackoff: (() => void) | undefined;
   #isStopping = false;
   #starting: Deferred<void> | undefined;
   #restarting: Deferred<void> | undefined;
   /** A queued restart that will begin when the current restart has finished. */
-  #another: Promise<void> | undefined;
+  #queuedRestart: Promise<void> | undefined;
   #empty: Deferred<void> | undefined;
 
-  constructor(options: CrewOptions) {
+  constructor(options: SupervisorOptions) {
     this.#options = options;
     this.#size = options.size;
   }
@@ -113,7 +113,7 @@ export class Crew {
       .slice(0, Math.max(0, members.length - size));
     for (const child of leaving) child.retire();
     this.#maintain();
-    this.#joined();
+    this.#advanceRestart();
     this.#options.onChange();
   }
 
@@ -121,7 +121,7 @@ export class Crew {
    * Called when a child completes a run. If the child started after the last failure, the modules evidently work, so
    * the failure count is reset.
    */
-  worked(child: Child): void {
+  recordSuccess(child: Child): void {
     if (this.#failures > 0 && child.startedAt > this.#failedAt) this.#failures = 0;
   }
 
@@ -139,13 +139,13 @@ export class Crew {
   restart(): Promise<void> {
     if (this.#restarting === undefined) return this.#restart();
     // The restart in progress may have loaded the modules before they changed, so queue another one after it.
-    this.#another ??= this.#restarting.promise
+    this.#queuedRestart ??= this.#restarting.promise
       .catch(() => undefined)
       .then(() => {
-        this.#another = undefined;
+        this.#queuedRestart = undefined;
         return this.#restart();
       });
-    return this.#another;
+    return this.#queuedRestart;
   }
 
   /** Starts a child that runs a single task with the given heap limit. */
@@ -156,7 +156,7 @@ export class Crew {
   /** Stops all children. Tasks that are still running are killed with their child. */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    this.#endPause();
+    this.#clearBackoff();
     if (this.#children.size === 0) return;
     this.#empty ??= deferred();
     for (const child of this.#children) {
@@ -171,7 +171,7 @@ export class Crew {
     const { promise } = this.#restarting;
     this.#generation += 1;
     this.#failures = 0;
-    this.#endPause();
+    this.#clearBackoff();
     for (const child of [...this.#children]) if (child.role === 'spare') child.retire();
     this.#maintain();
     return promise;
@@ -184,9 +184,9 @@ export class Crew {
       if (missing <= 0) break;
       spare.role = 'member';
       missing -= 1;
-      if (spare.state === 'ready') this.#joined();
+      if (spare.state === 'ready') this.#advanceRestart();
     }
-    if (this.#cancelPause !== undefined || this.#isFirstStartFailing) return;
+    if (this.#cancelBackoff !== undefined || this.#isFirstStartFailing) return;
     while (missing > 0 && this.#startingCount < Math.max(2, usableCpus())) {
       this.#launch('member');
       missing -= 1;
@@ -197,7 +197,7 @@ export class Crew {
 
   #launch(role: ChildRole, heapMebibytes: number | null = null): Child {
     const { title, launch, slots, clock, init, logger, aliveTimeoutSeconds, onFrame } = this.#options;
-    const name = `${title}-${(this.#names += 1)}`;
+    const name = `${title}-${(this.#lastChildNumber += 1)}`;
     if (signals.workerBeforeCreateProcess.isListened) {
       void signals.workerBeforeCreateProcess.send({ sender: null }, logger);
     }
@@ -213,7 +213,7 @@ export class Crew {
       aliveTimeoutSeconds,
       onReady: () => this.#ready(),
       onFrame,
-      onGone: (gone, exit) => this.#gone(gone, exit),
+      onGone: (gone, exit) => this.#handleExit(gone, exit),
     });
     this.#children.add(child);
     return child;
@@ -244,13 +244,13 @@ export class Crew {
   #ready(): void {
     this.#starting?.resolve();
     this.#starting = undefined;
-    this.#joined();
+    this.#advanceRestart();
     this.#maintain();
     this.#options.onChange();
   }
 
   /** During a restart, retires one old member for each new member that is ready. */
-  #joined(): void {
+  #advanceRestart(): void {
     if (this.#restarting === undefined) return;
     const fresh = this.#current('member').filter(({ state }) => state === 'ready').length;
     const old = [...this.#children].filter(
@@ -262,7 +262,7 @@ export class Crew {
     this.#restarting = undefined;
   }
 
-  #gone(child: Child, exit: ChildExit): void {
+  #handleExit(child: Child, exit: ChildExit): void {
     const { clock, onGone, onChange, logger, pool } = this.#options;
     this.#children.delete(child);
     if (child.failure !== undefined && !this.#isStopping) {
@@ -270,11 +270,11 @@ export class Crew {
       // Do not back off if a dedicated child fails to start: its task's heap limit may just be too small to load the
       // modules.
       if (child.role !== 'dedicated') this.#failed(child.failure);
-    } else if (!child.isLeaving && !this.#isStopping) {
+    } else if (!child.isExitExpected && !this.#isStopping) {
       logger.error(
         `Process '${child.name}' pid:${child.pid} exited with '${exitStatus(exit)}'${exit.reason === undefined ? '' : `: ${exit.reason}`}`,
       );
-      if (child.taken === 0 && clock.now() - child.startedAt < EARLY_DEATH_MS) this.#failed(exitStatus(exit));
+      if (child.runCount === 0 && clock.now() - child.startedAt < EARLY_DEATH_MS) this.#failed(exitStatus(exit));
     }
     onGone(child, exit);
     if (this.#children.size === 0) this.#empty?.resolve();
@@ -298,24 +298,24 @@ export class Crew {
       this.#generation = Math.max(0, ...old);
       for (const child of others) if (child.generation > this.#generation) child.retire();
     }
-    if (this.#cancelPause !== undefined) return;
+    if (this.#cancelBackoff !== undefined) return;
     if (clock.now() - this.#failedAt > FORGET_FAILURES_MS) this.#failures = 0;
     this.#failedAt = clock.now();
     this.#failures += 1;
-    const pauseMs = backoffMs(PAUSES, this.#failures);
+    const pauseMs = backoffMs(RESTART_BACKOFF, this.#failures);
     if (this.#failures > 1)
       logger.warn(
         `pool ${pool}: processes failed ${this.#failures} times in a row; the next one starts in ${pauseMs / 1000} s`,
       );
-    this.#cancelPause = clock.after(pauseMs, () => {
-      this.#cancelPause = undefined;
+    this.#cancelBackoff = clock.after(pauseMs, () => {
+      this.#cancelBackoff = undefined;
       this.#maintain();
     });
   }
 
-  #endPause(): void {
-    this.#cancelPause?.();
-    this.#cancelPause = undefined;
+  #clearBackoff(): void {
+    this.#cancelBackoff?.();
+    this.#cancelBackoff = undefined;
   }
 }
 

@@ -22,7 +22,7 @@ const LOADING_MS = 60_000;
 
 export const launchThread: Launch = (options, handlers) => {
   try {
-    return join(start(options), handlers);
+    return connect(start(options), handlers);
   } catch (error) {
     return failedLaunch(error, handlers);
   }
@@ -38,13 +38,13 @@ function start({ name, heapMebibytes }: LaunchOptions): Worker {
   });
 }
 
-function join(thread: Worker, handlers: LinkHandlers): ChildLink {
+function connect(thread: Worker, handlers: LinkHandlers): ChildLink {
   let cause: Pick<ChildExit, 'reason' | 'isOutOfHeap'> = {};
   let isLoaded = false;
-  let isTold = false;
-  const tell = (exit: ChildExit): void => {
-    if (isTold) return;
-    isTold = true;
+  let isReported = false;
+  const reportExit = (exit: ChildExit): void => {
+    if (isReported) return;
+    isReported = true;
     handlers.exit(exit);
   };
   thread.on('message', (frame: unknown) => {
@@ -52,7 +52,7 @@ function join(thread: Worker, handlers: LinkHandlers): ChildLink {
     if (!isFrame(frame)) return;
     if (frame.kind === FRAME.ready || frame.kind === FRAME.failed) {
       isLoaded = true;
-      if (isTold) void thread.terminate();
+      if (isReported) void thread.terminate();
     }
     handlers.frame(frame);
   });
@@ -63,7 +63,7 @@ function join(thread: Worker, handlers: LinkHandlers): ChildLink {
     };
   });
   // `isReadToEnd` is always true, because Node.js delivers all of a thread's messages before its exit event.
-  thread.on('exit', (exitCode) => tell({ exitCode, signal: null, isReadToEnd: true, ...cause }));
+  thread.on('exit', (exitCode) => reportExit({ exitCode, signal: null, isReadToEnd: true, ...cause }));
   return {
     pid: process.pid,
     send: (frame) => thread.postMessage(frame),
@@ -77,7 +77,7 @@ function join(thread: Worker, handlers: LinkHandlers): ChildLink {
         setTimeout(() => void thread.terminate(), LOADING_MS).unref();
         thread.unref();
       }
-      tell({ exitCode: null, signal });
+      reportExit({ exitCode: null, signal });
     },
   };
 }

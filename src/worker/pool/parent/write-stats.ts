@@ -5,7 +5,7 @@ import type { Child } from './child.ts';
  * human_write_stats in Celery's asynpool.
  */
 export function writeStats(members: readonly Child[]): Readonly<Record<string, unknown>> {
-  const counts = members.map(({ taken }) => taken).filter((count) => count > 0);
+  const counts = members.map(({ runCount }) => runCount).filter((count) => count > 0);
   const total = counts.reduce((sum, count) => sum + count, 0);
   const share = (count: number): string => (total === 0 ? 0 : count / total).toFixed(2);
   return {

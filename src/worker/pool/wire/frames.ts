@@ -8,8 +8,8 @@
  */
 
 /** The IPC file descriptors of a child process. It writes frames to fd 3 and reads frames from fd 4. */
-export const ANSWERS_FD = 3;
-export const ORDERS_FD = 4;
+export const CHILD_OUTPUT_FD = 3;
+export const CHILD_INPUT_FD = 4;
 
 /** The frame kinds. Kinds 1 to 9 go from the pool to the child, and kinds from 16 go from the child to the pool. */
 export const FRAME = {
@@ -67,18 +67,18 @@ export interface Frame {
 export function isFrame(message: unknown): message is Frame {
   if (typeof message !== 'object' || message === null) return false;
   const { kind, seq, head, body } = message as Partial<Record<keyof Frame, unknown>>;
-  const areTexts = typeof head === 'string' && typeof body === 'string';
-  return areTexts && typeof seq === 'number' && KINDS.has(kind as number);
+  const areStrings = typeof head === 'string' && typeof body === 'string';
+  return areStrings && typeof seq === 'number' && KINDS.has(kind as number);
 }
 
 /**
  * Maximum frame size. Redis does not accept larger results, so a larger length means that task code wrote to the IPC
  * channel.
  */
-const LONGEST_BYTES = 513 * 1024 * 1024;
+const MAX_FRAME_BYTES = 513 * 1024 * 1024;
 const PREFIX_BYTES = 4;
 const FIXED_BYTES = 9;
-const START_BYTES = PREFIX_BYTES + FIXED_BYTES;
+const HEADER_BYTES = PREFIX_BYTES + FIXED_BYTES;
 const KINDS: ReadonlySet<number> = new Set(Object.values(FRAME));
 
 export function encodeFrame({ kind, seq, head, body }: Frame): Buffer {
@@ -96,35 +96,35 @@ export function encodeFrame({ kind, seq, head, body }: Frame): Buffer {
 
 /** Splits a byte stream into frames. The chunks of a large frame are concatenated only once, when all have arrived. */
 export class FrameReader {
-  readonly #take: (frame: Frame) => void;
-  #pieces: Buffer[] = [];
+  readonly #onFrame: (frame: Frame) => void;
+  #chunks: Buffer[] = [];
   #size = 0;
   /** Number of buffered bytes required before the next frame can be decoded. */
-  #needed = START_BYTES;
+  #needed = HEADER_BYTES;
 
-  constructor(take: (frame: Frame) => void) {
-    this.#take = take;
+  constructor(onFrame: (frame: Frame) => void) {
+    this.#onFrame = onFrame;
   }
 
   /**
    * Adds a chunk and emits every complete frame. @throws RangeError if the data is not a valid frame, after which the
    * pool stops reading from the child.
    */
-  push(piece: Buffer): void {
-    this.#pieces.push(piece);
-    this.#size += piece.length;
+  push(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+    this.#size += chunk.length;
     if (this.#size < this.#needed) return;
-    const bytes = this.#pieces.length === 1 ? piece : Buffer.concat(this.#pieces);
+    const bytes = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks);
     let at = 0;
-    this.#needed = START_BYTES;
-    while (bytes.length - at >= START_BYTES) {
+    this.#needed = HEADER_BYTES;
+    while (bytes.length - at >= HEADER_BYTES) {
       this.#needed = PREFIX_BYTES + lengthOf(bytes, at);
       if (bytes.length - at < this.#needed) break;
-      this.#take(decode(bytes, at + PREFIX_BYTES, at + this.#needed));
+      this.#onFrame(decode(bytes, at + PREFIX_BYTES, at + this.#needed));
       at += this.#needed;
-      this.#needed = START_BYTES;
+      this.#needed = HEADER_BYTES;
     }
-    this.#pieces = at === bytes.length ? [] : [bytes.subarray(at)];
+    this.#chunks = at === bytes.length ? [] : [bytes.subarray(at)];
     this.#size = bytes.length - at;
   }
 }
@@ -136,8 +136,8 @@ export class FrameReader {
 function lengthOf(bytes: Buffer, at: number): number {
   const length = bytes.readUInt32LE(at);
   const kind = bytes.readUInt8(at + PREFIX_BYTES);
-  const headBytes = bytes.readUInt32LE(at + START_BYTES - 4);
-  if (length > LONGEST_BYTES || FIXED_BYTES + headBytes > length || !KINDS.has(kind)) {
+  const headBytes = bytes.readUInt32LE(at + HEADER_BYTES - 4);
+  if (length > MAX_FRAME_BYTES || FIXED_BYTES + headBytes > length || !KINDS.has(kind)) {
     throw new RangeError(`no frame: ${length} bytes of kind ${kind} with a head of ${headBytes}`);
   }
   return length;

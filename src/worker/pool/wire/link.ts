@@ -52,7 +52,7 @@ export function failedLaunch(error: unknown, { exit }: LinkHandlers): ChildLink 
 }
 
 /** Returns the reason why a child failed to start, with advice if the system ran out of threads or memory. */
-export function whyNotStarted(exit: ChildExit): string {
+export function startFailureReason(exit: ChildExit): string {
   const why = exit.reason ?? exitStatus(exit);
   if (exit.signal !== 'SIGABRT' && !/\b(?:EAGAIN|ENOMEM)\b/u.test(why)) return why;
   return `${why}: Node.js got too few threads or too little memory; raise their limits, such as \`ulimit -u\`, \`ulimit -v\`, and pids and memory of a container`;

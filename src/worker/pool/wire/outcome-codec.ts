@@ -36,7 +36,7 @@ export interface EncodedOutcome {
 export function encodeOutcome(
   seq: number,
   outcome: RunOutcome,
-  mayBeAnything: boolean,
+  isResultUnused: boolean,
   serializer = 'json',
 ): EncodedOutcome {
   try {
@@ -44,11 +44,11 @@ export function encodeOutcome(
       const whole = outcome.kind === 'success' ? { ...outcome, ...shownIfResult(outcome.value) } : outcome;
       return { frame: frameOf(seq, PICKLED, dumpPickle(whole).toString('base64')) };
     }
-    if (outcome.kind !== 'success') return { frame: frameOf(seq, OTHER, legible(outcome)) };
+    if (outcome.kind !== 'success') return { frame: frameOf(seq, OTHER, dumpsChecked(outcome)) };
     return { frame: frameOf(seq, successHead(outcome), dumps(outcome.value)) };
   } catch (error) {
     if (!(error instanceof EncodeError)) throw error;
-    if (outcome.kind === 'success' && mayBeAnything) {
+    if (outcome.kind === 'success' && isResultUnused) {
       return { frame: frameOf(seq, successHead(outcome), dumps(saferepr(outcome.value))) };
     }
     const { runtimeSeconds = 0 } = outcome as { readonly runtimeSeconds?: number };
@@ -67,7 +67,7 @@ export function encodeOutcome(
  * Serializes an outcome and checks that it can be parsed again. @throws EncodeError if the worker could not decode it,
  * for example because a retry's arguments contain an unknown `__type__`.
  */
-function legible(outcome: RunOutcome): string {
+function dumpsChecked(outcome: RunOutcome): string {
   const text = dumps(outcome);
   if (!text.includes('"__type__"')) return text;
   try {

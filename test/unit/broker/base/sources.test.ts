@@ -63,8 +63,8 @@ describe('while idle', () => {
   test('of many only the first step, and those where something was found', () => {
     const sources = create('round_robin', ['a', 'b', 'c'], [0, 3, 6]);
     expect(sources.watched()).toEqual(['a', 'b', 'c']);
-    sources.seen('c:6');
-    sources.seen('unknown');
+    sources.markSeen('c:6');
+    sources.markSeen('unknown');
     expect(sources.watched()).toEqual(['a', 'b', 'c', 'c:6']);
   });
 
@@ -72,11 +72,11 @@ describe('while idle', () => {
     const many = Array.from({ length: 50 }, (_, i) => `q${String(i)}`);
     const sources = create('round_robin', many, [0, 3]);
     expect(sources.watched()).toHaveLength(32);
-    expect(sources.beyond(sources.watched())).toHaveLength(68);
+    expect(sources.polled(sources.watched())).toHaveLength(68);
   });
 
   test('what priorities never used is not beyond', () => {
     const sources = create('round_robin', ['a', 'b', 'c'], [0, 3, 6]);
-    expect(sources.beyond(sources.watched())).toEqual([]);
+    expect(sources.polled(sources.watched())).toEqual([]);
   });
 });

@@ -11,7 +11,7 @@ afterEach(() => rig.destroy());
 
 /** The only slot is taken; the fetcher looks for what it may hold ahead. */
 async function lookAhead(): ReturnType<FetcherRig['next']> {
-  (await rig.next('due')).answer(NOTHING_DUE);
+  (await rig.next('take-due')).answer(NOTHING_DUE);
   const first = await rig.next('take');
   rig.demand = { free: 0, room: 3, ahead: 0 };
   first.answer(FetcherRig.taken());
@@ -22,7 +22,7 @@ test('a slot that becomes free while a take is under way is filled at once', asy
   const ahead = await lookAhead();
   expect(requestOf(ahead)).toMatchObject({ free: 0, room: 3, ahead: 0 });
   rig.demand = { free: 1, room: 3, ahead: 0 };
-  rig.fetcher.changed();
+  rig.fetcher.demandChanged();
   ahead.answer(NOTHING_TAKEN);
   expect(requestOf(await rig.next('take')).free).toBe(1);
 });
@@ -42,7 +42,7 @@ test('room that grows while a take is under way is used at once', async () => {
 });
 
 test('a slot that becomes free while Redis looks for what waits for a limit is filled at once', async () => {
-  (await rig.next('due')).answer(NOTHING_DUE);
+  (await rig.next('take-due')).answer(NOTHING_DUE);
   const first = await rig.next('take');
   rig.demand = { free: 0, room: 0, ahead: 0 };
   rig.limited = 'limited';
@@ -50,13 +50,13 @@ test('a slot that becomes free while Redis looks for what waits for a limit is f
   first.answer(FetcherRig.taken());
   const start = await rig.next('start');
   rig.demand = { free: 1, room: 0, ahead: 0 };
-  rig.fetcher.changed();
+  rig.fetcher.demandChanged();
   start.answer([]);
   await rig.next('take');
 });
 
 test('a slot that was taken elsewhere during the idle wait is waited for as soon as it is free again', async () => {
-  (await rig.next('due')).answer(NOTHING_DUE);
+  (await rig.next('take-due')).answer(NOTHING_DUE);
   (await rig.next('take')).answer(NOTHING_TAKEN);
   const pop = await rig.next('BLMOVE');
   // A broadcast came, which needs no take.
@@ -64,14 +64,14 @@ test('a slot that was taken elsewhere during the idle wait is waited for as soon
   pop.answer(null);
   await expect(rig.next('BLMOVE')).rejects.toThrow('the fetcher waits');
   rig.demand = { free: 1, room: 0, ahead: 0 };
-  rig.fetcher.changed();
+  rig.fetcher.demandChanged();
   (await rig.next('BLMOVE')).answer('a message');
   expect(requestOf(await rig.next('take')).free).toBe(1);
 });
 
 /** The fetcher waits with a blocking pop. */
 async function popping(): ReturnType<FetcherRig['next']> {
-  (await rig.next('due')).answer(NOTHING_DUE);
+  (await rig.next('take-due')).answer(NOTHING_DUE);
   (await rig.next('take')).answer(NOTHING_TAKEN);
   return rig.next('BLMOVE');
 }
@@ -98,7 +98,7 @@ test.each([
   async (call, task, limited, theirs) => {
     const pop = await popping();
     rig.limited = limited;
-    rig.passedBy.add({ queue: 'celery', field: '' }, theirs);
+    rig.skippedTasks.add({ queue: 'celery', field: '' }, theirs);
     pop.answer(envelope({ headers: { task, id: '1' } }));
     await rig.next(call);
     expect(rig.deliveries).toHaveLength(call === 'claim' ? 1 : 0);
@@ -115,9 +115,9 @@ test('a pop that was answered before its inbox was given back, and is heard of o
 });
 
 test('what is parked while Redis looks for what is due is not slept over', async () => {
-  const due = await rig.next('due');
+  const due = await rig.next('take-due');
   const inTheAnswer = Date.now() + 4000;
-  rig.fetcher.noteParked((Date.now() + 2) / 1000);
+  rig.fetcher.wakeAt((Date.now() + 2) / 1000);
   due.answer([[], String((inTheAnswer - Date.now()) / 1000)]);
   (await rig.next('take')).answer(NOTHING_TAKEN);
   // Due within the next moment: the fetcher does not begin to block, it looks again.
@@ -125,18 +125,18 @@ test('what is parked while Redis looks for what is due is not slept over', async
 });
 
 test('a connection that is back ends the pause after a failure', async () => {
-  (await rig.next('due')).refuse(new Error('LOADING'));
-  await expect(rig.next('due')).rejects.toThrow('the fetcher waits');
-  rig.fetcher.look();
-  await rig.next('due');
+  (await rig.next('take-due')).refuse(new Error('LOADING'));
+  await expect(rig.next('take-due')).rejects.toThrow('the fetcher waits');
+  rig.fetcher.wake();
+  await rig.next('take-due');
 });
 
 test('an idle worker looks for parked messages each second while there are any, and takes nothing from lists with a pop', async () => {
   const looksAfter = async (ms: number, answer: unknown): Promise<void> => {
     await jest.advanceTimersByTimeAsync(ms - 100);
-    await expect(rig.next('due')).rejects.toThrow('the fetcher waits');
+    await expect(rig.next('take-due')).rejects.toThrow('the fetcher waits');
     await jest.advanceTimersByTimeAsync(100);
-    (await rig.next('due')).answer(answer);
+    (await rig.next('take-due')).answer(answer);
     await expect(rig.next('take')).rejects.toThrow('the fetcher waits');
   };
   await popping();
@@ -144,7 +144,7 @@ test('an idle worker looks for parked messages each second while there are any, 
   await looksAfter(2000, [[], '3600']);
   await looksAfter(1000, NOTHING_DUE);
   await looksAfter(1000, NOTHING_DUE);
-  rig.fetcher.look();
+  rig.fetcher.wake();
   await rig.next('take');
 });
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { SideLook } from '../../../../src/broker/fetching/list-poller.ts';
+import { ListPoller } from '../../../../src/broker/fetching/list-poller.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -15,16 +15,16 @@ test('one question at a time, until something is found and the wait has ended', 
     return (answers[asked.length - 1] as (typeof answers)[0]).promise;
   };
   const wait: Deferred<void> = deferred();
-  const found = jest.fn(() => wait.resolve());
+  const onFound = jest.fn(() => wait.resolve());
   const redis = { isReady: true, command } as unknown as RedisPort;
-  const looking = new SideLook({ redis, logger: keepingLogger(), found }).during(wait.promise, ['a', 'b']);
+  const looking = new ListPoller({ redis, logger: keepingLogger(), onFound }).during(wait.promise, ['a', 'b']);
   await jest.advanceTimersByTimeAsync(1000);
   expect(asked).toEqual([['EXISTS', 'a', 'b']]);
   answers[0]?.resolve(0);
   await jest.advanceTimersByTimeAsync(200);
-  expect([asked.length, found.mock.calls.length]).toEqual([2, 0]);
+  expect([asked.length, onFound.mock.calls.length]).toEqual([2, 0]);
   answers[1]?.resolve(1);
   await looking;
   await jest.advanceTimersByTimeAsync(1000);
-  expect([asked.length, found.mock.calls.length]).toEqual([2, 1]);
+  expect([asked.length, onFound.mock.calls.length]).toEqual([2, 1]);
 });

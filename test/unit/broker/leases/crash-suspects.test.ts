@@ -1,15 +1,15 @@
 import { expect, test } from '@jest/globals';
-import { blame, type LifeNotes, type Trial } from '../../../../src/broker/leases/crash-suspects.ts';
+import { blame, type RunState, type IsolationRun } from '../../../../src/broker/leases/crash-suspects.ts';
 import type { Crashes } from '../../../../src/protocol/crashes.ts';
 
-const note = (trial: Trial): string => JSON.stringify(trial);
+const note = (trial: IsolationRun): string => JSON.stringify(trial);
 const alone = note({ running: ['tried'], isAlone: true });
 const beside = note({ running: ['tried', 'long'], isAlone: false });
 const besideEarly = note({ running: ['tried'], isAlone: false });
 const anyOf = (suspects: number): Crashes => ({ among: 1, suspects, alone: [] });
 const guilty: Crashes = { among: 0, suspects: 1, alone: ['w'] };
 
-test.each<[what: string, record: Partial<LifeNotes>, told: (Crashes | null)[]]>([
+test.each<[what: string, record: Partial<RunState>, told: (Crashes | null)[]]>([
   ['any may have killed it', { state: 'runs' }, [anyOf(40), anyOf(40), anyOf(40)]],
   ['no trial is under way', { state: 'runs', trial: '' }, [anyOf(40), anyOf(40), anyOf(40)]],
   ['one was alone', { state: 'runs', trial: alone }, [guilty, null, null]],
@@ -37,7 +37,7 @@ test('deaths add up', () => {
   expect(blame({ state: 'runs', trial: alone }, 'w', 3)?.changeOf('other')(before)).toBe(before);
 });
 
-test.each<[what: string, record: Partial<LifeNotes>]>([
+test.each<[what: string, record: Partial<RunState>]>([
   ['had been told to stop', { state: 'stops', trial: alone }],
   ['keeps no notes', {}],
 ])('the death of a worker that %s is no task’s doing', (_what, record) => {

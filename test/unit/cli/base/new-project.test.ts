@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { manifestText, projectFiles, withScripts } from '../../../../src/cli/base/new-project.ts';
+import { serializeManifest, projectFiles, withScripts } from '../../../../src/cli/base/new-project.ts';
 
 test('a project in JavaScript has no types and needs no compiler', () => {
   const files = projectFiles({ name: "Ada's shop", isTypeScript: false });
@@ -27,6 +27,6 @@ test('a project of which nothing is known but its packages gets ES modules', () 
 });
 
 test('a package.json keeps its indentation and its line ends', () => {
-  expect(manifestText({ name: 'shop' }, '\uFEFF{\r\n\t"name": "x"\r\n}')).toBe('{\r\n\t"name": "shop"\r\n}\r\n');
-  expect(manifestText({ name: 'shop' })).toBe('{\n  "name": "shop"\n}\n');
+  expect(serializeManifest({ name: 'shop' }, '\uFEFF{\r\n\t"name": "x"\r\n}')).toBe('{\r\n\t"name": "shop"\r\n}\r\n');
+  expect(serializeManifest({ name: 'shop' })).toBe('{\n  "name": "shop"\n}\n');
 });

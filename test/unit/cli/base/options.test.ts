@@ -1,20 +1,20 @@
 import { describe, expect, test } from '@jest/globals';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import {
-  adviceOnQueues,
+  queueListWarning,
   jsonDict,
   jsonList,
   kib,
   list,
-  moment,
+  dateTime,
   oneOf,
   seconds,
-  secondsOrMoment,
+  secondsOrDateTime,
   slots,
   umask,
   wholeNumber,
 } from '../../../../src/cli/base/options.ts';
-import { readVariables, variablesOf } from '../../../../src/cli/base/variables.ts';
+import { readVariables, envVariableNames } from '../../../../src/cli/base/variables.ts';
 
 describe('option values', () => {
   test.each([
@@ -27,15 +27,15 @@ describe('option values', () => {
     ['a list', (text: string) => list(text), 'a, b,,c', ['a', 'b', 'c']],
     ['a JSON list', jsonList, '[1, {"a": null}]', [1, { a: null }]],
     ['a JSON object', jsonDict, '{"a": 1}', { a: 1 }],
-    ['a moment', moment, '2026-12-31T23:59:00+01:00', new Date('2026-12-31T22:59:00Z')],
-    ['a moment without a zone, which is UTC', moment, '2026-12-31T23:59:00', new Date('2026-12-31T23:59:00Z')],
-    ['a moment with a space', moment, '2026-12-31 23:59:00', new Date('2026-12-31T23:59:00Z')],
-    ['a day', moment, '2026-12-31', new Date('2026-12-31T00:00:00Z')],
-    ['a moment in the basic form', moment, '20261231T2359+0100', new Date('2026-12-31T22:59:00Z')],
-    ['a moment with hours alone in its zone', moment, '2026-12-31T23:59+01', new Date('2026-12-31T22:59:00Z')],
-    ['a moment as people type it', moment, ' 2026-12-31 7:05 +01:00', new Date('2026-12-31T06:05:00Z')],
-    ['seconds as expiry', secondsOrMoment, '30', 30],
-    ['a moment as expiry', secondsOrMoment, '2026-12-31', new Date('2026-12-31T00:00:00Z')],
+    ['a moment', dateTime, '2026-12-31T23:59:00+01:00', new Date('2026-12-31T22:59:00Z')],
+    ['a moment without a zone, which is UTC', dateTime, '2026-12-31T23:59:00', new Date('2026-12-31T23:59:00Z')],
+    ['a moment with a space', dateTime, '2026-12-31 23:59:00', new Date('2026-12-31T23:59:00Z')],
+    ['a day', dateTime, '2026-12-31', new Date('2026-12-31T00:00:00Z')],
+    ['a moment in the basic form', dateTime, '20261231T2359+0100', new Date('2026-12-31T22:59:00Z')],
+    ['a moment with hours alone in its zone', dateTime, '2026-12-31T23:59+01', new Date('2026-12-31T22:59:00Z')],
+    ['a moment as people type it', dateTime, ' 2026-12-31 7:05 +01:00', new Date('2026-12-31T06:05:00Z')],
+    ['seconds as expiry', secondsOrDateTime, '30', 30],
+    ['a moment as expiry', secondsOrDateTime, '2026-12-31', new Date('2026-12-31T00:00:00Z')],
     ['an octal mask', umask, '022', 0o22],
     ['a decimal mask', umask, '18', 18],
   ])('%s', (_what, read: (text: string) => unknown, text, value) => {
@@ -53,11 +53,11 @@ describe('option values', () => {
     [jsonList, '[1'],
     [jsonDict, '[]'],
     [jsonDict, 'null'],
-    [moment, 'tomorrow'],
-    [moment, '2026-13-01'],
-    [moment, '2026-02-30'],
-    [moment, '3600'],
-    [secondsOrMoment, ''],
+    [dateTime, 'tomorrow'],
+    [dateTime, '2026-13-01'],
+    [dateTime, '2026-02-30'],
+    [dateTime, '3600'],
+    [secondsOrDateTime, ''],
     [umask, '888'],
     [umask, '01000'],
     [umask, '-1'],
@@ -74,14 +74,14 @@ test('a size is in KiB, or has its unit', () => {
 
 test('a duration is in seconds, or has its unit', () => {
   expect(seconds('10min')).toBe(600);
-  expect(secondsOrMoment('5m')).toBe(300);
+  expect(secondsOrDateTime('5m')).toBe(300);
 });
 
 test('a queue whose name has a separator in it is told, unless there is one', () => {
   const advice = '-Q: "a b" is one queue; to name several, put commas between them';
-  expect(adviceOnQueues(['c', 'a b'], () => false)).toBe(advice);
-  expect(adviceOnQueues(['a;b'], (name) => name === 'a;b')).toBeUndefined();
-  expect(adviceOnQueues(undefined, () => false)).toBeUndefined();
+  expect(queueListWarning(['c', 'a b'], () => false)).toBe(advice);
+  expect(queueListWarning(['a;b'], (name) => name === 'a;b')).toBeUndefined();
+  expect(queueListWarning(undefined, () => false)).toBeUndefined();
 });
 
 test('what is no JSON is told what to write', () => {
@@ -114,10 +114,12 @@ describe('options from the environment', () => {
     const child = new Command('bindings');
     new Command('celeriac').addCommand(worker).addCommand(new Command('list').addCommand(child));
     const program = worker.parent as Command;
-    expect(variablesOf(worker, new Option('-X, --exclude-queues <names>'))).toEqual(['CELERY_WORKER_EXCLUDE_QUEUES']);
-    expect(variablesOf(child, new Option('--json'))).toEqual(['CELERY_LIST_BINDINGS_JSON']);
-    expect(variablesOf(program, new Option('--broker <url>'))).toEqual(['BROKER_URL', 'CELERY_BROKER']);
-    expect(variablesOf(program, new Option('-A, --app <module>'))).toEqual(['CELERY_APP']);
+    expect(envVariableNames(worker, new Option('-X, --exclude-queues <names>'))).toEqual([
+      'CELERY_WORKER_EXCLUDE_QUEUES',
+    ]);
+    expect(envVariableNames(child, new Option('--json'))).toEqual(['CELERY_LIST_BINDINGS_JSON']);
+    expect(envVariableNames(program, new Option('--broker <url>'))).toEqual(['BROKER_URL', 'CELERY_BROKER']);
+    expect(envVariableNames(program, new Option('-A, --app <module>'))).toEqual(['CELERY_APP']);
   });
 
   test('are read and converted; the command line comes first, an empty one counts as not set', () => {

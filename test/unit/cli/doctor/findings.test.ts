@@ -33,27 +33,27 @@ test.each<[Partial<MachineFacts>, RegExp]>([
 
 const SERVER: ServerFacts = {
   url: 'redis://r:6379/0',
-  holds: 'tasks',
+  stores: 'tasks',
   info: readInfo('redis_version:7.2.4\r\nredis_mode:standalone\r\nrole:master'),
   persistence: 'log',
   hasFailedToSave: false,
   replicas: 0,
   replicasToWrite: 0,
   usedMemory: 0,
-  lead: 0,
+  clockSkew: 0,
 };
 
 test.each<[Partial<ServerFacts>, RegExp]>([
   [{}, /^$/u],
   [{ persistence: null }, /^$/u],
   [{ persistence: 'snapshots' }, /^surprises: .*snapshots only/u],
-  [{ persistence: 'none', holds: 'results' }, /^surprises: .*loses all results/u],
+  [{ persistence: 'none', stores: 'results' }, /^surprises: .*loses all results/u],
   [{ hasFailedToSave: true }, /^delays: .*could not write to its disk/u],
   [{ replicas: 1 }, /^surprises: .*min-replicas-to-write/u],
   [{ replicas: 1, replicasToWrite: 1 }, /^$/u],
   [{ usedMemory: 0.95 }, /^delays: .*95 %/u],
-  [{ lead: 2 }, /^$/u],
-  [{ lead: -90.3 }, /^surprises: the clock of this machine is 90 s behind/u],
+  [{ clockSkew: 2 }, /^$/u],
+  [{ clockSkew: -90.3 }, /^surprises: the clock of this machine is 90 s behind/u],
   [{ info: readInfo('redis_version:6.0.9') }, /^loses: .*is Redis 6\.0\.9; celeriac needs/u],
   [{ info: readInfo('') }, /^surprises: .*\+info$/u],
 ])('a server: %j', (facts, told) => {

@@ -19,7 +19,7 @@ function model(overrides: Partial<ScreenModel> = {}): ScreenModel {
       ...fields,
     };
     state.event(event);
-    rates.note(type, 1000);
+    rates.record(type, 1000);
   };
   send('worker-online', { freq: 2, active: 3, processed: 12, loadavg: [0.5, 1, 2] });
   send('worker-online', { hostname: 'w2@host', freq: 2, local_received: 900 });

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { adviceOnProcessOne } from '../../../../src/cli/process/pid1.ts';
+import { pid1Warning } from '../../../../src/cli/process/pid1.ts';
 
 const status = (name: string, caught: string, blocked = '0000000000000000'): string =>
   `Name:\t${name}\nPid:\t1\nSigBlk:\t${blocked}\nSigIgn:\t0000000000000000\nSigCgt:\t${caught}\n`;
@@ -15,6 +15,6 @@ test.each([
   ['another program', status('tini', '0000000000000000'), null],
   ['another system than Linux', '', null],
 ])('process 1 is %s', (_name, text, advice) => {
-  if (advice === null) expect(adviceOnProcessOne(text)).toBeUndefined();
-  else expect(adviceOnProcessOne(text)).toMatch(advice);
+  if (advice === null) expect(pid1Warning(text)).toBeUndefined();
+  else expect(pid1Warning(text)).toMatch(advice);
 });

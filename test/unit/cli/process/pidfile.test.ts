@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { acquirePidfile, refuseIfHeld } from '../../../../src/cli/process/pidfile.ts';
+import { acquirePidfile, assertPidfileAvailable } from '../../../../src/cli/process/pidfile.ts';
 
 let folder: string;
 beforeAll(() => {
@@ -41,7 +41,7 @@ test('/dev/null holds nothing, and is not removed', () => {
   symlinkSync('/dev/null', path);
   const locks = [acquirePidfile(path), acquirePidfile(path)];
   for (const lock of locks) lock.release();
-  refuseIfHeld(path);
+  assertPidfileAvailable(path);
   expect(existsSync(path)).toBe(true);
 });
 
@@ -93,5 +93,5 @@ test('a folder that is not there is said so, with exit code 73', () => {
   expect(() => acquirePidfile(join(folder, 'no', 'such.pid'))).toThrow(
     expect.objectContaining({ exitCode: 73, message: expect.stringContaining('cannot write the pidfile') }),
   );
-  expect(() => refuseIfHeld(folder)).toThrow(expect.objectContaining({ exitCode: 73 }));
+  expect(() => assertPidfileAvailable(folder)).toThrow(expect.objectContaining({ exitCode: 73 }));
 });

@@ -24,7 +24,7 @@ function stage(softTimeoutSeconds = 0, env: NodeJS.ProcessEnv = {}) {
       },
     },
     softTimeoutSeconds,
-    say: (sentence) => said.push(sentence),
+    log: (sentence) => said.push(sentence),
     exit: (code) => codes.push(code),
     env,
     signals,

@@ -1,6 +1,11 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { awareText, isoformat, parseIso8601, zoneOffsetMinutes } from '../../../../src/protocol/values/iso8601.ts';
+import {
+  toAwareIsoString,
+  isoformat,
+  parseIso8601,
+  zoneOffsetMinutes,
+} from '../../../../src/protocol/values/iso8601.ts';
 
 describe('parseIso8601', () => {
   test.each([
@@ -104,5 +109,5 @@ test.each([
   [5, 5],
   [null, null],
 ])('%j is written with an offset', (time, expected) => {
-  expect(awareText(time)).toBe(expected);
+  expect(toAwareIsoString(time)).toBe(expected);
 });

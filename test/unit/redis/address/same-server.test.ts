@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { isOneServer } from '../../../../src/redis/address/same-server.ts';
+import { isSameServer } from '../../../../src/redis/address/same-server.ts';
 import { parseRedisTarget } from '../../../../src/redis/address/url.ts';
 
 test.each([
@@ -11,5 +11,5 @@ test.each([
   ['redis://host', 'rediss://host', false],
 ])('%s and %s', (one, other, expected) => {
   const server = (url: string) => parseRedisTarget([url]).servers[0];
-  expect(isOneServer(server(one), server(other))).toBe(expected);
+  expect(isSameServer(server(one), server(other))).toBe(expected);
 });

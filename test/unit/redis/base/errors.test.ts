@@ -1,7 +1,7 @@
 /** What servers answer where a script meets an error, as 6.2.14, 7.0.15, 8.2.3 and Valkey 9.1.2 were seen to put it. */
 import { describe, expect, test } from '@jest/globals';
 import { isStaleServer, replyError } from '../../../../src/redis/base/errors.ts';
-import { heals, mayHeal } from '../../../../src/redis/base/classify-error.ts';
+import { isTransientReply, isRetryable } from '../../../../src/redis/base/classify-error.ts';
 
 const DIGEST = '88c923858e73954cede057e8a25f614a3552b177';
 const TEXTS = {
@@ -29,7 +29,7 @@ describe.each(wrappings)('an error as %s tells it', (_, wrap) => {
     expect(error.reply).toBe(word);
     expect(error.message).toContain(text);
     expect(error.message).not.toMatch(/script/);
-    expect([heals(wrap(text)), mayHeal(error)]).toEqual([word !== 'WRONGTYPE', word !== 'WRONGTYPE']);
+    expect([isTransientReply(wrap(text)), isRetryable(error)]).toEqual([word !== 'WRONGTYPE', word !== 'WRONGTYPE']);
     expect(isStaleServer(reply(wrap(text)))).toBe(word === 'READONLY');
   });
 });

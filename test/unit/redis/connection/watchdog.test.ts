@@ -35,25 +35,25 @@ function watch(healthCheckMs: number | null, limitMs: number | null, probeAfterM
 
 test('a command without a byte in reply for the limit drops the connection once', () => {
   const seen = watch(null, 1_000);
-  dog.look(0);
+  dog.check(0);
   seen.pending = 1;
-  for (const now of [100, 600, 1_100]) dog.look(now);
+  for (const now of [100, 600, 1_100]) dog.check(now);
   expect(seen.drops).toEqual([]);
-  dog.look(1_101);
+  dog.check(1_101);
   expect(seen.drops).toEqual(['no reply for 1 s, the connection is considered dead']);
 });
 
 test('a reply that came while this process itself stood still is read before the connection is judged', () => {
   const seen = watch(null, 1_000);
   seen.pending = 1;
-  dog.look(0);
-  dog.look(9_000);
+  dog.check(0);
+  dog.check(9_000);
   seen.bytes = 5;
   seen.pending = 0;
-  dog.look(9_250);
+  dog.check(9_250);
   seen.pending = 1;
-  dog.look(9_500);
-  dog.look(10_499);
+  dog.check(9_500);
+  dog.check(10_499);
   expect(seen.drops).toEqual([]);
 });
 
@@ -62,24 +62,24 @@ test('bytes that trickle in keep a slow reply alive', () => {
   seen.pending = 1;
   for (let now = 0; now <= 10_000; now += 500) {
     seen.bytes = now;
-    dog.look(now);
+    dog.check(now);
   }
   expect(seen.drops).toEqual([]);
 });
 
 test('idle connections are pinged once per interval, busy and absent ones never', () => {
   const seen = watch(1_000, null);
-  dog.look(0);
-  dog.look(900);
+  dog.check(0);
+  dog.check(900);
   expect(seen.pings).toBe(0);
-  dog.look(1_000);
-  dog.look(1_500);
+  dog.check(1_000);
+  dog.check(1_500);
   expect(seen.pings).toBe(1);
   seen.bytes = null;
-  for (const now of [3_000, 9_000]) dog.look(now);
+  for (const now of [3_000, 9_000]) dog.check(now);
   seen.bytes = 5;
   seen.pending = 1;
-  for (const now of [10_000, 20_000]) dog.look(now);
+  for (const now of [10_000, 20_000]) dog.check(now);
   expect(seen.pings).toBe(1);
   expect(seen.drops).toEqual([]);
 });
@@ -89,15 +89,15 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 test('a silent connection is dropped as soon as the server answers on a new one', async () => {
   const seen = watch(null, 60_000, 5_000);
   seen.pending = 1;
-  for (const now of [0, 4_999]) dog.look(now);
+  for (const now of [0, 4_999]) dog.check(now);
   expect(seen.probes).toHaveLength(0);
-  for (const now of [5_000, 6_000, 20_000]) dog.look(now);
+  for (const now of [5_000, 6_000, 20_000]) dog.check(now);
   expect(seen.probes).toHaveLength(1);
   seen.probes[0]?.(true);
   await turn();
-  dog.look(21_000);
+  dog.check(21_000);
   expect(seen.drops).toEqual([]);
-  dog.look(22_000);
+  dog.check(22_000);
   expect(seen.drops).toEqual([
     'no reply for 22 s, but the server answers on a new connection: the old one is dead (did a firewall or load balancer drop it?)',
   ]);
@@ -106,28 +106,28 @@ test('a silent connection is dropped as soon as the server answers on a new one'
 test('a server that stood still, and answers on both connections, keeps the old one', async () => {
   const seen = watch(null, 60_000, 5_000);
   seen.pending = 1;
-  for (const now of [0, 5_000, 20_000]) dog.look(now);
+  for (const now of [0, 5_000, 20_000]) dog.check(now);
   seen.probes[0]?.(true);
   await turn();
-  dog.look(21_000);
+  dog.check(21_000);
   seen.bytes = 5;
-  for (const now of [22_000, 23_000, 26_000]) dog.look(now);
+  for (const now of [22_000, 23_000, 26_000]) dog.check(now);
   expect(seen.drops).toEqual([]);
   // Another silence asks anew.
-  dog.look(27_000);
+  dog.check(27_000);
   expect(seen.probes).toHaveLength(2);
 });
 
 test('a server that answers nowhere is asked again, and has the whole time', async () => {
   const seen = watch(null, 60_000, 5_000);
   seen.pending = 1;
-  for (const now of [0, 5_000]) dog.look(now);
+  for (const now of [0, 5_000]) dog.check(now);
   seen.probes[0]?.(false);
   await turn();
-  for (const now of [6_000, 59_999]) dog.look(now);
+  for (const now of [6_000, 59_999]) dog.check(now);
   expect(seen.probes).toHaveLength(2);
   expect(seen.drops).toEqual([]);
-  for (const now of [60_000, 61_000]) dog.look(now);
+  for (const now of [60_000, 61_000]) dog.check(now);
   expect(seen.drops).toEqual(['no reply for 60 s, the connection is considered dead']);
 });
 
@@ -138,31 +138,31 @@ test('a large command may take as long as a slow line needs for it', () => {
   seen.pendingBytes = 75_000_000;
   for (let now = 0; now <= 600_000; now += 1_000) {
     seen.unsent = Math.max(0, 75_000_000 - 4_000_000 - 125 * now);
-    dog.look(now);
+    dog.check(now);
   }
   expect(seen.drops).toEqual([]);
   expect(seen.probes).toEqual([]);
-  for (const now of [800_000, 801_000]) dog.look(now);
+  for (const now of [800_000, 801_000]) dog.check(now);
   expect(seen.drops).toEqual(['no reply for 60 s, the connection is considered dead']);
 });
 
 test('while there is a doubt the server is asked at once, and not any more when something has arrived', async () => {
   const seen = watch(null, 60_000, 5_000);
-  dog.look(0);
-  dog.doubt();
-  dog.doubt();
+  dog.check(0);
+  dog.markSuspect();
+  dog.markSuspect();
   expect(seen.pings).toBe(1);
   seen.pending = 1;
-  dog.look(100);
+  dog.check(100);
   expect(seen.probes).toHaveLength(1);
   seen.bytes = 7;
   seen.pending = 0;
-  dog.look(200);
+  dog.check(200);
   seen.pending = 1;
-  dog.look(300);
-  dog.look(5_200);
+  dog.check(300);
+  dog.check(5_200);
   expect(seen.probes).toHaveLength(1);
-  dog.look(5_300);
+  dog.check(5_300);
   expect(seen.probes).toHaveLength(2);
   expect(seen.drops).toEqual([]);
 });

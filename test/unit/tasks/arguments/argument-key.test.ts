@@ -7,7 +7,7 @@ import {
   checkKeyNames,
   isKeyNames,
   keyReader,
-  LONGEST_KEY,
+  MAX_KEY_LENGTH,
 } from '../../../../src/tasks/arguments/argument-key.ts';
 import { defineTask } from '../../../../src/tasks/task.ts';
 
@@ -95,7 +95,7 @@ test.each([
   ['a list', { tenant_id: [1] }, 'has a list as its argument tenant_id, which cannot be a key'],
   [
     'huge',
-    { tenant_id: 'x'.repeat(LONGEST_KEY + 1) },
+    { tenant_id: 'x'.repeat(MAX_KEY_LENGTH + 1) },
     'has a key of 257 characters in tenant_id, but the maximum is 256',
   ],
 ])('a value that is %s is no key, and that is said', (_what, kwargs, reason) => {

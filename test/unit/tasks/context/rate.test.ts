@@ -1,9 +1,9 @@
 import { expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
 import { resolveTaskOptions } from '../../../../src/tasks/options/options.ts';
-import { allowanceOf } from '../../../../src/tasks/options/limit-options.ts';
+import { parseLimitConfig } from '../../../../src/tasks/options/limit-options.ts';
 import { parseRate, readRate } from '../../../../src/tasks/context/rate.ts';
-import { parseTurns } from '../../../../src/tasks/context/throttle.ts';
+import { parseThrottleRate } from '../../../../src/tasks/context/throttle.ts';
 
 // What rate() of Celery 5.7 gives for each.
 test.each<[rate: unknown, perSecond: number]>([
@@ -32,8 +32,8 @@ test.each(['1/d', 'abc', '-1', '1__0', '10/ m', '10/m ', '10/M', '/m', 'inf', '1
 test.each<[who: string, read: (rate: string) => unknown]>([
   ['a setting', parseRate],
   ['the option rateLimit', (rateLimit) => resolveTaskOptions('t', { rateLimit })],
-  ['the option limits', (rate) => allowanceOf('limits', { rate })],
-  ['throttle', parseTurns],
+  ['the option limits', (rate) => parseLimitConfig('limits', { rate })],
+  ['throttle', parseThrottleRate],
 ])('%s says what to write', (_who, read) => {
   expect(() => read('10/min')).toThrow(
     "must be a number per second, or a string such as '10/s', '10/m' or '10/h', not \"10/min\"; write 10/m",

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
-import { allowanceOf, limitName } from '../../../../src/tasks/options/limit-options.ts';
+import { parseLimitConfig, limitName } from '../../../../src/tasks/options/limit-options.ts';
 import { defineTask } from '../../../../src/tasks/task.ts';
 
 const define = (options: object) => () => defineTask('tasks.export', options, (tenant_id: string) => tenant_id);
@@ -51,7 +51,7 @@ test.each([
   ['1000/s', 0.001, 0.02],
   ['0.5/s', 2, 0.4],
 ])('%s is one each %s seconds', (rate, interval, tolerance) => {
-  expect(allowanceOf('limits', { rate })).toMatchObject({ interval, tolerance });
+  expect(parseLimitConfig('limits', { rate })).toMatchObject({ interval, tolerance });
 });
 
 test('a name ends at the first colon of what it counts', () => {

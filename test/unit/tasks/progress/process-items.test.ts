@@ -4,7 +4,7 @@ import { MemoryKeyValue } from '../../../../src/backend/key-value.ts';
 import { WorkerShutdownError } from '../../../../src/errors.ts';
 import { Checkpoint } from '../../../../src/tasks/progress/checkpoint.ts';
 import { Pause } from '../../../../src/tasks/outcome/predicates.ts';
-import { CheckpointPace, inBatches, processItems } from '../../../../src/tasks/progress/process-items.ts';
+import { CheckpointSchedule, inBatches, processItems } from '../../../../src/tasks/progress/process-items.ts';
 import { until } from '../../../support/until.ts';
 
 const setUp = (saved?: unknown) => {
@@ -96,10 +96,11 @@ test('a shutdown stops it at the same place', async () => {
 });
 
 test('saves each so many items, or each twentieth of them', () => {
-  const due = (pace: CheckpointPace, total: number): number[] => numbers(total + 1).filter((n) => pace.isDue(n, total));
-  expect(due(new CheckpointPace(10), 1000).slice(0, 3)).toEqual([10, 20, 30]);
-  expect(due(new CheckpointPace(10), 40).slice(0, 3)).toEqual([2, 4, 6]);
-  expect(due(new CheckpointPace(3, true), 10)).toEqual([3, 6, 9]);
+  const due = (pace: CheckpointSchedule, total: number): number[] =>
+    numbers(total + 1).filter((n) => pace.isDue(n, total));
+  expect(due(new CheckpointSchedule(10), 1000).slice(0, 3)).toEqual([10, 20, 30]);
+  expect(due(new CheckpointSchedule(10), 40).slice(0, 3)).toEqual([2, 4, 6]);
+  expect(due(new CheckpointSchedule(3, true), 10)).toEqual([3, 6, 9]);
 });
 
 test('makes batches', () => {

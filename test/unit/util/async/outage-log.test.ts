@@ -1,20 +1,20 @@
 import { expect, test } from '@jest/globals';
-import { LastingTrouble } from '../../../../src/util/async/outage-log.ts';
+import { OutageLog } from '../../../../src/util/async/outage-log.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 
 test('is told aloud once for each reason, quietly for each further time, and aloud when it is over', () => {
   const lines: string[] = [];
-  const trouble = new LastingTrouble(keepingLogger(lines));
-  trouble.over(() => 'there was none');
-  trouble.met('refused', 'refused, in 1 s');
-  trouble.met('refused', 'refused, in 2 s');
-  expect(trouble.isOn).toBe(true);
-  trouble.met('loading', 'loading, in 4 s');
-  trouble.met('loading', 'loading, in 8 s');
-  trouble.met('refused', 'refused, in 9 s');
-  trouble.over((seconds) => `over after ${seconds} s`);
-  trouble.over(() => 'it was over already');
-  trouble.met('loading', 'loading, again');
+  const trouble = new OutageLog(keepingLogger(lines));
+  trouble.recovered(() => 'there was none');
+  trouble.failed('refused', 'refused, in 1 s');
+  trouble.failed('refused', 'refused, in 2 s');
+  expect(trouble.isActive).toBe(true);
+  trouble.failed('loading', 'loading, in 4 s');
+  trouble.failed('loading', 'loading, in 8 s');
+  trouble.failed('refused', 'refused, in 9 s');
+  trouble.recovered((seconds) => `over after ${seconds} s`);
+  trouble.recovered(() => 'it was over already');
+  trouble.failed('loading', 'loading, again');
   expect(lines).toEqual([
     'ERROR refused, in 1 s',
     'DEBUG refused, in 2 s',
@@ -28,7 +28,7 @@ test('is told aloud once for each reason, quietly for each further time, and alo
 
 test('reasons that are new each time do not fill the log', () => {
   const lines: string[] = [];
-  const trouble = new LastingTrouble(keepingLogger(lines));
-  for (let port = 0; port < 1000; port += 1) trouble.met(`port ${port}`, 'lost');
+  const trouble = new OutageLog(keepingLogger(lines));
+  for (let port = 0; port < 1000; port += 1) trouble.failed(`port ${port}`, 'lost');
   expect(lines.filter((line) => line.startsWith('ERROR'))).toHaveLength(10);
 });

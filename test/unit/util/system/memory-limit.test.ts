@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { killedForMemory, memoryLimit } from '../../../../src/util/system/memory-limit.ts';
+import { oomKillCount, memoryLimit } from '../../../../src/util/system/memory-limit.ts';
 
 /** A machine by its files. */
 const reader =
@@ -68,5 +68,5 @@ test.each<[string, Record<string, string>, number | null]>([
   ],
   ['another system than Linux', {}, null],
 ])('kills of the kernel for memory are counted: %s', (_name, files, count) => {
-  expect(killedForMemory(reader(files))).toBe(count);
+  expect(oomKillCount(reader(files))).toBe(count);
 });

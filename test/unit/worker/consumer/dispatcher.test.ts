@@ -19,13 +19,13 @@ interface Rig {
   isAlone: boolean;
 }
 
-type Road = ReturnType<DispatcherOptions['road']>;
+type Road = ReturnType<DispatcherOptions['consumer']>;
 
 function roadWith({
   accept = () => true,
   settle = async () => undefined,
 }: Partial<Road['acceptance'] & Road['settlement']> = {}): () => Road {
-  return () => ({ acceptance: { accept }, settlement: { settle }, keepers: { left: () => undefined } });
+  return () => ({ acceptance: { accept }, settlement: { settle }, cleanupHooks: { left: () => undefined } });
 }
 
 function rig(concurrency: number, prefetchMultiplier: number, more: Partial<DispatcherOptions> = {}): Rig {
@@ -37,14 +37,14 @@ function rig(concurrency: number, prefetchMultiplier: number, more: Partial<Disp
     run: () => new Promise((resolve) => finish.push(() => resolve(DONE))),
   });
   const dispatcher = new Dispatcher({
-    trials: quietTrials(),
+    crashIsolation: quietTrials(),
     state: new WorkerState(resolveConfig({})),
     pool,
     prefetchMultiplier,
     isAlone: () => state.isAlone,
     limited: () => state.limited,
     started: () => undefined,
-    road: roadWith({ settle: async (request) => void settled.push(request) }),
+    consumer: roadWith({ settle: async (request) => void settled.push(request) }),
     failed: () => undefined,
     changed: () => undefined,
     ...more,
@@ -94,7 +94,7 @@ test.each([true, false])(
     const state = new WorkerState(resolveConfig({}));
     const bytes = makeRequest().request.delivery.raw.length;
     const { dispatcher, finish } = rig(1, 100, { state, isAlone: () => isAlone, prefetchBytes: 2 * bytes });
-    const wanted = (): number => dispatcher.demand().free + dispatcher.demand().room + dispatcher.roomAhead;
+    const wanted = (): number => dispatcher.demand().free + dispatcher.demand().room + dispatcher.prefetchRoom;
     for (let i = 0; i < 3; i += 1) {
       expect(wanted()).toBeGreaterThan(0);
       dispatcher.reserve(makeRequest().request);
@@ -133,7 +133,7 @@ test('abandoned, it settles nothing more', async () => {
 test('one whose acknowledgement is answered in the moment of a cold stop does not start', async () => {
   const ran: Request[] = [];
   const pool = fakePool({ run: (request) => new Promise(() => void ran.push(request)) });
-  const { dispatcher } = rig(2, 4, { pool, road: roadWith({ accept: () => Promise.resolve(true) }) });
+  const { dispatcher } = rig(2, 4, { pool, consumer: roadWith({ accept: () => Promise.resolve(true) }) });
   dispatcher.reserve(makeRequest().request);
   expect(dispatcher.running).toBe(1);
   dispatcher.abandon();
@@ -142,7 +142,10 @@ test('one whose acknowledgement is answered in the moment of a cold stop does no
 });
 
 test('the successor of one that acknowledges late is wanted while its result is on the way', async () => {
-  const subject = rig(2, 4, { isAlone: () => true, road: roadWith({ settle: () => new Promise(() => undefined) }) });
+  const subject = rig(2, 4, {
+    isAlone: () => true,
+    consumer: roadWith({ settle: () => new Promise(() => undefined) }),
+  });
   subject.dispatcher.reserve(makeRequest({ options: { acksLate: true } }).request);
   expect(subject.dispatcher.demand().free).toBe(7);
   subject.finish[0]?.();
@@ -167,13 +170,13 @@ test('one that was terminated while it was being accepted does not run', async (
   let accept: (isAccepted: boolean) => void = () => undefined;
   const outcomes: unknown[] = [];
   const subject = new Dispatcher({
-    trials: quietTrials(),
+    crashIsolation: quietTrials(),
     state: new WorkerState(resolveConfig({})),
     pool: fakePool(),
     prefetchMultiplier: 4,
     limited: () => 0,
     started: () => undefined,
-    road: roadWith({
+    consumer: roadWith({
       accept: () => new Promise((resolve) => (accept = resolve)),
       settle: async (_request, outcome) => void outcomes.push(outcome),
     }),
@@ -193,7 +196,7 @@ test('it starts no more than the pool can run just now, and more when the pool s
   const size = { concurrency: 2, capacity: 1 };
   const pool = fakePool({ run: () => new Promise((resolve) => finish.push(() => resolve(DONE))) });
   const subject = new Dispatcher({
-    trials: quietTrials(),
+    crashIsolation: quietTrials(),
     state: new WorkerState(resolveConfig({})),
     pool: Object.defineProperties(pool, {
       concurrency: { get: () => size.concurrency },
@@ -201,7 +204,7 @@ test('it starts no more than the pool can run just now, and more when the pool s
     }),
     prefetchMultiplier: 4,
     limited: () => 0,
-    road: roadWith(),
+    consumer: roadWith(),
     started: () => undefined,
     failed: () => undefined,
     changed: () => undefined,
@@ -220,24 +223,24 @@ test('it starts no more than the pool can run just now, and more when the pool s
 });
 
 test('of the last slots every second one is left for what waits in Redis', () => {
-  let isAwaited = false;
+  let hasDueWaiters = false;
   const state = new WorkerState(resolveConfig({}));
   const dispatcher = new Dispatcher({
-    trials: quietTrials(),
+    crashIsolation: quietTrials(),
     state,
     pool: fakePool({ concurrency: 2, run: () => new Promise(() => undefined) }),
     prefetchMultiplier: 4,
-    isAwaited: () => isAwaited,
-    road: roadWith(),
+    hasDueWaiters: () => hasDueWaiters,
+    consumer: roadWith(),
     started: () => undefined,
     failed: () => undefined,
     changed: () => undefined,
   });
   dispatcher.reserve(makeRequest().request);
-  isAwaited = true;
+  hasDueWaiters = true;
   dispatcher.reserve(makeRequest().request);
   expect([dispatcher.running, state.reserved.length]).toEqual([1, 1]);
-  isAwaited = false;
+  hasDueWaiters = false;
   dispatcher.poolChanged();
   expect([dispatcher.running, state.reserved.length]).toEqual([2, 0]);
 });

@@ -5,8 +5,8 @@ import { Background } from '../../../../src/util/async/background.ts';
 import type { Request } from '../../../../src/worker/request/request.ts';
 import { WorkerState } from '../../../../src/worker/request/state.ts';
 import { Gates, type GatesPorts } from '../../../../src/worker/consumer/gates.ts';
-import { Keepers } from '../../../../src/worker/settling/cleanup-hooks.ts';
-import { Arrivals } from '../../../../src/worker/reporting/task-received.ts';
+import { CleanupHooks } from '../../../../src/worker/settling/cleanup-hooks.ts';
+import { ReceivedReporter } from '../../../../src/worker/reporting/task-received.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { makeRequest } from '../requests.ts';
 
@@ -19,19 +19,19 @@ function rig(more: Partial<GatesPorts> = {}, steps: string[] = []) {
     state,
     background,
     settlement: { settle: async (_request, end) => void steps.push('reason' in end ? String(end.reason) : end.kind) },
-    keepers: new Keepers([{ left: passes('left') }]),
-    arrivals: new Arrivals({ received: () => undefined } as never, keepingLogger(lines)),
+    cleanupHooks: new CleanupHooks([{ left: passes('left') }]),
+    arrivals: new ReceivedReporter({ received: () => undefined } as never, keepingLogger(lines)),
     observer: undefined,
     jobs: undefined,
     unique: () => undefined,
     limits: () => ({ admit: passes('limits') }) as never,
-    rateLimits: { admit: passes('rate limit'), leaveInList: () => undefined } as never,
+    rateLimits: { admit: passes('rate limit'), requeueIfFull: () => undefined } as never,
     pythonLocks: { starting: () => true },
     maxCrashes: 3,
     outlived: async () => [],
     park: async () => void steps.push('parked'),
     reserve: passes('slot'),
-    answered: () => undefined,
+    onDecided: () => undefined,
     ...more,
   });
   const admit = async (request: Request): Promise<string[]> => {
@@ -71,9 +71,9 @@ test('a task that is revoked while it waits for a slot does not start', async ()
 test('a request counts as asking while a gate waits for Redis, and leaves if that gate fails', async () => {
   const { gates, steps } = rig({ limits: () => ({ admit: () => Promise.reject(new Error('refused')) }) as never });
   const admitted = gates.admit(makeRequest().request);
-  expect(gates.asking).toBe(1);
+  expect(gates.pending).toBe(1);
   await expect(admitted).rejects.toThrow('refused');
-  expect([gates.asking, ...steps]).toEqual([0, 'left']);
+  expect([gates.pending, ...steps]).toEqual([0, 'left']);
 });
 
 test('a message that came at once and had expired makes the worker warn that a clock may be wrong', async () => {
@@ -83,7 +83,7 @@ test('a message that came at once and had expired makes the worker warn that a c
   await admit(requestWith({ expiresAtMs: 1 }));
   expect(warnings()).toEqual([]);
   const request = requestWith({ expiresAtMs: 1 });
-  Object.defineProperty(request.delivery, 'cameAtOnce', { value: true });
+  Object.defineProperty(request.delivery, 'arrivedWhileIdle', { value: true });
   await admit(request);
   expect(warnings()).toHaveLength(1);
 });

@@ -1,13 +1,13 @@
 /** Tasks that may have killed a worker: each begins while no other does, and for how long that is so. */
 import { beforeEach, expect, test } from '@jest/globals';
-import type { Trial } from '../../../../src/broker/leases/crash-suspects.ts';
+import type { IsolationRun } from '../../../../src/broker/leases/crash-suspects.ts';
 import { resolveConfig } from '../../../../src/config/config.ts';
 import type { Crashes } from '../../../../src/protocol/crashes.ts';
 import type { Outcome } from '../../../../src/tasks/outcome/outcome.ts';
 import type { Request } from '../../../../src/worker/request/request.ts';
 import { WorkerState } from '../../../../src/worker/request/state.ts';
 import { Dispatcher } from '../../../../src/worker/consumer/dispatcher.ts';
-import type { TrialsOptions } from '../../../../src/worker/gates/crash-isolation.ts';
+import type { CrashIsolationOptions } from '../../../../src/worker/gates/crash-isolation.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { fakePool } from '../fake-pool.ts';
 import { makeRequest } from '../requests.ts';
@@ -15,19 +15,19 @@ import { quietTrials } from '../crash-isolation.ts';
 
 const DONE: Outcome = { kind: 'success', value: 1, runtimeSeconds: 0 };
 const ONCE: Crashes = { among: 1, suspects: 5, alone: [] };
-const ALONE: Trial = { running: ['tag'], isAlone: true };
-const BESIDE: Trial = { running: ['tag', 'tag'], isAlone: false };
+const ALONE: IsolationRun = { running: ['tag'], isAlone: true };
+const BESIDE: IsolationRun = { running: ['tag', 'tag'], isAlone: false };
 
 let clock: FakeClock;
 let state: WorkerState;
-let notes: (Trial | null)[];
+let notes: (IsolationRun | null)[];
 let left: (Request | undefined)[];
 let active: Set<Request>;
 /** Of what runs, in the order it began: ends it. */
 let running: Map<string, () => void>;
 let dispatcher: Dispatcher;
 
-function start(given: Partial<TrialsOptions> = {}): void {
+function start(given: Partial<CrashIsolationOptions> = {}): void {
   clock = new FakeClock();
   state = new WorkerState(resolveConfig({}));
   notes = [];
@@ -35,11 +35,11 @@ function start(given: Partial<TrialsOptions> = {}): void {
   active = new Set();
   running = new Map();
   dispatcher = new Dispatcher({
-    trials: quietTrials({
+    crashIsolation: quietTrials({
       clock,
-      begun: () => [...active],
-      note: async (trial) => void notes.push(trial),
-      leaveWaiting: (but) => left.push(but),
+      activeRequests: () => [...active],
+      recordRun: async (trial) => void notes.push(trial),
+      requeueWaiting: (but) => left.push(but),
       changed: () => dispatcher.poolChanged(),
       ...given,
     }),
@@ -49,10 +49,10 @@ function start(given: Partial<TrialsOptions> = {}): void {
       run: (request) => new Promise((resolve) => running.set(request.name, () => resolve(DONE))),
     }),
     prefetchMultiplier: 4,
-    road: () => ({
+    consumer: () => ({
       acceptance: { accept: (request) => active.add(request).has(request) },
       settlement: { settle: async (request) => void running.delete(request.name) },
-      keepers: { left: (request) => active.delete(request) },
+      cleanupHooks: { left: (request) => active.delete(request) },
     }),
     started: () => undefined,
     failed: (_request, error) => {
@@ -158,7 +158,7 @@ test('the more workers died with it, the longer it is alone', async () => {
 });
 
 const killer: Crashes = { among: 0, suspects: 1, alone: ['1234'] };
-type Case = [what: string, isTried: boolean, crashes: Crashes, given?: Partial<TrialsOptions>];
+type Case = [what: string, isIsolated: boolean, crashes: Crashes, given?: Partial<CrashIsolationOptions>];
 test.each<Case>([
   ['that killed a process of a pool', true, killer],
   ['that killed one, where each task has its own', false, killer, { isolates: true }],
@@ -166,15 +166,15 @@ test.each<Case>([
   ['that acknowledges early', false, ONCE, { acksLate: () => false }],
   ['where nobody is to be suspected', false, ONCE, { maxCrashes: 0 }],
   ['that will not run any more', false, { ...ONCE, alone: ['1', '2', '3', '4'] }],
-])('a task %s: alone is %s', async (...[, isTried, crashes, given]) => {
+])('a task %s: alone is %s', async (...[, isIsolated, crashes, given]) => {
   start(given);
   await reserve('s', crashes);
   await reserve('other');
-  expect(names()).toEqual(isTried ? ['s'] : ['s', 'other']);
+  expect(names()).toEqual(isIsolated ? ['s'] : ['s', 'other']);
 });
 
 test('where Redis takes no note, the task runs all the same', async () => {
-  start({ note: () => Promise.reject(new Error('away')) });
+  start({ recordRun: () => Promise.reject(new Error('away')) });
   await reserve('s', ONCE);
   await end('s');
   await reserve('other');

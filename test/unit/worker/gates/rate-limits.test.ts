@@ -15,14 +15,14 @@ function limits(rate: unknown, isDisabled = false) {
     clock,
     isDisabled,
     throttled: () => ({ has: () => false, throttle: async (_delivery, _task, wanted) => void throttled.push(wanted) }),
-    isDead: ({ id }) => id === 'dead',
+    isRevokedOrExpired: ({ id }) => id === 'dead',
     resume: ({ id }) => started.push(id),
     wantsMore: () => undefined,
   });
   all.set('t', rate);
   const admit = (ids: readonly string[], name?: string): void => {
     for (const each of ids.map((id) => request(id, name)))
-      if (all.leaveInList(each) === undefined && all.admit(each) === true) started.push(each.id);
+      if (all.requeueIfFull(each) === undefined && all.admit(each) === true) started.push(each.id);
   };
   return { clock, started, throttled, all, admit };
 }

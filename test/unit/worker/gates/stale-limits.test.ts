@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { defineTask } from '../../../../src/tasks/task.ts';
-import { isEndedLimit } from '../../../../src/worker/gates/stale-limits.ts';
+import { isStaleLimit } from '../../../../src/worker/gates/stale-limits.ts';
 
 const tasks = {
   'a.plain': {},
@@ -22,5 +22,5 @@ test.each([
   ['of a queue that has none any more', 'queue/mails', true],
   ['of a queue that has one', 'queue/reports%3Abig', false],
 ])('the limit %s', (_what, name, isEnded) => {
-  expect(isEndedLimit(name, types, new Map([['reports:big', {}]]))).toBe(isEnded);
+  expect(isStaleLimit(name, types, new Map([['reports:big', {}]]))).toBe(isEnded);
 });

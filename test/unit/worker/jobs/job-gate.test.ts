@@ -13,7 +13,7 @@ function gateOn(store: object, instance = (): string => 'i'): JobGate {
     readOne: async () => NOTHING,
     setRecord: async () => undefined,
     start: async () => 'started',
-    keepMessage: async () => undefined,
+    storeMessage: async () => undefined,
     changeMeta: async (_id: string, change: (meta: object) => unknown) => change({}) !== undefined,
     index: { put: async () => undefined, drop: async () => undefined },
   };

@@ -35,7 +35,7 @@ function successionOf(known: Readonly<Record<string, Known>>) {
     setRecord: async () => undefined,
     changeMeta: async () => true,
     index: { put: async () => undefined, drop: async () => undefined },
-    messageIfSound: async (id: string) => known[id]?.message ?? null,
+    messageIfValid: async (id: string) => known[id]?.message ?? null,
     nameSuccessor: async (id: string, { id: newId, seenInstance }: Candidate) => {
       const { resumedAs = null, instance = null } = known[id]?.record ?? {};
       if (resumedAs === null && instance !== seenInstance) return null;

@@ -1,10 +1,10 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { collectDefaultMetrics, Counter, Gauge, register } from 'prom-client';
-import type { WorkerFigures } from '../../../../src/worker/metrics/snapshot.ts';
+import type { WorkerSnapshot } from '../../../../src/worker/metrics/snapshot.ts';
 import { WorkerMetrics } from '../../../../src/worker/metrics/metrics.ts';
-import { TaskTally } from '../../../../src/worker/metrics/task-counters.ts';
+import { TaskCounters } from '../../../../src/worker/metrics/task-counters.ts';
 
-const figures: WorkerFigures = {
+const figures: WorkerSnapshot = {
   isConsuming: true,
   active: new Map(),
   reserved: 0,
@@ -38,7 +38,7 @@ test("the app's own registry comes along, whatever it holds", async () => {
   });
   new Gauge({ name: 'stuck', help: 'It never comes.', collect: () => new Promise<void>(() => undefined) });
   const metrics = new WorkerMetrics({
-    tally: new TaskTally(),
+    tally: new TaskCounters(),
     taskNames: () => [],
     figures: () => figures,
     queues: async () => new Map([['celery', { length: 2, limited: 1, oldestSeconds: 5 }]]),
@@ -53,7 +53,7 @@ test("the app's own registry comes along, whatever it holds", async () => {
 test('all that is told of queues is of the same moment', async () => {
   let length = 0;
   const metrics = new WorkerMetrics({
-    tally: new TaskTally(),
+    tally: new TaskCounters(),
     taskNames: () => [],
     figures: () => figures,
     queues: async () => {
@@ -71,7 +71,7 @@ test('all that is told of queues is of the same moment', async () => {
 
 test('the counters of a registered task are there at 0 before it first runs', async () => {
   const metrics = new WorkerMetrics({
-    tally: new TaskTally(),
+    tally: new TaskCounters(),
     taskNames: () => ['nightly'],
     figures: () => figures,
     queues: async () => undefined,

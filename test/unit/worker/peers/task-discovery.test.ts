@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import type { NeighbourMemory } from '../../../../src/broker/control/neighbour-memory.ts';
-import { Census } from '../../../../src/worker/peers/task-discovery.ts';
+import type { PeerRegistry } from '../../../../src/broker/control/neighbour-memory.ts';
+import { TaskDiscovery } from '../../../../src/worker/peers/task-discovery.ts';
 
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
@@ -8,12 +8,12 @@ afterEach(() => void jest.useRealTimers());
 test('for workers that come together it asks once, when the last has had time to get ready', async () => {
   const asked: string[] = [];
   const memory = {
-    mayAsk: async () => true,
+    shouldDiscover: async () => true,
     remember: async () => undefined,
     forget: async () => undefined,
     workers: async () => ['me'],
-  } as unknown as NeighbourMemory;
-  const census = new Census({
+  } as unknown as PeerRegistry;
+  const census = new TaskDiscovery({
     nodename: 'me',
     channel: { queues: ['celery'] },
     memory,
@@ -41,13 +41,13 @@ test('for workers that come together it asks once, when the last has had time to
 
 test('a backlog that a worker reports beside its queue is no queue with workers', async () => {
   const remembered: string[] = [];
-  const census = new Census({
+  const census = new TaskDiscovery({
     nodename: 'me',
     channel: { queues: ['reports'] },
     memory: {
       remember: async (queue: string) => void remembered.push(queue),
       forget: async () => undefined,
-    } as unknown as NeighbourMemory,
+    } as unknown as PeerRegistry,
     memorySeconds: 600,
     ask: async () => ({
       replies: new Map([['me', [{ name: 'reports' }, { name: 'celeriac:backlog:reports' }]]]),
@@ -55,6 +55,6 @@ test('a backlog that a worker reports beside its queue is no queue with workers'
     }),
     signal: new AbortController().signal,
   });
-  await census.take();
+  await census.discover();
   expect(remembered).toEqual(['reports']);
 });

@@ -17,7 +17,7 @@ import { LimitedSet } from '../../../../src/util/values/limited-set.ts';
 import { LamportClock } from '../../../../src/util/values/lamport-clock.ts';
 import { followUps } from '../../../../src/worker/canvas/follow-ups.ts';
 import type { JobGate } from '../../../../src/worker/jobs/job-gate.ts';
-import { Keepers } from '../../../../src/worker/settling/cleanup-hooks.ts';
+import { CleanupHooks } from '../../../../src/worker/settling/cleanup-hooks.ts';
 import { Settlement } from '../../../../src/worker/settling/settle.ts';
 import { TaskEvents } from '../../../../src/worker/reporting/task-events.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -94,10 +94,10 @@ async function settle(
     hostname: 'node@h',
     hidesArguments: false,
     maxCrashes: 3,
-    leaving: new AbortController().signal,
+    stopSignal: new AbortController().signal,
     successful,
     jobs: given.jobs,
-    keepers: new Keepers([]),
+    cleanupHooks: new CleanupHooks([]),
     followUps: followUps({
       app: new Celeriac('test'),
       backend,
@@ -132,12 +132,12 @@ test.each<[what: string, outcome: Outcome, options: object, steps: string[]]>([
   ['failure, late, not acknowledged: dropped', failure, lateNoAck, ['FAILURE', 'ack']],
   ['failure, ignored', failure, { ignoreResult: true }, []],
   ['failure, ignored, errors stored', failure, { ignoreResult: true, storeErrorsEvenIfIgnored: true }, ['FAILURE']],
-  ['failure, early, kept', failure, kept, ['FAILURE', 'keepFailed']],
-  ['failure, late, kept', failure, { ...late, ...kept }, ['FAILURE', 'keepFailed']],
-  ['rejected for good, kept', rejected(false), { ...late, ...kept }, ['FAILURE', 'keepFailed']],
-  ['timeout, kept', timeout, kept, ['FAILURE', 'keepFailed']],
+  ['failure, early, kept', failure, kept, ['FAILURE', 'deadLetterFailed']],
+  ['failure, late, kept', failure, { ...late, ...kept }, ['FAILURE', 'deadLetterFailed']],
+  ['rejected for good, kept', rejected(false), { ...late, ...kept }, ['FAILURE', 'deadLetterFailed']],
+  ['timeout, kept', timeout, kept, ['FAILURE', 'deadLetterFailed']],
   ['timeout, late, not acknowledged, not kept', timeout, { ...lateNoAck, ...kept }, ['FAILURE', 'requeue']],
-  ['lost, kept', lost, kept, ['FAILURE', 'keepFailed']],
+  ['lost, kept', lost, kept, ['FAILURE', 'deadLetterFailed']],
   ['retry, not kept', retry, { ...late, ...kept }, ['RETRY', 'send', 'ack']],
   ['retry, early', retry, {}, ['RETRY', 'send']],
   ['retry, late', retry, late, ['RETRY', 'send', 'ack']],

@@ -6,7 +6,7 @@ function processWith(limit: number) {
   let kibibytes = 80_000;
   const check = memoryCheck(limit, () => kibibytes * 1024);
   return {
-    note: check.note,
+    note: check.warning,
     at: (taken: number): string | null => {
       kibibytes = taken;
       return check.exceeded();

@@ -35,9 +35,9 @@ test('a late beat is told with what was running', () => {
   const { watch, clock, lines, running } = rig();
   running.push(makeRequest().request);
   clock.advance(500);
-  watch.beat();
+  watch.tick();
   clock.advance(3500);
-  watch.beat();
+  watch.tick();
   expect(lines).toEqual([expect.stringMatching(/blocked for 3\.0s by task t\.t\[id-1\]/)]);
 });
 
@@ -48,7 +48,7 @@ test('a late beat of a loop that had nothing to do is no fault of a task: the pr
   const beat = (ms: number, idle: number): void => {
     spy.mockReturnValue({ idle, active: 0, utilization: 0 });
     clock.advance(ms);
-    watch.beat();
+    watch.tick();
   };
   beat(500, 400);
   beat(45_500, 45_800);

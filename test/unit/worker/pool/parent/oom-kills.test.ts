@@ -1,12 +1,12 @@
 import { expect, test } from '@jest/globals';
-import { KernelKills } from '../../../../../src/worker/pool/parent/oom-kills.ts';
+import { OomKills } from '../../../../../src/worker/pool/parent/oom-kills.ts';
 
 const MIB = 1024 * 1024;
 
 test('a death is explained where the kernel has killed for memory since', () => {
   let count: number | null = 3;
   let limit: number | null = 256 * MIB;
-  const kills = new KernelKills(
+  const kills = new OomKills(
     () => count,
     () => limit,
   );
@@ -22,5 +22,5 @@ test('a death is explained where the kernel has killed for memory since', () => 
 });
 
 test('nothing is said where nobody counts', () => {
-  expect(new KernelKills(() => null).explain()).toBeUndefined();
+  expect(new OomKills(() => null).explain()).toBeUndefined();
 });

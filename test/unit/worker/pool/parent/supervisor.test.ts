@@ -1,14 +1,14 @@
 /** The crew on children that are nobody: what starts, what replaces what, and when it pauses. */
 import { expect, test } from '@jest/globals';
-import { Crew, type CrewOptions } from '../../../../../src/worker/pool/parent/supervisor.ts';
+import { Supervisor, type SupervisorOptions } from '../../../../../src/worker/pool/parent/supervisor.ts';
 import type { Child } from '../../../../../src/worker/pool/parent/child.ts';
 import { FRAME } from '../../../../../src/worker/pool/wire/frames.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import { keepingLogger } from '../../../../support/quiet-logger.ts';
 import { fakeLaunch, ready, type FakeChild } from '../fake-child.ts';
 
-function rig(given: Partial<CrewOptions> = {}): {
-  crew: Crew;
+function rig(given: Partial<SupervisorOptions> = {}): {
+  crew: Supervisor;
   made: FakeChild[];
   clock: FakeClock;
   lines: string[];
@@ -18,7 +18,7 @@ function rig(given: Partial<CrewOptions> = {}): {
   const lines: string[] = [];
   const gone: Child[] = [];
   const clock = new FakeClock();
-  const crew = new Crew({
+  const crew = new Supervisor({
     pool: 'prefork',
     title: 'ForkPoolWorker',
     launch: fakeLaunch(made),
@@ -37,9 +37,9 @@ function rig(given: Partial<CrewOptions> = {}): {
   return { crew, made, clock, lines, gone };
 }
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-const pids = (crew: Crew): number[] => crew.members.map(({ pid }) => pid);
+const pids = (crew: Supervisor): number[] => crew.members.map(({ pid }) => pid);
 
-async function started(given: Partial<CrewOptions> = {}): Promise<ReturnType<typeof rig>> {
+async function started(given: Partial<SupervisorOptions> = {}): Promise<ReturnType<typeof rig>> {
   const all = rig(given);
   const start = all.crew.start();
   ready(all.made[0], all.made[1]);
@@ -64,7 +64,7 @@ test('a lost one is replaced by the spare at once, and the spare by a new one', 
   const { crew, made, lines, gone } = await started();
   const child = crew.pick() as Child;
   child.occupy(7);
-  child.taken = 1;
+  child.runCount = 1;
   made[0]?.exit({ exitCode: null, signal: 'SIGKILL' });
   expect([pids(crew), crew.free]).toEqual([[101, 102], 2]);
   expect(made).toHaveLength(4);

@@ -1,9 +1,9 @@
 import { expect, test } from '@jest/globals';
-import { Pulse } from '../../../src/manager/api/redis-health.ts';
+import { RedisHealth } from '../../../src/manager/api/redis-health.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 
-function pulseOf(ping: () => Promise<unknown>): Pulse {
-  return new Pulse([{ isReady: false, command: ping } as unknown as RedisPort]);
+function pulseOf(ping: () => Promise<unknown>): RedisHealth {
+  return new RedisHealth([{ isReady: false, command: ping } as unknown as RedisPort]);
 }
 
 test('an answer that lies there while this process works is an answer', async () => {
@@ -11,15 +11,15 @@ test('an answer that lies there while this process works is an answer', async ()
     // Behind much else that has come.
     for (let turn = 0; turn < 20; turn += 1) await new Promise((resolve) => setImmediate(resolve));
   });
-  const beats = pulse.beats();
+  const beats = pulse.isAvailable();
   for (const startedAt = performance.now(); performance.now() - startedAt < 1000;);
   expect(await beats).toBe(true);
 });
 
 test('no answer within a moment is told as that, also to whoever asks later', async () => {
   const pulse = pulseOf(() => new Promise(() => undefined));
-  expect(await pulse.beats()).toBe(false);
+  expect(await pulse.isAvailable()).toBe(false);
   const askedAt = performance.now();
-  expect(await pulse.beats()).toBe(false);
+  expect(await pulse.isAvailable()).toBe(false);
   expect(performance.now() - askedAt).toBeLessThan(500);
 });
