@@ -51,7 +51,8 @@ export interface LogOptions extends Templates {
   /** Minimum level to log: a Celery level name (case-insensitive) or a Python level number. @defaultValue 'warning' */
   readonly level?: LogLevel | Uppercase<LogLevel> | number;
   /**
-   * Minimum level for task loggers, which have the fields `task_name` and `task_id`. @defaultValue the value of `level`
+   * Minimum level for task loggers, which have the fields `task_name` and `task_id`.
+   * @defaultValue the value of `level`
    */
   readonly taskLevel?: string | number;
   /** Path of a log file to append to. @defaultValue stderr, as in Celery */
@@ -62,7 +63,8 @@ export interface LogOptions extends Templates {
   readonly backupCount?: number;
   /**
    * Set to false to disable colors. Otherwise colors are used if the output is a terminal and NO_COLOR is not
-   * set. @defaultValue true
+   * set.
+   * @defaultValue true
    */
   readonly color?: boolean;
   /** The value of `%(processName)s` in log formats. @defaultValue 'MainProcess' */

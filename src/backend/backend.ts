@@ -17,7 +17,8 @@ export interface StoreOptions {
   /** Name of the serializer, which must be an accepted one. @defaultValue `result_serializer` */
   readonly serializer?: string;
   /**
-   * Skips the write if the task is already running or finished. The check and the write are atomic. @defaultValue false
+   * Skips the write if the task is already running or finished. The check and the write are atomic.
+   * @defaultValue false
    */
   readonly onlyIfWaiting?: boolean;
 }

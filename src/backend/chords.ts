@@ -24,7 +24,8 @@ export interface ChordPart {
   readonly result: unknown;
   /**
    * True if the task's message was redelivered, in which case a Python worker may already have counted
-   * it. @defaultValue false
+   * it.
+   * @defaultValue false
    */
   readonly isRedelivered?: boolean;
 }
@@ -37,7 +38,8 @@ export type ChordEnd = 'sent' | 'failed' | 'released';
 export interface Chords {
   /**
    * True if the backend has no chord counters. The chord's sender then sends `celery.chord_unlock` and does not call
-   * `begin`. @defaultValue false
+   * `begin`.
+   * @defaultValue false
    */
   readonly needsUnlockTask?: boolean;
   /**

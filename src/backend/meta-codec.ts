@@ -221,7 +221,8 @@ export interface EncodedPart {
 }
 
 /**
- * Checks that the serializer can encode results. `what` names the setting for the error message. @throws ConfigError if
+ * Checks that the serializer can encode results. `what` names the setting for the error message.
+ * @throws ConfigError if
  * the serializer is unknown or cannot encode structured data
  */
 export function assertResultSerializer(serializer: string, what: string): void {

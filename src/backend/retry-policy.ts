@@ -27,7 +27,8 @@ export interface RetrySettings {
   /** `result_backend_max_sleep_between_retries_ms`. @defaultValue 10000 */
   readonly maxSleepMs?: number;
   /**
-   * `result_backend_transport_options.retry_policy.max_retries`. Applies only without `alwaysRetry`. @defaultValue 20
+   * `result_backend_transport_options.retry_policy.max_retries`. Applies only without `alwaysRetry`.
+   * @defaultValue 20
    */
   readonly policyMaxRetries?: number;
 }

@@ -42,7 +42,8 @@ export class Beat {
   }
 
   /**
-   * Runs beat, and resolves once it has been asked to stop. @throws the scheduler's error if it cannot be opened or
+   * Runs beat, and resolves once it has been asked to stop.
+   * @throws the scheduler's error if it cannot be opened or
    * cannot continue.
    */
   run(): Promise<void> {

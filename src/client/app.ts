@@ -226,7 +226,8 @@ export class Celeriac {
   }
 
   /**
-   * The configured queues, plus those created on demand. @throws ConfigError on first access if the queue settings are
+   * The configured queues, plus those created on demand.
+   * @throws ConfigError on first access if the queue settings are
    * invalid.
    * @internal
    */
@@ -438,7 +439,8 @@ export class Celeriac {
    * loadTasks}. Directories are searched recursively, skipping tests, type declarations, hidden files and names that
    * start with `_`.
    *
-   * @param options.from - base for relative paths, usually the caller's `import.meta.url`. @defaultValue the working
+   * @param options.from - base for relative paths, usually the caller's `import.meta.url`.
+   * @defaultValue the working
    * directory
    */
   autodiscoverTasks(paths: readonly string[], options: { readonly from?: string | URL } = {}): void {

@@ -34,7 +34,8 @@ import type { SendOptions } from './send.ts';
 
 export interface EagerOptions extends SendOptions {
   /**
-   * Throws the task's error, including a Retry, instead of returning it in the result. @defaultValue the
+   * Throws the task's error, including a Retry, instead of returning it in the result.
+   * @defaultValue the
    * `task_eager_propagates` setting
    */
   readonly throw?: boolean;
@@ -222,7 +223,8 @@ function eagerRequest(definition: TaskDefinition, options: EagerOptions, config:
 
 /**
  * Serializes and deserializes the arguments, so that an eager task gets the same values, and the same errors, as one
- * sent to a worker. @throws EncodeError
+ * sent to a worker.
+ * @throws EncodeError
  */
 export function roundTripArguments(
   args: readonly unknown[],

@@ -14,7 +14,8 @@ import type { LamportClock } from '../util/values/lamport-clock.ts';
 
 export interface ReceiverOptions {
   /**
-   * Pattern of the event types to receive, with dots instead of dashes, such as `worker.#`. @defaultValue all events
+   * Pattern of the event types to receive, with dots instead of dashes, such as `worker.#`.
+   * @defaultValue all events
    */
   readonly routingKey?: string;
   /** Asks the workers to send a heartbeat as soon as the receiver is listening. @defaultValue true */

@@ -16,7 +16,8 @@ export class TaskModules {
   }
 
   /**
-   * @param from - the base directory for relative paths, or the `file:` URL of a module in it. @defaultValue the
+   * @param from - the base directory for relative paths, or the `file:` URL of a module in it.
+   * @defaultValue the
    * working directory
    */
   add(paths: readonly string[], from: string | URL | undefined): void {

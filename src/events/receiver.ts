@@ -36,7 +36,8 @@ export interface EventReceiverOptions {
   /** Handlers by event type. The `*` handler receives events that have no specific handler. */
   readonly handlers: Readonly<Record<string, EventHandler>>;
   /**
-   * Routing key pattern that selects event types, with dots instead of dashes, such as `worker.#`. @defaultValue `#`
+   * Routing key pattern that selects event types, with dots instead of dashes, such as `worker.#`.
+   * @defaultValue `#`
    */
   readonly routingKey?: string;
   /** Called after subscribing and after each reconnect, so that the caller can ask workers to announce themselves. */

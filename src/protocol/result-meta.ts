@@ -93,8 +93,10 @@ const META_KEYS: ReadonlySet<string> = new Set([
 
 /**
  * Serializes a task state to the string or bytes that the backend stores and publishes.
- * @param serializer the setting `result_serializer`. @defaultValue json
- * @param nowMs the current time in Unix milliseconds, used for `date_done`. @defaultValue now
+ * @param serializer the setting `result_serializer`.
+ * @defaultValue json
+ * @param nowMs the current time in Unix milliseconds, used for `date_done`.
+ * @defaultValue now
  * @throws EncodeError if the result cannot be serialized.
  */
 export function encodeMeta(record: ResultRecord, serializer = 'json', nowMs = Date.now()): string | Buffer {
@@ -157,7 +159,8 @@ function addExtended(meta: Record<string, unknown>, extended: ExtendedMeta): voi
 export interface DecodeMetaOptions {
   /**
    * The `result_serializer` that the result was written with. It cannot be detected from the stored
-   * value. @defaultValue json
+   * value.
+   * @defaultValue json
    */
   serializer?: string;
   /** Accepted content types, from `result_accept_content`. @defaultValue only the serializer's content type */

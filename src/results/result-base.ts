@@ -17,14 +17,16 @@ export interface GetOptions {
   /** Called with each intermediate state, such as STARTED, PROGRESS or RETRY. */
   readonly onUpdate?: (meta: TaskMeta) => void;
   /**
-   * Whether to throw as soon as an earlier task in the chain or chord fails. Requires `propagate`. @defaultValue true
+   * Whether to throw as soon as an earlier task in the chain or chord fails. Requires `propagate`.
+   * @defaultValue true
    */
   readonly followParents?: boolean;
 }
 
 /**
  * Validates the options of `get()`. Without this check, Python's `get(10)` or a misspelled `timeout` would wait
- * forever. @throws TypeError
+ * forever.
+ * @throws TypeError
  */
 export function checkGetOptions(options: unknown): void {
   if (typeof options !== 'object' || options === null)

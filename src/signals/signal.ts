@@ -21,11 +21,13 @@ export type Receiver<Payload extends SignalPayload> = (payload: Payload) => unkn
 
 export interface ConnectOptions {
   /**
-   * Receive the signal only from this sender: a task, a task name, or a worker's node name. @defaultValue all senders
+   * Receive the signal only from this sender: a task, a task name, or a worker's node name.
+   * @defaultValue all senders
    */
   readonly sender?: string | { readonly name: string };
   /**
-   * Unique ID that prevents duplicate connections, for example if a module is loaded twice. @defaultValue the receiver
+   * Unique ID that prevents duplicate connections, for example if a module is loaded twice.
+   * @defaultValue the receiver
    * function
    */
   readonly dispatchUid?: string;

@@ -22,7 +22,8 @@ export interface TestWorkerOptions {
   /** @defaultValue async */
   readonly pool?: PoolName;
   /**
-   * The app's module, in the format of `-A`. The prefork and threads pools need it to load the app. @defaultValue none
+   * The app's module, in the format of `-A`. The prefork and threads pools need it to load the app.
+   * @defaultValue none
    */
   readonly module?: string;
   /** @defaultValue 10 */

@@ -20,7 +20,8 @@ export interface WorkerOptions extends PeerFlags {
   readonly autoscale?: AutoscaleRange | undefined;
   /**
    * The log level for stdout and stderr output of tasks in the `prefork` and `threads` pools. Null disables the
-   * redirect. @defaultValue null
+   * redirect.
+   * @defaultValue null
    */
   readonly redirect?: LogMethod | null;
   /** Collects task metrics. */

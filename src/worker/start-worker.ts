@@ -24,13 +24,15 @@ export interface StartWorkerOptions {
   /** The pool that runs tasks. @defaultValue the `worker_pool` setting */
   readonly pool?: PoolName;
   /**
-   * Maximum number of tasks that run at the same time. 0 selects the pool's default. @defaultValue the
+   * Maximum number of tasks that run at the same time. 0 selects the pool's default.
+   * @defaultValue the
    * `worker_concurrency` setting
    */
   readonly concurrency?: number;
   /**
    * The module that exports the app, in the same format as `-A`. The `prefork` and `threads` pools load it in each
-   * child. @defaultValue none
+   * child.
+   * @defaultValue none
    */
   readonly module?: string;
 }
@@ -56,7 +58,8 @@ const OPTIONS: readonly string[] = [
 ] satisfies (keyof StartWorkerOptions)[];
 
 /**
- * Starts a worker in the current process. Resolves once it is consuming tasks. @throws ConfigError,
+ * Starts a worker in the current process. Resolves once it is consuming tasks.
+ * @throws ConfigError,
  * BrokerConnectionError
  */
 export async function startWorker(app: Celeriac, options: StartWorkerOptions = {}): Promise<StartedWorker> {
@@ -109,7 +112,8 @@ function checkArguments(app: unknown, options: unknown): void {
 }
 
 /**
- * Rounds the concurrency up to an integer. Returns 0 (the pool's default) for null. @throws ConfigError for a negative
+ * Rounds the concurrency up to an integer. Returns 0 (the pool's default) for null.
+ * @throws ConfigError for a negative
  * number or NaN.
  */
 function normalizeConcurrency(value: number | null): number {

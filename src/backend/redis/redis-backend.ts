@@ -48,7 +48,8 @@ export interface RedisBackendOptions {
   readonly retry?: RetrySettings;
   /**
    * `result_cache_max`: the number of successful results to cache in memory. 0 means unlimited, and -1 disables the
-   * cache. @defaultValue -1
+   * cache.
+   * @defaultValue -1
    */
   readonly cacheMax?: number;
   /**

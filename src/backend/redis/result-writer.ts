@@ -57,7 +57,8 @@ export interface ResultWriterOptions {
   readonly maxBytes?: number;
   /**
    * Buffer limit during an outage. Above it, intermediate states are rejected, but final states are still
-   * queued. @defaultValue 256 MiB
+   * queued.
+   * @defaultValue 256 MiB
    */
   readonly maxWaitingBytes?: number;
 }

@@ -72,7 +72,8 @@ export class Database {
   /**
    * Runs `work` with retries. Rejects with a BackendError whose message starts with `what` if the database rejects the
    * work, the retries are exhausted, or `close` was called.
-   * @param ifNoTable - value to return if the table (or the SQLite file) is missing. @defaultValue a missing table is
+   * @param ifNoTable - value to return if the table (or the SQLite file) is missing.
+   * @defaultValue a missing table is
    * an error
    */
   async read<T>(what: string, work: Work<T>, ifNoTable?: T): Promise<T> {

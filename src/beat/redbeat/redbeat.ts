@@ -41,7 +41,8 @@ export class RedBeat {
   readonly #store: RedBeatStore;
 
   /**
-   * The connection to Redis is opened on first use. @throws ConfigError if the settings do not contain a valid Redis
+   * The connection to Redis is opened on first use.
+   * @throws ConfigError if the settings do not contain a valid Redis
    * URL.
    */
   constructor(app: Celeriac) {
@@ -147,7 +148,8 @@ export class RedBeat {
 }
 
 /**
- * Sets one top-level property in a JSON string and leaves the rest untouched. @throws DecodeError if `text` is not a
+ * Sets one top-level property in a JSON string and leaves the rest untouched.
+ * @throws DecodeError if `text` is not a
  * JSON object.
  */
 function withMember(text: string, name: string, value: string): string {

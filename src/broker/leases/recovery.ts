@@ -27,7 +27,8 @@ export interface RecoveryOptions {
   /** If true, records the crash in each requeued message, for `celeriac_max_crashes`. @defaultValue false */
   readonly recordsCrashes?: boolean;
   /**
-   * Returns true if an expired lease can be trusted to mean a dead worker (see outage-clock.ts). @defaultValue always
+   * Returns true if an expired lease can be trusted to mean a dead worker (see outage-clock.ts).
+   * @defaultValue always
    * true
    */
   readonly canTrustLeases?: () => boolean;

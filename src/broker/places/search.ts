@@ -30,7 +30,8 @@ export interface SearchOptions {
   /** Returns only messages that contain one of these strings. @defaultValue all messages */
   readonly containing?: readonly string[];
   /**
-   * Maximum number of messages to scan in each list, in `unacked` and in the dead letter stream. @defaultValue no limit
+   * Maximum number of messages to scan in each list, in `unacked` and in the dead letter stream.
+   * @defaultValue no limit
    */
   readonly maxCount?: number | undefined;
   /** Called after each page. */

@@ -24,7 +24,8 @@ export interface GlobalOptions {
 export interface AppRequirements {
   /**
    * Whether the command needs the user's app. If false, the command can run with an empty app, because it needs only
-   * the Redis connection settings. @defaultValue true
+   * the Redis connection settings.
+   * @defaultValue true
    */
   readonly isRequired?: boolean;
   /** Whether to search for the project's app if `-A` is not given. @defaultValue the value of `isRequired` */

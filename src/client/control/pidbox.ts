@@ -47,7 +47,8 @@ export interface PidboxOptions {
   readonly onConnected?: () => Promise<void>;
   readonly commands: CommandTable;
   /**
-   * Ignores unknown commands instead of replying with an error, leaving them to other recipients. @defaultValue false
+   * Ignores unknown commands instead of replying with an error, leaving them to other recipients.
+   * @defaultValue false
    */
   readonly ignoresUnknown?: boolean;
   readonly reply: (to: ReplyTo, envelope: Envelope) => Promise<boolean>;

@@ -70,7 +70,8 @@ export class TaskHistory {
   }
 
   /**
-   * Returns one page of the tasks that match the query, newest first. @throws InputError if the state or cursor is
+   * Returns one page of the tasks that match the query, newest first.
+   * @throws InputError if the state or cursor is
    * invalid
    */
   async list({ limit = 100, cursor = null, ...filter }: TaskQuery = {}): Promise<TaskPage> {

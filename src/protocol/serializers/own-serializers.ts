@@ -13,7 +13,8 @@ export interface SerializerOptions {
   readonly contentType: string;
   /**
    * With `binary`, `encode` must return bytes and `decode` receives a Buffer. With `utf-8`, both use
-   * strings. @defaultValue 'utf-8'
+   * strings.
+   * @defaultValue 'utf-8'
    */
   readonly contentEncoding?: 'utf-8' | 'binary';
   /** Serializes a message body or a result. For a task message, the value is `[args, kwargs, options]`. */

@@ -9,13 +9,15 @@ export interface RedisOptions {
   readonly connectTimeoutMs?: number;
   /**
    * How long the server may stay silent while a command is pending, before the connection is considered dead and is
-   * reopened. For blocking reads, `maxBlockMs` is added. Null disables the timeout. @defaultValue 60000
+   * reopened. For blocking reads, `maxBlockMs` is added. Null disables the timeout.
+   * @defaultValue 60000
    */
   readonly replyTimeoutMs?: number | null;
   /**
    * How long the server may stay silent before it is probed on a new connection. If the probe succeeds, this connection
    * is dead and is reopened. This detects dead connections long before `replyTimeoutMs`, which has to allow for slow
-   * servers. @defaultValue 5000
+   * servers.
+   * @defaultValue 5000
    */
   readonly probeAfterMs?: number;
   /**
@@ -31,25 +33,29 @@ export interface RedisOptions {
   readonly retryOnLoss?: boolean;
   /**
    * Whether to retry the initial connection after an authentication or permission error, which an administrator may fix
-   * in the meantime. @defaultValue false
+   * in the meantime.
+   * @defaultValue false
    */
   readonly retryRefusals?: boolean;
   /** Maximum number of consecutive retries before giving up. Null or 0 retries forever. @defaultValue null */
   readonly maxRetries?: number | null;
   /**
    * How long to wait for a server that is reachable but is loading its data or running a slow script. After this time,
-   * each further check counts as a failed attempt. Null waits forever. @defaultValue null
+   * each further check counts as a failed attempt. Null waits forever.
+   * @defaultValue null
    */
   readonly busyLimitMs?: number | null;
   /**
-   * Delays between connection attempts. @defaultValue as in Celery: 0 s, then 2 s more each time up to 30 s, plus up to
+   * Delays between connection attempts.
+   * @defaultValue as in Celery: 0 s, then 2 s more each time up to 30 s, plus up to
    * 25% jitter
    */
   readonly backoff?: BackoffPolicy;
   /**
    * Whether to resend commands that were awaiting a reply when the connection was lost. Such commands must be
    * idempotent, or be scripts that detect whether they already ran. Set this to false for destructive reads: pending
-   * commands then reject with BrokerConnectionError. @defaultValue true
+   * commands then reject with BrokerConnectionError.
+   * @defaultValue true
    */
   readonly resend?: boolean;
   /**

@@ -13,7 +13,8 @@ export interface ReplicaWait {
   readonly timeoutMs: number;
   /**
    * If true, keeps waiting after the timeout instead of rejecting. Use this if the caller would retry the write and
-   * send a task twice. @defaultValue false
+   * send a task twice.
+   * @defaultValue false
    */
   readonly keepsWaiting?: boolean;
 }

@@ -180,7 +180,8 @@ export class TaskContext<App = unknown> {
    * Stops the run and frees its worker slot if a pause was requested for the job, and returns normally otherwise. A
    * resumed job continues from its checkpoint.
    *
-   * @param data - saved as the checkpoint before the run stops. @defaultValue the last saved checkpoint
+   * @param data - saved as the checkpoint before the run stops.
+   * @defaultValue the last saved checkpoint
    * @throws Pause, which you must not catch, or `signal.reason` if the run was aborted.
    */
   pausePoint(data?: unknown): Promise<void> {
@@ -352,7 +353,8 @@ export class TaskContext<App = unknown> {
   /**
    * Adds a task to the header of the chord that the current task belongs to.
    *
-   * @param options.lazy - if true, returns the signature for you to send, instead of sending it. @defaultValue false
+   * @param options.lazy - if true, returns the signature for you to send, instead of sending it.
+   * @defaultValue false
    * @returns the result object of the added task.
    * @throws Python's ValueError if the current task is not in a chord.
    */
@@ -377,7 +379,8 @@ export class TaskContext<App = unknown> {
    * Stores a custom state for this task, or for the task `taskId`. Clients see it until the next state is stored.
    *
    * @param update.state - the state name, such as `PROGRESS`.
-   * @param update.meta - the data stored as the result. @defaultValue null
+   * @param update.meta - the data stored as the result.
+   * @defaultValue null
    */
   async updateState(update: {
     readonly state: string;

@@ -12,25 +12,29 @@ import { readRate, invalidRateMessage } from '../context/rate.ts';
 
 export interface LimitOptions {
   /**
-   * Maximum start rate, evenly spaced: `'10/s'`, `'100/m'`, `'1000/h'`, or a number per second. @defaultValue no limit
+   * Maximum start rate, evenly spaced: `'10/s'`, `'100/m'`, `'1000/h'`, or a number per second.
+   * @defaultValue no limit
    */
   readonly rate?: string | number;
   /** Maximum number of tasks that run at the same time. @defaultValue no limit */
   readonly concurrency?: number;
   /**
    * Applies the limit separately to each value of this argument. Accepts a name, a path such as `order.customer_id`, or
-   * a list of them. @defaultValue one limit for all calls
+   * a list of them.
+   * @defaultValue one limit for all calls
    */
   readonly by?: KeyNames;
   /** The name of the limit. Tasks that use the same name share one limit. @defaultValue the task's name */
   readonly name?: string;
   /**
    * If true, a task retains its concurrency permit while it waits for a retry, so later tasks with the same key cannot
-   * overtake it. Requires `concurrency`. @defaultValue false
+   * overtake it. Requires `concurrency`.
+   * @defaultValue false
    */
   readonly keepOrder?: boolean;
   /**
-   * What to do if no key can be read from a task's arguments: run it without the limit, or fail it. @defaultValue 'run'
+   * What to do if no key can be read from a task's arguments: run it without the limit, or fail it.
+   * @defaultValue 'run'
    */
   readonly onBadKey?: 'run' | 'fail';
 }

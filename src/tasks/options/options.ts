@@ -125,7 +125,8 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
   readonly softTimeLimit?: number;
   /**
    * Maximum memory of a run: `{ memory: 512 }` in MiB, or `{ memory: '512MB' }`. If a run exceeds it, its process or
-   * thread is killed and the task fails with MemoryError. @defaultValue none
+   * thread is killed and the task fails with MemoryError.
+   * @defaultValue none
    */
   readonly resourceLimits?: ResourceLimits;
   /**
@@ -135,12 +136,14 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
   readonly rateLimit?: number | string | null;
   /**
    * Concurrency and rate limits across all workers (write/limits.md): `{ concurrency: 5, rate: '100/m', by: 'tenant_id'
-   * }`. With `by`, each value of that argument has its own limit. @defaultValue none
+   * }`. With `by`, each value of that argument has its own limit.
+   * @defaultValue none
    */
   readonly limits?: LimitOptions;
   /**
    * Allows only one waiting or running task per key across all workers (write/unique.md): `{ by: 'order_id', until:
-   * 'done', onDuplicate: 'skip' }`. @defaultValue none
+   * 'done', onDuplicate: 'skip' }`.
+   * @defaultValue none
    */
   readonly unique?: UniqueOptions;
   /**
@@ -184,7 +187,8 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
   readonly job?: boolean;
   /**
    * Allow the job to pause at each call of `task.progress` or `updateProgress`. Use it for loops without pause points,
-   * and report only completed work. @defaultValue false
+   * and report only completed work.
+   * @defaultValue false
    */
   readonly pauseOnProgress?: boolean;
   /**
@@ -195,7 +199,8 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
   readonly cache?: CacheOptions;
   /**
    * After several consecutive failures, fail all runs immediately for a while. Pass `{ failures, resetAfter, errors }`,
-   * or `true` for the defaults. @defaultValue none
+   * or `true` for the defaults.
+   * @defaultValue none
    */
   readonly circuitBreaker?: true | CircuitBreakerOptions;
   /** How long results are kept, in seconds. 0 or null keeps them forever. @defaultValue setting result_expires */

@@ -14,7 +14,8 @@ import type { Args, Kwargs } from '../arguments/binding.ts';
 export interface PythonLock {
   readonly library: 'celery-once' | 'celery-singleton';
   /**
-   * The parameters of the Python function, such as `['order_id', '*args', '**kwargs']`. @defaultValue the handler's
+   * The parameters of the Python function, such as `['order_id', '*args', '**kwargs']`.
+   * @defaultValue the handler's
    * parameters in snake_case
    */
   readonly params?: readonly string[];

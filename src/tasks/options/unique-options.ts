@@ -15,7 +15,8 @@ export interface UniqueOptions {
   readonly until?: 'done' | 'started';
   /**
    * What happens to a task whose key is in use. `'skip'` revokes it, `'join'` gives it the other task's outcome, and
-   * `'after'` runs it when the key is released. @defaultValue 'skip'
+   * `'after'` runs it when the key is released.
+   * @defaultValue 'skip'
    */
   readonly onDuplicate?: OnDuplicate;
   /** What to do if no key can be read from a task's arguments: run it anyway, or fail it. @defaultValue 'run' */

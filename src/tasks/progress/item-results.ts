@@ -11,7 +11,8 @@ const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 
 export interface CollectOptions {
   /**
-   * Maximum total size of all item results, in bytes of JSON. The job fails if it exceeds this. @defaultValue 64 MiB
+   * Maximum total size of all item results, in bytes of JSON. The job fails if it exceeds this.
+   * @defaultValue 64 MiB
    */
   readonly mostBytes?: number;
 }

@@ -30,22 +30,26 @@ export interface DispatcherOptions {
   readonly isAlone?: () => boolean;
   /**
    * Returns the number of requests that wait for a `rate_limit` token and count against the prefetch
-   * limit. @defaultValue 0
+   * limit.
+   * @defaultValue 0
    */
   readonly limited?: () => number;
   /**
    * Returns the number of requests awaiting an admission decision from Redis. Each may need a slot
-   * shortly. @defaultValue 0
+   * shortly.
+   * @defaultValue 0
    */
   readonly admitting?: () => number;
   /**
    * Returns true if prefetching is pointless because a limit is full and new messages would only join its wait
-   * list. @defaultValue false
+   * list.
+   * @defaultValue false
    */
   readonly skipsPrefetch?: () => boolean;
   /**
    * Returns true if a message on a limit's wait list may be ready to start. Such messages get every second
-   * slot. @defaultValue false
+   * slot.
+   * @defaultValue false
    */
   readonly hasDueWaiters?: () => boolean;
   /** Keeps other tasks from starting alongside a task that is suspected of crashing a worker. */

@@ -27,7 +27,8 @@ export interface HeartOptions {
   readonly events: EventDispatcher;
   readonly intervalSeconds: number;
   /**
-   * Returns the number of other workers, which is used to scale the heartbeat interval. @defaultValue none, so the
+   * Returns the number of other workers, which is used to scale the heartbeat interval.
+   * @defaultValue none, so the
    * interval is fixed
    */
   readonly others?: () => number;

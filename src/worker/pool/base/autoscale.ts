@@ -21,7 +21,8 @@ export interface AutoscalerOptions extends AutoscaleRange {
   readonly logger: Logger;
   readonly clock: Clock;
   /**
-   * How long the pool waits after growing before it may shrink again. @defaultValue the AUTOSCALE_KEEPALIVE environment
+   * How long the pool waits after growing before it may shrink again.
+   * @defaultValue the AUTOSCALE_KEEPALIVE environment
    * variable, or 30
    */
   readonly keepaliveSeconds?: number;
