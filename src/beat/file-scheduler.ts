@@ -92,7 +92,7 @@ export class FileScheduler implements Scheduler {
     for (; next !== undefined && next.checkAt <= now; next = this.#earliest()) {
       const { isDue, nextSeconds } = this.#checkDue(next, now);
       // Schedule the next check at least 1 ms ahead, so that this loop checks each entry only once per tick.
-      const checked = { ...next, askAt: now + Math.max(1, nextSeconds * 1000) };
+      const checked = { ...next, checkAt: now + Math.max(1, nextSeconds * 1000) };
       this.#plan.set(next.entry.name, checked);
       if (isDue) due.push(checked);
     }

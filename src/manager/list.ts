@@ -83,7 +83,7 @@ export class JobList {
     const jobs: Job[] = [];
     let bytes = 0;
     for (let scan = 0; scan < MAX_SCANS; scan += 1) {
-      const walk = { after: behind, lowest, pageSize: limit - jobs.length, maxScanned: MAX_SCANNED_IDS };
+      const walk = { after: behind, minScore: lowest, pageSize: limit - jobs.length, maxScanned: MAX_SCANNED_IDS };
       const { found, last } = await store.index.walk(sets, walk);
       for (let at = 0; at < found.length;) {
         const ids = found.slice(at).map(({ id }) => id);

@@ -137,7 +137,7 @@ describe('docs/reference/redis-keys.md', () => {
 test('docs/run/monitoring.md has every metric, and no other', () => {
   const source = read('src/worker/metrics/metrics.ts');
   const made = [
-    ...source.matchAll(/(?:name: |#(?:counter|gauge|histogram|ofQueues)\(\s*)'((?:celery|redis)_\w+)'/g),
+    ...source.matchAll(/(?:name: |#(?:counter|gauge|histogram|queueGauge)\(\s*)'((?:celery|redis)_\w+)'/g),
   ].map(([, name = '']) => name);
   const listed = [...read('docs/run/monitoring.md').matchAll(/`((?:celery|redis)_\w+)(?:\{[\w,]+\})?`/g)].map(
     ([, name = '']) => name,
@@ -212,7 +212,8 @@ describe('docs/reference/compat.md', () => {
   });
 
   test('tells of each option of a task', () => {
-    const [, fields = ''] = /^const kinds: [^]*? = \{\n([^]*?)\n\};/m.exec(read('src/tasks/options/options.ts')) ?? [];
+    const [, fields = ''] =
+      /^const validators: [^]*? = \{\n([^]*?)\n\};/m.exec(read('src/tasks/options/options.ts')) ?? [];
     const given = [...fields.matchAll(/^ {2}(\w+):/gm)].map(([, name = '']) => name);
     expect(given.length).toBeGreaterThan(30);
     expect(tabled('## Task options')).toEqual(expect.arrayContaining(given));

@@ -5,7 +5,7 @@ import { dumps } from '../../../src/protocol/serializers/json.ts';
 import { LamportClock } from '../../../src/util/values/lamport-clock.ts';
 import { until } from '../../support/until.ts';
 
-function dispatcher(options: { groups?: readonly string[] | null; gathered?: readonly string[]; isEnabled?: boolean }) {
+function dispatcher(options: { groups?: readonly string[] | null; batched?: readonly string[]; isEnabled?: boolean }) {
   const sent: { routingKey: string; payload: Event | readonly Event[] | JsonEvents }[] = [];
   const clock = new LamportClock();
   const events = new EventDispatcher({
@@ -34,7 +34,7 @@ test('an event has what all events have, in the order Python writes it, and its 
 });
 
 test('events of tasks are gathered for a moment, each with its own clock', async () => {
-  const { events, sent } = dispatcher({ gathered: ['task'] });
+  const { events, sent } = dispatcher({ batched: ['task'] });
   events.send('task-received', { uuid: 'a' });
   events.send('worker-heartbeat');
   events.send('task-started', { uuid: 'a' });
@@ -51,7 +51,7 @@ test('events of tasks are gathered for a moment, each with its own clock', async
 });
 
 test('no more than 200 events go together', async () => {
-  const { events, sent } = dispatcher({ gathered: ['task'] });
+  const { events, sent } = dispatcher({ batched: ['task'] });
   for (let i = 0; i < 250; i += 1) events.send('task-started', { uuid: String(i) });
   await until('both batches', () => sent.length === 2);
   expect(sent.map(({ payload }) => (payload as Event[]).length)).toEqual([200, 50]);
@@ -83,7 +83,7 @@ test('a dispatcher that is off sends nothing but what task code asks for', () =>
 
 test('as JSON gathered events are what the others are, byte for byte as Python writes them', async () => {
   const sent: (Event | readonly Event[] | JsonEvents)[] = [];
-  const options = { hostname: 'wörker@h', gathered: ['task'] };
+  const options = { hostname: 'wörker@h', batched: ['task'] };
   const publish = (payload: Event | readonly Event[] | JsonEvents): void => void sent.push(payload);
   const sink = { publish, idle: () => Promise.resolve() };
   const plain = new EventDispatcher({ ...options, sink, clock: new LamportClock() });

@@ -5,7 +5,7 @@ import type { Request } from '../../../../src/worker/request/request.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const request = (id: string, name = 't'): Request =>
-  ({ id, type: { definition: { name } }, delivery: { slot: null, isDue: false } }) as unknown as Request;
+  ({ id, type: { definition: { name } }, delivery: { permit: null, isDue: false } }) as unknown as Request;
 
 function limits(rate: unknown, isDisabled = false) {
   const clock = new FakeClock();

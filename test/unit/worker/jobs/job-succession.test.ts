@@ -48,7 +48,7 @@ function successionOf(known: Readonly<Record<string, Known>>) {
     result: known[id]?.result ?? null,
   });
   const backend = { metas: { key: (id: string) => id, read: metaOf }, fetch: metaOf };
-  const members = (): Members => ({ living: async () => new Set(['alive']) }) as unknown as Members;
+  const members = (): Members => ({ liveInstances: async () => new Set(['alive']) }) as unknown as Members;
   const ports = { store, backend, members, logger: keepingLogger() } as unknown as JobSuccessionPorts;
   return { succession: new JobSuccession(ports), done };
 }
