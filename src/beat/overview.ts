@@ -41,7 +41,11 @@ export async function listEntries(app: Celeriac): Promise<EntryOverview[]> {
     // The next run of an interval schedule is unknown without its last run. Crontab and solar schedules do not need it.
     const isKnown = runs?.has(name) === true || schedule.toJSON()['__type__'] !== 'interval';
     return {
-      ...{ name, task, schedule: schedule.toString(), isEnabled: true, isInRedis: false },
+      name,
+      task,
+      schedule: schedule.toString(),
+      isEnabled: true,
+      isInRedis: false,
       lastRunAt: totalRunCount === 0 ? null : lastRunAt,
       nextRunAt: isKnown ? now + (isDue ? 0 : Math.round(nextSeconds * 1000)) : null,
     };
@@ -89,7 +93,11 @@ async function fromRedis(redbeat: RedBeat): Promise<EntryOverview[]> {
       totalRunCount = 0,
     } = entry ?? {};
     return {
-      ...{ name, task, schedule: schedule.toString(), isEnabled: enabled, isInRedis: true },
+      name,
+      task,
+      schedule: schedule.toString(),
+      isEnabled: enabled,
+      isInRedis: true,
       lastRunAt: totalRunCount === 0 ? null : lastRunAt,
       nextRunAt: enabled && dueAt !== null ? Math.max(dueAt.getTime(), Date.now()) : null,
     };

@@ -114,7 +114,8 @@ export class Celeriac {
     return {
       config,
       redis,
-      ...{ keys: settings.keys, prioritySteps: settings.prioritySteps },
+      keys: settings.keys,
+      prioritySteps: settings.prioritySteps,
       deadLetters,
       send,
       backend: () => this.backend(),

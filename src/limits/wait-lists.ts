@@ -196,7 +196,9 @@ export class WaitLists implements WaitListSource {
     this.#dueAt = Math.min(this.#dueAt, Date.now() + Math.min(Math.max(pauseMs, MIN_POLL_MS), MAX_POLL_MS));
     if (taken.every(({ permit }) => permit === null)) declined();
     return taken.map(({ number, field, permit, entry }) => ({
-      ...{ queue: queueOf(number), field, entry },
+      queue: queueOf(number),
+      field,
+      entry,
       permit: permit === null ? null : permitId(instance, permit),
     }));
   }

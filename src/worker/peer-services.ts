@@ -121,7 +121,15 @@ export class PeerServices {
     this.#subscriber = subscriber;
     if (hasGossip) {
       this.#gossip = new Gossip({
-        ...{ nodename, config, channels, subscriber, clock, events, accept, maxBodyBytes, logger },
+        nodename,
+        config,
+        channels,
+        subscriber,
+        clock,
+        events,
+        accept,
+        maxBodyBytes,
+        logger,
         joined: () => {
           this.otherTasks.joined();
           return this.#discovery.joined();
@@ -153,7 +161,11 @@ export class PeerServices {
     if (flags.withoutMingle === true) return;
     await mingle({
       ...rest,
-      ...{ config: app.config, clock: app.clock, logger: app.logger, redis: channel.redis, revoked: state.revoked },
+      config: app.config,
+      clock: app.clock,
+      logger: app.logger,
+      redis: channel.redis,
+      revoked: state.revoked,
       learn: (revoked) => this.#revokes.learn(revoked),
     });
   }

@@ -62,8 +62,12 @@ export class ThrottledTasks {
     const { skippedTasks, isBroadcast, wake } = this.#options;
     if (isBroadcast(delivery) || !hasVisibleTaskName(delivery.raw, task)) return undefined;
     const refill = this.#refills.get(task) ?? {
-      ...{ task, text: onlyTask(task), marks: new Marks(), wanted },
-      ...{ requeuing: 0, pausedUntil: 0 },
+      task,
+      text: onlyTask(task),
+      marks: new Marks(),
+      wanted,
+      requeuing: 0,
+      pausedUntil: 0,
     };
     this.#refills.set(task, refill);
     skippedTasks.throttle(task);

@@ -205,7 +205,10 @@ export class LeaseManager {
     const { connection, intervalSeconds, fallbackResponder } = this.#options;
     const workerData: LeaseThreadData = {
       ...this.#terms(lease),
-      ...{ connection, intervalSeconds, fallbackResponder, heartbeat: this.#heartbeat },
+      connection,
+      intervalSeconds,
+      fallbackResponder,
+      heartbeat: this.#heartbeat,
       blockLimitSeconds: Math.ceil(this.#options.loopBlockLimitSeconds),
     };
     const startedAt = Date.now();

@@ -194,8 +194,14 @@ function readArguments(info: CommandInfo, given: readonly string[], command: Com
 }
 
 const BOOLEAN_WORDS: Readonly<Record<string, boolean>> = {
-  ...{ true: true, yes: true, '1': true, on: true },
-  ...{ false: false, no: false, '0': false, off: false },
+  true: true,
+  yes: true,
+  '1': true,
+  on: true,
+  false: false,
+  no: false,
+  '0': false,
+  off: false,
 };
 
 const PARSERS = {

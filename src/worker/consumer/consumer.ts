@@ -113,7 +113,11 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     requeue: ports.requeue,
   });
   const revoked: RevokedMessages = new RevokedMessages({
-    ...{ state, logger, rateLimits: ports.rateLimits, channel: ports.channel, settings: ports.broker },
+    state,
+    logger,
+    rateLimits: ports.rateLimits,
+    channel: ports.channel,
+    settings: ports.broker,
     gates: () => gates,
     signal: ports.stopSignal,
   });
@@ -161,8 +165,19 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
   });
   const { unique, limits, rateLimits, outlived, park, reserve } = ports;
   const gates: Gates = new Gates({
-    ...{ state, settlement, cleanupHooks, observer, background, jobs, unique, limits, rateLimits },
-    ...{ maxCrashes, outlived, park, reserve },
+    state,
+    settlement,
+    cleanupHooks,
+    observer,
+    background,
+    jobs,
+    unique,
+    limits,
+    rateLimits,
+    maxCrashes,
+    outlived,
+    park,
+    reserve,
     pythonLocks,
     arrivals: new ReceivedReporter(events, logger),
     onDecided: ports.demandChanged,

@@ -38,7 +38,10 @@ export class RevokedMessages implements CleanupHook {
     this.#ports = ports;
     const { channel, settings, logger, signal } = ports;
     this.#search = new RevokeSearch({
-      ...{ redis: channel.redis, settings, logger, signal },
+      redis: channel.redis,
+      settings,
+      logger,
+      signal,
       queues: () => (channel.isConsuming ? channel.queues : null),
       isRevoked: (message) => this.#isRevoked(message),
       // Deliver the revoked messages to this worker, whose gates then discard them.

@@ -82,7 +82,10 @@ export class LimitGate implements CleanupHook {
     if (keys instanceof Error) return fail(request, keys).then(() => false);
     if (keys.limitKeys.length === 0) return true;
     waitLists.admit({
-      ...{ delivery, id, expiresAtMs, ...keys },
+      delivery,
+      id,
+      expiresAtMs,
+      ...keys,
       task: type.definition.name,
       isFirst: request.deliveryInfo.redelivered,
       onResult: (starts) => {
