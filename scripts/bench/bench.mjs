@@ -6,7 +6,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { dirname, resolve } from 'node:path';
-import { build } from '../bootstrap/build.mjs';
 import { log } from '../bootstrap/log.mjs';
 import { celeriacWide } from './contenders/celeriac.mjs';
 import { contenders } from './contenders/index.mjs';
@@ -22,30 +21,34 @@ import { measurePublishing } from './scenarios/publishing.mjs';
 import { measureStatusReads } from './scenarios/status-reads.mjs';
 import { startServer } from './server.mjs';
 import { judge, summarise } from './summary.mjs';
+import { add } from './traffic/add.mjs';
+import { realistic } from './traffic/realistic.mjs';
 import { takeTurn } from './turn.mjs';
 
 const say = (text) => log.step('bench', `${performance.now().toFixed(0).slice(0, -3).padStart(4)} s  ${text}`);
 
-/** The contenders whose names were asked for. */
+/** Returns the contenders that --only names, or all of them. */
 function pick(only) {
   if (only === undefined) return contenders;
-  const stray = only.find((name) => !contenders.some(({ id }) => id.startsWith(name)));
-  if (stray !== undefined) {
-    throw new UsageError(`--only: no contender "${stray}" (known: ${contenders.map(({ id }) => id).join(', ')})`);
+  const unknown = only.find((name) => !contenders.some(({ id }) => id === name));
+  if (unknown !== undefined) {
+    throw new UsageError(
+      `--only: unknown contender "${unknown}" (known: ${contenders.map(({ id }) => id).join(', ')})`,
+    );
   }
-  return contenders.filter(({ id }) => only.some((name) => id.startsWith(name)));
+  return contenders.filter(({ id }) => only.includes(id));
 }
 
-/** What the contenders need to run, and without it the reason why they are left out. */
+/** Sets up Python and runs each build once. Skips a contender that cannot run, and logs the reason. */
 async function prepare(asked) {
   const { python, versions, why } = asked.some(({ needsPython }) => needsPython) ? await findPython(log) : {};
-  let unbuilt;
-  if (asked.some(({ needsBuild }) => needsBuild)) {
-    await build({ log }).catch((error) => (unbuilt = error.message.split('\n').slice(0, 3).join(' ')));
+  const buildErrors = new Map();
+  for (const build of new Set(asked.map((contender) => contender.build))) {
+    await build?.({ log }).catch((error) => buildErrors.set(build, error.message.split('\n').slice(0, 3).join(' ')));
   }
-  const chosen = asked.filter(({ label, needsPython, needsBuild }) => {
-    const reason = (needsPython && why) || (needsBuild && unbuilt);
-    if (reason) say(`${label} left out: ${reason}`);
+  const chosen = asked.filter(({ label, needsPython, build }) => {
+    const reason = (needsPython && why) || buildErrors.get(build);
+    if (reason) say(`Skipping ${label}: ${reason}`);
     return !reason;
   });
   return { chosen, python, versions };
@@ -78,6 +81,8 @@ async function run(options) {
   const stray = options.kind?.find((name) => !knownKinds.some(({ id }) => id === name));
   if (stray !== undefined)
     throw new UsageError(`--kind: no kind "${stray}" (known: ${knownKinds.map(({ id }) => id).join(', ')})`);
+  const traffic = [realistic, add].find(({ id }) => id === options.traffic);
+  if (traffic === undefined) throw new UsageError(`--traffic must be realistic or add, not "${options.traffic}"`);
   const { chosen, python, versions } = await prepare(pick(options.only));
   if (chosen.length === 0) throw new UsageError('no contender is left that can run here');
   const server = await startServer(log);
@@ -92,8 +97,8 @@ async function run(options) {
       .filter(Boolean)
       .join(', ');
     const isWhole = options.kind === undefined;
-    const turns = isWhole ? await playRounds(chosen, environment, options) : new Map();
-    const ours = isWhole ? chosen.find(({ id }) => id === 'celeriac') : undefined;
+    const turns = isWhole ? await playRounds(chosen, { ...environment, traffic }, options) : new Map();
+    const ours = isWhole && !options.tableOnly ? chosen.find(({ id }) => id === 'celeriac') : undefined;
     const flat = ours && options.flatness ? await collect(flatness(ours, environment, options)) : [];
     const wide = chosen.some(({ id }) => id === 'celeriac') ? [celeriacWide] : [];
     const kinds =
@@ -112,13 +117,14 @@ async function run(options) {
       date: new Date().toISOString(),
       machine,
       options,
+      traffic: traffic.label,
       rows,
       flat,
       kinds,
       reads,
       light,
       idle,
-      goals: judge(turns, flat, kinds, idle),
+      goals: judge(isWhole ? traffic.id : undefined, turns, flat, kinds, idle),
     };
     const file = resolve(projectRoot, options.json);
     mkdirSync(dirname(file), { recursive: true });

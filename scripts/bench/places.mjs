@@ -1,5 +1,6 @@
-/** Folders the bench uses, whatever the current directory. */
+/** Paths that the benchmark uses, independent of the current directory. */
 import { fileURLToPath } from 'node:url';
 
 export const projectRoot = fileURLToPath(new URL('../../', import.meta.url));
+export const recording = fileURLToPath(new URL('traffic/realistic.json.gz', import.meta.url));
 export const workers = fileURLToPath(new URL('workers/', import.meta.url));

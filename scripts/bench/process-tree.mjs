@@ -38,7 +38,7 @@ function mebibytesOf(pid, field) {
 }
 
 /** The environment without the caller's own Celery and Redis, which would redirect a contender. */
-function cleanEnv() {
+export function cleanEnv() {
   return Object.fromEntries(Object.entries(cleanPythonEnv()).filter(([name]) => !/^(CELERY|REDIS)_/.test(name)));
 }
 

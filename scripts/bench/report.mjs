@@ -50,9 +50,10 @@ function table(head, lines) {
 }
 
 /** @returns {string} markdown */
-export function markdown({ machine, options, rows, flat, kinds, reads, light, idle, goals }) {
-  const parts = [`Medians of ${options.rounds} round(s), backlogs as given, ${machine}.`];
+export function markdown({ machine, options, traffic, rows, flat, kinds, reads, light, idle, goals }) {
+  const parts = [`${machine}.`];
   const contenders = [
+    `Medians of ${options.rounds} round(s) of ${traffic}:`,
     table(
       [
         'contender',
@@ -132,7 +133,7 @@ export function markdown({ machine, options, rows, flat, kinds, reads, light, id
     parts.push(
       table(
         ['goal', 'measured', 'met'],
-        goals.map(({ goal, measured, met }) => [goal, measured, met ? 'yes' : 'NO']),
+        goals.map(({ goal, measured, met }) => [goal, measured, { true: 'yes', false: 'NO' }[met] ?? '-']),
       ),
     );
   }

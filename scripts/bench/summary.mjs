@@ -1,4 +1,5 @@
 /** From the raw figures of all turns to one row a contender, and to the goals. Pure. */
+import { RELEASE } from './release.mjs';
 import { median, spreadPercent } from './stats.mjs';
 
 const figures = [
@@ -16,7 +17,9 @@ const figures = [
  * round down slows both. NaN where no round has both.
  */
 function ratio(turns, field, above, below) {
-  const ratios = (turns.get(above) ?? []).map((turn, round) => turn[field] / turns.get(below)?.[round]?.[field]);
+  const validTurns = (id) => (turns.get(id) ?? []).map((turn) => (turn.wrong === undefined ? turn : undefined));
+  const divisors = validTurns(below);
+  const ratios = validTurns(above).map((turn, round) => turn?.[field] / divisors[round]?.[field]);
   return median(ratios.filter(Number.isFinite));
 }
 
@@ -47,62 +50,72 @@ export function summarise(contenders, turns) {
 }
 
 /**
- * The goals celeriac set itself, each with what was measured; one whose figures are missing is left out.
+ * Checks the project's goals. A goal without figures is omitted, unless it is `required` for this traffic.
+ * @param {string | undefined} traffic the id of the main table's traffic, if there is a main table
  * @param {Map<string, object[]>} turns
  * @param {object[]} flat the flatness points @param {object[]} kinds the points of other kinds of task
  * @param {Record<string, number>} idle commands a minute, by contender
  */
-export function judge(turns, flat, kinds, idle) {
+export function judge(traffic, turns, flat, kinds, idle) {
   const memory = flat.filter(({ wrong }) => wrong === undefined).map((point) => point.pssMebibytes);
   const inDatabase = (name) =>
     kinds.find(({ id, contender, wrong }) => id === 'django-db' && contender === name && !wrong);
+  const isRealistic = traffic === 'realistic';
   const goals = [
     {
-      goal: 'pool async, CPU per task: at least 25x below Celery prefork',
-      value: ratio(turns, 'cpuMicroseconds', 'celery-prefork', 'celeriac'),
-      least: 25,
-    },
-    {
-      goal: "pool async, throughput: at least 1.3x BullMQ's",
-      value: ratio(turns, 'tasksPerSecond', 'celeriac', 'bullmq'),
-      least: 1.3,
-    },
-    {
-      goal: "pool prefork, throughput: at least 3x Celery prefork's",
-      value: ratio(turns, 'tasksPerSecond', 'celeriac-prefork', 'celery-prefork'),
-      least: 3,
-    },
-    {
-      goal: "start-up: at least 2x quicker than Celery prefork's",
-      value: ratio(turns, 'startUpMs', 'celery-prefork', 'celeriac'),
-      least: 2,
-    },
-    {
-      goal: 'memory: flat, after the longest queue at most 1.25x of after the shortest',
-      value: Math.max(...memory.slice(1)) / memory[0],
-      most: 1.25,
+      goal: `Redis' time per task: at most 0.6x ${RELEASE}'s (40% less)`,
+      value: isRealistic ? ratio(turns, 'redisMicroseconds', 'celeriac', RELEASE) : Number.NaN,
+      isMet: (value) => value <= 0.6,
+      required: isRealistic,
     },
     {
       goal: "Redis' time per task: at most 2x the baseline in scripts",
       value: ratio(turns, 'redisMicroseconds', 'celeriac', 'baseline-lua'),
-      most: 2,
+      isMet: (value) => value <= 2,
+      required: isRealistic,
+    },
+    {
+      goal: `pool async, throughput: ${isRealistic ? 'above' : 'at least 1.3x'} BullMQ's`,
+      value: ratio(turns, 'tasksPerSecond', 'celeriac', 'bullmq'),
+      isMet: (value) => (isRealistic ? value > 1 : value >= 1.3),
+      required: isRealistic,
+    },
+    {
+      goal: 'pool async, CPU per task: at least 25x below Celery prefork',
+      value: ratio(turns, 'cpuMicroseconds', 'celery-prefork', 'celeriac'),
+      isMet: (value) => value >= 25,
+    },
+    {
+      goal: "pool prefork, throughput: at least 3x Celery prefork's",
+      value: ratio(turns, 'tasksPerSecond', 'celeriac-prefork', 'celery-prefork'),
+      isMet: (value) => value >= 3,
+    },
+    {
+      goal: "start-up: at least 2x quicker than Celery prefork's",
+      value: ratio(turns, 'startUpMs', 'celery-prefork', 'celeriac'),
+      isMet: (value) => value >= 2,
+    },
+    {
+      goal: 'memory: flat, after the longest queue at most 1.25x of after the shortest',
+      value: Math.max(...memory.slice(1)) / memory[0],
+      isMet: (value) => value <= 1.25,
     },
     {
       goal: "commands of an idle worker: at most 2x Celery's",
       value: idle['celeriac'] / idle['celery-prefork'],
-      most: 2,
+      isMet: (value) => value <= 2,
     },
     {
       goal: "results in PostgreSQL, throughput: at least 5x Celery prefork's",
       value: inDatabase('celeriac')?.tasksPerSecond / inDatabase('celery-prefork')?.tasksPerSecond,
-      least: 5,
+      isMet: (value) => value >= 5,
     },
   ];
   return goals
-    .filter(({ value }) => Number.isFinite(value))
-    .map(({ goal, value, most = Infinity, least = -Infinity }) => ({
-      goal,
-      measured: `${value.toFixed(2)}x`,
-      met: value <= most && value >= least,
-    }));
+    .filter(({ value, required }) => required || Number.isFinite(value))
+    .map(({ goal, value, isMet }) =>
+      Number.isFinite(value)
+        ? { goal, measured: `${value.toFixed(2)}x`, met: isMet(value) }
+        : { goal, measured: 'not measured' },
+    );
 }

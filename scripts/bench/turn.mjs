@@ -6,6 +6,7 @@ import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ProcessTree } from './process-tree.mjs';
 import { percentile } from './stats.mjs';
+import { add } from './traffic/add.mjs';
 import { DeadlineError, until } from './until.mjs';
 import { BullmqWorkload } from './workloads/bullmq.mjs';
 import { CeleryWorkload } from './workloads/celery.mjs';
@@ -59,9 +60,9 @@ export async function drain({ server, workload, tree, count, kind, milliseconds 
  * @template T
  * @param {(running: { workload: object, tree: ProcessTree, startUpMs: number }) => Promise<T>} use
  */
-export async function withWorker(contender, { server, python }, use) {
+export async function withWorker(contender, { server, python, traffic = add }, use) {
   await server.flush();
-  const workload = new workloads[contender.workload](server);
+  const workload = new workloads[contender.workload](server, traffic);
   let tree;
   try {
     let startedAt;

@@ -1,20 +1,23 @@
 /** celeriac itself, as built: pool async with its default concurrency of 100, and with 10; and its pools of processes and threads. */
 import { join } from 'node:path';
-import { projectRoot, workers } from '../places.mjs';
+import { build } from '../../bootstrap/build.mjs';
+import { projectRoot } from '../places.mjs';
+import { RELEASE, buildRelease, releaseRoot } from '../release.mjs';
 
-const cli = join(projectRoot, 'dist', 'cli', 'main.js');
+const CLI = join('dist', 'cli', 'main.js');
+const APP = join('scripts', 'bench', 'workers', 'celeriac-app.mjs');
 
-const withPool = (id, pool, concurrency, { flags = [], isLate = false, ...more } = {}) => ({
+const withPool = (id, pool, concurrency, { flags = [], isLate = false, root = projectRoot, ...more } = {}) => ({
   id,
   label: ['celeriac', pool, `-c ${concurrency}`, ...flags].join(' ') + (isLate ? ', late ack' : ''),
   workload: 'celery',
   pace: 1,
   resultsAreReal: true,
-  needsBuild: true,
+  build,
   command: ({ server }) => ({
     file: process.execPath,
-    args: [cli, '-A', join(workers, 'celeriac-app.mjs'), 'worker', '-P', pool, '-c', String(concurrency), ...flags],
-    cwd: projectRoot,
+    args: [join(root, CLI), '-A', join(root, APP), 'worker', '-P', pool, '-c', String(concurrency), ...flags],
+    cwd: root,
     env: {
       CELERY_BROKER_URL: server.brokerUrl,
       CELERY_RESULT_BACKEND: server.backendUrl,
@@ -33,5 +36,12 @@ export const celeriac = [
   withPool('celeriac-threads', 'threads', 2, { pace: 0.5 }),
 ];
 
-/** For tasks that only wait: in no race of its own. */
+/** An earlier release with the default pool, to show what has changed since. */
+export const release = withPool(RELEASE, 'async', 100, {
+  label: `celeriac ${RELEASE}, async -c 100`,
+  root: releaseRoot,
+  build: buildRelease,
+});
+
+/** Runs only the tasks that sleep (--kinds), and has no row in the main table. */
 export const celeriacWide = withPool('celeriac-1000', 'async', 1000);

@@ -1,12 +1,16 @@
 /**
- * Everyone in the race, in the table's order. A contender is a plain object:
- * id and label; workload, whose fill, client and check it uses; pace, its share of the backlog; resultsAreReal, whether
- * results are held against the task's true answer; needsPython and needsBuild; command(), how its worker is started.
+ * All contenders, in the order of the table. A contender is a plain object:
+ * - `id` and `label`
+ * - `workload`: the client that fills its queue and checks its results
+ * - `pace`: its share of the backlog
+ * - `resultsAreReal`: whether its results are compared with the expected values
+ * - `needsPython`, and `build()` if it must be built first
+ * - `command()`: returns the command that starts its worker
  */
 import { bullmq } from './bullmq.mjs';
-import { celeriac } from './celeriac.mjs';
+import { celeriac, release } from './celeriac.mjs';
 import { celery } from './celery.mjs';
 import { celeryNode } from './celery-node.mjs';
 import { baseline } from './baseline.mjs';
 
-export const contenders = [...celeriac, ...celery, celeryNode, bullmq, ...baseline];
+export const contenders = [...celeriac, release, ...celery, celeryNode, bullmq, ...baseline];

@@ -5,7 +5,7 @@
  * Arguments: host, port, batch.
  */
 import { Redis } from 'ioredis';
-import { QUEUE, RESULT_PREFIX, envelope, taskId } from '../workloads/envelope.mjs';
+import { QUEUE, RESULT_PREFIX, findTaskId } from '../workloads/envelope.mjs';
 
 const [host, port, batch] = process.argv.slice(2);
 
@@ -47,9 +47,6 @@ const broker = connect(0);
 const backend = connect(1);
 const blocking = connect(0);
 
-const sample = envelope(0, 0);
-const idStart = sample.indexOf(taskId(0, 0));
-const idEnd = idStart + taskId(0, 0).length;
 const metaOf = (id) =>
   `{"status": "SUCCESS", "result": 1000001, "traceback": null, "children": [], ` +
   `"date_done": "2026-11-21T23:48:19.582280+00:00", "task_id": "${id}"}`;
@@ -62,7 +59,7 @@ async function take() {
 }
 
 async function settle({ prefix, messages }) {
-  const ids = messages.map((message) => message.slice(idStart, idEnd));
+  const ids = messages.map(findTaskId);
   await Promise.all([
     broker.ack('unacked', 'unacked_index', messages.length, prefix),
     backend.store(ids.length, ...ids.map((id) => RESULT_PREFIX + id), ...ids.map(metaOf)),

@@ -6,14 +6,11 @@
  * the slots issue in one turn of the event loop travels in one pipeline. Arguments: host, port, slots.
  */
 import { Redis } from 'ioredis';
-import { QUEUE, RESULT_PREFIX, envelope, taskId } from '../workloads/envelope.mjs';
+import { QUEUE, RESULT_PREFIX, findTaskId } from '../workloads/envelope.mjs';
 
 const [host, port, slots] = process.argv.slice(2);
 const connect = (db) => new Redis({ host, port: Number(port), db, maxRetriesPerRequest: null });
 
-const sample = envelope(0, 0);
-const idStart = sample.indexOf(taskId(0, 0));
-const idEnd = idStart + taskId(0, 0).length;
 const metaOf = (id) =>
   `{"status": "SUCCESS", "result": 1000001, "traceback": null, "children": [], ` +
   `"date_done": "2026-11-21T23:48:19.582280+00:00", "task_id": "${id}"}`;
@@ -83,7 +80,7 @@ let tags = 0;
 async function slot() {
   for (;;) {
     const message = (await broker.send([['rpop', QUEUE]])) ?? (await sleep());
-    const id = message.slice(idStart, idEnd);
+    const id = findTaskId(message);
     const tag = `baseline-${(tags += 1)}`;
     await broker.send([
       ['multi'],

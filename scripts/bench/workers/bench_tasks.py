@@ -4,11 +4,15 @@ import os
 import time
 
 from celery import Celery
+from realistic_tasks import TASKS
 
 app = Celery("bench_tasks")
 app.conf.task_acks_late = os.environ.get("BENCH_ACKS") == "late"
 # With Django, Celery would otherwise close its connection to the database before and after each task.
 app.conf.CELERY_DB_REUSE_MAX = 1_000_000
+
+for name, function in TASKS.items():
+    app.task(name=name)(function)
 
 
 @app.task(name="bench.add")

@@ -1,8 +1,10 @@
 /** The bench's task as a BullMQ worker: arguments are host, port, queue and concurrency. */
 import { Worker } from 'bullmq';
+import { callTask } from './realistic-tasks.mjs';
 
 const [host, port, queue, concurrency] = process.argv.slice(2);
-const worker = new Worker(queue, async ({ data }) => data.x + data.y, {
+const handler = async ({ name, data }) => (name === 'add' ? data.x + data.y : callTask(name, data.args, data.kwargs));
+const worker = new Worker(queue, handler, {
   connection: { host, port: Number(port), db: 0 },
   concurrency: Number(concurrency),
 });

@@ -1,8 +1,11 @@
 /** The bench's tasks for celeriac. Broker and result backend come from CELERY_BROKER_URL, CELERY_RESULT_BACKEND. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac } from '../../../dist/index.js';
+import { realisticTasks } from './realistic-tasks.mjs';
 
 export const app = new Celeriac('bench', { taskAcksLate: process.env.BENCH_ACKS === 'late' });
+
+for (const [name, handler] of Object.entries(realisticTasks)) app.task(name, handler);
 
 app.task('bench.add', (x, y) => x + y);
 

@@ -3,7 +3,12 @@
  * task received and done (it has no level to turn that down; the bench reads it into nothing).
  */
 import celery from 'celery-node';
+import { callTask, realisticTasks } from './realistic-tasks.mjs';
 
 const worker = celery.createWorker(process.env.CELERY_BROKER_URL, process.env.CELERY_RESULT_BACKEND, 'celery');
 worker.register('bench.add', (x, y) => x + y);
+// celery-node passes the keyword arguments as one last argument.
+for (const name of Object.keys(realisticTasks)) {
+  worker.register(name, (...args) => callTask(name, args.slice(0, -1), args.at(-1)));
+}
 await worker.start();

@@ -3,20 +3,25 @@
  * worker have all jobs at once, completed jobs are kept with their return values, as BullMQ does by default.
  */
 import { performance } from 'node:perf_hooks';
+import { isDeepStrictEqual } from 'node:util';
 import { Queue, QueueEvents } from 'bullmq';
 
 export const QUEUE = 'bench';
 const CHUNK = 1000;
 
 export class BullmqWorkload {
+  #traffic;
+  #connection;
   #queue;
   #events;
   #redis;
+  /** BullMQ numbers its jobs, so a job's index in the backlog is its id minus this one. */
+  #firstId;
 
-  constructor(server) {
-    const connection = { host: server.host, port: server.port, db: 0 };
-    this.#queue = new Queue(QUEUE, { connection });
-    this.#events = new QueueEvents(QUEUE, { connection });
+  constructor(server, traffic) {
+    this.#traffic = traffic;
+    this.#connection = { host: server.host, port: server.port, db: 0 };
+    this.#queue = new Queue(QUEUE, { connection: this.#connection });
     this.#redis = server.connect(0);
   }
 
@@ -28,9 +33,8 @@ export class BullmqWorkload {
     await this.#queue.pause();
     for (let at = 0; at < count; at += CHUNK) {
       const length = Math.min(CHUNK, count - at);
-      await this.#queue.addBulk(
-        Array.from({ length }, (_, offset) => ({ name: 'add', data: { x: at + offset, y: 1 } })),
-      );
+      const jobs = await this.#queue.addBulk(Array.from({ length }, (_, offset) => this.#traffic.job(at + offset)));
+      if (at === 0) this.#firstId = Number(jobs[0].id);
     }
   }
 
@@ -52,34 +56,55 @@ export class BullmqWorkload {
     let right = 0;
     for (let at = 0; at < count; at += CHUNK) {
       const jobs = await this.#queue.getCompleted(at, at + CHUNK - 1);
-      right += jobs.filter((job) => job.returnvalue === job.data.x + 1).length;
+      right += jobs.filter(({ id, returnvalue }) =>
+        isDeepStrictEqual(returnvalue, this.#traffic.expectedResult(Number(id) - this.#firstId)),
+      ).length;
     }
     return right === count ? undefined : `${right} of ${count} results right`;
   }
 
-  async firstResult(start, milliseconds) {
-    await this.#events.waitUntilReady();
-    const job = await this.#queue.add('add', { x: 1, y: 1 });
-    start();
-    await job.waitUntilFinished(this.#events, milliseconds);
-    return performance.now();
+  /** Listens to events only while `use` runs. During a backlog, a listener would add to BullMQ's time in Redis. */
+  async #withEvents(use) {
+    this.#events = new QueueEvents(QUEUE, { connection: this.#connection });
+    try {
+      await this.#events.waitUntilReady();
+      return await use(this.#events);
+    } finally {
+      await this.#events.close();
+    }
+  }
+
+  #send(index) {
+    const { name, data } = this.#traffic.job(index);
+    return this.#queue.add(name, data);
+  }
+
+  firstResult(start, milliseconds) {
+    return this.#withEvents(async (events) => {
+      const job = await this.#send(0);
+      start();
+      await job.waitUntilFinished(events, milliseconds);
+      return performance.now();
+    });
   }
 
   async trips(count, milliseconds) {
     await this.reset();
-    const end = performance.now() + milliseconds;
-    const times = [];
-    for (let index = 0; index < count && performance.now() < end; index += 1) {
-      const start = performance.now();
-      const job = await this.#queue.add('add', { x: index, y: 1 });
-      await job.waitUntilFinished(this.#events, milliseconds);
-      times.push(performance.now() - start);
-    }
-    return times;
+    return this.#withEvents(async (events) => {
+      const end = performance.now() + milliseconds;
+      const times = [];
+      for (let index = 0; index < count && performance.now() < end; index += 1) {
+        const start = performance.now();
+        const job = await this.#send(index);
+        await job.waitUntilFinished(events, milliseconds);
+        times.push(performance.now() - start);
+      }
+      return times;
+    });
   }
 
   async close() {
     this.#redis.disconnect();
-    await Promise.allSettled([this.#queue.close(), this.#events.close()]);
+    await Promise.allSettled([this.#queue.close(), this.#events?.close()]);
   }
 }

@@ -5,20 +5,24 @@
  * running and idle, finds all of it at one instant. Nobody is subscribed to results while a backlog drains.
  */
 import { performance } from 'node:perf_hooks';
+import { isDeepStrictEqual } from 'node:util';
+import { add } from '../traffic/add.mjs';
 import { within } from '../until.mjs';
-import { QUEUE, RESULT_PREFIX, envelope, expectedResult, indexOf, taskId } from './envelope.mjs';
+import { QUEUE, RESULT_PREFIX, indexOf, taskId } from './envelope.mjs';
 
 const STAGED = 'bench:staged';
 const CHUNK = 200;
 
 export class CeleryWorkload {
+  #traffic;
   #broker;
   #backend;
   #subscriber;
   #waiting = new Map();
   #batch = 0;
 
-  constructor(server) {
+  constructor(server, traffic = add) {
+    this.#traffic = traffic;
     this.#broker = server.connect(0);
     this.#backend = server.connect(1);
     this.#subscriber = server.connect(0);
@@ -42,7 +46,10 @@ export class CeleryWorkload {
       const pipeline = this.#broker.pipeline();
       for (let at = start; at < Math.min(start + CHUNK * 10, count); at += CHUNK) {
         const length = Math.min(CHUNK, count - at);
-        pipeline.lpush(STAGED, ...Array.from({ length }, (_, offset) => envelope(this.#batch, at + offset, kind)));
+        pipeline.lpush(
+          STAGED,
+          ...Array.from({ length }, (_, offset) => this.#traffic.envelope(this.#batch, at + offset, kind)),
+        );
       }
       await pipeline.exec();
     }
@@ -76,7 +83,7 @@ export class CeleryWorkload {
       metas.forEach((meta, at) => {
         const { status, result, task_id: id } = JSON.parse(meta ?? '{}');
         if (status !== 'SUCCESS' || id === undefined || keys[at] !== RESULT_PREFIX + id) return;
-        if (!resultsAreReal || result === expectedResult(indexOf(id))) right += 1;
+        if (!resultsAreReal || isDeepStrictEqual(result, this.#traffic.expectedResult(indexOf(id)))) right += 1;
       });
     } while (cursor !== '0');
     return right === count ? undefined : `${right} of ${count} results right`;
@@ -86,7 +93,7 @@ export class CeleryWorkload {
   async #answerTo(index, milliseconds) {
     const channel = RESULT_PREFIX + taskId(this.#batch, index);
     const answered = new Promise((resolve) => this.#waiting.set(channel, resolve));
-    await this.#broker.lpush(QUEUE, envelope(this.#batch, index));
+    await this.#broker.lpush(QUEUE, this.#traffic.envelope(this.#batch, index));
     return within(answered, { what: 'a result', milliseconds }).finally(() => this.#waiting.delete(channel));
   }
 

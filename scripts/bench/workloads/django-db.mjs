@@ -1,9 +1,10 @@
 /** Celery's messages, with the results in the table of django-celery-results in the PostgreSQL at `server.databaseUrl`. */
 import { performance } from 'node:perf_hooks';
 import pg from 'pg';
+import { add } from '../traffic/add.mjs';
 import { until } from '../until.mjs';
 import { CeleryWorkload } from './celery.mjs';
-import { expectedResult, indexOf } from './envelope.mjs';
+import { indexOf } from './envelope.mjs';
 
 const TABLE = 'django_celery_results_taskresult';
 
@@ -31,7 +32,9 @@ export class DjangoDbWorkload extends CeleryWorkload {
 
   async verify(count) {
     const { rows } = await this.#database.query(`SELECT task_id, result FROM ${TABLE} WHERE status = 'SUCCESS'`);
-    const right = rows.filter(({ task_id: id, result }) => JSON.parse(result) === expectedResult(indexOf(id))).length;
+    const right = rows.filter(
+      ({ task_id: id, result }) => JSON.parse(result) === add.expectedResult(indexOf(id)),
+    ).length;
     return right === count ? undefined : `${right} of ${count} results right`;
   }
 

@@ -10,11 +10,8 @@ export const RESULT_PREFIX = 'celery-task-meta-';
 
 const EMBED = '{"callbacks": null, "errbacks": null, "chain": null, "chord": null}';
 
-/** First arguments have seven digits, so all messages are of one length and the baseline's loop can cut instead of parse. */
-const firstArgument = (index) => 1_000_000 + index;
-
-/** What `bench.add` must answer to task `index`. */
-export const expectedResult = (index) => firstArgument(index) + 1;
+/** The first argument of task `index`. It has seven digits, so all messages have the same length. */
+export const firstArgument = (index) => 1_000_000 + index;
 
 /**
  * The id tells batch and index, and has a UUID's form.
@@ -22,6 +19,17 @@ export const expectedResult = (index) => firstArgument(index) + 1;
  */
 export function taskId(batch, index) {
   return `${batch.toString(16).padStart(8, '0')}-0000-4000-8000-${index.toString().padStart(12, '0')}`;
+}
+
+/** Returns a delivery tag that is unique to the task and differs from its id. */
+export const deliveryTag = (batch, index) => taskId(batch, index).replace('-0000-', '-1000-');
+
+const ID_FIELD = '"id": "';
+
+/** Finds the task id in a message without parsing it. The body is base64, so the first match is the header. */
+export function findTaskId(message) {
+  const start = message.indexOf(ID_FIELD) + ID_FIELD.length;
+  return message.slice(start, start + 36);
 }
 
 /** The index in a task id. */
@@ -35,7 +43,7 @@ export const indexOf = (id) => Number(id.slice(-12));
  */
 export function envelope(batch, index, { task = TASK, eta = null, keys, text } = {}) {
   const id = taskId(batch, index);
-  const tag = `${id.slice(0, 9)}1${id.slice(10)}`;
+  const tag = deliveryTag(batch, index);
   const kwargs = keys === undefined ? '{}' : `{"key": ${firstArgument(index % keys)}}`;
   const further = text === undefined ? '' : `, ${JSON.stringify(text)}`;
   const body = Buffer.from(`[[${firstArgument(index)}, 1${further}], ${kwargs}, ${EMBED}]`).toString('base64');
