@@ -1,7 +1,7 @@
 /**
- * celeriac, Celery, celery-node, BullMQ and the baseline, taking turns on one Redis of their own.
- * Rounds are interleaved and each starts with another contender, so that what disturbs the machine for a while
- * disturbs all of them. docs/contributing/performance.md explains every figure.
+ * Runs celeriac, Celery, celery-node, BullMQ and the baselines in turn on one temporary Redis.
+ * Each round starts with a different contender, so that temporary load on the machine affects all of them.
+ * docs/contributing/performance.md explains every figure.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
@@ -54,7 +54,7 @@ async function prepare(asked) {
   return { chosen, python, versions };
 }
 
-/** @returns {Promise<Map<string, object[]>>} the turns by contender id; a turn that failed has `wrong` */
+/** @returns {Promise<Map<string, object[]>>} the turns by contender id; a failed turn has `wrong` */
 async function playRounds(chosen, environment, options) {
   const turns = new Map(chosen.map(({ id }) => [id, []]));
   for (let round = 0; round < options.rounds; round += 1) {
@@ -78,13 +78,13 @@ async function collect(points) {
 }
 
 async function run(options) {
-  const stray = options.kind?.find((name) => !knownKinds.some(({ id }) => id === name));
-  if (stray !== undefined)
-    throw new UsageError(`--kind: no kind "${stray}" (known: ${knownKinds.map(({ id }) => id).join(', ')})`);
+  const unknown = options.kind?.find((name) => !knownKinds.some(({ id }) => id === name));
+  if (unknown !== undefined)
+    throw new UsageError(`--kind: unknown kind "${unknown}" (known: ${knownKinds.map(({ id }) => id).join(', ')})`);
   const traffic = [realistic, add].find(({ id }) => id === options.traffic);
   if (traffic === undefined) throw new UsageError(`--traffic must be realistic or add, not "${options.traffic}"`);
   const { chosen, python, versions } = await prepare(pick(options.only));
-  if (chosen.length === 0) throw new UsageError('no contender is left that can run here');
+  if (chosen.length === 0) throw new UsageError('none of the selected contenders can run here');
   const server = await startServer(log);
   try {
     const environment = { server, python };
@@ -96,14 +96,14 @@ async function run(options) {
     ]
       .filter(Boolean)
       .join(', ');
-    const isWhole = options.kind === undefined;
-    const turns = isWhole ? await playRounds(chosen, { ...environment, traffic }, options) : new Map();
-    const ours = isWhole && !options.tableOnly ? chosen.find(({ id }) => id === 'celeriac') : undefined;
+    const hasMainTable = options.kind === undefined;
+    const turns = hasMainTable ? await playRounds(chosen, { ...environment, traffic }, options) : new Map();
+    const ours = hasMainTable && !options.tableOnly ? chosen.find(({ id }) => id === 'celeriac') : undefined;
     const flat = ours && options.flatness ? await collect(flatness(ours, environment, options)) : [];
     const wide = chosen.some(({ id }) => id === 'celeriac') ? [celeriacWide] : [];
     const kinds =
-      options.kinds || !isWhole ? await collect(measureKinds([...chosen, ...wide], environment, options)) : [];
-    if (options.kinds && isWhole) kinds.push(...(await collect(measurePublishing(environment, options))));
+      options.kinds || !hasMainTable ? await collect(measureKinds([...chosen, ...wide], environment, options)) : [];
+    if (options.kinds && hasMainTable) kinds.push(...(await collect(measurePublishing(environment, options))));
 
     const reads = ours ? await measureStatusReads(ours, environment, options) : undefined;
     if (reads) say(describeReads(reads));
@@ -112,7 +112,7 @@ async function run(options) {
 
     const idle = options.idle ? await measureIdleCommands(chosen, environment) : {};
 
-    const rows = isWhole ? summarise(chosen, turns) : [];
+    const rows = hasMainTable ? summarise(chosen, turns) : [];
     const report = {
       date: new Date().toISOString(),
       machine,
@@ -124,24 +124,24 @@ async function run(options) {
       reads,
       light,
       idle,
-      goals: judge(isWhole ? traffic.id : undefined, turns, flat, kinds, idle),
+      goals: judge(hasMainTable ? traffic.id : undefined, turns, flat, kinds, idle),
     };
     const file = resolve(projectRoot, options.json);
     mkdirSync(dirname(file), { recursive: true });
     writeFileSync(file, `${JSON.stringify({ ...report, turns: Object.fromEntries(turns) }, undefined, 2)}\n`);
     console.log(markdown(report));
-    const isRight =
+    const isCorrect =
       rows.every(({ wrong }) => wrong.length === 0) &&
       [...flat, ...kinds, reads, light].every((point) => !point?.wrong);
-    return isRight ? 0 : 1;
+    return isCorrect ? 0 : 1;
   } finally {
     await server.stop();
   }
 }
 
 /**
- * Exit codes: 0 all measured and right, 1 a contender failed or lost tasks, 2 usage. A goal that is missed is shown,
- * and is no failure: a noisy machine must not break a build.
+ * Exit codes: 0 if all results were correct, 1 if a contender failed or lost tasks, 2 for a usage error.
+ * A missed goal is reported but is not a failure, because a noisy machine must not break a build.
  * @param {string[]} argv
  */
 export async function main(argv) {
@@ -150,7 +150,7 @@ export async function main(argv) {
     if (options.help) console.log(help());
     else if (options.list)
       for (const { id, label } of [...contenders, ...knownKinds]) console.log(`${id.padEnd(16)} ${label}`);
-    else if (process.platform !== 'linux') throw new UsageError('the bench reads /proc: it runs on Linux only');
+    else if (process.platform !== 'linux') throw new UsageError('the benchmark reads /proc, so it runs only on Linux');
     else process.exitCode = await run(options);
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;

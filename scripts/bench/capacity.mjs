@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 /**
- * What tasks cost one Redis server: its CPU by kind of task, and its memory by what becomes of a task (docs/run/deploying.md).
+ * Measures what tasks cost a Redis server: CPU by kind of task, and memory by task state (docs/run/deploying.md).
  *
- * Usage: node scripts/bench/capacity.mjs [--tasks 10000]      in a project that has run `npm run bench` or `npm test` once
+ * Usage: node scripts/bench/capacity.mjs [--tasks 10000]      (run `npm run bench` or `npm test` once before)
  *
- * On a Redis server of its own, which is stopped afterwards. With Celery where the project has its Python.
+ * It uses a temporary Redis server, and includes Celery if Python is available.
  */
 import { parseArgs } from 'node:util';
 import { contenders } from './contenders/index.mjs';
@@ -16,8 +16,8 @@ import { QUEUE } from './workloads/envelope.mjs';
 import { build } from '../bootstrap/build.mjs';
 import { log } from '../bootstrap/log.mjs';
 
-/** Of one core, which is all that Redis uses for commands: the rest is for peaks and for snapshots. */
-const MOST_BUSY = 0.7;
+/** Target load of the single core that runs Redis commands. The rest is headroom for peaks and snapshots. */
+const MAX_UTILIZATION = 0.7;
 
 const { values } = parseArgs({ options: { tasks: { type: 'string', default: '10000' } } });
 const tasks = Number(values.tasks);
@@ -33,8 +33,8 @@ const KINDS = [
   { what: 'plain, run by Celery', id: 'celery-prefork', count: tasks / 10 },
 ];
 
-async function tellCpu(environment) {
-  console.log('\n| task | Redis us/task | tasks/s that one Redis carries |\n| --- | ---: | ---: |');
+async function reportCpu(environment) {
+  console.log('\n| task | Redis us/task | tasks/s per Redis server |\n| --- | ---: | ---: |');
   for (const { what, id, count, kind } of KINDS) {
     const contender = contenders.find((one) => one.id === id);
     if (contender.needsPython && environment.python === undefined) continue;
@@ -42,13 +42,13 @@ async function tellCpu(environment) {
       await drain({ server: environment.server, workload, tree, count: count / 5 });
       return drain({ server: environment.server, workload, tree, count, kind });
     });
-    const most = Math.round((MOST_BUSY * 1e6) / redisMicroseconds / 100) * 100;
-    console.log(`| ${what} | ${redisMicroseconds.toFixed(0)} | ${most.toLocaleString('en')} |`);
+    const maxRate = Math.round((MAX_UTILIZATION * 1e6) / redisMicroseconds / 100) * 100;
+    console.log(`| ${what} | ${redisMicroseconds.toFixed(0)} | ${maxRate.toLocaleString('en')} |`);
   }
 }
 
-/** Bytes that each of `tasks` tasks takes: in a queue, put aside until its ETA, and once it has ended. */
-async function tellMemory(environment) {
+/** Prints the bytes per task while it is queued, while it waits for its ETA, and after it has finished. */
+async function reportMemory(environment) {
   const admin = environment.server.connect(0);
   const used = async () => Number(/^used_memory:(\d+)/m.exec(await admin.info('memory'))?.[1]);
   const figures = await withWorker(worker, environment, async ({ workload, tree }) => {
@@ -65,8 +65,12 @@ async function tellMemory(environment) {
     await workload.stage(tasks, { eta: etaAhead(3600) });
     await workload.release();
     const isParked = async () => (await admin.llen(QUEUE)) === 0 && (await admin.hlen('unacked')) === tasks;
-    await until(isParked, { what: 'all to be put aside', milliseconds: 60_000 });
-    return { 'waits in a queue': queued, 'waits for its ETA': (await used()) - before, 'has ended; its result': ended };
+    await until(isParked, { what: 'all ETA tasks to be held', milliseconds: 60_000 });
+    return {
+      'waits in a queue': queued,
+      'waits for its ETA': (await used()) - before,
+      'has finished (its result)': ended,
+    };
   });
   admin.disconnect();
   console.log('| a task that | bytes |\n| --- | ---: |');
@@ -79,8 +83,8 @@ await build({ log });
 const { python } = await findPython(log);
 const server = await startServer(log);
 try {
-  await tellMemory({ server, python });
-  await tellCpu({ server, python });
+  await reportMemory({ server, python });
+  await reportCpu({ server, python });
 } finally {
   await server.stop();
 }

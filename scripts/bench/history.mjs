@@ -1,6 +1,6 @@
-/*
- * What the history costs (docs/contributing/performance.md). It publishes the events of 100,000 tasks as workers send them,
- * as fast as a real manager records them, and then asks that manager. One task in 50 fails, with a traceback.
+/**
+ * Measures the cost of the task history (docs/contributing/performance.md). Publishes worker events for 100,000 tasks
+ * as fast as a real manager records them, and then queries that manager. One task in 50 fails with a traceback.
  *
  * Usage: npm run bench:history
  */
@@ -21,7 +21,7 @@ import { which } from '../bootstrap/run.mjs';
 
 const TASKS = 100_000;
 const TASKS_PER_MESSAGE = 50;
-/** The publisher stays at most so many tasks ahead of the recorder. */
+/** The publisher stays at most this many tasks ahead of the recorder. */
 const AHEAD = 15_000;
 const LIMIT_MS = 300_000;
 
@@ -43,11 +43,11 @@ try {
     await redis.publish('/0.celeryev/task.multi', messageOf(sent));
   }
   await waitFor(async () => (await recorded()) >= TASKS);
-  report('recorded', `${Math.round(TASKS / ((performance.now() - startedAt) / 1000))} tasks a second`);
-  report("the manager's CPU", `${Math.round(((cpuSecondsOf(manager.pid) - cpuBefore) / TASKS) * 1e6)} us a task`);
+  report('recorded', `${Math.round(TASKS / ((performance.now() - startedAt) / 1000))} tasks/s`);
+  report("the manager's CPU", `${Math.round(((cpuSecondsOf(manager.pid) - cpuBefore) / TASKS) * 1e6)} us per task`);
   report(
     'in Redis',
-    `${Math.round((await redis.memory('USAGE', 'celeriac:history:events', 'SAMPLES', 0)) / TASKS)} bytes a task`,
+    `${Math.round((await redis.memory('USAGE', 'celeriac:history:events', 'SAMPLES', 0)) / TASKS)} bytes per task`,
   );
 
   for (const path of [
@@ -81,8 +81,8 @@ async function startManager(url) {
   const env = { ...withoutCelerySettings(process.env), CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: url };
   const child = startProgram(process.execPath, args, { env, stdio: ['ignore', 'ignore', 'pipe'] });
   lifetime.defer(() => stopProgram(child));
-  for (let said = ''; ; said += await once(child.stderr, 'data', { signal: AbortSignal.timeout(LIMIT_MS) })) {
-    const [, address] = /console at (\S+)\//u.exec(said) ?? [];
+  for (let output = ''; ; output += await once(child.stderr, 'data', { signal: AbortSignal.timeout(LIMIT_MS) })) {
+    const [, address] = /console at (\S+)\//u.exec(output) ?? [];
     if (address !== undefined) return { pid: child.pid, url: address };
   }
 }
@@ -156,9 +156,9 @@ async function openInBrowser(url) {
   );
 }
 
-async function waitFor(isSo) {
-  for (const end = Date.now() + LIMIT_MS; !(await isSo()); await sleep(10)) {
-    if (Date.now() > end) throw new Error('the manager does not record');
+async function waitFor(condition) {
+  for (const end = Date.now() + LIMIT_MS; !(await condition()); await sleep(10)) {
+    if (Date.now() > end) throw new Error('timed out waiting for the manager to record events');
   }
 }
 
@@ -168,7 +168,7 @@ async function timed(work) {
   return Math.round(performance.now() - startedAt);
 }
 
-/** Linux counts in hundredths of a second. */
+/** Linux reports CPU time in hundredths of a second. */
 function cpuSecondsOf(pid) {
   const [user, system] = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').at(-1).split(' ').slice(11, 13);
   return (Number(user) + Number(system)) / 100;

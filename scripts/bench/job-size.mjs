@@ -1,15 +1,15 @@
-/*
- * What jobs take of Redis, by the size of their arguments: while they wait, and once they have ended (docs/write/jobs.md).
+/**
+ * Measures the Redis memory of waiting and finished jobs by argument size (docs/write/jobs.md).
  *
  * Usage, after a build: node scripts/bench/job-size.mjs redis://127.0.0.1:6379/9 [--jobs 40] [--bytes 1000,20000,200000]
- *   The database must be empty; it is emptied again. So that many large jobs fit, they come and run in lots of 40.
+ * The database must be empty, and is flushed afterward. Jobs run in batches of 40, so that many large ones fit.
  */
 import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 import { Celeriac, JobManager } from '../../dist/index.js';
 import { startTestWorker } from '../../dist/testing/index.js';
 
-const LOT = 40;
+const BATCH_SIZE = 40;
 const WORDS = 'attribute profile report cycle version amount customer address currency missing duplicate range'.split(
   ' ',
 );
@@ -24,7 +24,7 @@ if (url === undefined || !(jobs > 0)) throw new Error('usage: node scripts/bench
 const redis = new Redis(url);
 if ((await redis.dbsize()) > 0) throw new Error(`${url} is not empty`);
 
-/** Rows as reports have them: names that repeat, numbers that do not. @param {number} bytes */
+/** Generates typical report rows, with repeated names and unique numbers. @param {number} bytes */
 function rowsOf(bytes) {
   const pick = () => WORDS[Math.floor(Math.random() * WORDS.length)];
   const rows = [];
@@ -43,7 +43,7 @@ function makeApp() {
   return app;
 }
 
-/** What the keys take, without what a server takes for itself. */
+/** Returns the memory of all keys, excluding the server's own overhead. */
 async function bytesInUse() {
   const reads = redis.pipeline();
   for (const key of await redis.keys('*')) reads.memory('USAGE', key, 'SAMPLES', 0);
@@ -57,13 +57,13 @@ try {
     const before = await bytesInUse();
     const worker = await startTestWorker(makeApp(), { concurrency: 4 });
     let waiting = 0;
-    for (let made = 0; made < jobs; made += LOT) {
+    for (let made = 0; made < jobs; made += BATCH_SIZE) {
       await app.control.cancelConsumer('celery', { reply: true });
       const start = await bytesInUse();
       const ids = [];
-      const lot = Math.min(LOT, jobs - made);
-      for (let i = 0; i < lot; i += 1) ids.push(await manager.createJob('size.rows', { args: [rowsOf(bytes)] }));
-      waiting ||= ((await bytesInUse()) - start) / lot;
+      const batchSize = Math.min(BATCH_SIZE, jobs - made);
+      for (let i = 0; i < batchSize; i += 1) ids.push(await manager.createJob('size.rows', { args: [rowsOf(bytes)] }));
+      waiting ||= ((await bytesInUse()) - start) / batchSize;
       await app.control.addConsumer('celery', { reply: true });
       for (const id of ids) await app.asyncResult(id).get({ timeout: 60 });
     }
@@ -72,7 +72,7 @@ try {
     const kilobytes = (/** @type {number} */ size) => `${Math.round(size / 1000).toLocaleString('en')} KB`;
     console.log(
       `arguments of ${kilobytes(bytes)}: ${kilobytes(waiting)} while a job waits, ${kilobytes(ended / jobs)} once it ` +
-        `has ended; ${kilobytes(ended)} for ${jobs.toLocaleString('en')} ended jobs`,
+        `has finished; ${kilobytes(ended)} for ${jobs.toLocaleString('en')} finished jobs`,
     );
     await redis.flushdb();
   }

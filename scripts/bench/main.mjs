@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
- * Usage: npm run bench -- [--quick] [--only A,B] [--rounds N] [--tasks N] [--full] [--kinds]   (all of it: --help)
+ * Usage: npm run bench -- [--quick] [--only A,B] [--rounds N] [--table-only]   (see --help for all options)
  *
- * Only what a fresh checkout can run: packages first, then the bench itself, which needs them.
+ * Installs the packages before it imports the benchmark, so that it works in a fresh checkout.
  */
 import '../bootstrap/node-version.mjs';
 import { log } from '../bootstrap/log.mjs';

@@ -1,4 +1,4 @@
-/** The command line of the bench: one table, from which parsing, checking and --help are made. */
+/** The benchmark's command line. One table of flags drives both parsing and --help. */
 import { parseArgs } from 'node:util';
 
 const flags = {
@@ -46,14 +46,14 @@ export const help = () =>
     '  npm run bench -- --kind plain-many,unique',
   ].join('\n');
 
-/** A mistake of the caller's: shown without a stack, exit code 2. */
+/** Invalid usage. Printed without a stack trace, with exit code 2. */
 export class UsageError extends Error {}
 
 function positive(name, text, fallback) {
   if (text === undefined) return fallback;
   const number = Number(text);
   if (!Number.isInteger(number) || number < 1)
-    throw new UsageError(`--${name} takes a whole number above 0, not "${text}"`);
+    throw new UsageError(`--${name} must be a positive integer, not "${text}"`);
   return number;
 }
 
@@ -87,7 +87,7 @@ export function readOptions(argv) {
     kinds: values.kinds === true,
     idle: values.idle === true,
     kind: names(values.kind),
-    // A quick look must not overwrite the figures of a real run.
+    // A smoke test must not overwrite the figures of a real run.
     json: values.json ?? `.cache/bench-${quick ? 'quick' : 'results'}.json`,
   };
 }

@@ -1,10 +1,9 @@
 /**
- * A contender's worker: started in a process group of its own, measured and killed with everything below it.
+ * Starts a worker in its own process group, and measures and kills it together with its descendants. Linux only.
  *
- * CPU is utime + stime + cutime + cstime of every living process of the tree, from /proc/<pid>/stat: a child that ended
- * and was waited for moves its time into its parent's cutime, so nothing is lost between two samples. Memory is PSS
- * (smaps_rollup), which counts a page shared by n forked children as 1/n each, as is fair to prefork.
- * Linux only, and the bench says so when it starts elsewhere.
+ * CPU is utime + stime + cutime + cstime of every live process in the tree, from /proc/<pid>/stat. The time of a reaped
+ * child moves into its parent's cutime, so none is lost between samples. Memory is PSS (smaps_rollup), which counts a
+ * page shared by n processes as 1/n each and is therefore fair to prefork.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, readdirSync } from 'node:fs';
@@ -26,7 +25,7 @@ function readStat(pid) {
   } catch {
     return undefined;
   }
-  // The command name may hold blanks and brackets: the fields start behind the last bracket, with field 3 (state).
+  // The command name may contain spaces and parentheses, so parse after the last parenthesis, from field 3 (state).
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   const ticks = [14, 15, 16, 17].reduce((sum, field) => sum + Number(fields[field - 3]), 0);
   return { parent: Number(fields[1]), group: Number(fields[2]), ticks };
@@ -37,7 +36,7 @@ function mebibytesOf(pid, field) {
   return Number(new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(text)?.[1]) / 1024;
 }
 
-/** The environment without the caller's own Celery and Redis, which would redirect a contender. */
+/** Returns the environment without Celery and Redis settings, which would redirect a contender. */
 export function cleanEnv() {
   return Object.fromEntries(Object.entries(cleanPythonEnv()).filter(([name]) => !/^(CELERY|REDIS)_/.test(name)));
 }
@@ -51,13 +50,13 @@ export class ProcessTree {
    * @param {{ file: string, args: string[], env?: Record<string, string>, cwd?: string }} command
    */
   constructor({ file, args, env, cwd }) {
-    // startProgram puts it into a process group of its own and ends it when the bench ends, however that comes about.
+    // startProgram creates a process group, and kills it however the benchmark exits.
     this.#child = startProgram(file, args, {
       cwd,
       env: { ...cleanEnv(), ...env },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    // Output is drained always (a full pipe would stop the worker) and its end kept for the error message.
+    // Always drain the output, since a full pipe would block the worker. Keep its tail for error messages.
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
       stream.setEncoding('utf8').on('data', (text) => {
         this.#output = (this.#output + text).slice(-4000);
@@ -72,26 +71,26 @@ export class ProcessTree {
     });
   }
 
-  /** How the process ended, undefined while it lives. */
+  /** The exit reason, or undefined while the process runs. */
   endedBy;
 
-  /** The last output, for people. */
+  /** The most recent output. */
   get output() {
     return this.#output.trim();
   }
 
-  /** Throws when the worker died under the measurement. */
+  /** Throws if the worker has exited. */
   assertAlive() {
-    if (this.endedBy !== undefined) throw new Error(`the worker ended (${this.endedBy}): ${this.output.slice(-600)}`);
+    if (this.endedBy !== undefined) throw new Error(`the worker exited (${this.endedBy}): ${this.output.slice(-600)}`);
   }
 
-  /** Rejects when the worker ends; never resolves. */
+  /** Rejects when the worker exits; never resolves. */
   async untilDeath() {
     await this.#exited;
     this.assertAlive();
   }
 
-  /** Every living process below the root, the root, and whoever shares its process group. */
+  /** Returns the stats of the root, its live descendants and the other members of its process group. */
   #stats() {
     const root = this.#child.pid;
     if (root === undefined) return new Map();
@@ -116,12 +115,12 @@ export class ProcessTree {
     return ticks * microsecondsPerTick();
   }
 
-  /** Memory of the whole tree that it shares with nobody's files, in MiB: the same whatever else the machine runs. */
+  /** Anonymous memory of the whole tree in MiB. Unlike PSS, it does not depend on other processes. */
   anonymousMebibytes() {
     return this.pssMebibytes('Pss_Anon');
   }
 
-  /** Proportional set size of the whole tree in MiB; NaN where the kernel does not tell. */
+  /** Proportional set size of the whole tree in MiB; NaN if the kernel does not report it. */
   pssMebibytes(field = 'Pss') {
     let sum = 0;
     for (const pid of this.#stats().keys()) {
@@ -139,18 +138,18 @@ export class ProcessTree {
     return [...this.#stats().keys()].filter((pid) => pid !== this.#child.pid).map((pid) => mebibytesOf(pid, 'Pss'));
   }
 
-  /** How many processes the tree has. */
+  /** Returns the number of processes in the tree. */
   size() {
     return this.#stats().size;
   }
 
-  /** Kills the tree and waits until its root is gone: the next contender must not share the machine with it. */
+  /** Kills the tree and waits for the root to exit, so that it cannot slow the next contender. */
   async stop() {
     for (const pid of this.#stats().keys()) {
       try {
         process.kill(pid, 'SIGKILL');
       } catch {
-        // Gone by itself meanwhile.
+        // The process has already exited.
       }
     }
     await Promise.race([this.#exited, sleep(5000)]);

@@ -1,9 +1,9 @@
-/** A Python that has Celery: CELERIAC_PYTHON, else the one scripts/bootstrap sets up. */
+/** Finds a Python with Celery: CELERIAC_PYTHON, or the environment that scripts/bootstrap sets up. */
 import { ensurePython } from '../bootstrap/python.mjs';
 import { cleanPythonEnv } from '../bootstrap/python-interpreter.mjs';
 import { run } from '../bootstrap/run.mjs';
 
-// Byte code is written before the first start-up is timed: an installed Celery has it, a fresh environment may not.
+// Compiles bytecode before start-up is timed: a normal installation has it, but a fresh environment may not.
 const PREPARE = `
 import compileall, importlib, os, platform
 for name in ("celery", "kombu", "billiard", "amqp", "vine", "redis", "click", "prompt_toolkit"):
@@ -18,7 +18,7 @@ print(f"Python {platform.python_version()}, Celery {celery.__version__}")
 
 /**
  * @param {import('../bootstrap/log.mjs').Log} log
- * @returns {Promise<{ python?: string, versions?: string, why?: string }>} without `python`, why there is none
+ * @returns {Promise<{ python?: string, versions?: string, why?: string }>} `why` is set if none was found
  */
 export async function findPython(log) {
   let python = process.env.CELERIAC_PYTHON;

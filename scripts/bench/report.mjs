@@ -1,37 +1,37 @@
-/** The figures in words: progress lines, and the markdown report. Pure. */
+/** Formats the figures as progress lines and as the Markdown report. */
 
-/** A turn in one line. */
+/** Formats a turn as one line. */
 export function describeTurn(turn) {
-  if (turn.wrong !== undefined) return `WRONG: ${turn.wrong}`;
+  if (turn.wrong !== undefined) return `FAILED: ${turn.wrong}`;
   return (
     `${number(turn.tasksPerSecond)} tasks/s, CPU ${number(turn.cpuMicroseconds)} us/task, ` +
     `trip ${number(turn.tripP50Ms, 2)} ms, start-up ${number(turn.startUpMs / 1000, 2)} s`
   );
 }
 
-/** A point of a scenario in one line. */
+/** Formats one measurement of a scenario as one line. */
 export function describePoint({ queued, kind, label, wrong, cpuMicroseconds, seconds }) {
   const what = kind === undefined ? `${number(queued)} queued` : `${kind}, ${label}`;
   const figures = [`CPU ${number(cpuMicroseconds, 1)} us/task`, ...(seconds ? [`${number(seconds, 2)} s`] : [])];
-  return `${what}: ${wrong === undefined ? figures.join(', ') : `WRONG: ${wrong}`}`;
+  return `${what}: ${wrong === undefined ? figures.join(', ') : `FAILED: ${wrong}`}`;
 }
 
-/** The status reads in one line. */
+/** Formats the status reads as one line. */
 export function describeReads({ wrong, reads, p50Ms, p99Ms, cpuMicroseconds }) {
-  if (wrong !== undefined) return `status reads: WRONG: ${wrong}`;
+  if (wrong !== undefined) return `status reads: FAILED: ${wrong}`;
   const times = `median ${number(p50Ms, 1)} ms, p99 ${number(p99Ms, 1)} ms`;
-  return `${number(reads)} status reads at 200/s beside a busy worker: ${times}, CPU ${number(cpuMicroseconds)} us each in the job manager`;
+  return `${number(reads)} status reads at 200/s next to a busy worker: ${times}, CPU ${number(cpuMicroseconds)} us each in the job manager`;
 }
 
-/** What a worker weighs while it does nothing, in one line. */
+/** Formats import time and idle memory as one line. */
 export function describeLightness({ wrong, ...light }) {
-  if (wrong !== undefined) return `lightness: WRONG: ${wrong}`;
+  if (wrong !== undefined) return `footprint: FAILED: ${wrong}`;
   const mebibytes = (name) => number(light[`${name}Mebibytes`], 1);
   return [
     `import 'celeriac' takes ${number(light.importMs)} ms of CPU, import 'ioredis' ${number(light.clientImportMs)}`,
-    `an idle worker has ${mebibytes('idle')} MiB of its own, the bare loop ${mebibytes('loop')}`,
-    `30 s after a full queue the worker has ${mebibytes('rested')}, the bare loop ${mebibytes('restedLoop')}`,
-    `a process of pool prefork ${mebibytes('child')}`,
+    `an idle worker uses ${mebibytes('idle')} MiB of private memory, the bare loop ${mebibytes('loop')}`,
+    `30 s after a backlog the worker uses ${mebibytes('rested')}, the bare loop ${mebibytes('restedLoop')}`,
+    `a prefork child uses ${mebibytes('child')}`,
   ].join('; ');
 }
 
@@ -93,7 +93,7 @@ export function markdown({ machine, options, traffic, rows, flat, kinds, reads, 
   for (const row of rows) for (const wrong of row.wrong) parts.push(`(!) ${row.label}: ${wrong.replaceAll('\n', ' ')}`);
   if (flat.length > 0) {
     parts.push(
-      'celeriac async -c 100, cost of a task by the number queued:',
+      'celeriac async -c 100, cost per task of add(x, y) by queue length:',
       table(
         ['queued', 'CPU us/task', 'Redis us/task', 'tasks/s', 'PSS MiB'],
         flat.map((point) => [
@@ -128,7 +128,7 @@ export function markdown({ machine, options, traffic, rows, flat, kinds, reads, 
   if (reads !== undefined) parts.push(`${describeReads(reads)}.`);
   if (light !== undefined) parts.push(`${describeLightness(light)}.`);
   for (const [id, commands] of Object.entries(idle))
-    parts.push(`An idle worker of ${id} sends ${commands} commands a minute.`);
+    parts.push(`An idle ${id} worker sends ${commands} commands per minute.`);
   if (goals.length > 0) {
     parts.push(
       table(

@@ -1,14 +1,14 @@
 /**
- * The Redis of one bench run: a real server of its own (scripts/bootstrap finds it) on a free port of loopback, without
- * persistence, so that no other client and no disk disturbs a figure, and so that it may be emptied. Broker in database
- * 0 and results in database 1, as production often has it; here it also makes a count of the results one DBSIZE.
+ * Starts a temporary Redis for one run, on a free loopback port and without persistence, so that neither other clients
+ * nor the disk affect the figures. The broker uses database 0 and results use database 1, as is common in production.
+ * That also lets a single DBSIZE count the results.
  */
 import { Redis } from 'ioredis';
 import { startRedis } from '../bootstrap/redis/redis.mjs';
 
 /** @param {import('../bootstrap/log.mjs').Log} log */
 export async function startServer(log) {
-  // Every turn empties the server: one that a variable of the environment names is somebody's, and is never taken.
+  // Every turn flushes the server, so never use an existing one from the environment.
   delete process.env.CELERIAC_REDIS_URL;
   const redis = await startRedis({ log });
   const admin = new Redis({ host: redis.host, port: redis.port, maxRetriesPerRequest: null });
@@ -20,17 +20,17 @@ export async function startServer(log) {
     backendUrl: redis.urlOf(1),
     version: redis.version,
 
-    /** A connection for the bench itself. */
+    /** Opens a connection for the benchmark itself. */
     connect: (db) => new Redis({ host: redis.host, port: redis.port, db, maxRetriesPerRequest: null }),
 
-    /** CPU microseconds the server used since it started, all threads. */
+    /** Returns the server's CPU time since it started, across all threads. */
     async cpuMicroseconds() {
       const cpu = await admin.info('cpu');
       const seconds = (name) => Number(new RegExp(`^${name}:([\\d.]+)`, 'm').exec(cpu)[1]);
       return (seconds('used_cpu_user') + seconds('used_cpu_sys')) * 1e6;
     },
 
-    /** An empty server for the next contender. */
+    /** Empties the server for the next contender. */
     flush: () => admin.flushall('SYNC'),
 
     async stop() {

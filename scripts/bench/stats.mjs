@@ -1,4 +1,4 @@
-/** The three statistics the bench uses. Medians, since one disturbed round must not move a figure. */
+/** Statistics for the report. It uses medians, so that one disturbed round does not skew a figure. */
 
 /** @param {number[]} values */
 export function median(values) {
@@ -6,7 +6,7 @@ export function median(values) {
 }
 
 /**
- * Linear interpolation between the closest ranks; NaN of nothing.
+ * Interpolates linearly between the closest ranks. Returns NaN for an empty list.
  * @param {number[]} values
  * @param {number} percent 0 to 100
  */
@@ -19,7 +19,7 @@ export function percentile(values, percent) {
   return sorted[below] + (sorted[above] - sorted[below]) * (rank - below);
 }
 
-/** Half the distance between the extremes, in percent of the median: how far to trust it. */
+/** Returns half the range as a percentage of the median, a measure of noise. */
 export function spreadPercent(values) {
   if (values.length < 2) return 0;
   return ((Math.max(...values) - Math.min(...values)) / 2 / median(values)) * 100;

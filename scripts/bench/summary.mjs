@@ -1,4 +1,4 @@
-/** From the raw figures of all turns to one row a contender, and to the goals. Pure. */
+/** Reduces the raw figures of all turns to one row per contender, and checks the goals. */
 import { RELEASE } from './release.mjs';
 import { median, spreadPercent } from './stats.mjs';
 
@@ -13,8 +13,8 @@ const figures = [
 ];
 
 /**
- * How many times `field` of `above` is that of `below`: the median of the rounds' own ratios, since what slows a whole
- * round down slows both. NaN where no round has both.
+ * Returns `field` of `above` divided by that of `below`, or NaN if no round has both. It takes the median of the
+ * ratios per round, because load during a round slows both contenders.
  */
 function ratio(turns, field, above, below) {
   const validTurns = (id) => (turns.get(id) ?? []).map((turn) => (turn.wrong === undefined ? turn : undefined));
@@ -24,7 +24,7 @@ function ratio(turns, field, above, below) {
 }
 
 /**
- * One row a contender: the median of each figure over the rounds that were right.
+ * Returns one row per contender, with the median of each figure over its successful rounds.
  * @param {{ id: string, label: string }[]} contenders
  * @param {Map<string, object[]>} turns by contender id, in the order of rounds
  */
@@ -32,7 +32,7 @@ export function summarise(contenders, turns) {
   return contenders.map(({ id, label }) => {
     const all = turns.get(id) ?? [];
     const good = all.filter((turn) => turn.wrong === undefined);
-    const wrong = [...new Set(all.map((turn) => turn.wrong).filter((words) => words !== undefined))];
+    const wrong = [...new Set(all.map((turn) => turn.wrong).filter((error) => error !== undefined))];
     return {
       id,
       label,
@@ -53,8 +53,9 @@ export function summarise(contenders, turns) {
  * Checks the project's goals. A goal without figures is omitted, unless it is `required` for this traffic.
  * @param {string | undefined} traffic the id of the main table's traffic, if there is a main table
  * @param {Map<string, object[]>} turns
- * @param {object[]} flat the flatness points @param {object[]} kinds the points of other kinds of task
- * @param {Record<string, number>} idle commands a minute, by contender
+ * @param {object[]} flat the measurements by queue length
+ * @param {object[]} kinds the measurements by kind of task
+ * @param {Record<string, number>} idle commands per minute, by contender
  */
 export function judge(traffic, turns, flat, kinds, idle) {
   const memory = flat.filter(({ wrong }) => wrong === undefined).map((point) => point.pssMebibytes);
@@ -91,12 +92,12 @@ export function judge(traffic, turns, flat, kinds, idle) {
       isMet: (value) => value >= 3,
     },
     {
-      goal: "start-up: at least 2x quicker than Celery prefork's",
+      goal: "start-up: at least 2x faster than Celery prefork's",
       value: ratio(turns, 'startUpMs', 'celery-prefork', 'celeriac'),
       isMet: (value) => value >= 2,
     },
     {
-      goal: 'memory: flat, after the longest queue at most 1.25x of after the shortest',
+      goal: 'memory after longer queues: at most 1.25x that after the shortest',
       value: Math.max(...memory.slice(1)) / memory[0],
       isMet: (value) => value <= 1.25,
     },

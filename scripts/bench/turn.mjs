@@ -1,6 +1,6 @@
 /**
- * One contender's turn on an empty server: start-up, warm-up, round trips, the measured backlog, memory. Whatever goes
- * wrong ends as words in the row, never as a missing row or a stuck run; the worker is killed in every case.
+ * Runs one contender's turn on an empty server: start-up, warm-up, round trips, the measured backlog and memory.
+ * Every phase has a deadline, so a failure appears in the report and cannot hang the run. The worker is always killed.
  */
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -16,11 +16,11 @@ const workloads = { celery: CeleryWorkload, bullmq: BullmqWorkload, 'django-db':
 
 export const deadlines = { startMs: 40_000, tripsMs: 15_000, drainMs: 120_000, stallMs: 20_000 };
 
-// After a phase a worker may still tidy up (acks under way, timers): that belongs to no figure.
+// Lets the worker finish pending acks and timers, so that they do not count toward the next phase.
 const SETTLE_MS = 400;
 
 /**
- * Drains a backlog of `count` tasks, of a kind if given, and tells what it took.
+ * Drains a backlog of `count` tasks, optionally of a given kind, and returns the cost.
  * @returns {Promise<{ tasks: number, seconds: number, cpuMicroseconds: number, redisMicroseconds: number }>} CPU per task
  */
 export async function drain({ server, workload, tree, count, kind, milliseconds = deadlines.drainMs }) {
@@ -56,7 +56,7 @@ export async function drain({ server, workload, tree, count, kind, milliseconds 
 }
 
 /**
- * Starts the contender's worker on an emptied server and gives it to `use`, with its first result's time.
+ * Starts the contender's worker on an empty server, and passes it to `use` with its start-up time.
  * @template T
  * @param {(running: { workload: object, tree: ProcessTree, startUpMs: number }) => Promise<T>} use
  */
@@ -75,7 +75,7 @@ export async function withWorker(contender, { server, python, traffic = add }, u
         void tree.untilDeath().catch(failed);
       }, deadlines.startMs)
       .catch((error) => {
-        throw new Error(`${error.message}; the worker said: ${tree?.output.slice(-600)}`, { cause: error });
+        throw new Error(`${error.message}; worker output: ${tree?.output.slice(-600)}`, { cause: error });
       });
     const firstAt = await Promise.race([first, died]);
     return await use({ workload, tree, startUpMs: firstAt - startedAt });
@@ -92,7 +92,7 @@ export function takeTurn(contender, environment, { tasks, trips, warmUp, warmUpT
     const { server } = environment;
     await drain({ server, workload, tree, count: Math.max(100, Math.round(warmUp * contender.pace)) });
     await sleep(SETTLE_MS);
-    // An idle worker's way is another than a busy one's, and Node.js compiles what has run often.
+    // An idle worker runs different code from a busy one, and the JIT compiler must warm up for it too.
     await workload.trips(warmUpTrips, deadlines.tripsMs);
     const times = await workload.trips(trips, deadlines.tripsMs);
     const drained = await drain({ server, workload, tree, count });

@@ -1,15 +1,15 @@
-/** Waiting that always ends: every phase of the bench has a deadline, and says what it was waiting for. */
+/** Waits with a deadline. The timeout error names what was awaited. */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 export class DeadlineError extends Error {
   constructor(what, milliseconds) {
-    super(`${what}: not within ${(milliseconds / 1000).toFixed(0)} s`);
+    super(`${what}: timed out after ${(milliseconds / 1000).toFixed(0)} s`);
     this.name = 'DeadlineError';
   }
 }
 
 /**
- * Polls until `condition` returns something true, which is returned.
+ * Polls until `condition` returns a truthy value, and returns that value.
  * @param {() => unknown} condition
  * @param {{ what: string, milliseconds: number, everyMs?: number }} limits
  */
@@ -23,7 +23,7 @@ export async function until(condition, { what, milliseconds, everyMs = 10 }) {
   }
 }
 
-/** Fails when `promise` is not settled in time; the promise itself is left to its owner. */
+/** Rejects if `promise` does not settle in time. It does not cancel the underlying work. */
 export async function within(promise, { what, milliseconds }) {
   let timer;
   const expired = new Promise((_, reject) => {

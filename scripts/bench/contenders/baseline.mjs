@@ -1,6 +1,6 @@
 /**
- * What is left when a worker does nothing: the owed commands, in plain pipelines (the goal's yardstick), in batches, and in two
- * processes with one task each.
+ * Loops that send only the Redis commands that the protocol requires: as plain pipelines, as batch scripts, and from
+ * two processes with one task each.
  */
 import { join } from 'node:path';
 import { workers } from '../places.mjs';

@@ -1,4 +1,4 @@
-/** celeriac itself, as built: pool async with its default concurrency of 100, and with 10; and its pools of processes and threads. */
+/** The built celeriac: pool async at concurrency 100 (the default) and 10, and the process and thread pools. */
 import { join } from 'node:path';
 import { build } from '../../bootstrap/build.mjs';
 import { projectRoot } from '../places.mjs';

@@ -1,4 +1,4 @@
-/** celery-node: no holding of messages, no GET before the result, no control, so what it costs is less than is owed. */
+/** celery-node does less work than Celery: it holds no messages, checks for no stored result and has no remote control. */
 import { join } from 'node:path';
 import { workers } from '../places.mjs';
 

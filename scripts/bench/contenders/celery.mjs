@@ -1,11 +1,11 @@
-/** Real Celery in the project's Python, with its defaults but for pool and concurrency. */
+/** Real Celery in the project's Python, with default settings except pool and concurrency. */
 import { workers } from '../places.mjs';
 
 const withPool = (id, pool, concurrency, { isLate = false } = {}) => ({
   id,
   label: `Celery ${pool}${pool === 'solo' ? '' : ` -c ${concurrency}`}${isLate ? ', late ack' : ''}`,
   workload: 'celery',
-  // A quarter of the backlog: an order of magnitude slower, and a run has to end.
+  // Celery is an order of magnitude slower, so a smaller backlog keeps the run short.
   pace: 1 / 4,
   resultsAreReal: true,
   needsPython: true,

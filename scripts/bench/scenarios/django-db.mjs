@@ -1,4 +1,4 @@
-/** Plain tasks whose results go to django-db in one PostgreSQL, which commits durably. Asked for with --kind django-db. */
+/** Plain tasks that store their results with django-db in PostgreSQL, with durable commits (--kind django-db). */
 import { startDatabase } from '../../bootstrap/databases.mjs';
 import { log } from '../../bootstrap/log.mjs';
 import { ensurePython } from '../../bootstrap/python.mjs';
@@ -11,7 +11,7 @@ import { workers } from '../places.mjs';
  * @param {(contender: object, environment: object) => Promise<object>} measure
  */
 export async function* withDjangoDb(contenders, environment, measure) {
-  // Django is among the packages of the tests.
+  // Django is one of the test requirements.
   if (!process.env.CELERIAC_PYTHON) await ensurePython({ log, forTests: true });
   const database = await startDatabase('postgresql', { port: await freePort(), log });
   try {

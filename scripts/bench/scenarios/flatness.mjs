@@ -1,7 +1,6 @@
 /**
- * Whether CPU per task and memory stay the same however many tasks wait: one celeriac worker after the other, each warmed up, then
- * given a backlog of one thousand, ten thousand and so on. Small backlogs are drained several times over, for one of a
- * thousand tasks is done within a few clock ticks.
+ * Checks that CPU per task and memory do not depend on queue length. Each length gets a new, warmed-up worker.
+ * Small backlogs are drained repeatedly, because a thousand tasks take only a few clock ticks.
  */
 import { drain, withWorker } from '../turn.mjs';
 
@@ -9,7 +8,7 @@ const FULL = 1_000_000;
 const DEFAULT = 100_000;
 const TASKS_PER_SIZE = 20_000;
 
-// More than elsewhere: the compiler's work must not pass for the price of a short queue.
+// Longer than elsewhere, so that JIT compilation is not mistaken for the cost of a short queue.
 const WARM_UP = 50_000;
 
 export const sizes = (full) => [1000, 10_000, DEFAULT, ...(full ? [FULL] : [])];

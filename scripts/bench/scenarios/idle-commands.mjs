@@ -1,8 +1,8 @@
-/** How many commands an idle worker sends in a minute, since some hosts bill each. Commands inside scripts do not count. */
+/** Counts the commands that an idle worker sends per minute, since some hosts bill for each. Excludes those in scripts. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { withWorker } from '../turn.mjs';
 
-/** The worker has had one task, and celeriac takes a list for quiet after half a minute. */
+/** The worker has run one task, and celeriac treats a queue as idle after 30 seconds. */
 const REST_MS = 35_000;
 
 /** @returns {Promise<number>} */
@@ -25,7 +25,7 @@ function count(contender, environment) {
   });
 }
 
-/** @returns {Promise<Record<string, number>>} commands a minute, by contender id */
+/** @returns {Promise<Record<string, number>>} commands per minute, by contender id */
 export async function measureIdleCommands(contenders, environment) {
   const figures = {};
   for (const contender of contenders.filter(({ id }) => id === 'celeriac' || id === 'celery-prefork'))

@@ -1,13 +1,13 @@
 /**
- * Tasks that cost a worker more than a plain one, beside Celery prefork: with an ETA, retried once, rate limited; and
- * many that only wait, where wall time is the figure. Asked for with --kinds.
+ * Measures tasks that cost more than a plain one, such as those with an ETA, a retry or a limit, next to Celery prefork.
+ * For tasks that only sleep, the relevant figure is wall time. Enabled by --kinds.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { drain, withWorker } from '../turn.mjs';
 import { until } from '../until.mjs';
 import { withDjangoDb } from './django-db.mjs';
 
-/** The ETA is far enough ahead that the whole backlog is taken, and put aside, before the first is due. */
+/** The ETA is far enough ahead that the whole backlog is fetched and held before the first task is due. */
 const etaAhead = (seconds) => new Date(Date.now() + seconds * 1000).toISOString().replace('Z', '000+00:00');
 
 export const kinds = [
@@ -52,7 +52,7 @@ export const kinds = [
   },
   {
     id: 'shared-limit',
-    label: 'limit over all workers',
+    label: 'limit shared by all workers',
     tasks: 40_000,
     contenders: ['celeriac'],
     kind: () => ({ task: 'bench.shared_limit' }),
@@ -60,28 +60,28 @@ export const kinds = [
   },
   {
     id: 'ten-keys',
-    label: 'the same for each of 10 keys',
+    label: 'limit per key, 10 keys',
     tasks: 100_000,
     contenders: ['celeriac'],
     kind: () => ({ task: 'bench.by_key', keys: 10 }),
   },
   {
     id: 'many-keys',
-    label: 'the same for each of 100,000 keys',
+    label: 'limit per key, 100,000 keys',
     tasks: 100_000,
     contenders: ['celeriac'],
     kind: () => ({ task: 'bench.by_key', keys: 100_000 }),
   },
   {
     id: 'paced-keys',
-    label: 'and with a rate for each of them',
+    label: 'limit and rate per key, 100,000 keys',
     tasks: 100_000,
     contenders: ['celeriac'],
     kind: () => ({ task: 'bench.paced_by_key', keys: 100_000 }),
   },
   {
     id: 'scarce',
-    label: 'half as many at once as there are slots',
+    label: "limit of half the worker's concurrency",
     tasks: 20_000,
     contenders: ['celeriac'],
     kind: () => ({ task: 'bench.scarce' }),
@@ -89,7 +89,7 @@ export const kinds = [
   },
   {
     id: 'unique',
-    label: 'unique, each with a key of its own',
+    label: 'unique, with distinct keys',
     tasks: 40_000,
     contenders: ['celeriac'],
     kind: () => ({ task: 'bench.unique' }),
@@ -97,7 +97,7 @@ export const kinds = [
   },
   {
     id: 'waiting',
-    label: '1,000 waiting 1 s each, at once',
+    label: '1,000 concurrent tasks that sleep 1 s',
     tasks: 1000,
     contenders: ['celeriac-1000'],
     kind: () => ({ task: 'bench.sleep' }),
@@ -105,9 +105,9 @@ export const kinds = [
 ];
 
 /**
- * @param {object[]} contenders those of this run, by whose ids a kind chooses
+ * @param {object[]} contenders this run's contenders; each kind selects from them by id
  * @param {object} environment
- * @param {{ warmUp: number, kind?: string[] }} options the kinds that are asked for, by id; else all
+ * @param {{ warmUp: number, kind?: string[] }} options `kind` selects kinds by id; the default is all
  * @yields {{ id: string, kind: string, label: string, cpuMicroseconds?: number, redisMicroseconds?: number, seconds?: number, wrong?: string }}
  */
 export async function* measureKinds(contenders, environment, { warmUp, kind: asked }) {
@@ -142,7 +142,7 @@ async function measureKind(
       await sleep(100);
       const isTooEarly = drained.seconds < leastSeconds;
       const wrong = isTooEarly
-        ? `done in ${drained.seconds.toFixed(2)} s, which cannot be before ${leastSeconds} s`
+        ? `finished in ${drained.seconds.toFixed(2)} s, but must take at least ${leastSeconds} s`
         : await workload.verify(tasks, contender);
       return { id, kind, contender: contender.id, label: contender.label, ...drained, wrong };
     });

@@ -1,6 +1,6 @@
 /**
- * What celeriac weighs while it does nothing: how long `import 'celeriac'` takes beside `import 'ioredis'`, what an idle worker
- * takes of memory beside the bare loop, and some time after a full queue, and what one process of pool prefork takes. Medians.
+ * Measures celeriac's footprint: its import time next to that of ioredis, the memory of an idle worker next to the
+ * baseline's, both before and after a backlog, and the memory of one prefork child.
  */
 import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,10 +14,10 @@ import { drain, withWorker } from '../turn.mjs';
 
 const run = promisify(execFile);
 
-/** After that a worker has given back the memory of its start, or of a full queue. */
+/** Time for a worker to release the memory that it used for start-up or a backlog. */
 const REST_MS = 30_000;
 
-/** CPU, since a busy machine must not pass for a slow import. */
+/** Measures CPU time, so that a busy machine is not mistaken for a slow import. */
 async function importMs(specifier) {
   const program = `const before = process.cpuUsage();
     await import(${JSON.stringify(specifier)});
@@ -27,7 +27,7 @@ async function importMs(specifier) {
   return Number((await run(process.execPath, args, { cwd: projectRoot })).stdout);
 }
 
-/** Own memory of a worker that has done nothing for a while: what processes share depends on how many there are. */
+/** Measures the private memory of an idle worker. Shared memory would depend on the number of processes. */
 async function idle({ id, command }, { server }, measure = (tree) => tree.anonymousMebibytes()) {
   const tree = new ProcessTree(command({ server }));
   try {
@@ -41,7 +41,7 @@ async function idle({ id, command }, { server }, measure = (tree) => tree.anonym
   }
 }
 
-/** The same after a full queue. */
+/** Measures the private memory of an idle worker after a backlog. */
 function afterWork(contender, environment, tasks) {
   return withWorker(contender, environment, async ({ workload, tree }) => {
     await drain({ server: environment.server, workload, tree, count: tasks });
@@ -62,7 +62,7 @@ export async function measureLightness(environment, { rounds, tasks }) {
       imports.clientImportMs.push(await importMs('ioredis'));
     }
     await environment.server.flush();
-    // Side by side, since none of them does anything.
+    // They are idle, so they can run concurrently.
     const [idleMebibytes, loopMebibytes, childMebibytes] = await Promise.all([
       idle(worker, environment),
       idle(loop, environment),

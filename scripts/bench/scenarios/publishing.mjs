@@ -1,4 +1,4 @@
-/** What it costs to send: a group of tasks, beside Celery's group and BullMQ's addBulk. Asked for with --kinds. */
+/** Measures the cost of publishing a group of tasks, next to Celery's group and BullMQ's addBulk. Enabled by --kinds. */
 import { execFile } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,6 +1,6 @@
 /**
- * Status reads of the job manager at a steady rate, while a worker of the same machine runs jobs and some hundred tasks a
- * second. Each read is begun when it is due, whatever became of those before, so that no slow one hides others.
+ * Reads job statuses from the job manager at a fixed rate, while a worker on the same machine runs jobs and a few
+ * hundred tasks per second. Each read starts on schedule, so that a slow one cannot hide the latency of later ones.
  */
 import { Agent, get } from 'node:http';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ function startManager(environment) {
   return start(environment, cli, '-A', app, 'manager', '--port', '0', '--open-access');
 }
 
-/** Reads one status after the other, or each at its time; milliseconds each took. Rejects with the first that is no 200. */
+/** Sends reads at a fixed rate and returns their latencies in milliseconds. Rejects on any status other than 200. */
 async function readAll(urls, count, perSecond) {
   const agent = new Agent({ keepAlive: true, maxSockets: 16 });
   const times = [];
@@ -38,7 +38,7 @@ async function readAll(urls, count, perSecond) {
     new Promise((resolve, reject) => {
       const startedAt = performance.now();
       get(url, { agent }, (response) => {
-        if (response.statusCode !== 200) reject(new Error(`a read was answered with ${response.statusCode}`));
+        if (response.statusCode !== 200) reject(new Error(`a status read returned HTTP ${response.statusCode}`));
         response.resume().on('end', () => resolve(times.push(performance.now() - startedAt)));
       }).on('error', reject);
     });
@@ -72,7 +72,7 @@ export async function measureStatusReads(contender, environment, { quick }) {
         what: 'the manager',
         milliseconds: 20_000,
       });
-      // In a process of its own: here it would hold up the reads, and count as the manager's time.
+      // A separate process, because here the load would delay the reads and inflate their latency.
       load = start(environment, join(workers, 'steady-load.mjs'));
       const urls = ids.map((id) => `${url}/jobs/${id}/status`);
       await readAll(urls, WARM_UP, 2 * RATE);

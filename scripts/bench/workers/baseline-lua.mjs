@@ -1,8 +1,7 @@
 /**
- * The baseline in batches: the same keys changed in the same order, but a script takes and holds up to BATCH messages, a
- * second acks them and a third stores and announces their results, so a task costs a share of three calls. Nothing is
- * decoded here either. Celery itself cannot do this; it shows what is left below plain commands.
- * Arguments: host, port, batch.
+ * The baseline in scripts. It changes the same keys as the plain baseline, but in batches: one script takes and holds
+ * messages, a second acks them, and a third stores and publishes their results. It decodes nothing.
+ * Arguments: host, port, batch size.
  */
 import { Redis } from 'ioredis';
 import { QUEUE, RESULT_PREFIX, findTaskId } from '../workloads/envelope.mjs';
@@ -30,7 +29,7 @@ const scripts = {
             redis.call('HDEL', KEYS[1], ARGV[2] .. at)
           end`,
   },
-  // KEYS the results' keys; ARGV their values; a stored SUCCESS is left as it is.
+  // KEYS the results' keys; ARGV their values; a stored SUCCESS is not overwritten.
   store: {
     lua: `for at, key in ipairs(KEYS) do
             local stored = redis.call('GET', key)
@@ -69,7 +68,7 @@ async function settle({ prefix, messages }) {
 for (;;) {
   let taken = await take();
   while (taken.messages.length > 0) {
-    // The next batch is on its way while this one is settled.
+    // Fetch the next batch while this one is settled.
     [taken] = await Promise.all([take(), settle(taken)]);
   }
   const woken = await blocking.brpop(QUEUE, 1);

@@ -1,9 +1,9 @@
 /**
- * The baseline in plain commands: what Redis and the client cost when a worker does nothing but owe Celery its commands.
- * Per task: RPOP; MULTI ZADD HSET EXEC (hold); MULTI ZREM HDEL EXEC (ack, early as is Celery's default); GET of the
- * result key; MULTI SETEX PUBLISH EXEC. No byte is decoded: the task id is cut out at a fixed place, the result is one
- * constant. SLOTS tasks are under way at once; a slot takes its steps one after the other, as a worker must, and what
- * the slots issue in one turn of the event loop travels in one pipeline. Arguments: host, port, slots.
+ * The baseline in plain commands: the cost of Redis and its client when a worker sends only what the protocol requires.
+ * Per task: RPOP; MULTI ZADD HSET EXEC (hold); MULTI ZREM HDEL EXEC (early ack, Celery's default); GET of the result
+ * key; MULTI SETEX PUBLISH EXEC. It decodes nothing: the task id is found by a substring search, and the result is a
+ * constant. Each slot runs its steps in sequence, as a worker must, and all commands of one turn of the event loop share
+ * a pipeline. Arguments: host, port, number of slots.
  */
 import { Redis } from 'ioredis';
 import { QUEUE, RESULT_PREFIX, findTaskId } from '../workloads/envelope.mjs';
@@ -41,7 +41,7 @@ class Turn {
     this.#redis = redis;
   }
 
-  /** Resolves with the last command's reply: of a transaction, EXEC's. */
+  /** Resolves with the last command's reply, which for a transaction is that of EXEC. */
   send(commands) {
     if (this.#pipeline === undefined) {
       this.#pipeline = this.#redis.pipeline();
@@ -60,7 +60,7 @@ const blocking = connect(0);
 
 const sleepers = [];
 let blocked = false;
-/** One blocking pop for all idle slots, as a worker has one: what it brings goes to the slot that slept longest. */
+/** Runs one blocking pop for all idle slots, as a worker does. The slot that has waited longest gets the message. */
 async function wakeSleepers() {
   blocked = true;
   while (sleepers.length > 0) {

@@ -1,4 +1,4 @@
-"""Django's settings for bench_tasks with results in django-db. Connections are kept, which is Django's quickest way."""
+"""Django settings for bench_tasks with results in django-db. Persistent connections are Django's fastest setup."""
 
 import os
 from urllib.parse import unquote, urlsplit

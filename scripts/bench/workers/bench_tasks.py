@@ -1,4 +1,4 @@
-"""The bench's tasks for real Celery. Broker and result backend come from CELERY_BROKER_URL, CELERY_RESULT_BACKEND."""
+"""The benchmark's tasks for real Celery. Broker and result backend come from CELERY_BROKER_URL, CELERY_RESULT_BACKEND."""
 
 import os
 import time

@@ -1,4 +1,4 @@
-/** The bench's task as a BullMQ worker: arguments are host, port, queue and concurrency. */
+/** The benchmark's tasks as a BullMQ worker. Arguments: host, port, queue, concurrency. */
 import { Worker } from 'bullmq';
 import { callTask } from './realistic-tasks.mjs';
 

@@ -1,4 +1,4 @@
-/** The bench's tasks for celeriac. Broker and result backend come from CELERY_BROKER_URL, CELERY_RESULT_BACKEND. */
+/** The benchmark's tasks for celeriac. Broker and result backend come from CELERY_BROKER_URL, CELERY_RESULT_BACKEND. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac } from '../../../dist/index.js';
 import { realisticTasks } from './realistic-tasks.mjs';
@@ -25,19 +25,19 @@ app.task('bench.limited', { rateLimit: '500/s' }, (x, y) => x + y);
 
 app.task('bench.shared_limit', { limits: { concurrency: 1000 } }, (x, y) => x + y);
 
-/** All but the first wait in Redis. */
+/** The limit is below the worker's concurrency, so most tasks wait in Redis. */
 app.task('bench.scarce', { limits: { concurrency: 50 } }, (x, y) => x + y);
 
 app.task('bench.unique', { unique: { by: 'x' } }, (x, y) => x + y);
 
-/** None has to wait. */
+/** The limit per key is high enough that no task waits. */
 const addForKey = (x, y, key) => (key > 0 ? x + y : null);
 app.task('bench.by_key', { limits: { concurrency: 1000, by: 'key' } }, addForKey);
 
-/** Each task is a key of its own, of which Redis remembers the rate for a minute. */
+/** Each task has its own key, whose rate Redis stores for a minute. */
 app.task('bench.paced_by_key', { limits: { concurrency: 1000, rate: '1/m', by: 'key' } }, addForKey);
 
-/** A job that runs as long as anybody measures it. */
+/** A job that outlasts the measurement. */
 app.task('bench.job', { bind: true, job: true }, (task) =>
   task.processWithCheckpoints(Array.from({ length: 10_000 }).keys(), () => sleep(100)),
 );

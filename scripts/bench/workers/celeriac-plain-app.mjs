@@ -1,4 +1,4 @@
-/** An app without limits or unique tasks, which would add to what an idle worker does. */
+/** An app without limits or unique tasks, which would add to an idle worker's commands. */
 import { Celeriac } from '../../../dist/index.js';
 
 export const app = new Celeriac('bench');

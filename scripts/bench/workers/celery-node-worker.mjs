@@ -1,6 +1,6 @@
 /**
- * The bench's task in celery-node, with its defaults: as many tasks at once as arrive, and a line of output for each
- * task received and done (it has no level to turn that down; the bench reads it into nothing).
+ * The benchmark's tasks in celery-node, with its defaults: unlimited concurrency, and a log line for each task received
+ * and finished. It has no log level, so the benchmark discards that output.
  */
 import celery from 'celery-node';
 import { callTask, realisticTasks } from './realistic-tasks.mjs';

@@ -1,4 +1,5 @@
-// Usage: node publish.mjs celeriac|bullmq <redis-url> <count>: publishes so many tasks as one group, or by addBulk; prints what it cost.
+// Usage: node publish.mjs celeriac|bullmq <redis-url> <count>
+// Publishes <count> tasks as one group or with addBulk, and prints the cost.
 const [, , who, url, given] = process.argv;
 const count = Number(given);
 const CHUNK = 1000;

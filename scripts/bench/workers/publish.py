@@ -1,4 +1,4 @@
-"""Usage: python publish.py <redis-url> <count>: publishes so many tasks as one group; prints what it cost."""
+"""Usage: python publish.py <redis-url> <count>: publishes <count> tasks as one group and prints the cost."""
 import json
 import sys
 import time

@@ -1,4 +1,4 @@
-/** Sends tasks as long as it runs: half of what a worker could do, or less. Broker and backend as in celeriac-app.mjs. */
+/** Sends tasks continuously, at no more than half a worker's capacity. Configured like celeriac-app.mjs. */
 import { Celeriac } from '../../../dist/index.js';
 
 const AT_ONCE = 50;

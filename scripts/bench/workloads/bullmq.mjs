@@ -1,6 +1,6 @@
 /**
- * The same work in BullMQ's own protocol: its Queue fills with addBulk while the queue is paused, resume lets the
- * worker have all jobs at once, completed jobs are kept with their return values, as BullMQ does by default.
+ * Sends the same tasks in BullMQ's protocol. addBulk fills a paused queue, and resuming it releases all jobs at once.
+ * Completed jobs are kept with their return values, which is BullMQ's default.
  */
 import { performance } from 'node:perf_hooks';
 import { isDeepStrictEqual } from 'node:util';
@@ -60,12 +60,14 @@ export class BullmqWorkload {
         isDeepStrictEqual(returnvalue, this.#traffic.expectedResult(Number(id) - this.#firstId)),
       ).length;
     }
-    return right === count ? undefined : `${right} of ${count} results right`;
+    return right === count ? undefined : `${right} of ${count} results are correct`;
   }
 
   /** Listens to events only while `use` runs. During a backlog, a listener would add to BullMQ's time in Redis. */
   async #withEvents(use) {
-    this.#events = new QueueEvents(QUEUE, { connection: this.#connection });
+    // An explicit position, since a job may finish before the listener's first read.
+    const [latest] = await this.#redis.xrevrange(`bull:${QUEUE}:events`, '+', '-', 'COUNT', 1);
+    this.#events = new QueueEvents(QUEUE, { connection: this.#connection, lastEventId: latest?.[0] ?? '0' });
     try {
       await this.#events.waitUntilReady();
       return await use(this.#events);

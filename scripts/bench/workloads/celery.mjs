@@ -1,8 +1,8 @@
 /**
- * The workload of everything that speaks Celery's protocol: one fill, one client, one check for all of them.
+ * Fills the queue and checks the results for every contender that uses Celery's protocol.
  *
- * A backlog is first pushed to a list that no worker reads and then renamed to the queue, so the worker, already
- * running and idle, finds all of it at one instant. Nobody is subscribed to results while a backlog drains.
+ * A backlog is pushed to a staging list, which is then renamed to the queue, so the idle worker sees all of it at once.
+ * No client subscribes to results while a backlog drains.
  */
 import { performance } from 'node:perf_hooks';
 import { isDeepStrictEqual } from 'node:util';
@@ -34,13 +34,13 @@ export class CeleryWorkload {
     });
   }
 
-  /** Forgets the results of the batch before, and counts from a new one. */
+  /** Deletes the results of the previous batch and starts a new one. */
   async reset() {
     this.#batch += 1;
     await this.#backend.flushdb('SYNC');
   }
 
-  /** Prepares `count` tasks, of another kind than plain if so said, that no worker can see yet. */
+  /** Stages `count` tasks, optionally of a given kind, where no worker can see them. */
   async stage(count, kind) {
     for (let start = 0; start < count; start += CHUNK * 10) {
       const pipeline = this.#broker.pipeline();
@@ -55,12 +55,12 @@ export class CeleryWorkload {
     }
   }
 
-  /** Lets the worker have them, all at once. */
+  /** Moves all staged tasks to the queue at once. */
   release() {
     return this.#broker.rename(STAGED, QUEUE);
   }
 
-  /** How many results are there, and whether nothing is left in the queue or held. */
+  /** Returns the number of results, and whether no message is still queued or held. */
   async progress() {
     const [results, [[, queued], [, held]]] = await Promise.all([
       this.#backend.dbsize(),
@@ -70,8 +70,8 @@ export class CeleryWorkload {
   }
 
   /**
-   * Reads every result back and holds it against what the task must answer.
-   * @returns {Promise<string | undefined>} what is wrong, in words
+   * Compares every stored result with the expected value.
+   * @returns {Promise<string | undefined>} a description of the mismatch, if any
    */
   async verify(count, { resultsAreReal }) {
     let right = 0;
@@ -86,10 +86,10 @@ export class CeleryWorkload {
         if (!resultsAreReal || isDeepStrictEqual(result, this.#traffic.expectedResult(indexOf(id)))) right += 1;
       });
     } while (cursor !== '0');
-    return right === count ? undefined : `${right} of ${count} results right`;
+    return right === count ? undefined : `${right} of ${count} results are correct`;
   }
 
-  /** Puts one task into the queue; resolves with the moment its result was announced. Needs `listen`. */
+  /** Queues one task, and resolves with the time when its result was published. Requires a subscription. */
   async #answerTo(index, milliseconds) {
     const channel = RESULT_PREFIX + taskId(this.#batch, index);
     const answered = new Promise((resolve) => this.#waiting.set(channel, resolve));
@@ -97,7 +97,7 @@ export class CeleryWorkload {
     return within(answered, { what: 'a result', milliseconds }).finally(() => this.#waiting.delete(channel));
   }
 
-  /** Resolves with the moment of the first result of a worker that is started by `start`. */
+  /** Queues a task, calls `start` to start the worker, and resolves with the time of the result. */
   async firstResult(start, milliseconds) {
     await this.reset();
     await this.#subscriber.psubscribe(`${RESULT_PREFIX}*`);
@@ -109,7 +109,7 @@ export class CeleryWorkload {
     return at;
   }
 
-  /** Milliseconds from publish to result of tasks sent one after the other to an idle worker. */
+  /** Sends tasks one at a time to an idle worker, and returns the milliseconds from publish to result. */
   async trips(count, milliseconds) {
     await this.reset();
     await this.#subscriber.psubscribe(`${RESULT_PREFIX}*`);

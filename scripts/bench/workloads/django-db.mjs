@@ -1,4 +1,4 @@
-/** Celery's messages, with the results in the table of django-celery-results in the PostgreSQL at `server.databaseUrl`. */
+/** Sends Celery messages, and reads results from the django-celery-results table at `server.databaseUrl`. */
 import { performance } from 'node:perf_hooks';
 import pg from 'pg';
 import { add } from '../traffic/add.mjs';
@@ -21,7 +21,7 @@ export class DjangoDbWorkload extends CeleryWorkload {
     await this.#database.query(`TRUNCATE ${TABLE} RESTART IDENTITY`);
   }
 
-  /** The highest id costs the server far less than a count. `verify` reads every row. */
+  /** Uses the highest id, which is far cheaper than a count. `verify` reads every row. */
   async progress() {
     const [{ idle }, { rows }] = await Promise.all([
       super.progress(),
@@ -35,7 +35,7 @@ export class DjangoDbWorkload extends CeleryWorkload {
     const right = rows.filter(
       ({ task_id: id, result }) => JSON.parse(result) === add.expectedResult(indexOf(id)),
     ).length;
-    return right === count ? undefined : `${right} of ${count} results right`;
+    return right === count ? undefined : `${right} of ${count} results are correct`;
   }
 
   async firstResult(start, milliseconds) {

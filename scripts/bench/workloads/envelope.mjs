@@ -1,7 +1,6 @@
 /**
- * Task messages as Celery 5.6.3 writes them (protocol 2, JSON, base64 body), from a template: the same bytes for every
- * contender that speaks Celery's protocol, and cheap enough that filling a backlog is never what is measured.
- * Counterpart: celery/app/amqp.py as_task_v2 and kombu/transport/redis.py.
+ * Builds `add(x, y)` messages from a template of what Celery 5.6.3 sends (protocol 2, JSON, base64 body).
+ * See as_task_v2 in celery/app/amqp.py, and kombu/transport/redis.py.
  */
 
 export const TASK = 'bench.add';
@@ -14,7 +13,7 @@ const EMBED = '{"callbacks": null, "errbacks": null, "chain": null, "chord": nul
 export const firstArgument = (index) => 1_000_000 + index;
 
 /**
- * The id tells batch and index, and has a UUID's form.
+ * Returns an id in UUID format that encodes the batch and the index.
  * @param {number} batch @param {number} index
  */
 export function taskId(batch, index) {
@@ -32,14 +31,14 @@ export function findTaskId(message) {
   return message.slice(start, start + 36);
 }
 
-/** The index in a task id. */
+/** Returns the index that a task id encodes. */
 export const indexOf = (id) => Number(id.slice(-12));
 
 /**
- * One envelope, ready for LPUSH.
+ * Returns one envelope, ready for LPUSH.
  * @param {number} batch @param {number} index
- * @param {{ task?: string, eta?: string | null, keys?: number, text?: string }} [kind] eta in ISO form; how many keys the tasks
- *   have in turn; a further argument
+ * @param {{ task?: string, eta?: string | null, keys?: number, text?: string }} [kind] `eta` is in ISO format,
+ *   `keys` is the number of keys to cycle through, and `text` is an extra argument
  */
 export function envelope(batch, index, { task = TASK, eta = null, keys, text } = {}) {
   const id = taskId(batch, index);
