@@ -46,7 +46,7 @@ export interface EventDispatcherOptions {
 }
 
 /**
- * Maximum number of events per batch. Celery: EventDispatcher.buffer_limit, 24.
+ * Maximum number of events per batch. Celery's equivalent, EventDispatcher.buffer_limit, is 24.
  *
  * Measured CPU time to send one task's events: 6 us with batches of 50, 3 us with 200, and 8 us with 300. Bigger
  * batches are slower because V8 treats strings over 128 KiB as large objects, and base64 adds a third to the size.

@@ -4,7 +4,10 @@ import { precedence, READY_STATES } from '../protocol/states.ts';
 import type { ReceivedEvent } from './receiver.ts';
 import type { MonitoredWorker } from './monitored-worker.ts';
 
-/** Maps an event subject to the task state it sets. Any other subject becomes a custom state, in upper case. */
+/**
+ * Maps an event's subject (its type without `task-`) to the task state it sets. Any other subject becomes a custom
+ * state, in upper case.
+ */
 const STATES: Readonly<Record<string, string>> = {
   sent: 'PENDING',
   received: 'RECEIVED',

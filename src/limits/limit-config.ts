@@ -1,7 +1,7 @@
 /**
  * Stores the config of concurrency and rate limits in Redis, so that a change applies immediately to all workers and to
- * messages that are already waiting. On startup, a worker writes the config from its code, unless that config is the
- * same as the one last declared. A change made at runtime therefore lasts until the code changes.
+ * messages that are already waiting. On startup, a worker writes the config from its code only if it differs from the
+ * config that was last written from code. A change made at runtime therefore survives restarts, until the code changes.
  */
 import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/base/port.ts';
@@ -17,8 +17,8 @@ export interface LimitConfig {
   /** Time between two task starts. */
   readonly interval?: number;
   /**
-   * How much earlier than the peak rate allows a task may start. This compensates for workers that poll slightly late,
-   * which would otherwise lower the effective rate.
+   * How many seconds early a task may start while the rate limit catches up on late starts. This compensates for
+   * workers that poll slightly late, which would otherwise lower the effective rate.
    */
   readonly tolerance?: number;
 }
@@ -56,7 +56,7 @@ export async function limitNames(redis: RedisPort, keys: BrokerKeys): Promise<st
 }
 
 /**
- * Re-evaluates the wait lists of limits whose config has changed, and notifies all workers.
+ * Checks whether the messages that wait for a changed or removed limit may now start, and notifies all workers.
  *
  * @param ended - names of the limits that were removed from the code
  */
@@ -136,7 +136,7 @@ export interface LimitStats {
   readonly waiting: Readonly<Record<string, number>>;
 }
 
-/** Maximum number of limit keys that one inspection reports. */
+/** Maximum number of counters (one per limit and `by` value) that `inspectLimits` reports. */
 const MAX_KEYS = 200;
 
 export async function inspectLimits(

@@ -1,6 +1,7 @@
 /**
- * Tracks the permits of one worker. A permit records what a task has acquired from limits (lua/permits.lua). In memory,
- * a permit is identified as `<instance>/<name>`, because a worker that loses its lease continues as a new instance.
+ * Tracks the permits of one worker. A permit is one task's share of its concurrency and rate limits (lua/permits.lua).
+ * In memory, a permit is identified as `<instance id>/<name>`, because a worker that was wrongly considered dead
+ * continues under a new instance id.
  */
 import type { IdempotentCalls } from '../broker/holding/idempotent-calls.ts';
 import type { PlaceSettings } from '../broker/places/place.ts';
@@ -15,7 +16,10 @@ export interface PermitsOptions {
   readonly calls: IdempotentCalls;
   readonly instance: () => string;
   readonly queues: () => readonly string[];
-  /** Called when wait lists have opened in the given queues. The queue names are escaped as in Redis keys. */
+  /**
+   * Called when released permits may let waiting messages of these queues start. The queue names are escaped as in
+   * Redis keys.
+   */
   readonly opened: (escapedQueues: readonly string[]) => void;
   /** Called when other workers considered this worker dead and have released these permits. */
   readonly lost: (permits: ReadonlySet<string>) => void;
@@ -34,7 +38,7 @@ const MAX_BATCH = 200;
 export class Permits {
   readonly #options: PermitsOptions;
   readonly #releases = new Coalescer<PendingRelease>(MAX_BATCH, (batch) => this.#releaseBatch(batch));
-  /** The permits that requests in this worker currently use. */
+  /** IDs of the permits (shares of a limit) that tasks in this worker currently use. */
   readonly #inUse = new Set<string>();
   /** Names of the permits that existed in Redis at the last check, but were unknown to this worker. */
   #unknown: ReadonlySet<string> = new Set();
@@ -58,7 +62,7 @@ export class Permits {
     return new Promise((resolve) => this.release(permit, use, resolve));
   }
 
-  /** Releases the permit that a task has retained for `keepOrder`, if it has one. */
+  /** Releases the share of a limit that a `keepOrder` task has kept between attempts, if any. */
   async releaseRetained(id: string, since: string | null = null): Promise<void> {
     const { redis, settings, calls, opened } = this.#options;
     opened(await calls.retry('release a retained permit', () => RELEASE_RETAINED.run(redis, settings.keys, id, since)));
@@ -93,8 +97,8 @@ export class Permits {
     const gone = new Set(before.filter((permit) => this.#inUse.has(permit) && !stored.has(permit)));
     for (const permit of gone) this.#inUse.delete(permit);
     if (gone.size > 0) lost(gone);
-    // Release permits that were unknown in two consecutive checks. Either the reply that granted them was lost, or
-    // their message was rejected.
+    // Release permits that are in Redis, but that no task here has used in two consecutive checks. Either the reply
+    // that granted them was lost, or their message was rejected.
     const unknown = new Set(names.filter((name) => !this.#inUse.has(permitId(instance, name))));
     const unused = [...unknown].filter((name) => this.#unknown.has(name)).slice(0, MAX_BATCH);
     this.#unknown = unknown;
@@ -123,8 +127,8 @@ export class Permits {
   }
 
   /**
-   * Releases permits of an instance. Returns the number of its remaining permits, or -1 if `mustBeDead` is set and the
-   * instance is alive.
+   * Releases permits of the worker process with the id `instance`. Returns the number of its remaining permits, or -1
+   * if `mustBeDead` is set and that process is alive.
    */
   async #releaseFor(instance: string, releases: readonly PermitRelease[], mustBeDead: boolean): Promise<number> {
     const { redis, settings, calls } = this.#options;

@@ -1,6 +1,7 @@
 /**
- * Finds retained permits (`keepOrder`, see lua/retained-permits.lua) whose task will never arrive. This happens if the
- * message was purged, was run by a Python worker, or was lost with a worker that had acknowledged it early.
+ * With `keepOrder`, a task retains its permit (its share of a concurrency limit) between attempts; see
+ * lua/retained-permits.lua. This module finds retained permits whose task will never come back: the message was purged,
+ * was run by a Python worker, or was lost with a worker that had acknowledged it early.
  */
 import type { Found, PlaceSettings } from '../broker/places/place.ts';
 import { Places } from '../broker/places/places.ts';
@@ -28,8 +29,8 @@ export async function abandonedPermits(
   // Search twice, because a single search can miss a message that is being requeued at that moment.
   for (let search = 0; search < 2 && missing.length > 0; search += 1) {
     const queues = [...new Set([...consumed, ...missing.map(({ lineName }) => decodeURIComponent(lineName))])];
-    // Wait lists are not searched. A message that joined one correctly is already recorded in its permit, and any other
-    // message there would be blocked by its own permit.
+    // The limits' wait lists are not searched. Normally the permit of a message there records its location, so it is
+    // not reported as missing. If it does not, the message is stuck waiting for its own permit, which must be released.
     const { found } = await new Places(redis, settings).find(
       missing.map(({ id }) => id),
       { queues, otherQueues: true, places: ['queued', 'arriving', 'held', 'parked'] },

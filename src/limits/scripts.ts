@@ -10,9 +10,12 @@ import { defineScript } from '../redis/scripting/script.ts';
 export interface AdmissionRequest {
   readonly task: string;
   readonly id: string;
-  /** The limit keys that the message counts against, in this order: `fairBy` key, queue limit, task limit. */
+  /**
+   * The counters (`<limit name>[:<value of by>]`) that the message counts against, in this order: `fairBy` key, queue
+   * limit, task limit.
+   */
   readonly limitKeys: readonly string[];
-  /** The limit key that has `keepOrder` set, or null if there is none. */
+  /** The element of `limitKeys` whose limit has `keepOrder` set, or null if there is none. */
   readonly ordered: string | null;
   readonly expiresAtMs: number | null;
   /** True if the message was delivered before. If it has to wait, it joins the front of the wait list. */
@@ -23,7 +26,10 @@ export interface PermitRelease {
   readonly name: string;
   /** True if the task ran. If false, its start is also refunded to the rate limit. */
   readonly hasRun: boolean;
-  /** True if the task will be delivered again. With `keepOrder`, it then retains its permit. */
+  /**
+   * True if the task will be delivered again. With `keepOrder`, it then keeps its share of the limit, so that no later
+   * task overtakes it.
+   */
   readonly comesAgain: boolean;
   /** The queue in which the task will be delivered again. @defaultValue the same queue */
   readonly queue?: string | undefined;
@@ -36,8 +42,9 @@ const backlogsOf = (keys: BrokerKeys, queues: readonly string[]): string =>
   JSON.stringify(Object.fromEntries(queues.map((queue) => [keys.escapeQueue(queue), keys.backlog(queue)])));
 
 /**
- * The admission result for one message: a permit if it may start, or `open` if it waits although its limits are open
- * (the worker has no free slot). Null means that it waits for a limit, or that this instance no longer holds it.
+ * The result of the limit check for one message. `permit`: it may start, and this names its share of the limits.
+ * `open`: its limits allow a start, but it waits in Redis because the worker has no free slot. Null: it waits for a
+ * limit, or this worker no longer owns it.
  */
 export type AdmissionResult = { readonly permit: string } | 'open' | null;
 

@@ -1,9 +1,9 @@
 /**
- * The worker's side of the limits that apply across all workers. It checks whether received messages may start, and
- * takes waiting messages once their limits allow it. All counters and wait lists are in Redis (scripts.ts).
+ * The worker's side of the limits that apply across all workers. It checks whether received messages may start. Those
+ * that may not wait in lists in Redis (scripts.ts), from which it takes them once their limits allow it.
  *
- * A worker that releases a permit first tries to start the next message itself. If it cannot, it notifies the other
- * workers through pub/sub, so that they do not have to poll.
+ * When a task frees its share of a limit, its worker first tries to start the next waiting message itself. If it
+ * cannot, it notifies the other workers through pub/sub, so that they do not have to poll.
  */
 import type { StartedEntry, WaitListSource } from '../broker/base/waiting.ts';
 import { IdempotentCalls } from '../broker/holding/idempotent-calls.ts';
@@ -23,7 +23,7 @@ export interface WaitListsOptions extends Pick<PermitsOptions, 'lost'> {
   readonly subscriber: SubscriberPort;
   readonly settings: PlaceSettings;
   readonly logger: Logger;
-  /** Returns the worker's current instance id. */
+  /** Returns the id under which this worker process is currently registered in Redis. */
   readonly instance: () => string;
   /** Returns the queues that the worker currently consumes. */
   readonly queues: () => readonly string[];
@@ -57,7 +57,7 @@ export interface Admission extends AdmissionRequest {
   readonly delivery: Delivery;
   /**
    * Called with true if the message starts in this worker now. Called with false if it waits in Redis, or if this
-   * worker no longer holds it.
+   * worker no longer owns it.
    */
   readonly onResult: (starts: boolean) => void;
 }
@@ -69,7 +69,10 @@ const MAX_BATCH = 200;
 const LIMITED_MS = 2000;
 /** After a message had to wait in Redis because the worker had no free slot, prefetching is paused for this long. */
 const FULL_MS = 5000;
-/** Delay before other workers are notified. Wait lists that open during this time share one notification. */
+/**
+ * Delay before other workers are notified that waiting messages may start. All changes during this time share one
+ * notification.
+ */
 const NOTIFY_DELAY_MS = 10;
 /** Minimum interval between polls of rate-limited wait lists. At high rates, each poll starts several messages. */
 const MIN_POLL_MS = 10;
@@ -95,7 +98,9 @@ export class WaitLists implements WaitListSource {
   #sorted: ReadonlySet<string>;
   #fullUntil = 0;
   #dueAt = 0;
-  /** True if this worker has opened a wait list and has not notified the other workers. */
+  /**
+   * True if this worker has freed capacity of a limit that messages wait for, and has not notified the other workers.
+   */
   #hasUnannouncedOpening = false;
   #isNotifying = false;
 
@@ -125,8 +130,8 @@ export class WaitLists implements WaitListSource {
   }
 
   /**
-   * Number of messages whose admission is pending. Messages from `fairBy` queues are not counted, because most of them
-   * will have to wait.
+   * Number of messages whose limit check in Redis is in progress. Messages from `fairBy` queues are not counted,
+   * because most of them will have to wait.
    */
   get admitting(): number {
     return this.#admitting;
@@ -156,7 +161,7 @@ export class WaitLists implements WaitListSource {
     await Promise.race([subscriber.subscribe(settings.keys.opened), sleep(MAX_POLL_MS, this.#closed.signal)]);
   }
 
-  /** Requests permission for a message to start. The result is passed to the admission's callback. */
+  /** Checks in Redis whether a message's limits let it start. The result is passed to `admission.onResult`. */
   admit(admission: Admission): void {
     admission.delivery.isCheckingLimit = true;
     if (this.#sorted.has(admission.delivery.queue)) this.#sorting += 1;
@@ -164,7 +169,7 @@ export class WaitLists implements WaitListSource {
     this.#admissions.add(admission);
   }
 
-  /** Resolves when all pending admissions have been decided. */
+  /** Resolves when all limit checks requested with `admit` have finished. */
   idle(): Promise<void> {
     return this.#admissions.idle();
   }
@@ -210,8 +215,8 @@ export class WaitLists implements WaitListSource {
   }
 
   /**
-   * Restores missing limit configs, releases orphaned permits and maintains the wait lists. Called periodically, and
-   * when Redis may have lost its data.
+   * Restores missing limit configs, frees the limit capacity that dead workers still use, and maintains the wait lists.
+   * Called periodically, and when Redis may have lost its data.
    */
   async maintain(): Promise<void> {
     const { redis, settings, queues, ended, shownQueues, limitConfigs } = this.#options;
@@ -233,7 +238,10 @@ export class WaitLists implements WaitListSource {
     }
   }
 
-  /** Releases all permits and unsubscribes. Called at shutdown, when no tasks are running anymore. */
+  /**
+   * Frees all limit capacity that this worker still uses, and unsubscribes. Called at shutdown, when no tasks are
+   * running anymore.
+   */
   async close(): Promise<void> {
     await this.#admissions.idle();
     await this.permits.close();

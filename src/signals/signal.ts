@@ -27,8 +27,7 @@ export interface ConnectOptions {
   readonly sender?: string | { readonly name: string };
   /**
    * Unique ID that prevents duplicate connections, for example if a module is loaded twice.
-   * @defaultValue the receiver
-   * function
+   * @defaultValue the receiver function
    */
   readonly dispatchUid?: string;
 }

@@ -92,7 +92,11 @@ export class Parts implements Wired {
     return loopBlockLimitSeconds(this);
   }
 
-  /** Creates the components that need the result backend. @param stopSignal - aborted when the worker stops. */
+  /**
+   * Creates the components that need the result backend.
+   *
+   * @param stopSignal - aborted when the worker stops.
+   */
   open(backend: Backend, stopSignal: AbortSignal): PeerServices {
     this.#backend = backend;
     this.consumer = createConsumer(this, stopSignal);

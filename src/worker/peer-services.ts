@@ -36,8 +36,8 @@ export interface PeerFlags {
   /** Disables gossip, so the worker does not track other workers or take part in elections. @defaultValue false */
   readonly withoutGossip?: boolean;
   /**
-   * Disables mingle, so the worker does not sync its clock and revoked IDs with other workers at startup. @defaultValue
-   * false
+   * Disables mingle, so the worker does not sync its clock and revoked IDs with other workers at startup.
+   * @defaultValue false
    */
   readonly withoutMingle?: boolean;
   /** Seconds between heartbeat events. @defaultValue 2 */

@@ -1,13 +1,14 @@
--- Decides for each message in a batch whether it starts now or joins a wait list. The messages must be held by the
--- calling instance. Safe to repeat after a lost reply.
+-- Decides for each received message whether its limits let it start now, or whether it joins a wait list in Redis. A
+-- message that starts gets a permit, which records its share of the limits. The calling worker process (`instance`)
+-- must own the messages. Safe to repeat after a lost reply.
 --
 -- KEYS  1 unacked_index, 2 held:<instance>, 3 slots:<instance> (its permits), 4 slot-owners
 -- ARGV  1 prefix, 2 instance, 3 the worker's free slots,
 --       4 how many more messages the worker may prefetch if their limits have headroom, 5 JSON: backlog keys by queue,
 --       6... for each message: field, permit name, queue, '1' to join the front of a wait list, task name,
 --       expiry or '', task id, the limit key with `keepOrder` or '', the number of limit keys, the limit keys
--- Returns for each message: its permit name; '' if it starts without a permit; 0 if it waits although its limits are
--- open; nil if it waits for a limit, or if the instance no longer holds it.
+-- Returns for each message: its permit name; '' if it starts without a permit; 0 if it waits although its limits allow
+-- a start; nil if it waits for a limit, or if the worker no longer owns it.
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
@@ -32,7 +33,8 @@ while at <= #ARGV do
   at = at + 9 + tonumber(size)
 end
 
--- Returns whether all limits of an item allow a start now, and whether all of them have headroom (see counts.lua).
+-- Returns two flags: whether all limits of the message allow a start now, and whether all of them have headroom (a high
+-- concurrency of which less than half is in use, see counts.lua).
 local function check_limits(item)
   local is_open, has_headroom = true, true
   for i = 2, #item do

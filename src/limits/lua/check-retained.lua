@@ -1,5 +1,5 @@
--- Checks the retained permits (`keepOrder`) that are due for a check. A permit is valid if its task's message is still
--- in `unacked` under the recorded field.
+-- With `keepOrder`, a task retains its permit (its share of a concurrency limit) while it is not running. This script
+-- checks that the message of each such task is still in `unacked`, under the field that the permit records.
 --
 -- KEYS  1 kept, 2 kept-checks, 3 unacked
 -- ARGV  1 prefix, 2... task id, `since` and field of each message that the caller has located
@@ -25,8 +25,9 @@ for i = 2, #ARGV, 3 do
 end
 if #ARGV > 1 then return {} end
 
--- Returns true if the permit's message is still in `unacked`. A message that joined a wait list without reclaiming its
--- permit does not count, because it would wait forever for its own permit.
+-- Returns true if the message of the task that retains this permit is still in `unacked`. Returns false for a message
+-- that is in a wait list unknown to the permit (`in_line` is unset): it would wait forever for the permit that its own
+-- task retains.
 local function is_valid(permit)
   if not permit.field or redis.call('HEXISTS', unacked_key, permit.field) == 0 then return false end
   return permit.in_line or not redis.call('ZSCORE', key_waiting(prefix, permit.q), permit.field)

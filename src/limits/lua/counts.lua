@@ -13,12 +13,12 @@
 --- @include "redis/lua/clock.lua"
 
 local prefix, clock = ARGV[1], tonumber(now)
--- A limit that opens within a millisecond counts as open, because the round-robin scores that one call assigns to wait
--- lists are spread over that millisecond.
+-- A limit that allows a start within the next millisecond is treated as allowing it now. The reason: ready wait lists
+-- are ordered round-robin by scores that lie up to a millisecond in the future.
 local soon = clock + 0.001
 
--- A limit has headroom if its concurrency is at least this high and less than half of it is in use. New tasks may then
--- bypass its wait list. Smaller limits keep tasks in order.
+-- A limit "has headroom" if its concurrency is at least this high and less than half of it is in use. New tasks may
+-- then start ahead of those that already wait for the limit. Under smaller limits, tasks start in order.
 local HEADROOM_CONCURRENCY = 20
 -- A rate limit catches up on starts that are up to MAX_LATENESS seconds late. While it catches up, the time between
 -- starts is PEAK_INTERVAL_RATIO times the normal interval.
@@ -65,8 +65,8 @@ local function count_of(limit_key)
   return count
 end
 
--- Returns the time at which the next task may start under a limit key, or math.huge if all permits are in use. The
--- second result is true if the limit has headroom.
+-- Returns the earliest time at which this limit lets another task start, or math.huge if its concurrency is used up.
+-- The second result is true if the limit has plenty of spare concurrency (see HEADROOM_CONCURRENCY).
 local function opens_at(limit_key)
   local count = count_of(limit_key)
   local limit, running = count.limit, count.running
@@ -75,7 +75,7 @@ local function opens_at(limit_key)
   return 0, running ~= nil and limit.concurrency >= HEADROOM_CONCURRENCY and running * 2 < limit.concurrency
 end
 
--- Acquires (`by` = 1) or releases (`by` = -1) a concurrency permit.
+-- Adds `by` (1 or -1) to the number of tasks that count against a concurrency limit.
 local function change_running(limit_key, by)
   local count = count_of(limit_key)
   count.change, count.is_freed = count.change + by, count.is_freed or by < 0

@@ -1,10 +1,10 @@
--- Periodic maintenance of a queue's wait lists. Renews the scores of waiting messages before the visibility timeout
--- sweep could restore them. Also rechecks a sample of closed wait lists, because a list that is wrongly closed would
--- stay blocked until the next task with its key arrives.
+-- Periodic maintenance of a queue's wait lists (messages that wait for a limit). Renews the messages' scores in
+-- `unacked_index`, so that the visibility timeout never restores them. Also rechecks a sample of the lists that are
+-- marked as blocked, because a wrongly marked list would stay blocked until the next task with its key arrives.
 --
 -- KEYS  1 unacked_index, 2 waiting:<queue>, 3 lines:<queue>, 4 backlog:<queue>
 -- ARGV  1 prefix, 2 queue, 3 JSON: limits to ignore, 4 '1' if the backlog list may be created
--- Returns { 1 if there is more to do, 1 if a wait list has opened }.
+-- Returns { 1 if there is more to do, 1 if a wait list was unblocked }.
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
@@ -28,9 +28,9 @@ end
 
 local leaders = {}
 
--- Returns true if the limit's wait list has an item that will promote the next item of the overflow list when it
--- leaves. That item can be missing, because workers of earlier releases take items without promoting. Long wait lists
--- are not searched and are assumed to have one.
+-- Returns true if the limit's wait list has a message with the same `fairBy` key as the overflow list. The overflow
+-- list advances only when that message leaves. It can be missing, because workers of earlier releases remove it without
+-- moving up the next one. Long wait lists are not searched and are assumed to have one.
 local function has_leader(overflow, limit_key)
   if not leaders[limit_key] then
     local items = redis.call('LRANGE', key_wait_list(prefix, queue, limit_key), 0, MAX_SCAN_LENGTH - 1)

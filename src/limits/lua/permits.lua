@@ -1,5 +1,5 @@
--- Starts a wait list item or makes it wait. A permit records what one task start has acquired from limits, so that it
--- can be released later.
+-- Helpers that start a limited task or add its message to a wait list. A task that starts gets a permit: a record of
+-- what it has used of its limits, so that this can be released later.
 --
 --   slots:<instance>   permit name -> MessagePack list of the limit keys whose concurrency it uses. For rate limits it
 --                      also has `starts`, by limit key. For `keepOrder` it has `id`, `ordered` and `q` (the queue).
@@ -10,8 +10,8 @@
 
 local new_permits = {}
 
--- Releases the permit that the item's task has retained for `keepOrder`, so that the item can reacquire it immediately.
--- Returns true if there was one.
+-- With `keepOrder`, a task keeps its share of the limit between attempts. This frees that share, so that the task's new
+-- message (`item`) can acquire it right away. Returns true if the task had kept one.
 local function reclaim_permit(item)
   return item.ordered ~= nil and release_retained(item.id) == item.ordered
 end
@@ -21,7 +21,8 @@ local function make_wait(queue, limit_key, item, is_first, has_retained)
   enqueue(queue, limit_key, item, is_first or (has_retained and item.ordered == limit_key))
 end
 
--- Acquires all limits of an item. Returns the permit name, or '' if there will be nothing to release.
+-- Counts a starting task against all its limits, and records this as a permit. Returns the permit's name, or '' if none
+-- of the limits restricts concurrency or rate.
 local function acquire_permit(queue, item, permit_name)
   local taken = {}
   for i = 2, #item do

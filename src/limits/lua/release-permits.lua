@@ -1,11 +1,11 @@
--- Releases permits of an instance, and opens the wait lists that were waiting for them. Safe to repeat after a lost
--- reply.
+-- Releases permits (tasks' shares of limits) of one worker process (`instance`), and unblocks the wait lists of those
+-- limits. Safe to repeat after a lost reply.
 --
 -- KEYS  1 slots:<instance> (its permits), 2 members, 3 slot-owners
 -- ARGV  1 prefix, 2 the instance if its permits may be released only when it is dead, otherwise '',
 --       3... for each permit: its name, '1' if the task ran, '1' if the task will be delivered again, and the queue
 --       of that delivery ('' for the same queue). If no permits are given, the first 500 are released with both flags.
--- Returns { number of remaining permits, or -1 if the instance is alive; the queues in which a wait list has opened }.
+-- Returns { number of remaining permits, or -1 if the instance is alive; the queues with an unblocked wait list }.
 
 --- @include "limits/lua/retained-permits.lua"
 --- @include "limits/lua/wait-lists.lua"
@@ -15,8 +15,8 @@ local permits_key, members_key, owners_key, dead = KEYS[1], KEYS[2], KEYS[3], AR
 if dead ~= '' and tonumber(redis.call('ZSCORE', members_key, dead) or 0) > now_seconds then return { -1, {} } end
 allow_when_full(permits_key)
 
--- Returns true if the permit's task is already at the front of its wait list, which can happen after a requeue.
--- Retaining the permit would then block the task itself.
+-- Returns true if the task's requeued message has already reached the front of its limit's wait list. Its share of the
+-- limit must then not be kept for `keepOrder`, because the message would wait for that very share.
 local function is_at_front(taken)
   local packed = redis.call('LINDEX', key_wait_list(prefix, taken.q, taken.ordered), 0)
   return packed and cmsgpack.unpack(packed).id == taken.id

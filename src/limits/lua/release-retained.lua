@@ -1,8 +1,8 @@
--- Releases the permit that a task has retained for `keepOrder`.
+-- Releases the share of a concurrency limit (the permit) that a `keepOrder` task has kept while it was not running.
 --
 -- KEYS  1 kept
 -- ARGV  1 prefix, 2 task id, 3 the permit's `since` value, or '' to match any
--- Returns the queues in which a wait list has opened.
+-- Returns the queues in which a waiting message may now start.
 
 --- @include "limits/lua/retained-permits.lua"
 --- @include "limits/lua/wait-lists.lua"

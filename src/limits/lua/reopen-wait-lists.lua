@@ -1,4 +1,4 @@
--- Opens the wait lists whose limit has been raised or removed.
+-- Unblocks the lists of messages that wait for a limit, after that limit has been raised or removed.
 --
 -- KEYS  1 lines:<queue>
 -- ARGV  1 prefix, 2 queue, 3 JSON: limits to ignore, 4... limit keys

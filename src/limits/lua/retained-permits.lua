@@ -18,8 +18,8 @@ local function retain_permit(id, limit_key, queue, field)
   change_running(limit_key, 1)
 end
 
--- Releases a task's retained permit. Returns its limit key, or nil if the task had none. If `since` is given, the
--- permit is released only if it was retained at that time.
+-- Releases the share of a limit that `retain_permit` kept for a task. Returns the limit key, or nil if nothing was
+-- kept. If `since` is given, the share is released only if `retain_permit` ran at that time.
 local function release_retained(id, since)
   local text = redis.call('HGET', key_retained(prefix), id)
   local permit = text and cjson.decode(text)

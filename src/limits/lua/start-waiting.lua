@@ -1,13 +1,13 @@
--- Takes messages from the open wait lists, round-robin, and makes the calling instance their owner.
+-- Hands messages that waited for a limit to the calling worker process (`instance`). Serves the open wait lists (those
+-- whose limit allows a start now) round-robin.
 --
 -- KEYS  1 unacked, 2 unacked_index, 3 held:<instance>, 4 member:<instance>, 5 slots:<instance>, 6 slot-owners
 -- ARGV  1 prefix, 2 instance, 3 maximum number of messages, 4 total bytes after which no more are taken,
 --       5 JSON: the maximum number of messages per task name, or false for a task that the worker will reject,
 --       6 JSON: limits to ignore, 7 JSON: backlog keys by queue, 8... queues
--- Returns { seconds until the next wait list opens or nil, { queue number, field, permit name, entry, ... },
---           { queue number, name of a task missing from ARGV 5, ... }, 1 if an open wait list was left to other workers
---           }.
--- The permit name is nil for a message that will not run and has therefore not acquired any limit.
+-- Returns { seconds until the next wait list opens or nil, { queue number, field, permit name, `unacked` value, ... },
+--           { queue number, name of a task missing from ARGV 5, ... }, 1 if an open list was left to other workers }.
+-- The permit name is nil for a message that will not run and therefore does not count against any limit.
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
@@ -46,8 +46,8 @@ local function is_wanted(number, task)
   return left == false or (left ~= nil and left > 0)
 end
 
--- Handles the item at the front of an open wait list: takes its message, or moves the item to the wait list of another
--- limit that blocks it. Returns true if the message was taken.
+-- Handles the first item of a wait list whose limit allows a start. Gives its message to the calling worker or, if
+-- another limit blocks it, moves it to that limit's wait list. Returns true if the worker got the message.
 local function start_or_move(number, queue, limit_key, item, task)
   local field, permit_name = item[1], false
   local will_run = wanted[task or ''] ~= false and not (item.expires and item.expires < clock)
@@ -71,8 +71,8 @@ local function start_or_move(number, queue, limit_key, item, task)
   return true
 end
 
--- Takes up to `share` messages from one wait list. Returns true if the list is open but has only tasks for other
--- workers. Such a list keeps its position in the round-robin order.
+-- Takes up to `share` messages from one wait list. Returns true if the limit allows a start, but the list has only
+-- tasks that this worker cannot take. Such a list keeps its position in the round-robin order.
 local function serve(number, queue, limit_key, share)
   local list_key, waiting_key = key_wait_list(prefix, queue, limit_key), key_waiting(prefix, queue)
   -- With a concurrency of 1, tasks must run in order. Stop at the first item that this worker cannot take.
@@ -108,8 +108,8 @@ local function serve(number, queue, limit_key, share)
   return false
 end
 
--- Takes messages from the open wait lists of one queue. Returns the number of open lists that were left for other
--- workers.
+-- Takes messages from those wait lists of a queue whose limit allows a start. Returns how many of these lists were left
+-- to other workers, because this worker cannot take their tasks.
 local function serve_queue(number, queue)
   local wait_lists_key, passed = key_wait_lists(prefix, queue), 0
   while has_budget() do
@@ -121,8 +121,9 @@ local function serve_queue(number, queue)
       examined = examined + 1
       local parent_limit = parent_limit_of(limit_key)
       if parent_limit then
-        -- This is an overflow list, which is normally closed. maintain-wait-lists.lua or a worker of an earlier release
-        -- has opened it, so close it again and promote its next item.
+        -- This is an overflow list (`fairBy`, see wait-lists.lua), which is never served directly.
+        -- maintain-wait-lists.lua or a worker of an earlier release has marked it as ready. Reset the mark, and move
+        -- its first item to the limit's wait list.
         redis.call('ZADD', wait_lists_key, '+inf', limit_key)
         promote(queue, parent_limit, limit_key)
       elseif serve(number, queue, limit_key, #open == 1 and max_count - count or 1) then

@@ -1,34 +1,34 @@
--- The wait lists, in which messages wait for a limit or for fair scheduling (`fairBy`). In these scripts, `queue` is a
--- queue name that is escaped for use in keys (see broker/base/keys.ts).
+-- The wait lists, in which messages wait for a limit or for fair scheduling (`fairBy`). A list is "open" while its
+-- limit allows a start. In these scripts, `queue` is a queue name that is escaped for use in keys (see
+-- broker/base/keys.ts).
 --
 --   line:<queue>:<limit key>  the wait list: the items that wait for the limit key, in order
 --   lines:<queue>             the limit keys that have a wait list, scored by when the next item may start
---                             (+inf: when a permit is released)
+--                             (+inf: not until a running task finishes)
 --   queues:<limit key>        the queues in which the limit key has a wait list
---   waiting:<queue>           the `unacked` fields of all waiting messages. This set is their owner for the fence. An
---   item
---                             whose field is missing here is stale, and is dropped when it reaches the front.
+--   waiting:<queue>           the `unacked` fields of all waiting messages; this set owns them (see fence.lua).
+--                             An item whose field is missing here is stale, and is dropped when it reaches the front.
 --
 -- An item is a MessagePack list of { field, limit keys... }. The limit keys are in the order: `fairBy` key, queue
 -- limit, task limit. An item may also have `task`, `expires` (Unix seconds) and, for `keepOrder`, the task's `id` and
 -- the `ordered` limit key. Workers of earlier releases neither write nor read these extra fields.
 --
 -- To combine `fairBy` with a limit, the limit's wait list contains only one item per `fairBy` key. The other items of
--- that key wait in a closed overflow list, named `behind/...`. When an item leaves the wait list, the next item of its
--- overflow list is promoted to the end of the wait list.
+-- that key wait in an overflow list, named `behind/...`, which is never open. When an item leaves the wait list, the
+-- next item of its overflow list is promoted to the end of the wait list.
 
 --- @include "limits/lua/counts.lua"
 
--- Waiting messages are scored this far in the future, so that the visibility timeout sweep does not restore them.
--- maintain-wait-lists.lua renews the scores.
+-- A waiting message stays in `unacked`. Its score in `unacked_index` is set this far in the future, so that the
+-- visibility timeout does not restore it. maintain-wait-lists.lua renews the scores.
 local AHEAD_SECONDS = 3600
 
 local function waiting_score() return string.format('%.6f', clock + AHEAD_SECONDS) end
 
 local score_offset = 0
 
--- Returns the score in `lines:<queue>` for a wait list that opens at the given time. A list that is already open is
--- placed after all other open lists, which results in round-robin order.
+-- Returns the score in `lines:<queue>` for a wait list whose next message may start at time `at`. If that is now, the
+-- score sorts after those of all other ready lists, which results in round-robin order.
 local function wait_list_score(at)
   if at == math.huge then return '+inf' end
   score_offset = math.min(score_offset + 1, 999)
@@ -60,8 +60,8 @@ local function remove_wait_list(queue, limit_key)
   redis.call('SREM', key_queues_of(prefix, limit_key), queue)
 end
 
--- Returns the name of the overflow list for the item's `fairBy` key under this limit key, or nil if fair scheduling
--- does not apply to the item there.
+-- Returns the name of the overflow list, in which an item waits while another with the same `fairBy` key is in this
+-- limit's wait list. Returns nil if fair scheduling does not apply to the item under this limit.
 local function overflow_name(item, limit_key)
   local fair_key = item[2]
   if fair_key == limit_key or item.ordered == limit_key or string.sub(fair_key, 1, 6) ~= 'turns/' then return nil end
@@ -86,8 +86,8 @@ local function enqueue(queue, limit_key, item, is_first)
   end
 end
 
--- Moves the next item of an overflow list to the limit's wait list. Skips up to 99 stale items, so that they do not use
--- up the key's round-robin share.
+-- Moves the next item of a `fairBy` key's overflow list to the limit's wait list. Drops up to 99 items whose message is
+-- no longer waiting, so that they do not use up the key's round-robin turns.
 local function promote(queue, limit_key, overflow)
   for left = 99, 0, -1 do
     local packed = redis.call('LPOP', key_wait_list(prefix, queue, overflow))
@@ -98,9 +98,10 @@ local function promote(queue, limit_key, overflow)
   end
 end
 
--- Returns the limit key that an item must wait for, or nil if the item can start. An item waits if a limit is closed,
--- or if a limit that it has not yet passed already has a wait list. `from` is the wait list that the item is leaving,
--- if any. With `has_retained` (it had a retained permit), the item bypasses the wait list of its `keepOrder` limit.
+-- Returns the limit key that an item must wait for, or nil if the item can start. A limit blocks the item if it allows
+-- no start now, or if other items already wait for it and this item has not had its turn there yet. `from` is the wait
+-- list that the item is leaving, if any. `has_retained` means that the task is first in its `keepOrder` order, so it
+-- bypasses that limit's wait list.
 local function blocking_limit(item, from, has_retained)
   local ordered = item.ordered
   if ordered and ordered ~= from then
@@ -119,7 +120,8 @@ local function blocking_limit(item, from, has_retained)
   return nil
 end
 
--- Lowers the score of a wait list if its limit now opens earlier than scheduled. Returns true if the score changed.
+-- Moves a wait list's scheduled time (its score) forward if its limit now allows an earlier start. Returns true if the
+-- score changed.
 local function reopen(queue, limit_key)
   local score = tonumber(redis.call('ZSCORE', key_wait_lists(prefix, queue), limit_key) or 0)
   if score <= soon or opens_at(limit_key) + 0.001 >= score then return false end
@@ -127,8 +129,8 @@ local function reopen(queue, limit_key)
   return true
 end
 
--- Writes the changed counters and reopens the affected wait lists. Call this at the end of a script. Returns the queues
--- in which a wait list has opened.
+-- Writes the changed counters, and reschedules the wait lists of limits that have gained capacity. Call this at the end
+-- of a script. Returns the queues in which a waiting message may now start earlier.
 local function commit()
   local opened, is_listed = {}, {}
   for _, limit_key in ipairs(write_counts()) do

@@ -22,7 +22,7 @@ export interface UniqueMessage {
 
 /** A message of a unique task that a worker has received. */
 export interface UniqueCall extends UniqueMessage {
-  /** The worker's instance id, or '' if this worker did not acquire the key itself. */
+  /** The id of this worker process, or '' if it did not acquire the unique key itself. */
   readonly instance: string;
   readonly onDuplicate: OnDuplicate;
   readonly isUntilStarted: boolean;
@@ -41,11 +41,17 @@ export interface EnteringCall extends UniqueCall {
   readonly continues?: boolean;
   /** Id of the job that this call resumes. */
   readonly predecessor?: string | undefined;
-  /** True after a Redis outage, when an expired lease does not prove that a worker is dead. */
+  /** True shortly after a Redis outage, when live workers may look dead because they could not renew their leases. */
   readonly isUnsure?: boolean;
-  /** Result of the search for the holder's message, if the script's previous reply requested one. */
+  /**
+   * Set if the script's previous reply asked for a search: whether the message of the call that holds the key was
+   * found.
+   */
   readonly searched?: { readonly token: string; readonly isFound: boolean };
-  /** True if the joined task from the script's previous reply never stored an outcome. */
+  /**
+   * True if the script's previous reply said to share another task's outcome ('join' mode), but that task never stored
+   * one.
+   */
   readonly hasNoOutcome?: boolean;
 }
 
@@ -73,8 +79,8 @@ export interface OutgoingMessage extends UniqueMessage {
 }
 
 /**
- * The holder of a unique key whose message is not in `unacked`. Only a search of the queues can show whether the
- * message still exists.
+ * A call that holds a unique key, but whose message is not in `unacked`. Only a search of the queues can show whether
+ * the message still exists.
  */
 export interface UnseenHolder {
   readonly id: string;
@@ -83,7 +89,10 @@ export interface UnseenHolder {
   readonly token: string;
 }
 
-/** How long to park a message: the delay in seconds, and the wake-up time by Redis' clock. */
+/**
+ * How long a message waits in Redis before it is checked again: the delay in seconds, and the wake-up time by Redis'
+ * clock.
+ */
 export interface ParkDelay {
   readonly seconds: number;
   readonly until: number;
@@ -97,8 +106,8 @@ export type EnterResult =
   | { readonly kind: 'duplicate'; readonly of: string }
   | ({ readonly kind: 'wait'; readonly hasWoken: boolean } & ParkDelay)
   /**
-   * The joined call has finished. If its outcome is not stored yet, check again after `seconds`. If `seconds` is 0, the
-   * outcome will never be stored.
+   * The call shares the outcome of task `of` ('join' mode), which has finished. If that outcome is not stored yet,
+   * check again after `seconds`. If `seconds` is 0, it will never be stored.
    */
   | ({ readonly kind: 'ended'; readonly of: string; readonly isStored: boolean } & ParkDelay);
 
@@ -154,7 +163,10 @@ export const ENTER_UNIQUE = defineBatch({
   },
 });
 
-/** Returns, for each parked message, whether it was woken in the meantime and is already due. */
+/**
+ * Runs after messages were stored in Redis to wait for a unique key. Returns for each whether it was woken in the
+ * meantime and is therefore already due.
+ */
 export const PARKED_UNIQUE = defineBatch({
   file: 'limits/unique/lua/unique-parked.lua',
   values: ({ key, id, tag }: UniqueMessage) => [key, id, tag],
@@ -167,7 +179,7 @@ export const BEGIN_UNIQUE = defineBatch({
   parseReply: ([word]) => ({ mayStart: word !== 'lost', isAwaited: word === 'awaited' }),
 });
 
-/** Releases unique keys. Returns, for each call, whether the key's waiters should be woken. */
+/** Releases unique keys. Returns, for each call, whether other calls wait for its key and should be woken. */
 export const RELEASE_UNIQUE = defineBatch({
   file: 'limits/unique/lua/unique-release.lua',
   values: (call: ReleasingCall) => [...callValues(call), call.run, call.storesOutcome],
@@ -183,7 +195,7 @@ export const SEND_UNIQUE = defineBatch({
   parseReply: () => undefined,
 });
 
-/** Wakes one page of a key's waiters. Returns the next cursor. */
+/** Makes one page of the messages that wait for a unique key due immediately. Returns the next cursor. */
 export const WAKE_UNIQUE = defineScript({
   file: 'limits/unique/lua/unique-wake.lua',
   call: (keys: BrokerKeys, key: string, cursor: string, joined: string) => withRecords(keys, key, cursor, joined),

@@ -2,9 +2,9 @@
  * Manages the keys of the task option `unique` for a worker. The rules are in docs/write/unique.md, and
  * lua/unique-enter.lua implements them.
  *
- * A key is not a lock. It is held only while the holder's message exists in Redis or its task is running, so a message
- * that was purged or run by a Python worker blocks nothing. A search that wrongly misses a message is also harmless:
- * the next call acquires the key, and the missed call finds the key taken when it arrives.
+ * A key is not a lock. A call holds it only while the call's message exists in Redis or its task is running, so a
+ * message that was purged or run by a Python worker blocks nothing. If the search for that message wrongly misses it,
+ * no harm is done: the next call acquires the key, and the missed call finds the key taken when it arrives.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Place, PlaceSettings } from '../../broker/places/place.ts';
@@ -21,14 +21,22 @@ const MAX_SHOWN = 200;
 const LIVE_PLACES: readonly Place[] = ['queued', 'arriving', 'held', 'parked', 'limited'];
 
 export class Uniques {
-  /** Records that the holder of a key is starting to run. */
+  /** Records that the task that holds a unique key is starting to run. */
   readonly begin;
-  /** Releases the key of a finished message. Resolves to true if the key's waiters should be woken. */
+  /**
+   * Releases the unique key of a finished task. Resolves to true if other calls wait for the key and should be woken.
+   */
   readonly release;
-  /** Must be called after a waiting call's message has been parked. Resolves to true if the message is already due. */
+  /**
+   * Must be called after a message was stored in Redis to wait for its unique key. Resolves to true if the message was
+   * woken in the meantime and is already due.
+   */
   readonly parked;
   readonly #enter;
-  /** Checks whether a holder's message still exists. Concurrent checks share one search. */
+  /**
+   * Checks whether the message of the call that holds a key still exists. Concurrent checks share one search of the
+   * queues.
+   */
   readonly #search: Batcher<UnseenHolder, boolean>;
   readonly #redis: RedisPort;
   readonly #keys: BrokerKeys;
@@ -65,9 +73,9 @@ export class Uniques {
   }
 
   /**
-   * Makes the parked messages that wait for a key due immediately.
+   * Makes the messages that wait in Redis for a unique key due immediately.
    *
-   * @param joined - a task id. If given, waiters that have joined a different task are not woken.
+   * @param joined - a task id. If given, calls that wait for the outcome of a different task are not woken.
    */
   async wake(key: string, joined = ''): Promise<void> {
     let cursor = '0';
@@ -76,8 +84,8 @@ export class Uniques {
   }
 
   /**
-   * Deletes holders whose message or run no longer exists, for keys that no later call requests. Continues with the
-   * next page as long as it finds holders to delete.
+   * Frees unique keys whose task is neither queued nor running anymore. Otherwise such a key would stay until another
+   * call requests it. Scans page by page, and stops at the first page with nothing to free.
    */
   async sweep(isUnsure: boolean): Promise<void> {
     for (let deleted = 1; deleted > 0;) {
@@ -85,8 +93,9 @@ export class Uniques {
       const { unseen } = page;
       const counts =
         unseen.length === 0 ? null : await this.#places.count([...new Set(unseen.map(({ queue }) => queue))]);
-      // Search only if the holder is old or its queue is empty. In a non-empty queue the message most likely still
-      // exists, and the search would be slow. Holders written by earlier releases have no queue name.
+      // Search for the message that holds a key only if it is over a day old or its queue is empty. In a non-empty
+      // queue it most likely still exists, and the search would be slow. Earlier releases did not record the queue
+      // name.
       const toSearch = unseen.filter(({ queue, isOld }) => isOld || (queue !== '' && counts?.get(queue)?.queued === 0));
       const exist = await this.#exist(toSearch);
       const missing = toSearch.filter((_, i) => exist[i] === false);
@@ -110,7 +119,7 @@ export class Uniques {
 }
 
 /**
- * Returns the unique key that a parked message waits for, and the id of the task that blocks it. Returns null if the
+ * Returns the unique key that a postponed message waits for, and the id of the task that blocks it. Returns null if the
  * message is not waiting for a key.
  */
 export function blockerOf(

@@ -1,6 +1,6 @@
 /**
- * Canvas operations (callbacks, errbacks, chains and chords) that run when a task is settled. Tasks are sent on behalf
- * of the finished task, so they have it as their parent and are listed among its children.
+ * Canvas operations (callbacks, errbacks, chains and chords) that run when a task has finished. Follow-up tasks are
+ * sent on behalf of the finished task, so they have it as their parent and are listed among its children.
  */
 import type { WireException } from '../../protocol/exceptions.ts';
 import { plainValue } from '../../protocol/serializers/json.ts';

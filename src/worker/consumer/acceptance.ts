@@ -1,8 +1,8 @@
 /**
- * The last steps between getting a slot and running the handler. Counterparts: Request.execute_using_pool and
+ * The last steps between getting a pool slot and running the handler. Counterparts: Request.execute_using_pool and
  * on_accepted in celery/worker/request.py, 5.6.3.
  *
- * - If a gate stops the request (gates.ts), the task does not start.
+ * - If one of the final checks in gates.ts fails, the task does not start.
  * - If a redelivered task already succeeded, it is acknowledged and does not start.
  * - With early acknowledgement, the task starts once Redis has confirmed the ack.
  * - With late acknowledgement, it starts immediately, and `Settlement.settle` acknowledges it after the run.
@@ -61,8 +61,8 @@ export class Acceptance {
     this.#storeStarted(request);
     if (request.acksLate) return request.delivery.whenClaimSent();
     request.isAcknowledged = true;
-    // The ack resolves to false if this worker lost its lease. Another worker may then own the message, so the task
-    // must not start here.
+    // The ack resolves to false if other workers considered this one dead and requeued its messages. Another worker may
+    // then run the task, so it must not start here.
     request.acknowledging = request.delivery.ack();
     return request.acknowledging;
   }

@@ -49,9 +49,15 @@ export interface ConsumerPorts {
   readonly nodename: string;
   readonly channel: Channel;
   readonly broker: BrokerSettings;
-  /** Returns this worker's current instance ID, which changes if it rejoins after losing its lease. */
+  /**
+   * Returns the ID under which this worker process is registered in Redis. It changes if the worker was considered dead
+   * and registers again.
+   */
   readonly instance: () => string;
-  /** Returns those of the given worker instances that only lost their lease and did not crash. */
+  /**
+   * Given IDs of worker processes that were considered dead, returns those that turned out to be alive and so did not
+   * crash.
+   */
   readonly outlived: (instances: readonly string[]) => Promise<string[]>;
   /** Aborted when the worker stops. */
   readonly stopSignal: AbortSignal;
@@ -59,9 +65,9 @@ export interface ConsumerPorts {
   readonly pool: Pool;
   readonly runtime: TaskRuntime<Celeriac>;
   readonly rateLimits: RateLimits;
-  /** Returns the gate for distributed limits, or undefined if no task or queue has limits. */
+  /** Returns the check that enforces the limits shared by all workers, or undefined if no task or queue has limits. */
   readonly limits: () => LimitGate | undefined;
-  /** Returns the gate for unique tasks, or undefined if no task has the `unique` option. */
+  /** Returns the check that enforces the `unique` task option, or undefined if no task has that option. */
   readonly unique: () => UniqueGate | undefined;
   readonly events: TaskEvents;
   readonly observer: TaskObserver | undefined;
@@ -69,9 +75,9 @@ export interface ConsumerPorts {
   /** The content types that are accepted. */
   readonly accept: ReadonlySet<string>;
   readonly maxBodyBytes: number;
-  /** Parks a message in Redis until its ETA, given in Unix seconds. */
+  /** Leaves a message in Redis, owned by no worker, until its ETA (Unix seconds). */
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
-  /** Requeues a request that was still being admitted when the worker began to stop. */
+  /** Requeues a request whose checks before the start were still in progress when the worker began to stop. */
   readonly requeue: (request: Request) => Promise<void>;
   /**
    * Requeues a message whose task is not registered here, for another worker on the queue. Returns false if no worker
@@ -93,7 +99,10 @@ export interface Consumer {
   readonly cleanupHooks: CleanupHooks;
   readonly revoked: RevokedMessages;
   readonly settlement: Settlement;
-  /** Handles jobs. Undefined without a result backend, because job state is stored there. */
+  /**
+   * Handles jobs (tasks that can be paused and resumed). Undefined without a result backend, because job state is
+   * stored there.
+   */
   readonly jobs: JobGate | undefined;
 }
 

@@ -29,26 +29,25 @@ export interface DispatcherOptions {
   /** Returns true if no other worker consumes this worker's queues. @defaultValue false */
   readonly isAlone?: () => boolean;
   /**
-   * Returns the number of requests that wait for a `rate_limit` token and count against the prefetch
-   * limit.
+   * Returns the number of requests that wait for a `rate_limit` token and count against the prefetch limit.
    * @defaultValue 0
    */
   readonly limited?: () => number;
   /**
-   * Returns the number of requests awaiting an admission decision from Redis. Each may need a slot
-   * shortly.
+   * Returns the number of received requests that are waiting for a check in Redis, such as a limit check. Each may need
+   * a slot shortly.
    * @defaultValue 0
    */
   readonly admitting?: () => number;
   /**
-   * Returns true if prefetching is pointless because a limit is full and new messages would only join its wait
-   * list.
+   * Returns true if prefetching is pointless, because messages of limited tasks would only be sent back to wait in
+   * Redis.
    * @defaultValue false
    */
   readonly skipsPrefetch?: () => boolean;
   /**
-   * Returns true if a message on a limit's wait list may be ready to start. Such messages get every second
-   * slot.
+   * Returns true if a message that waits in Redis for a limit may be ready to start. Such messages get every second
+   * free slot.
    * @defaultValue false
    */
   readonly hasDueWaiters?: () => boolean;
@@ -86,7 +85,10 @@ export class Dispatcher {
   #lateAckCount = 0;
   #reservedAt = 0;
   #isFilling = true;
-  /** True if the next free slot goes to a message from a limit's wait list, provided one can start. */
+  /**
+   * True if the last task that started was not subject to a limit. The next free slot then goes to a message that waits
+   * in Redis for a limit, provided one can start.
+   */
   #isWaitListTurn = false;
   #stopped = false;
   #abandoned = false;
@@ -123,8 +125,8 @@ export class Dispatcher {
   }
 
   /**
-   * The number of slots available to messages from limit wait lists: free slots that no reserved request needs, plus
-   * every second slot when both compete.
+   * The number of slots available to messages that wait in Redis for a limit: the free slots that no prefetched request
+   * needs or, if both compete, every second slot.
    */
   get spareSlots(): number {
     if (this.#stopped || this.#options.crashIsolation.isBlocking) return 0;
@@ -143,8 +145,8 @@ export class Dispatcher {
 
   reserve(request: Request): void {
     const { permit, isDue } = request.delivery;
-    // A request with a limit permit goes first, because other tasks are waiting for that permit. It goes last if it got
-    // the permit without waiting and no slot is free.
+    // A request that already counts against a limit (it has a permit) goes first, because it blocks other tasks while
+    // it waits. Exception: it goes last if it never had to wait for the limit and no slot is free.
     if (permit === null || !(isDue || this.#running < this.#options.pool.capacity)) {
       this.#options.state.reserve(request, 'last');
     } else {
@@ -204,7 +206,10 @@ export class Dispatcher {
     this.#options.changed();
   }
 
-  /** Settles a running task with this outcome and frees its slot. The handler's own outcome is ignored. */
+  /**
+   * Finishes a running task with this outcome and frees its slot, without waiting for the handler. The handler's own
+   * outcome is ignored.
+   */
   async forceSettle(request: Request, outcome: Outcome): Promise<void> {
     if (this.#abandoned || !endRun(request)) return;
     const { failed } = this.#options;
@@ -222,7 +227,8 @@ export class Dispatcher {
   }
 
   /**
-   * Stops starting tasks, and resolves when the running ones are settled. Waiting requests stay in `state.reserved`.
+   * Stops starting tasks, and resolves when the running ones have finished and their outcomes are stored. Waiting
+   * requests stay in `state.reserved`.
    */
   async stop(): Promise<void> {
     this.#stopped = true;
@@ -232,7 +238,8 @@ export class Dispatcher {
   }
 
   /**
-   * Stops without settling the running tasks. The caller requeues their messages, unless they were acknowledged early.
+   * Stops without waiting for the running tasks or storing their outcomes. The caller requeues their messages, unless
+   * they were acknowledged early.
    */
   abandon(): void {
     this.#stopped = true;
@@ -252,7 +259,10 @@ export class Dispatcher {
     }
   }
 
-  /** Removes and returns the next reserved request, unless crash isolation prevents it from starting. */
+  /**
+   * Removes and returns the next reserved request. Returns undefined if there is none, or if it must wait so that a
+   * task that may have crashed a worker can run alone.
+   */
   #next(): Request | undefined {
     const { state, crashIsolation } = this.#options;
     const next = state.reserved[0];
@@ -264,7 +274,7 @@ export class Dispatcher {
   }
 
   /**
-   * Accepts, runs and settles a request that has a slot. Never rejects.
+   * Starts a request that has a slot, runs it and stores its outcome. Never rejects.
    *
    * This is deliberately one function with few promises. Each promise costs about a microsecond on the hot path,
    * because the task's async context must be tracked across every await.
@@ -280,8 +290,8 @@ export class Dispatcher {
       if (!(typeof accepted === 'boolean' ? accepted : await accepted)) return;
       const turn = pool.turn?.();
       if (turn !== undefined) await turn;
-      // A cold shutdown requeues the message. `request.acknowledging` is still set, so the shutdown also undoes an
-      // early ack.
+      // A cold shutdown began while this request was waiting, so do not run it. The shutdown requeues the message, even
+      // after an early ack, because `request.acknowledging` is still set.
       if (this.#isAbandoned()) return;
       if (turn !== undefined) request.startedAt = Date.now() / 1000;
       started(request);
@@ -330,7 +340,7 @@ export class Dispatcher {
     return consumer().settlement.settle(request, outcome);
   }
 
-  /** Frees the slot, so that the next task can start while this one is being settled. */
+  /** Frees the slot, so that the next task can start while this one's outcome is being stored. */
   #releaseSlot(): void {
     this.#running -= 1;
     this.#unsettled += 1;

@@ -1,12 +1,14 @@
-/** Adjusts a run's outcome for events that occurred while the handler was running: a lost lease or a revoke. */
+/**
+ * Adjusts a run's outcome if, while the handler was running, the task was revoked or this worker was considered dead.
+ */
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 
 export function finalOutcome(request: Request, outcome: Outcome, state: WorkerState): Outcome {
   if (outcome.kind !== 'retry' && outcome.kind !== 'failure') return outcome;
-  // The worker aborted the handler after losing its lease, so requeue the task instead of failing it. The requeue is a
-  // no-op if another worker already owns the message.
+  // Other workers considered this one dead and gave away the task's share of a limit, so the handler was aborted. That
+  // is not the task's fault, so requeue it. The requeue is a no-op if another worker already owns the message.
   if (request.hasLostPermit && !request.isAcknowledged)
     return {
       kind: 'rejected',
@@ -14,7 +16,8 @@ export function finalOutcome(request: Request, outcome: Outcome, state: WorkerSt
       requeue: true,
       runtimeSeconds: outcome.runtimeSeconds,
     };
-  // The task was revoked, but its ID is no longer in the workers' revoked set, so a retry would run. Revoke it now.
+  // The task was revoked during this run, but its ID has since dropped out of the revoked set. Nothing would stop the
+  // retry from running, so end the task as revoked instead.
   if (outcome.kind === 'retry' && request.isRevoked && !state.isRevoked(request.headers))
     return { kind: 'revoked', reason: 'revoked', signum: null };
   return outcome;

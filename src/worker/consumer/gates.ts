@@ -1,9 +1,9 @@
 /**
- * Defines the ordered admission checks (gates) that a request passes before it starts.
+ * Defines the ordered checks ("gates") that a request passes before it starts.
  *
- * A gate either lets the request continue or takes over its message, by settling the task (`Settlement.settle`) or
- * leaving the message in Redis. A message that is delivered again passes all gates again. For a task without options,
- * each gate is one synchronous check.
+ * A gate either lets the request continue or takes over its message: it ends the task without a run
+ * (`Settlement.settle`), or leaves the message waiting in Redis. A message that is delivered again passes all gates
+ * again. For a task without options, each gate is one synchronous check.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { Background } from '../../util/async/background.ts';
@@ -30,20 +30,23 @@ export interface GatesPorts {
   readonly background: Background;
   /** Undefined without a result backend. */
   readonly jobs: JobGate | undefined;
-  /** Returns the gate for unique tasks, or undefined if no task has the `unique` option. */
+  /** Returns the check that enforces the `unique` task option, or undefined if no task has that option. */
   readonly unique: () => UniqueGate | undefined;
-  /** Returns the gate for distributed limits, or undefined if no task or queue has limits. */
+  /** Returns the check that enforces the limits shared by all workers, or undefined if no task or queue has limits. */
   readonly limits: () => LimitGate | undefined;
   readonly rateLimits: RateLimits;
   readonly pythonLocks: Pick<PythonLocks, 'starting'>;
   /** The `celeriac_max_crashes` setting. */
   readonly maxCrashes: number;
-  /** Returns those of the given worker instances that only lost their lease and did not crash. */
+  /**
+   * Given IDs of worker processes that were considered dead, returns those that turned out to be alive and so did not
+   * crash.
+   */
   readonly outlived: (instances: readonly string[]) => Promise<string[]>;
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
   /** Adds the request to those waiting for a free slot (`Dispatcher.reserve`). */
   readonly reserve: (request: Request) => void;
-  /** Called when a gate has finished an asynchronous check, which lowers `Gates.pending`. */
+  /** Called when an asynchronous check of a request has finished, which lowers `Gates.pending`. */
   readonly onDecided: () => void;
 }
 
@@ -59,7 +62,7 @@ export class Gates {
     (request) => this.#waitForRateLimit(request),
   ];
 
-  // After the gates above, the request waits for a slot (dispatcher.ts). The gates below run once it has one.
+  // After the checks above, the request waits for a pool slot (dispatcher.ts). The checks below run once it has one.
 
   readonly #withSlot: readonly ((request: Request) => GateResult)[] = [
     (request) => this.#checkBeforeStart(request),
@@ -67,7 +70,7 @@ export class Gates {
     (request) => this.#checkCrashLimit(request),
     (request) => this.#ports.unique()?.begin(request) ?? true,
     (request) => this.#ports.pythonLocks.starting(request),
-    // Check again for a revoke or expiry, because the gates above may have waited for Redis.
+    // Check again for a revoke or expiry, which may have happened while the checks above waited for Redis.
     (request) => this.#checkBeforeStart(request),
   ];
 
@@ -78,14 +81,14 @@ export class Gates {
     this.#ports = ports;
   }
 
-  /** The number of requests for which a gate is waiting for Redis. Each may need a slot shortly. */
+  /** The number of received requests that are waiting for a check in Redis. Each may need a slot shortly. */
   get pending(): number {
     return this.#pending.size;
   }
 
   /**
-   * Runs the gates that come before slot assignment, then reserves the request. Returns a promise only if a gate is
-   * asynchronous.
+   * Runs the checks for a newly received request and, if it passes, queues it for a free slot. Returns a promise only
+   * if a check is asynchronous.
    */
   admit(request: Request): Promise<void> | undefined {
     for (let gate; (gate = this.#onArrival[request.gatesPassed]) !== undefined;) {
@@ -99,7 +102,10 @@ export class Gates {
     return undefined;
   }
 
-  /** Continues admission after a gate that returned `LATER` has made its decision. */
+  /**
+   * Called with the decision of a check that postponed it by returning `LATER`. Runs the remaining checks if the
+   * request passed.
+   */
   resume(request: Request, passes: boolean): void {
     const { cleanupHooks, background } = this.#ports;
     if (!passes) {
@@ -110,7 +116,7 @@ export class Gates {
     if (pending !== undefined) background.run('admitting a task', pending);
   }
 
-  /** Runs the remaining gates for a request that has been assigned a slot. Returns true if the task may start. */
+  /** Runs the remaining checks for a request that has been assigned a slot. Returns true if the task may start. */
   mayStart(request: Request, from = 0): GateResult {
     for (let at = from, gate; (gate = this.#withSlot[at]) !== undefined; at += 1) {
       const gateResult = gate(request);
@@ -120,7 +126,10 @@ export class Gates {
     return true;
   }
 
-  /** Settles a revoked or expired request in the background. The request must not have a slot or be reserved. */
+  /**
+   * Ends a revoked or expired request in the background, without running it. The request must neither have a slot nor
+   * be queued for one.
+   */
   discard(request: Request, reason: 'revoked' | 'expired'): void {
     this.#finishInBackground(
       request,
@@ -133,7 +142,7 @@ export class Gates {
     return this.#discardReason(request) !== null;
   }
 
-  /** Resolves when no gate is waiting for Redis. */
+  /** Resolves when no request is waiting for a check in Redis. */
   async idle(): Promise<void> {
     while (this.#pending.size > 0) await Promise.allSettled(this.#pending);
   }
@@ -185,8 +194,8 @@ export class Gates {
   }
 
   /**
-   * Requeues the message if too many tasks of its type already wait for `rate_limit`. This must run before the gates
-   * that acquire keys or permits.
+   * Requeues the message if too many tasks of its type already wait for `rate_limit`. This must run before the task
+   * acquires a unique key or a share of a limit.
    */
   #hasRoomUnderRateLimit(request: Request): GateResult {
     return this.#ports.rateLimits.requeueIfFull(request)?.then(() => false) ?? true;
@@ -198,11 +207,12 @@ export class Gates {
   }
 
   /**
-   * Parks a message until its ETA. Differs from Celery: the message waits in Redis instead of in memory, so it does not
-   * count against the prefetch and survives this worker.
+   * Leaves a message in Redis until its ETA. Differs from Celery, where it waits in memory: here it does not count
+   * against the prefetch and survives this worker.
    */
   #waitForEta(request: Request): GateResult | typeof LATER {
-    // A unique task must own its key while it waits, so the unique gate parks it instead.
+    // A unique task must hold its key while it waits for its ETA. Let it pass: the next check acquires the key and then
+    // postpones the message.
     if (request.type.definition.options.unique !== undefined) return true;
     const parked = this.#ports.park(request.delivery, Number(request.etaMs) / 1000);
     return this.#finishInBackground(request, 'parking a message', parked);
@@ -233,8 +243,8 @@ export class Gates {
     return this.#ports.outlived(crashes.alone).then(async (alive) => {
       if (alive.length === 0) await this.#ports.settlement.settle(request, { kind: 'poison', crashes });
       else {
-        // Some recorded crashes were only lost leases of workers that are still alive. Requeue the message without
-        // those entries.
+        // Some of the recorded crashes did not happen: those workers were considered dead but are alive. Requeue the
+        // message with a corrected crash history.
         request.isAcknowledged = true;
         await request.delivery.requeue({ ...crashes, alone: crashes.alone.filter((each) => !alive.includes(each)) });
       }

@@ -23,7 +23,10 @@ export interface OptionalGatesOptions {
   readonly dispatcher: () => Dispatcher;
   readonly rateLimits: () => RateLimits;
   readonly isUnknownEverywhere: (queue: string, task: string) => boolean;
-  /** Called with the limit permits that other workers released because they considered this worker dead. */
+  /**
+   * Called with the permits (running tasks' shares of a limit) that other workers released because they considered this
+   * worker dead.
+   */
   readonly lost: (slots: ReadonlySet<string>) => void;
   /** `consumer` and `backend` are available only after the worker has started. */
   readonly consumer: () => Consumer;
@@ -43,12 +46,12 @@ export class OptionalGates {
     this.#options = options;
   }
 
-  /** The gate for distributed limits. Undefined if no task or queue has such limits. */
+  /** Enforces the limits shared by all workers. Undefined if no task or queue has such limits. */
   get limits(): LimitGate | undefined {
     return this.#limits;
   }
 
-  /** The gate for unique tasks. Undefined if no task has the `unique` option. */
+  /** Enforces the `unique` task option. Undefined if no task has that option. */
   get unique(): UniqueGate | undefined {
     return this.#unique;
   }
@@ -62,7 +65,10 @@ export class OptionalGates {
     if (tasks.some(({ unique }) => unique !== undefined)) await this.#openUnique();
   }
 
-  /** Opens the limit gate once. If that fails, for example with a Redis error, the next call tries again. */
+  /**
+   * Sets up the enforcement of shared limits, once. If that fails, for example with a Redis error, the next call tries
+   * again.
+   */
   setupLimits(): Promise<LimitGate> {
     this.#limitsOpening ??= this.#createLimits().catch((error: unknown) => {
       this.#limitsOpening = undefined;
@@ -71,12 +77,12 @@ export class OptionalGates {
     return this.#limitsOpening;
   }
 
-  /** Resolves when all pending permit requests have been decided. */
+  /** Resolves when Redis has answered all pending limit checks. */
   async idle(): Promise<void> {
     await this.#limits?.idle();
   }
 
-  /** Closes both gates during shutdown, after all tasks have stopped. */
+  /** Stops enforcing limits and unique keys. Called during shutdown, after all tasks have stopped. */
   async close(): Promise<void> {
     try {
       await this.#limits?.close();
@@ -85,7 +91,7 @@ export class OptionalGates {
     }
   }
 
-  /** Closes both gates immediately, without sending anything to Redis. */
+  /** Like `close`, but immediate: nothing is sent to Redis. */
   destroy(): void {
     this.#limits?.destroy();
     this.#unique?.close();

@@ -139,7 +139,8 @@ export class Receiver {
       },
     };
     const reject = (): Promise<void> => this.#options.rejectUnknown(delivery, identity, new NotRegisteredError(task));
-    // The message may be requeued for other workers, which requires it to be in `unacked` first.
+    // The message may have to be requeued for other workers. That works only from `unacked`, so wait if it was just
+    // popped and has not been recorded there yet.
     return delivery.isArriving ? delivery.whenHeld().then(reject) : reject();
   }
 

@@ -1,11 +1,11 @@
 /**
- * Applies revokes directly to messages. The set of revoked IDs is limited in age and size, but a message can wait for
- * weeks.
+ * Applies a revoke to the task's message right away. Checking the set of revoked IDs when the task starts is not
+ * enough: that set is limited in age and size, but a message can wait for weeks.
  *
- * A revoked task that waits for its ETA, a limit permit or a `rate_limit` token is discarded immediately. A running
+ * A revoked task that waits for its ETA, a shared limit or a `rate_limit` token is discarded immediately. A running
  * task is only marked as revoked. A task that waits for a slot is also only marked, so monitors see it until its turn,
- * as with a Python worker. The exception is a task that owns a permit or unique key, which is discarded because it
- * blocks other tasks.
+ * as with a Python worker. The exception is a task that counts against a limit or holds a unique key, which is
+ * discarded because it blocks other tasks.
  */
 import type { Channel } from '../../broker/channel.ts';
 import { RevokeSearch } from '../../broker/control/revoke-search.ts';
@@ -44,7 +44,7 @@ export class RevokedMessages implements CleanupHook {
       signal,
       queues: () => (channel.isConsuming ? channel.queues : null),
       isRevoked: (message) => this.#isRevoked(message),
-      // Deliver the revoked messages to this worker, whose gates then discard them.
+      // Deliver the revoked messages to this worker, which discards them on arrival.
       found: (messages) => channel.deliverNow(messages),
     });
   }
@@ -68,8 +68,8 @@ export class RevokedMessages implements CleanupHook {
   }
 
   /**
-   * Fetches and discards a revoked, re-parked message at the given time. A worker with no free slots would otherwise
-   * not fetch it when it is due. Never rejects.
+   * At the given time, fetches and discards a revoked message that was put back in Redis to wait until then. A worker
+   * with no free slots would otherwise not fetch it when it is due. Never rejects.
    */
   async endAt(id: string, atMs: number): Promise<void> {
     const { signal } = this.#ports;

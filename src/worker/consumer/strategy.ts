@@ -50,7 +50,9 @@ export function createStrategy(type: TaskType, { gates, hostname, timezone, read
 }
 
 /**
- * Parses a time header into Unix milliseconds. @param zone - time zone for a string without an offset, or null for UTC.
+ * Parses a time header into Unix milliseconds.
+ *
+ * @param zone - time zone for a string without an offset, or null for UTC.
  */
 function parseTimeHeader(name: string, value: string | number | null, zone: string | null): number | null {
   if (value === null || value === '') return null;

@@ -1,6 +1,7 @@
 /**
- * Entry point of the fallback responder thread (see fallback-responder.ts). The lease thread starts it. It exits when
- * the lease thread stops it or exits itself.
+ * Entry point of the thread that sends heartbeats and answers `ping` while the worker's event loop is blocked (see
+ * fallback-responder.ts). It is started by the lease thread, which keeps the worker registered as alive in Redis. It
+ * exits when the lease thread stops it or exits itself.
  */
 import { loadavg } from 'node:os';
 import { workerData } from 'node:worker_threads';

@@ -1,8 +1,8 @@
 /**
  * Configures a thread that responds on behalf of a worker whose event loop is blocked, for example by a task in the
- * async or solo pool. The thread sends heartbeats and replies to `ping`, so that monitors can see that the worker is
- * alive. The lease thread starts it when the event loop stalls and stops it when the loop resumes, so it costs nothing
- * otherwise. Celery's solo pool does not reply at all while a task runs.
+ * async or solo pool. The responder sends heartbeats and replies to `ping`, so that monitors can see that the worker is
+ * alive. It runs only while the event loop is blocked: the lease thread, which keeps the worker registered as alive in
+ * Redis, starts and stops it. Celery's solo pool does not reply at all while a task runs.
  */
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Config } from '../../config/config.ts';
@@ -63,7 +63,7 @@ export class FallbackResponder {
     this.#options = options;
   }
 
-  /** The module URL and data that the lease thread needs to start the responder thread. */
+  /** The module URL and `workerData` with which the responder thread is started when the event loop is blocked. */
   get threadSpec(): FallbackResponderSpec {
     const { config, broker, nodename, accept, intervalSeconds } = this.#options;
     const { eventExchange: exchange, eventSerializer: serializer } = config;

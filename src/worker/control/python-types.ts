@@ -28,8 +28,9 @@ export function typeError(text: string): PythonError {
 }
 
 /**
- * Returns the items that Python would iterate over (for a dict, its keys). Do not call this with a string. @throws
- * TypeError if the value is not iterable.
+ * Returns the items that Python would iterate over (for a dict, its keys). Do not call this with a string.
+ *
+ * @throws TypeError if the value is not iterable.
  */
 export function itemsOf(value: unknown): unknown[] {
   if (Array.isArray(value)) return value;
@@ -40,8 +41,9 @@ export function itemsOf(value: unknown): unknown[] {
 }
 
 /**
- * Converts a single value or a list to an array of values that are valid Python dict keys. @throws TypeError if the
- * value is null, or an item is not hashable.
+ * Converts a single value or a list to an array of values that are valid Python dict keys.
+ *
+ * @throws TypeError if the value is null, or an item is not hashable.
  */
 export function keysOf(value: unknown): unknown[] {
   const isOne = typeof value === 'string' || (value !== null && value !== undefined && !isIterable(value));

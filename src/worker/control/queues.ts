@@ -3,9 +3,9 @@
  * cancel_consumer, active_queues of celery/worker/control.py, and add_task_queue, cancel_task_queue of
  * worker/consumer/consumer.py, 5.6.3.
  *
- * Differs from Celery: for each queue in `celeriac_queue_limits`, `active_queues` also reports its backlog list as an
- * extra queue. Tools that sum the lengths of the reported queues then include the messages that are waiting for a limit
- * (see broker/lua/backlog.lua).
+ * Differs from Celery: for each queue in `celeriac_queue_limits`, `active_queues` reports an extra queue, a Redis list
+ * whose length is the number of messages that wait for a limit (see broker/lua/backlog.lua). Tools that sum the lengths
+ * of the reported queues then include those messages.
  */
 import { EXCHANGE_TYPES, type ExchangeType } from '../../config/entries.ts';
 import { backlogName, backlogOwner } from '../../broker/base/keys.ts';

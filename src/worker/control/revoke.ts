@@ -112,8 +112,8 @@ async function revokeByStamps(
 }
 
 /**
- * Converts a task id to a string, so that a UUID matches both a UUID id and its string form. Celery matches only the
- * UUID, and replies with a TypeError as for any id that is not a string.
+ * Converts a task id to a string, so that a UUID object revokes a task whose id is either that UUID or its string form.
+ * Celery matches only the UUID object, and then replies with a TypeError, as it does for any id that is not a string.
  */
 function idOf(value: unknown): string {
   const id = idString(value);

@@ -1,6 +1,7 @@
 /**
  * Lists the tasks that are waiting in Redis for their ETA or a limit, for remote control replies. No worker owns these
- * tasks, so the workers that consume a queue each report a share of them. Counterpart: _iter_schedule_requests, 5.6.3.
+ * tasks, so the workers that consume a queue each report a share of them. Celery 5.6.3: _iter_schedule_requests in
+ * worker/control.py.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Channel } from '../../broker/channel.ts';
@@ -56,13 +57,19 @@ export class DeferredTasks {
     this.#ports = ports;
   }
 
-  /** Returns the total number of parked (ETA) tasks for each queue, not only this worker's share. */
+  /**
+   * Returns the number of tasks that wait in Redis for their ETA, for each queue. Counts all of them, not only those
+   * that this worker reports.
+   */
   async countParked(): Promise<Record<string, number>> {
     const counts = await this.#ports.places.count(this.#ports.channel.queues);
     return Object.fromEntries([...counts].map(([queue, { parked }]) => [queue, parked]));
   }
 
-  /** Returns this worker's share of the parked (ETA) tasks, earliest first. */
+  /**
+   * Returns tasks that wait in Redis for their ETA, earliest first. Each worker returns a different share, so that no
+   * task is listed twice.
+   */
   async scheduled(): Promise<ScheduledInfo[]> {
     const { channel, keys } = this.#ports;
     const share = { instance: channel.instance, limit: MAX_LISTED };
@@ -99,8 +106,9 @@ export class DeferredTasks {
 }
 
 /**
- * Builds the reply entry for a waiting message. @returns null if the message is not a valid task; the worker that takes
- * it will reject it.
+ * Describes a waiting message for a remote control reply.
+ *
+ * @returns null if the message is not a valid task; the worker that takes it will reject it.
  */
 async function scheduledInfo(
   { queue, raw }: { readonly queue: string; readonly raw: string },

@@ -1,7 +1,7 @@
 /**
- * Identifies the task that crashes workers. Every task that a worker held when it died is a suspect. Each suspect gets
- * an isolation run, which is recorded in the worker's member record (broker/leases/crash-suspects.ts). If the worker
- * dies during that run, the crash is attributed to the suspect.
+ * Identifies the task that crashes workers. Every unacknowledged task that a worker had when it died is a "suspect".
+ * Each suspect gets an "isolation run", with no other task starting beside it. That run is recorded in Redis
+ * (broker/leases/crash-suspects.ts), so if the worker dies during it, the crash is attributed to the suspect.
  *
  * 1. When a suspect is next, no task starts until the running tasks finish or the isolation time elapses.
  * 2. The isolation run is recorded in Redis, and the suspect starts.
@@ -26,7 +26,10 @@ export interface CrashIsolationOptions {
   readonly acksLate: (request: Request) => boolean;
   /** Returns the requests that are running or about to start. */
   readonly activeRequests: () => readonly Request[];
-  /** Writes the isolation run to this worker's member record in Redis. Null removes it. */
+  /**
+   * Records in Redis which task is running in isolation, so that a crash of this worker is blamed on it. Null removes
+   * the record.
+   */
   readonly recordRun: (isolationRun: IsolationRun | null) => Promise<void>;
   /** Requeues all reserved requests except the given one, so that other workers can run them. */
   readonly requeueWaiting: (except: Request | undefined) => void;
@@ -36,24 +39,35 @@ export interface CrashIsolationOptions {
   readonly clock: Clock;
 }
 
-/** Isolation time shared by all suspects after a first crash. It is multiplied by GROWTH for each further crash. */
+/**
+ * After a crash, each task of the dead worker runs alone for a while. This is the total time for all of them after a
+ * first crash. It is multiplied by GROWTH for each further crash.
+ */
 const INITIAL_BUDGET_MS = 10_000;
 const GROWTH = 5;
 const MAX_BUDGET_MS = 300_000;
-/** Requests that an isolation run blocks for longer than this are requeued for other workers. */
+/** Prefetched requests that wait longer than this for a task that must run alone are requeued for other workers. */
 const REQUEUE_AFTER_MS = 1000;
 
 export class CrashIsolation {
-  /** True if `mayBegin` must be called for every task, not only for crash suspects. */
+  /**
+   * True while a task that may have crashed a worker is waiting or running. Every task must then ask `mayBegin` before
+   * it starts.
+   */
   isWatching = false;
-  /** True while the worker should not fetch messages, because they could not start. */
+  /**
+   * True while other tasks are kept from starting so that one task can run alone. The worker then fetches no messages.
+   */
   isBlocking = false;
   readonly #options: CrashIsolationOptions;
   /** The time at which other tasks were last blocked from starting. */
   #blockedSince = 0;
   #suspect: Request | undefined;
   #recorded: Promise<void> = Promise.resolve();
-  /** True once the suspect's isolation time has elapsed. The next request then ends the isolation run. */
+  /**
+   * True once the isolated task has run alone for its full time. The next request that wants to start then ends the
+   * isolation.
+   */
   #isOverdue = false;
   #isEnding = false;
   #isStopped = false;
@@ -93,12 +107,15 @@ export class CrashIsolation {
     return true;
   }
 
-  /** Resolves when the request may run. A suspect must wait until its isolation run is recorded in Redis. */
+  /**
+   * Resolves when the request may run. A task that runs in isolation must wait until that is recorded in Redis, so that
+   * a crash can be blamed on it.
+   */
   async whenRecorded(request: Request): Promise<void> {
     if (request === this.#suspect) await this.#recorded;
   }
 
-  /** Called when the worker is done with a request. Ends the isolation run if the request was the suspect. */
+  /** Called when the worker is done with a request. If it was running in isolation, other tasks may start again. */
   ended(request: Request): void {
     if (request === this.#suspect) void this.#end();
   }
@@ -114,8 +131,8 @@ export class CrashIsolation {
   }
 
   /**
-   * Returns the task's isolation time in milliseconds, or 0 if it is not a suspect. It bounds both the wait for running
-   * tasks and how long new tasks are blocked.
+   * Returns how long the task must run alone because it may have crashed a worker, in milliseconds, or 0 if it need
+   * not. The same duration also bounds the wait for running tasks to finish first.
    */
   #isolationMs(request: Request): number {
     const { maxCrashes, isolates, acksLate } = this.#options;
@@ -138,7 +155,8 @@ export class CrashIsolation {
 
   async #recordStart(request: Request, isAlone: boolean, ms: number): Promise<void> {
     const { delivery } = request;
-    // The message's field name in `unacked` is final only after it has been claimed from the inbox.
+    // The record names the message by its field in `unacked`. If the message was just popped, wait until it is stored
+    // there, because the field may still change.
     if (delivery.isArriving) await delivery.whenHeld();
     const others = isAlone ? [] : this.#options.activeRequests().filter((other) => other !== request);
     await this.#record({ running: [request, ...others].map((each) => each.delivery.field), isAlone });
@@ -154,8 +172,8 @@ export class CrashIsolation {
     this.#isEnding = true;
     await this.#recorded;
     this.#cancelTimer?.();
-    // Remove the record before another task starts. Otherwise the suspect would be blamed if that task crashed the
-    // worker.
+    // Remove the isolation record from Redis before another task starts. Otherwise the isolated task would be blamed if
+    // the other one crashed the worker.
     await this.#record(null);
     this.#isEnding = false;
     this.#suspect = undefined;

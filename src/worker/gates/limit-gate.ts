@@ -1,10 +1,10 @@
 /**
- * Enforces distributed limits and fair scheduling (`fairBy`). It reads the limit keys from a message and requests a
- * permit from Redis. If none is available, the message joins a wait list in Redis and is delivered again with a permit
- * (src/limits).
+ * Enforces the limits shared by all workers, and fair scheduling (`fairBy`). For each limited message, it asks Redis
+ * for a permit: one task's share of its limits. If none is available, the message waits in Redis and is later delivered
+ * again with a permit (src/limits).
  *
- * As a cleanup hook, it releases the permit. If the task did not run, its share of the rate limit is refunded too. With
- * `keepOrder`, the permit is retained as long as the task will be delivered again.
+ * When the task leaves the worker, this class releases the permit. If the task did not run, its share of the rate limit
+ * is refunded too. With `keepOrder`, the task keeps its permit as long as it will be delivered again.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { WaitLists } from '../../limits/wait-lists.ts';
@@ -27,16 +27,22 @@ export interface LimitGatePorts {
   readonly logger: Logger;
   /** Fails a task without running it. */
   readonly fail: (request: Request, error: Error) => Promise<void>;
-  /** Returns true for a broadcast message. Broadcasts are not stored in Redis, so they cannot join a wait list. */
+  /**
+   * Returns true for a broadcast message. Broadcasts are not stored in Redis, so they cannot wait there and bypass all
+   * limits.
+   */
   readonly isBroadcast: (delivery: Delivery) => boolean;
-  /** Called when the message has moved to a wait list in Redis, or this worker no longer owns it. */
+  /** Called when the message now waits in Redis for a limit, or this worker no longer owns it. */
   readonly forget: (delivery: Delivery) => void;
 }
 
 /** A limit or a `fairBy` rule, as it applies to one task type in one queue. */
 interface Rule {
   readonly name: string;
-  /** Extracts the limit key from a task's arguments. Null if the limit is not split by key. */
+  /**
+   * Extracts the value of `by` from a task's arguments; each value is limited separately. Null if the limit has no
+   * `by`.
+   */
   readonly read: KeyReader | null;
   readonly failsWithoutKey: boolean;
   readonly limitsConcurrency: boolean;
@@ -47,24 +53,27 @@ interface Rule {
 export class LimitGate implements CleanupHook {
   readonly #ports: LimitGatePorts;
   readonly #rules = new Map<TaskDefinition, Map<string, readonly Rule[]>>();
-  /** Names of the tasks for which an invalid limit key has already been logged. */
+  /** Names of the tasks for which a missing or invalid `by` argument has already been logged. */
   readonly #warned = new Set<string>();
 
   constructor(ports: LimitGatePorts) {
     this.#ports = ports;
   }
 
-  /** The number of messages whose permit request is pending. */
+  /** The number of messages whose limit check in Redis is in progress. */
   get admitting(): number {
     return this.#ports.waitLists.admitting;
   }
 
-  /** True if a prefetched message would only end up on a wait list in Redis. */
+  /**
+   * True if a limited message recently had to wait in Redis because the worker had no free slot. Prefetching more is
+   * then pointless.
+   */
   get isFull(): boolean {
     return this.#ports.waitLists.isFull;
   }
 
-  /** True if a message on a wait list may be ready to start. */
+  /** True if a message that waits in Redis for a limit may be ready to start. */
   get hasDueWaiters(): boolean {
     return this.#ports.waitLists.dueAt <= Date.now();
   }
@@ -97,8 +106,8 @@ export class LimitGate implements CleanupHook {
   }
 
   /**
-   * With `keepOrder`, retains the permit for the next attempt before the retry is sent. Does nothing if the retry's
-   * arguments have a different limit key.
+   * Called before a retry is sent. With `keepOrder`, keeps the task's share of the limit for the next attempt, so that
+   * no later task overtakes it. Does nothing if the retry's arguments have a different `by` value.
    */
   ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
     const { delivery, type } = request;
@@ -131,7 +140,8 @@ export class LimitGate implements CleanupHook {
       delivery.isGone &&
       this.#keepsOrder(request)
     )
-      // If this fails, the periodic check of retained permits releases the permit later.
+      // The task was dropped without running, so free any share of the limit that it kept from an earlier attempt. If
+      // this fails, a periodic check frees it later.
       permits.releaseRetained(request.id).catch(() => undefined);
   }
 
@@ -139,22 +149,25 @@ export class LimitGate implements CleanupHook {
     return this.#rulesOf(request).some(({ limitsConcurrency }) => limitsConcurrency);
   }
 
-  /** Checks the wait lists for messages that can start now. */
+  /** Checks whether messages that wait in Redis for a limit can start now. */
   poll(): void {
     this.#ports.waitLists.poll();
   }
 
-  /** Resolves when all pending permit requests have been decided. */
+  /** Resolves when Redis has answered all pending limit checks. */
   idle(): Promise<void> {
     return this.#ports.waitLists.idle();
   }
 
-  /** Closes the gate during shutdown, after all tasks have stopped. Messages on wait lists remain for other workers. */
+  /**
+   * Called during shutdown, after all tasks have stopped. Messages that wait for a limit stay in Redis for other
+   * workers.
+   */
   async close(): Promise<void> {
     await this.#ports.waitLists.close();
   }
 
-  /** Closes the gate immediately. Other workers release this worker's permits during recovery. */
+  /** Like `close`, but immediate. Other workers free this worker's shares of the limits once they consider it dead. */
   destroy(): void {
     this.#ports.waitLists.destroy();
   }
@@ -173,8 +186,8 @@ export class LimitGate implements CleanupHook {
   }
 
   /**
-   * Returns the request's limit keys, and the key whose order must be kept. If both the queue and the task set
-   * `keepOrder`, the task's limit wins.
+   * Returns the counters that the request counts against (`<limit name>[:<value of by>]`), and the one among them that
+   * has `keepOrder`. If both the queue and the task set `keepOrder`, the task's limit wins.
    */
   #readKeys(request: Request, rules: readonly Rule[]): { limitKeys: string[]; ordered: string | null } | Error {
     const limitKeys: string[] = [];
@@ -199,7 +212,10 @@ export class LimitGate implements CleanupHook {
     return { limitKeys, ordered };
   }
 
-  /** Warns about an invalid limit key. Logs once per task name, because thousands of messages may be affected. */
+  /**
+   * Warns about a missing or invalid `by` argument. Logs once per task name, because thousands of messages may be
+   * affected.
+   */
   #warn({ name, id }: Request, consequence: string, { reason }: BadKey): void {
     if (this.#warned.has(name)) return;
     this.#warned.add(name);
@@ -210,16 +226,16 @@ export class LimitGate implements CleanupHook {
 }
 
 /**
- * Returns the name of a queue's limit, or of its `fairBy` rule (`turns`). A `fairBy` rule has a wait list per key but
- * no limit config.
+ * Returns the name under which Redis stores a queue's limit, or its `fairBy` rule (`turns`). A `fairBy` rule is treated
+ * like a limit without a concurrency or rate.
  */
 export function queueLimitName(queue: string, kind: 'queue' | 'turns' = 'queue'): string {
   return `${kind}/${limitName(queue)}`;
 }
 
 /**
- * Builds the rules for a task in a queue. The `fairBy` rule comes first, because a message that lacks only a free
- * worker slot joins the wait list of its first rule.
+ * Builds the limits that apply to a task in a queue. `fairBy` comes first: a message that lacks only a free worker slot
+ * waits in the list of its first rule, and should then be scheduled fairly.
  */
 function rulesOf(definition: TaskDefinition, queue: string, queueOptions: QueueLimitOptions = {}): readonly Rule[] {
   const { limits } = definition.options;

@@ -68,11 +68,15 @@ export class RateLimits {
     for (const limit of this.#limits.values()) yield* limit.waiting;
   }
 
-  /** Requeues the message if its task type's buffer is full. Returns undefined if the request may proceed. */
+  /**
+   * Requeues the message if too many requests of its task type already wait in memory for a token. Returns undefined if
+   * the request may proceed.
+   */
   requeueIfFull({ type, delivery }: Request): Promise<void> | undefined {
     const { name } = type.definition;
     const limit = this.#limits.get(name);
-    // Never requeue a message that has a limit permit, because it would lose its turn.
+    // Never requeue a message that a shared limit has already let through (it has a permit), because it would lose its
+    // turn.
     if (limit === undefined || delivery.permit !== null) return undefined;
     const throttled = this.#options.throttled();
     const wouldOvertake = delivery.isDue && throttled.has(name);
@@ -88,8 +92,9 @@ export class RateLimits {
   }
 
   /**
-   * Sets a task type's rate limit, including for requests that are already waiting. @throws ConfigError if the rate is
-   * invalid, in which case nothing changes.
+   * Sets a task type's rate limit, including for requests that are already waiting.
+   *
+   * @throws ConfigError if the rate is invalid, in which case nothing changes.
    */
   set(task: string, rate: unknown): void {
     const perSecond = parseRate(rate);

@@ -1,6 +1,6 @@
 /**
- * Sets up the gate for distributed limits. This module is loaded only if a task or queue has such limits, or if this
- * worker's queues have messages on wait lists.
+ * Sets up the enforcement of the limits shared by all workers. This module is loaded only if a task or queue has such
+ * limits, or if messages of this worker's queues are waiting for one.
  */
 import type { Channel } from '../../broker/channel.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';

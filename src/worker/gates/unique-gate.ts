@@ -1,8 +1,8 @@
 /**
- * Enforces the `unique` task option in the worker. Scripts in Redis make the decisions (limits/unique), and this gate
+ * Enforces the `unique` task option in the worker. Scripts in Redis make the decisions (limits/unique), and this class
  * applies them.
  *
- * - `enter`: the request acquires its key, is parked to wait for it, or is discarded as a duplicate.
+ * - `enter`: the request acquires its key, waits for it in Redis, or is discarded as a duplicate.
  * - `begin`: the task starts. With `until: 'started'`, this releases the key.
  * - `ending`: the key is released before the outcome is stored, so a caller that sees the outcome can send the next
  *   task immediately.
@@ -43,7 +43,10 @@ export interface UniqueGatePorts {
 }
 
 const SWEEP_SECONDS = 5;
-/** Outcomes after which the task may be retried or redelivered. Whether it will be is known only after settlement. */
+/**
+ * Outcomes after which the task may be retried or redelivered. That is decided only later, so its unique key must not
+ * be released yet.
+ */
 const REPEATABLE_OUTCOMES: ReadonlySet<RequestOutcome['kind']> = new Set(['retry', 'rejected', 'timeout', 'lost']);
 
 export class UniqueGate implements CleanupHook {
@@ -52,7 +55,7 @@ export class UniqueGate implements CleanupHook {
   readonly #calls: IdempotentCalls;
   readonly #closed = new AbortController();
   readonly #readers = new Map<TaskDefinition, KeyReader>();
-  /** The requests that acquired their unique key in this gate. */
+  /** The requests that acquired their unique key in `enter`. */
   readonly #holders = new WeakMap<Request, UniqueCall>();
   /** The requests that have released their key. The value is true if waiting requests must be woken. */
   readonly #released = new WeakMap<Request, boolean>();
@@ -79,8 +82,8 @@ export class UniqueGate implements CleanupHook {
   }
 
   /**
-   * Tries to acquire the request's unique key, and resolves to true if it may proceed now. A task with a future ETA is
-   * parked and keeps its key while it waits.
+   * Tries to acquire the request's unique key, and resolves to true if it may proceed now. A task with a future ETA
+   * goes back to Redis until then, and keeps its key while it waits.
    */
   async enter(request: Request): Promise<boolean> {
     const { channel } = this.#ports;
@@ -103,7 +106,8 @@ export class UniqueGate implements CleanupHook {
   /** Marks the unique task as started and returns true if it may run. Otherwise its message is requeued. */
   begin(request: Request): GateResult {
     const call = this.#holders.get(request);
-    // A late-ack task needs no extra record, because its entry in `unacked` shows that it is still active.
+    // A late-ack task's message stays in `unacked` while it runs. That already shows other workers that its key is in
+    // use, so nothing needs to be written.
     if (call === undefined || (request.acksLate && !call.isUntilStarted)) return true;
     return this.#begin(request, call, !request.acksLate).then(async (mayStart) => {
       if (!mayStart) await request.delivery.requeue();
@@ -114,10 +118,11 @@ export class UniqueGate implements CleanupHook {
   ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
     if (request.type.definition.options.unique === undefined) return undefined;
     const call = this.#holders.get(request);
-    // A handler that keeps running after a timeout or terminate keeps its key until `left`, even though its message is
-    // gone.
+    // The handler is still running after a timeout or terminate, but its message is about to be removed. Record it as
+    // running, so that it keeps its unique key until `left` is called.
     if (call !== undefined && request.overrun !== null) return this.#begin(request, call, true).then(() => undefined);
-    // Do not release anything for a duplicate yet. Redis must remember when it was sent until its message is gone.
+    // For a duplicate, release nothing yet. Redis must remember its send time until its message is gone, in order to
+    // recognize it if it is redelivered.
     const isDuplicate = call === undefined && !(end.kind === 'discarded' && end.reason !== 'duplicate');
     return isDuplicate || REPEATABLE_OUTCOMES.has(end.kind) ? undefined : this.#release(request);
   }
@@ -191,7 +196,7 @@ export class UniqueGate implements CleanupHook {
   async #wait(request: Request, call: UniqueCall, pause: ParkDelay & { readonly hasWoken?: boolean }): Promise<false> {
     const { channel, park } = this.#ports;
     await park(request.delivery, pause.until);
-    // Errors can be ignored: a parked request that misses its wake-up checks again when its pause is over.
+    // Errors can be ignored: a waiting message that misses its wake-up is checked again at `pause.until`.
     const isDue = await this.#uniques.parked(call).catch(() => false);
     channel.wakeAt(Date.now() / 1000 + pause.seconds);
     if (isDue || pause.hasWoken === true) channel.wakeAt(Date.now() / 1000);
@@ -240,14 +245,14 @@ export class UniqueGate implements CleanupHook {
   }
 
   async #wake(key: string, joined?: string): Promise<void> {
-    // Errors can be ignored: a parked request that is not woken checks again after a delay.
+    // Errors can be ignored: a waiting message that is not woken checks the key again after a delay.
     await this.#uniques.wake(key, joined).catch(() => undefined);
     this.#ports.channel.wakeAt(Date.now() / 1000);
   }
 
   /**
-   * Returns the request's key and options. A request that never passed this gate may still own its key, acquired by its
-   * sender or an earlier delivery.
+   * Returns the request's unique key and options. Even a request that never went through `enter` may hold its key,
+   * acquired by its sender or an earlier delivery.
    */
   #callOf(request: Request): UniqueCall | null {
     const call = this.#holders.get(request);

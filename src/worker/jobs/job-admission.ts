@@ -1,9 +1,10 @@
 /**
- * The two admission checks for jobs (see consumer/gates.ts).
+ * The two checks that a job (a task that can be paused and resumed) passes before it runs; see consumer/gates.ts.
  *
- * - `complete` runs on arrival. It registers the job and drops obsolete messages. A resumed job inherits its arguments
- *   and follow-up tasks (job-succession.ts), or is parked until the old job has stopped.
- * - `mayStart` runs once a slot is assigned. It shelves a paused job and records any other job as running.
+ * - `complete` runs on arrival. It registers the job and drops obsolete messages. A job that resumes an old one
+ *   inherits its arguments and follow-up tasks (job-succession.ts), or waits in Redis until the old job has stopped.
+ * - `mayStart` runs once a slot is assigned. If the job is paused, it stores the message until the job is resumed.
+ *   Otherwise it records the job as running.
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
@@ -34,7 +35,7 @@ export interface JobAdmissionPorts {
   readonly succession: Pick<JobSuccession, 'of'>;
   /** IDs of tasks that succeeded in this worker. */
   readonly successful: LimitedSet;
-  /** Parks a message in Redis until the given time, in Unix seconds. */
+  /** Leaves a message in Redis, owned by no worker, until the given time in Unix seconds. */
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
   /** Requeues a message because the worker is stopping. */
   readonly requeue: (request: Request) => Promise<void>;
@@ -51,22 +52,22 @@ export interface JobAdmissionPorts {
 }
 
 /**
- * Result of an admission step. `passes`: the job may proceed. `away`: the message was parked or requeued. `over`: the
- * message must be acknowledged.
+ * Result of a check. `passes`: the job may proceed. `away`: the message was requeued, or postponed in Redis. `over`:
+ * the job does not run, and the message must be acknowledged.
  */
 type Verdict = 'passes' | 'away' | 'over';
 
 /** Delay before retrying after a job's state could not be read or written. */
 const RETRY_MS = 1000;
 /**
- * Bounds for the delay between checks of whether the old job has stopped. The delay is a quarter of the time waited so
- * far.
+ * A job that resumes another must wait until that one has stopped. The delay between its checks is a quarter of the
+ * time waited so far, within these bounds.
  */
 const POLL_MS = { min: 200, max: 10_000 };
 
 export class JobAdmission {
   readonly #ports: JobAdmissionPorts;
-  /** The admission result of the most recently received job. */
+  /** The result of `complete` for the most recently received job. The next job's result waits for it. */
   #lastResult: Promise<unknown> = Promise.resolve();
 
   constructor(ports: JobAdmissionPorts) {
@@ -74,8 +75,8 @@ export class JobAdmission {
   }
 
   /**
-   * Runs the arrival check. Checks run concurrently but resolve in arrival order, which limits and unique keys depend
-   * on.
+   * Runs the check for a newly received job. Checks run concurrently but resolve in arrival order, because the limit
+   * and uniqueness checks that follow depend on that order.
    */
   complete(request: Request): Promise<boolean> {
     const passes = this.#decide(request, () => this.#complete(request));
@@ -88,7 +89,10 @@ export class JobAdmission {
     return this.#decide(request, () => this.#start(request));
   }
 
-  /** Runs an admission step, retrying on recoverable Redis errors until the worker stops. */
+  /**
+   * Runs one of the two checks, retrying on recoverable Redis errors until the worker stops. Returns true if the job
+   * may proceed.
+   */
   async #decide(request: Request, step: () => Promise<Verdict>): Promise<boolean> {
     const { logger, signal, requeue, forget } = this.#ports;
     const { id, name } = request;
@@ -118,7 +122,8 @@ export class JobAdmission {
     const stored = await unlessAborted(store.readOne(request.id), signal);
     if (stored.record?.resumedAs != null) return this.#drop(request, 'copy');
     if (readStatus(stored.meta?.status) === 'cancelled') {
-      // The next gate discards the revoked request.
+      // The job was cancelled. Mark it as revoked and let it pass, so that the next check discards it like any revoked
+      // task.
       request.isRevoked = true;
       return 'passes';
     }
@@ -146,8 +151,8 @@ export class JobAdmission {
   }
 
   /**
-   * Registers the job so that it can be listed, paused and cancelled. Its message is stored only once its arguments are
-   * complete.
+   * Registers the job so that it can be listed, paused and cancelled. Its message is stored only if `isComplete`: a job
+   * that resumes another may still have to inherit arguments from it.
    */
   async #register(request: Request, { record, meta }: StoredJob, isComplete: boolean): Promise<void> {
     const { store, logger } = this.#ports;
@@ -198,7 +203,8 @@ export class JobAdmission {
   async #parkFor({ delivery, etaMs }: Request, { record }: StoredJob): Promise<void> {
     const waitedMs = Date.now() - (record?.waitsSinceMs ?? Date.now());
     const delayMs = Math.min(POLL_MS.max, Math.max(POLL_MS.min, waitedMs / 4));
-    // Park at least until the job's ETA, because a parked message is treated as due when it is delivered again.
+    // Postpone the message at least until the job's ETA, because a postponed message is treated as due when it is
+    // delivered again.
     await this.#ports.park(delivery, Math.max(Date.now() + delayMs, etaMs ?? 0) / 1000);
   }
 }

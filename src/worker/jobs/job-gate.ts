@@ -1,9 +1,10 @@
 /**
- * Job handling in the worker: admission checks (job-admission.ts), shelving paused jobs, and recording each job's final
- * status. A task that is not a job costs only one check.
+ * Handles jobs (tasks that can be paused and resumed) in the worker: checks them before they start (job-admission.ts),
+ * stores the messages of paused jobs, and records each job's final status. A task that is not a job costs only one
+ * check.
  *
- * If the process dies between two steps, the message is redelivered, and the pause flag or the job record determines
- * how to continue.
+ * If the process dies between two steps, the message is redelivered, and the job's state in Redis determines how to
+ * continue.
  */
 import type { Backend } from '../../backend/backend.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
@@ -41,9 +42,9 @@ import type { Request } from '../request/request.ts';
 
 export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve' | 'cancel' | 'forget'> {
   readonly nodename: string;
-  /** Returns this worker's current instance ID, which identifies its lease. */
+  /** Returns the ID under which this worker process is currently registered in Redis. */
   readonly instance: () => string;
-  /** Fetches a revoked job's parked message at the given time (Unix milliseconds), even if no slot is free. */
+  /** Fetches the postponed message of a revoked job at the given time (Unix milliseconds), even if no slot is free. */
   readonly recall: (id: string, atMs: number) => void;
 }
 
@@ -55,7 +56,9 @@ interface RunningJob {
   readonly acksLate: boolean;
 }
 
-/** Creates the worker's job gate. Returns undefined without a Redis result backend. */
+/**
+ * Creates the worker's handling of jobs. Returns undefined without a Redis result backend, where job state is stored.
+ */
 export function openJobGate(
   app: Celeriac,
   backend: Backend,
@@ -81,8 +84,8 @@ export function openJobGate(
 export class JobGate {
   readonly #ports: JobGatePorts;
   /**
-   * The jobs running in this worker. Keyed by delivery instead of ID, because a retry can start before the previous
-   * attempt is settled.
+   * The jobs running in this worker. Keyed by delivery instead of ID, because a retry with the same ID can start while
+   * the previous attempt is still being finished.
    */
   readonly #running = new Map<Delivery, RunningJob>();
 
@@ -109,7 +112,10 @@ export class JobGate {
     return this.#running.has(delivery);
   }
 
-  /** Runs the arrival check for a job. This is the first gate for every request, and other tasks pass immediately. */
+  /**
+   * The first check for every received request. Registers a job and decides whether it may proceed. Tasks that are not
+   * jobs pass immediately.
+   */
   complete(request: Request): GateResult {
     if (!this.isJob(request)) return true;
     if (!this.#isPruning) void prunePeriodically(this.#ports);
@@ -192,8 +198,9 @@ export class JobGate {
   }
 
   /**
-   * Updates the records of running jobs after this worker's instance ID has changed, so that they are not considered
-   * lost. Late-ack jobs are skipped, because they now belong to another worker.
+   * Called when this worker was considered dead and has registered under a new ID. Writes that ID to its running jobs,
+   * so that they are not considered lost. Late-ack jobs are skipped, because their messages were requeued for other
+   * workers.
    */
   async rejoined(): Promise<void> {
     const { store, instance } = this.#ports;
@@ -214,8 +221,8 @@ export class JobGate {
 
   /**
    * Handles a job that is revoked, expired or a duplicate before it starts. Returns false if the job must not be
-   * discarded now, for example because it is or may be paused. Its message has then already been acknowledged or
-   * parked.
+   * discarded now, for example because the revoke is or may be part of a pause. Its message has then already been
+   * acknowledged or postponed.
    */
   async mayDiscard(request: Request, reason: DiscardReason): Promise<boolean> {
     const { store, backend, logger, park, recall } = this.#ports;
@@ -249,8 +256,8 @@ export class JobGate {
   }
 
   /**
-   * Cancels the shelved jobs among these revoked IDs. Shelved jobs are not in any queue or worker, so nothing else
-   * would finalize them. Never rejects.
+   * Cancels the paused jobs among these revoked IDs. Their messages are stored outside any queue or worker, so nothing
+   * else would finalize them. Never rejects.
    */
   async cancelShelved(ids: readonly string[]): Promise<void> {
     const { store, logger } = this.#ports;

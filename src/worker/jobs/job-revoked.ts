@@ -12,13 +12,16 @@ import type { JobStore } from '../../jobs/store.ts';
 import type { DiscardReason } from '../request/end.ts';
 import type { Request } from '../request/request.ts';
 
-/** How long to wait after a revoke for the `paused` flag to appear. */
+/**
+ * Older Python job managers pause a job by revoking it and setting `paused` in its metadata. This is how long to wait
+ * after a revoke for that flag.
+ */
 const GRACE_MS = 2000;
 
 export type RevokeDecision =
   /**
-   * `copy`: the job was resumed under another ID. `cancelled`: this is final. `revoked`: a later `paused` flag can
-   * still turn it into a paused job.
+   * `copy`: the job was resumed under another ID. `cancelled`: it can never be resumed. `paused`: the revoke was part
+   * of a pause. `revoked`: it is revoked for now, but a later `paused` flag can still turn it into a paused job.
    */
   | { readonly kind: 'copy' | 'cancelled' | 'paused' | 'revoked' }
   | { readonly kind: 'undecided'; readonly untilMs: number };
@@ -38,7 +41,8 @@ export async function decideRevoked(
   const { checkpointSeconds } = store.keys.settings;
   await store.redis.command('SET', store.keys.checkpoint(id), checkpoint, 'EX', checkpointSeconds, 'NX');
   const hasPredecessors = (continues?.length ?? 0) > 0;
-  // Without a chain, chord or predecessor, the revoke has no irreversible effect, so no grace period is needed.
+  // A cancel fails the job's chain or chord and the earlier jobs that it resumes, which cannot be undone. If it has
+  // none of these, there is no need to wait and see whether the revoke is part of a pause.
   if (!hasPredecessors && message.chord === null && (message.chain?.length ?? 0) === 0) return { kind: 'revoked' };
   const revokedAtMs = record?.revokedAtMs ?? Date.now();
   if (record?.revokedAtMs == null) await store.setRecord(id, { revokedAt: String(revokedAtMs) });

@@ -2,12 +2,12 @@
  * Fills in the message of a resumed job. Python job managers resume a job by sending a new message that only references
  * the old job. The new job's behavior depends on the old job's state:
  *
- * - Paused: the new job becomes its successor (jobs/succession.ts) and inherits its checkpoint, missing arguments and
+ * - Paused: the new job takes over its work (jobs/succession.ts) and inherits its checkpoint, missing arguments and
  *   follow-up tasks.
  * - Running: the new job asks it to stop at its next pause point, and waits without using a slot.
  * - Not received yet: the new job waits until a worker receives it, because only its message lists its follow-up tasks.
  * - Finished: the new job copies its outcome without running. A job that failed before the resume is continued instead.
- * - Already resumed: the new job continues its successor.
+ * - Already resumed: the new job continues the job that resumed it.
  *
  * A message that references another job but has no checkpoint is an independent job, unless the other job is paused.
  */
@@ -58,14 +58,14 @@ interface OldJob {
   readonly status: JobStatus | null;
   readonly task: TaskMeta | Error;
   readonly hasEnded: boolean;
-  /** Intermediate jobs in the resume chain that were paused while waiting and never took over the old job's work. */
+  /** Jobs that were sent earlier to resume this same job, but were themselves paused before they took over its work. */
   readonly skipped: readonly StoredJob[];
 }
 
 const INDEPENDENT: Succession = { kind: 'starts', continues: [] };
 /**
- * Maximum wait for the old job's message to reach a worker. Unacknowledged messages are requeued within this time, so
- * after it the message is considered lost.
+ * How long a job waits for the message of the job that it resumes to reach a worker. Unacknowledged messages are
+ * requeued within this time, so after it that message is considered lost.
  */
 const MAX_UNSEEN_MS = 3600_000;
 /** Maximum length of a chain of resumed jobs. A longer chain is assumed to be a cycle. */
@@ -97,8 +97,9 @@ export class JobSuccession {
   }
 
   /**
-   * Returns the latest successor of the named job. Returns null if the job does not exist, belongs to another user, or
-   * is only named in metadata that was copied from a successor.
+   * Returns the job to resume: the job `name` or, if that was already resumed, the latest job that continues it.
+   * Returns null if the job does not exist or belongs to another user, or if the message mentions it only because it
+   * copied the metadata of a job that resumed it.
    */
   async #latest(
     name: string,
@@ -188,14 +189,14 @@ export class JobSuccession {
   }
 
   /**
-   * Makes the request the old job's successor, and fills in its arguments and follow-up tasks from the old job's
+   * Records that the request resumes the old job, and fills in its arguments and follow-up tasks from the old job's
    * message.
    */
   async #takeOver(request: Request, { stored, hasEnded, skipped }: OldJob): Promise<Succession> {
     const { store } = this.#ports;
     const old = { stored, hasEnded, message: await store.messageIfValid(stored.id) };
     const successor = await nameSuccessor(store, old, { id: request.id, takesProgress: true, isSent: true });
-    // The old job has started or got another successor meanwhile. Wait, and let the next check decide.
+    // Meanwhile the old job has started running, or another job has resumed it. Wait, and let the next check decide.
     if (successor?.id !== request.id) return { kind: 'waits', forId: stored.id };
     const continues = [...(await this.#resumeSkipped(request, skipped)), ...successor.continues];
     await markResumed(store, old, request.headers.task, request.id);

@@ -8,8 +8,9 @@ import { sleep } from '../../util/async/sleep.ts';
 const TIMEOUT_MS = 1000;
 
 /**
- * Returns the app's metrics in Prometheus text format. @param own - the worker's registry, used to skip duplicate
- * names.
+ * Returns the app's metrics in Prometheus text format.
+ *
+ * @param own - the worker's registry, used to skip duplicate names.
  */
 export async function appMetricsText(own: Registry): Promise<string> {
   const names = register

@@ -2,8 +2,8 @@
  * Reports the length of each queue and the age of its oldest message. Redis is queried on each metrics scrape.
  *
  * Only one consumer of a queue reports it, so that a sum over all workers is correct. That is the worker that joined
- * first, among those whose metrics are being scraped. Each worker therefore stores the time of its last scrape in its
- * member record.
+ * first, among those whose metrics are being scraped. Each worker therefore stores the time of its last scrape in
+ * Redis.
  *
  * Messages have no send timestamp. The age is therefore the time for which this worker has seen the same message at the
  * head of the queue. It starts at 0 on the first scrape and is never an overestimate.
@@ -18,8 +18,8 @@ export interface QueueWatchOptions {
   readonly keys: BrokerKeys;
   readonly prioritySteps: readonly number[];
   /**
-   * Returns this worker's instance id. If omitted, the worker reports all its queues without coordinating with other
-   * workers.
+   * Returns the id under which this worker is registered in Redis. If omitted, the worker reports all its queues
+   * without coordinating with other workers.
    */
   readonly instance?: () => string;
 }
@@ -36,7 +36,7 @@ interface Head {
   readonly since: number;
 }
 
-/** The field in a worker's member record that stores the time of its last metrics scrape, in Unix seconds. */
+/** The field in a worker's Redis hash that stores the time of its last metrics scrape, in Unix seconds. */
 const SCRAPED_AT_FIELD = 'metrics_at';
 /**
  * A worker that has not been scraped for this long is no longer chosen to report queues. Prometheus scrapes at least

@@ -17,7 +17,7 @@ export interface WorkerSnapshot {
   readonly prefetchCount: number;
   readonly pool: { readonly size: number; readonly concurrency: number; readonly capacity: number };
   readonly reconnects: number;
-  /** Number of messages that other workers took over after this worker's lease expired. */
+  /** Number of messages that other workers took over because they considered this worker dead. */
   readonly leaseLosses: number;
   /** True if Redis's eviction policy can delete tasks or results when its memory is full. */
   readonly mayEvict: boolean;

@@ -30,11 +30,17 @@ export interface ForeignTasksOptions {
   readonly signal: AbortSignal;
 }
 
-/** How often the worker checks whether the tasks that it skips should still be skipped. */
+/**
+ * Fetches skip tasks that are registered only in other workers. This is how often the worker checks that some worker
+ * still has them.
+ */
 const CHECK_INTERVAL_MS = 5000;
 /** How long to cache the result that no worker has a task, before querying the other workers again. */
 const UNREGISTERED_TTL_MS = 10_000;
-/** Fetches stop filtering a queue once no message of a skipped task has been seen in it for this long. */
+/**
+ * Fetches skip tasks that are not registered here. They stop checking a queue for such tasks once none has been seen in
+ * it for this long.
+ */
 const FORGET_MS = 60_000;
 const MAX_UNREGISTERED = 10_000;
 
@@ -48,7 +54,10 @@ export class ForeignTasks {
    * Unix milliseconds.
    */
   readonly #unregistered = new Map<string, number>();
-  /** When each skipped task was first seen, for tasks that no other worker has confirmed yet. */
+  /**
+   * For each task that is not registered here and that no other worker is known to have yet: when it was first seen, in
+   * Unix milliseconds.
+   */
   readonly #unconfirmedSince = new Map<string, number>();
   #isChecking = false;
 
@@ -79,8 +88,8 @@ export class ForeignTasks {
   }
 
   /**
-   * Returns true if no worker has this task. Used for unknown tasks in a limit's wait list. If that is not known yet,
-   * starts a lookup and returns false.
+   * Returns true if no worker has this task. If that is not known yet, starts a lookup and returns false. Used for
+   * tasks that wait in Redis for a limit and are not registered here.
    */
   isUnregistered(queue: string, task: string): boolean {
     if (this.#isKnownUnregistered(queue, task)) return true;
@@ -144,7 +153,10 @@ export class ForeignTasks {
     this.#options.channel.poll();
   }
 
-  /** Returns the skipped tasks that no other worker is known to have. */
+  /**
+   * Returns the tasks that this worker leaves in their queues as unregistered, although no other worker is known to
+   * have them.
+   */
   async #unknown(): Promise<[queue: string, task: string][]> {
     const { channel, memory } = this.#options;
     const unknown: [string, string][] = [];

@@ -67,8 +67,8 @@ export class Heart {
 
   #tick(): void {
     const now = performance.now();
-    // If the event loop was blocked, send a heartbeat now. The fallback responder thread sent heartbeats in the
-    // meantime with the base interval as `freq`, so monitors expect the next one soon.
+    // If the event loop was blocked, send a heartbeat now. Meanwhile a helper thread (fallback-responder.ts) sent
+    // heartbeats that announced the unscaled interval, so monitors expect the next one soon.
     const isLate = now - this.#tickedAt > 1500 * this.#options.intervalSeconds;
     this.#tickedAt = now;
     this.#ticksLeft -= 1;

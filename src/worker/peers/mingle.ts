@@ -55,8 +55,9 @@ function mergeReply({ clock, learn, logger }: MingleOptions, node: string, reply
 }
 
 /**
- * Parses revoked ids given as `{id: [time, id]}`, `{id: time}`, a list or null. @throws ValueError for an invalid time,
- * as Python does.
+ * Parses revoked ids given as `{id: [time, id]}`, `{id: time}`, a list or null.
+ *
+ * @throws ValueError for an invalid time, as Python does.
  */
 export function readRevoked(revoked: unknown): Map<string, number> {
   const times = new Map<string, number>();

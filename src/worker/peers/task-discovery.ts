@@ -52,8 +52,9 @@ export class TaskDiscovery {
   }
 
   /**
-   * Queries all workers for their queues and tasks, and stores the results in Redis. @returns true if every worker
-   * replied.
+   * Queries all workers for their queues and tasks, and stores the results in Redis.
+   *
+   * @returns true if every worker replied.
    */
   async discover(): Promise<boolean> {
     const { ask, memory, channel } = this.#options;
@@ -74,7 +75,10 @@ export class TaskDiscovery {
     return isComplete;
   }
 
-  /** Refreshes this worker's own entries in Redis, and queries the other workers if the periodic query is due. */
+  /**
+   * Records in Redis that this worker still consumes its queues, and queries the other workers if the periodic query is
+   * due.
+   */
   async refresh(): Promise<void> {
     const { memory, memorySeconds, channel, nodename } = this.#options;
     for (const queue of channel.queues) await memory.remember(queue, [nodename]);

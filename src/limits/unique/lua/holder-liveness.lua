@@ -1,15 +1,16 @@
 --- @include "limits/unique/lua/records.lua"
 
--- Returns a token that identifies the holder's current message, so that a search result can be matched to it.
+-- Returns "<delivery tag> <task id>" of the call that holds a unique key. The worker passes this back with the result
+-- of its search for that call's message, so that a result for an older message is ignored.
 local function token_of(holder) return (holder.tag or '') .. ' ' .. holder.id end
 
--- Returns the liveness of the call that holds a unique key. A key is not a lock: it is held only while the holder's
--- message exists or its task is running. The result is one of:
+-- Checks whether the call that holds a unique key (the holder) still exists. A key is not a lock: it is held only while
+-- the holder's message exists or its task is running. The result is one of:
 --   'alive'   the message is in `unacked`, or the task is running
 --   'ending'  the task is revoked or has expired, but may still be running
 --   'gone'    the holder no longer has the key
---   'unseen'  the message is in a queue list or an inbox, or it was lost; only a search can determine which
--- `is_unsure` is true after a Redis outage, when the leases of live workers may have expired.
+--   'unseen'  the message is still queued, is on its way to a worker, or was lost; only a search can determine which
+-- `is_unsure` is true after a Redis outage, when live workers may look dead because they could not renew their leases.
 local function liveness_of(holder, is_unsure)
   if holder.early then
     local lease = redis.call('ZSCORE', KEYS[3], holder.by)

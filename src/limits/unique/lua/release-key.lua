@@ -1,8 +1,8 @@
 --- @include "limits/unique/lua/records.lua"
 
--- Returns the name and the holder record that belong to this call's message, under the unique key or else under its
--- per-run name. Returns nothing if another worker has received the message since, for example after this worker lost
--- its lease.
+-- If this call holds its unique key, returns the name and the content of the record that says so (under the key itself,
+-- or under `run_name`). Returns nothing if another worker has received the message since, for example because this
+-- worker was considered dead.
 local function held_by(call)
   for _, name in ipairs({ call.key, call.is_joined_run and run_name(call.id, call.key) }) do
     local holder = load_holder(name)
@@ -15,11 +15,12 @@ local function hand_over(name, holder)
   if holder.next then save_holder(name, holder.next) else redis.call('HDEL', holders_key, name) end
 end
 
--- Records the holder that ran last, so that duplicates that are still queued can be recognized later. The caller sets
--- `at`, `stored` and `goes_on` in `last`.
+-- Records the call that last ran under a unique key, so that its duplicates that are still queued can be recognized
+-- later. The caller sets `at`, `stored` and `goes_on` in `last` (see records.lua).
 local function remember_last(name, holder, last)
   last.id, last.tag, last.ahead, last.ended = holder.id, holder.tag, holder.ahead, clock
-  -- Scale the TTL with the holder's age, because duplicates in the same queue wait about as long as the holder did.
+  -- Keep the record longer the longer ago this call was sent, because its duplicates spend about as long in the queue
+  -- as it did.
   local seconds = math.min(60 + 2 * math.max(0, clock - holder.since), DAY)
   seconds = math.ceil(math.max(seconds, (holder.ahead or 0) - clock))
   redis.call('SET', key_unique(prefix, name), cmsgpack.pack(last), 'EX', seconds)

@@ -1,9 +1,10 @@
--- Called when the holder of a unique key starts to run. With `until: 'started'`, the key is released. Otherwise, if the
--- message is about to be acknowledged, the key stays held for as long as the worker is alive.
+-- Called when the task that holds a unique key starts to run. With `until: 'started'`, the key is released. Otherwise,
+-- if the message is about to be acknowledged, the key stays held for as long as the worker is alive.
 --
 -- KEYS   as in records.lua
 -- ARGV   2... for each call, the values in FIELDS (BeginningCall in scripts.ts)
--- Reply  for each call: { 'lost' } if it must not start, { 'awaited' } if waiters should be woken, otherwise { 'done' }
+-- Reply  for each call: { 'lost' } if it must not start, { 'awaited' } if other calls wait for the released key,
+--        otherwise { 'done' }
 --- @include "redis/lua/full-memory.lua"
 --- @include "limits/unique/lua/release-key.lua"
 
@@ -22,7 +23,8 @@ local function begin(call)
   remember_last(name, holder, { at = at, stored = call.stored or '', goes_on = call.is_joined_run })
   hand_over(name, holder)
   if call.is_joined_run then
-    -- Delete any `last` record that an earlier run with the same task id left behind.
+    -- An earlier run with the same task id may have left a record that it has finished. Delete it, so that duplicates
+    -- wait for this run.
     redis.call('DEL', key_unique(prefix, run_name(call.id, name)))
     save_holder(run_name(call.id, name), holder)
   end

@@ -1,8 +1,9 @@
--- Returns the unique key that a parked message is waiting for. Read-only.
+-- Returns the key (task option `unique`) that a postponed message is waiting for. Read-only.
 --
 -- KEYS   as in records.lua
 -- ARGV   2 task id, 3 the message's field in `unacked`
--- Reply  { key, id of the joined task or of the key's holder (nil if none) }, or nil if the message waits for no key
+-- Reply  { key, id of the task whose outcome it will share or that holds the key (nil if none) },
+--        or nil if the message waits for no key
 --- @include "limits/unique/lua/waiters.lua"
 
 local key = redis.call('GET', key_awaited_unique(prefix, ARGV[3]))

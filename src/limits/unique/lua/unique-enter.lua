@@ -13,13 +13,13 @@ local FIELDS = {
   'key', 'id', 'tag', 'instance', 'mode', 'until_started', 'queue', 'sent_at', 'eta', 'expires',
   'is_redelivered', 'is_replacement', 'continues', 'predecessor', 'is_unsure', 'found', 'missing', 'has_no_outcome',
 }
--- Interval at which a waiting call rechecks the key, in case the holder was lost. With many waiters the interval grows,
--- so that they make at most 100 checks per second in total.
+-- Interval at which a waiting call rechecks its unique key, in case the task that holds the key was lost. With many
+-- waiting calls the interval grows, so that they make at most 100 checks per second in total.
 local RECHECK_SECONDS = 5
--- Minimum interval between two searches for a holder's message.
+-- Minimum interval between two searches of the queues for the message of the task that holds a key.
 local SEARCH_SECONDS = 1
--- A holder releases its key before it stores its outcome. Joined calls therefore poll for the outcome every
--- POLL_SECONDS, for up to STORING_SECONDS.
+-- A task releases its unique key before it stores its outcome. Duplicates that share that outcome ('join' mode)
+-- therefore poll for it every POLL_SECONDS, for up to STORING_SECONDS.
 local STORING_SECONDS, POLL_SECONDS = 30, 0.5
 
 local function park_reply(kind, seconds, ...)
@@ -34,20 +34,22 @@ local function wait(call, seconds)
   return park_reply('wait', seconds or math.max(RECHECK_SECONDS, redis.call('HLEN', waiting_key) / 100), call.woke)
 end
 
--- Returns the reply that rejects a call as a duplicate of task `id`. If the call has the same task id as that task or
--- as the holder, the reply is 'copy': both share one result key, so the duplicate must not store a result.
+-- Returns the reply that rejects a call as a duplicate of task `id`. The reply is 'copy' if the call has the same task
+-- id as that task or as the task that holds the key: both then share one result key, so the duplicate must not store a
+-- result.
 local function reject(call, id, holder)
   if call.id == id or (holder and call.id == holder.id) then return { 'copy' } end
   return { 'duplicate', id }
 end
 
--- Returns the holder's liveness (see `liveness_of`) for a call that wants its key. If the holder's message must be
--- searched for first, returns nil and the reply for the call ('search' or 'wait').
+-- Checks whether `holder`, the call that has the unique key, still exists (see `liveness_of` for the results). If only
+-- a search of the queues can show that, returns nil and the reply for `call`: 'search', or 'wait' if the last search
+-- was too recent.
 local function check_holder(call, name, holder)
   if call.predecessor == holder.id then return 'gone' end
   if holder.list then
-    -- No worker has received the holder's message yet. The holder yields its key to an older call, to any call in
-    -- 'after' mode, or if its queue has no live consumer.
+    -- The call that holds the key is still queued: no worker has received it yet. It loses the key to this call if this
+    -- call is older, if the mode is 'after', or if no live worker consumes its queue.
     local must_yield = call.mode == 'after' or call.since < holder.since
     local consumers_key = key_consumers(prefix, holder.queue)
     if must_yield or (not call.is_unsure and redis.call('ZCOUNT', consumers_key, clock, '+inf') == 0) then
@@ -57,7 +59,8 @@ local function check_holder(call, name, holder)
   end
   local liveness = liveness_of(holder, call.is_unsure)
   if liveness ~= 'unseen' then return liveness end
-  -- Do not search if the holder has this call's task id, because the search would only find this call's own message.
+  -- The key is free if a search did not find its holder's message. If the holder has this call's task id, assume so
+  -- without a search, which would only find this call's own message.
   if holder.id == call.id or call.missing == token_of(holder) then return 'gone' end
   if call.found == token_of(holder) then
     holder.seen = clock
@@ -86,8 +89,8 @@ local function join(call, id, last)
   return reply or (liveness ~= 'gone' and wait(call) or nil)
 end
 
--- Returns the reply for a call that was sent before a previous holder released the key, and is therefore its duplicate.
--- Returns nil for any other call.
+-- If the call was sent before an earlier task released the unique key, it is that task's duplicate. Returns the reply
+-- for such a call, and nil for any other.
 local function reply_for_past_holder(call, holder, last)
   local is_covered = last and call.since <= last.at
   if is_covered and (call.mode ~= 'join' or last.id == call.id) then return reject(call, last.id, holder) end
@@ -96,12 +99,12 @@ local function reply_for_past_holder(call, holder, last)
   return (has_joined and join(call, call.of, last)) or (is_covered and join(call, last.id, last)) or nil
 end
 
--- The replies for the calls in this batch that wait as a holder's `next`, by delivery tag. If a later call in the batch
--- replaces such a call, its reply is changed in place, so its message is never parked.
+-- In 'after' mode: the 'wait' replies given so far in this batch, by delivery tag. If a newer call in the batch
+-- supersedes a waiting one, that reply is changed to a rejection before the worker sees it.
 local unparked = {}
 
--- In 'after' mode, makes the newest call wait as the holder's `next`. The call that it replaces is woken, and is then
--- rejected as a duplicate.
+-- In 'after' mode, only the newest call waits to run after the task that holds the key. Records this call as that one
+-- (`holder.next`). The call that waited before is woken, and is then rejected as a duplicate.
 local function wait_as_next(call, holder, liveness)
   if call.since < holder.since then return liveness == 'alive' and reject(call, holder.id) or wait(call) end
   local current_next = holder.next
@@ -169,7 +172,8 @@ local function enter(call)
   local reply = not is_holder and not call.continues and reply_for_past_holder(call, holder, last)
   while not reply and holder and holder.tag ~= call.tag do
     reply = reply_for_holder(call, holder)
-    -- A retry or a resumed job inherits the holder record, including the call that is waiting as `next`.
+    -- If the key belongs to an earlier attempt of this task (this is a retry or a resumed job), take over its record,
+    -- including the call that waits to run afterwards (`next`).
     if reply or (call.continues and (holder.id == call.id or holder.id == call.predecessor)) then break end
     holder = holder.next
   end

@@ -1,5 +1,5 @@
--- Called after a waiting call's message has been parked. Makes the message due immediately if the call was woken in the
--- meantime.
+-- Called after a worker has parked a message (stored it in Redis until a recheck time) to wait for a unique key. If the
+-- call was woken before that, for example because the key was released, makes the message due immediately.
 --
 -- KEYS   as in records.lua
 -- ARGV   2... for each call: key, id, tag

@@ -1,9 +1,9 @@
--- Called when a message of a unique task is finished. Releases the call's key, or removes the call from the key's
--- waiters.
+-- Called when a worker is done with a message of a unique task. Releases the call's key or, if the call was waiting for
+-- the key, removes it from the waiting calls.
 --
 -- KEYS   as in records.lua
 -- ARGV   2... for each call, the values in FIELDS (ReleasingCall in scripts.ts)
--- Reply  for each call: { 'awaited' } if waiters should be woken, otherwise { 'done' }
+-- Reply  for each call: { 'awaited' } if the calls that wait for the key should be woken, otherwise { 'done' }
 --- @include "redis/lua/full-memory.lua"
 --- @include "limits/unique/lua/release-key.lua"
 --- @include "limits/unique/lua/waiters.lua"
@@ -27,8 +27,8 @@ local function release(call)
       save_holder(call.key, other)
     end
   end
-  -- A finished duplicate does not wake the waiters. A call that ran always does, even if it no longer holds the key
-  -- because this script is being repeated after a lost reply.
+  -- Wake the calls that wait for the key, unless this call was only a duplicate. Check `call.run` too: if this script
+  -- is repeated after a lost reply, the key is already released and `holder` is nil.
   local is_awaited = (holder or call.run) and redis.call('EXISTS', key_waiting_unique(prefix, call.key)) == 1
   return { is_awaited and 'awaited' or 'done' }
 end

@@ -1,5 +1,6 @@
 -- Pushes messages of unique tasks to their queue lists. A first attempt is stamped with the send time, and acquires its
--- key if the key is free. For a retry, the holder record with the same task id is updated to point to the new message.
+-- key if the key is free. If a retry's task already holds the key, the key's record is updated to point to the new
+-- message.
 --
 -- KEYS   as in records.lua
 -- ARGV   2... for each message, the values in FIELDS (OutgoingMessage in scripts.ts)
@@ -7,14 +8,15 @@
 --- @include "limits/unique/lua/records.lua"
 
 local FIELDS = { 'key', 'id', 'tag', 'queue', 'list', 'expires', 'head', 'tail' }
--- Workers of earlier releases do not search for a retry's message. They assume that it exists until the time in the
--- holder's `kept` field, which is set this far ahead.
+-- Workers of earlier releases do not check whether the message of a retry that holds a key still exists. They assume so
+-- until the time in the key's `kept` field, which is set this far ahead.
 local TRUSTED_SECONDS = 600
 
--- Reads a holder with pcall, so that the message is sent even if the hash of holders cannot be read.
+-- Reads the record of the call that holds a key. Uses pcall, so that the message is sent even if the read fails.
 local function find_holder(name) return decode(redis.pcall('HGET', holders_key, name)) end
 
--- Returns the record name, the holder record to write after the message is sent (if any), and the existing record.
+-- Decides which call holds the unique key once this message is sent. Returns the record's name, the new record (if it
+-- changes), and the existing record.
 local function record_for(call, sent_at)
   local record = { id = call.id, tag = call.tag, queue = call.queue, expires = tonumber(call.expires) }
   if call.tail then

@@ -1,8 +1,11 @@
--- Scans one page of holders and deletes those that are gone. This cleans up keys that no later call requests.
+-- Scans one page of unique keys, and frees each key whose holder (the call that has it) no longer exists. Otherwise
+-- such a key would stay until another call requests it.
 --
 -- KEYS   as in records.lua
--- ARGV   2 cursor, 3 '1' if leases are unreliable after an outage, 4... tokens of holders that a search did not find
--- Reply  { next cursor, number deleted, { id, queue, token, 1 if older than a day, ... } for the 'unseen' holders }
+-- ARGV   2 cursor, 3 '1' if live workers may look dead after an outage, 4... tokens of holders that a search did not
+-- find
+-- Reply  { next cursor, number deleted, { id, queue, token, 1 if older than a day, ... } for the holders to search for
+-- }
 --- @include "redis/lua/full-memory.lua"
 --- @include "limits/unique/lua/release-key.lua"
 --- @include "limits/unique/lua/holder-liveness.lua"

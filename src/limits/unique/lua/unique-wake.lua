@@ -1,7 +1,7 @@
--- Wakes one page of the calls that are waiting for a unique key.
+-- Makes one page of the messages that wait for a unique key due immediately, so that workers check them again.
 --
 -- KEYS   as in records.lua
--- ARGV   2 the key, 3 cursor, 4 a task id to skip the waiters that have joined a different task, or '' to wake all
+-- ARGV   2 the key, 3 cursor, 4 a task id to skip the calls that await another task's outcome, or '' to wake all
 -- Reply  the next cursor, or '0' after the last page
 --- @include "redis/lua/full-memory.lua"
 --- @include "limits/unique/lua/waiters.lua"

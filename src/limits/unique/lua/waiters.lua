@@ -1,8 +1,8 @@
 --- @include "limits/unique/lua/records.lua"
 --- @include "broker/lua/fence.lua"
 
--- Returns a call's waiter record (or nil) and its hash field. The field is the task id, or the delivery tag if another
--- waiting message has the same id.
+-- Returns the record that says that this call waits for its unique key (or nil), and the record's hash field. The field
+-- is the task id, or the delivery tag if another waiting message has the same id.
 local function load_waiter(call)
   local found = redis.call('HMGET', key_waiting_unique(prefix, call.key), call.id, call.tag)
   local by_id, by_tag = decode(found[1]), decode(found[2])
@@ -19,8 +19,8 @@ local function delete_waiter(call, field)
   redis.call('DEL', key_awaited_unique(prefix, call.tag))
 end
 
--- Makes a waiter's parked message due immediately. If its worker has not parked the message yet, sets `woken`, and
--- unique-parked.lua makes it due later.
+-- Makes a message that waits for a unique key due immediately. If its worker has not parked it yet (stored it in Redis
+-- with a due time), only sets `woken`; unique-parked.lua then makes it due.
 local function wake(key, field, waiter)
   local parked_key = key_parked(prefix, waiter.queue)
   if owns(KEYS[2], parked_key, waiter.tag) then return set_owner(KEYS[2], parked_key, waiter.tag, now) end

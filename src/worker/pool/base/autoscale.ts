@@ -22,8 +22,7 @@ export interface AutoscalerOptions extends AutoscaleRange {
   readonly clock: Clock;
   /**
    * How long the pool waits after growing before it may shrink again.
-   * @defaultValue the AUTOSCALE_KEEPALIVE environment
-   * variable, or 30
+   * @defaultValue the AUTOSCALE_KEEPALIVE environment variable, or 30
    */
   readonly keepaliveSeconds?: number;
   /** Called when the min or max size changes, because the prefetch limit depends on it. */

@@ -5,7 +5,10 @@
 import { closeSync, openSync } from 'node:fs';
 import { ConfigError } from '../../../errors.ts';
 
-/** File descriptors that the worker itself needs: for Redis connections, the lease thread, and spawning a process. */
+/**
+ * File descriptors that the worker itself needs: for Redis connections, its keep-alive (lease) thread, and spawning a
+ * process.
+ */
 const WORKER_DESCRIPTORS = 16;
 /**
  * File descriptors that the worker process needs per child, by pool type. A thread needs extra ones while it loads

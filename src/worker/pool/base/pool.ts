@@ -1,6 +1,7 @@
 /**
- * The interface of the pools that execute task code. The worker receives, acknowledges and settles messages; a pool
- * only runs accepted requests and returns their outcome. Counterpart: celery/concurrency/base.py BasePool, 5.6.3.
+ * The interface of the pools that execute task code. The worker receives and acknowledges messages and stores results;
+ * a pool only runs accepted requests and returns their outcome. Counterpart: celery/concurrency/base.py BasePool,
+ * 5.6.3.
  *
  * The methods are called in this order for each request. `run` is skipped if the request is rejected after `assign`.
  *
@@ -28,8 +29,9 @@ export interface Pool {
   /** True if each task runs alone in a process or thread, so that a crash can be attributed to that task. */
   readonly isolates: boolean;
   /**
-   * Starts the pool. Rejects if it is unable to run tasks. @param changed - called when `concurrency` or `capacity`
-   * changes.
+   * Starts the pool. Rejects if it is unable to run tasks.
+   *
+   * @param changed - called when `concurrency` or `capacity` changes.
    */
   start(changed: () => void): Promise<void>;
   /** Reserves a slot for a request that is about to run. @returns the pid of the process that will run it. */
@@ -46,7 +48,7 @@ export interface Pool {
    * Never rejects: an error from a hook is returned as a HookFailure.
    */
   finish(request: Request, ending: Ending): Promise<HookFailure | null>;
-  /** Releases the pool's resources for a request that has been settled. Idempotent. */
+  /** Releases the pool's resources for a request that the worker is done with. Idempotent. */
   release(request: Request): void;
   /**
    * Asks a running task to stop by aborting its AbortSignal with `reason`. Returns false if the task is not running in
@@ -67,14 +69,17 @@ export interface Pool {
   /** Adds `n` processes, threads or slots. @returns the new target size. */
   grow(n: number): number;
   /**
-   * Removes `n` processes, threads or slots, letting running tasks finish. @returns the new target size. @throws
-   * RangeError if none would be left.
+   * Removes `n` processes, threads or slots, letting running tasks finish.
+   *
+   * @returns the new target size.
+   * @throws RangeError if none would be left.
    */
   shrink(n: number): number;
   /**
    * Replaces all processes or threads with new ones that reload the user's modules. Each old one finishes its tasks
-   * first, so no task is lost. Resolves when the new ones are ready. @throws IllegalStateError if this pool runs tasks
-   * in the worker's own process.
+   * first, so no task is lost. Resolves when the new ones are ready.
+   *
+   * @throws IllegalStateError if this pool runs tasks in the worker's own process.
    */
   restart(): Promise<void>;
   /** Returns the pool's part of the `inspect stats` reply, with Celery's field names. */

@@ -18,7 +18,10 @@ export interface TerminatorOptions {
   readonly graceSeconds: number;
   readonly logger: Logger;
   readonly isRunning: (request: Request) => boolean;
-  /** Settles a task whose handler cannot be killed and is still running, and releases its slot. */
+  /**
+   * Finishes a task with this outcome and releases its slot, although its handler cannot be killed and is still
+   * running.
+   */
   readonly giveUp: (request: Request, outcome: Outcome) => void;
 }
 
