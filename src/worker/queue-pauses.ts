@@ -1,10 +1,10 @@
 /**
  * Applies `celeriac queues pause`. The worker stops fetching from a paused queue, requeues its prefetched messages, and
- * then confirms the pause in its member record. It remains a consumer of the queue, so parked and limited messages stay
- * where they are.
+ * then confirms the pause in Redis. It remains a consumer of the queue, so messages that wait for their ETA or a limit
+ * stay where they are.
  *
- * Pauses are not checked per task. The worker reads them at startup, when a control command notifies it, and at each
- * recovery interval in case it missed the command.
+ * Pauses are not checked per task. The worker reads them at startup, when a control command notifies it, and every
+ * `celeriac_recovery_interval` in case it missed the command.
  */
 import type { Channel } from '../broker/channel.ts';
 import { PausedQueues } from '../broker/places/paused-queues.ts';
@@ -21,7 +21,7 @@ export interface QueuePausesPorts {
   readonly state: WorkerState;
   /** Requeues the matching requests that are waiting for a slot or a `rate_limit` token. */
   readonly requeue: (matches: (request: Request) => boolean) => Promise<void>;
-  /** Called when a queue is resumed, so that its limit wait lists can be checked again. */
+  /** Called when a queue is resumed, so that its messages that wait for a limit can be checked again. */
   readonly resumed: () => void;
   readonly isStopping: () => boolean;
   readonly logger: Logger;
@@ -29,15 +29,18 @@ export interface QueuePausesPorts {
 
 const POLL_MS = 10;
 /**
- * Maximum wait for `unacked` entries of this worker that are not running. An internal error can leave such an entry
- * behind, and it must not block the pause confirmation forever.
+ * Before it confirms a pause, the worker waits at most this long for its messages in `unacked` to be running or
+ * requeued. An internal error can leave a message in neither state, which must not block the confirmation forever.
  */
 const STRAY_HOLD_MS = 3000;
 
 export class QueuePauses {
   readonly #ports: QueuePausesPorts;
   #paused: ReadonlySet<string> = new Set();
-  /** The IDs of the confirmed pauses, joined with commas. Null while an update is in progress or after it failed. */
+  /**
+   * The IDs of the queue pauses that this worker has applied and confirmed in Redis, joined with commas. Null while an
+   * update is in progress or after it failed.
+   */
   #confirmed: string | null = '';
   #reading: Promise<unknown> = Promise.resolve();
 
@@ -97,8 +100,8 @@ export class QueuePauses {
   }
 
   /**
-   * Returns true if this worker owns messages from these queues that are not running. It queries Redis in order to
-   * include messages that are still being delivered, decoded or admitted.
+   * Returns true if this worker has fetched messages from these queues that are not running. It queries Redis in order
+   * to include messages that are still being delivered, decoded or checked.
    */
   async #hasIdleHolds(queues: readonly string[]): Promise<boolean> {
     const { channel, broker, state } = this.#ports;

@@ -25,8 +25,7 @@ export interface StartWorkerOptions {
   readonly pool?: PoolName;
   /**
    * Maximum number of tasks that run at the same time. 0 selects the pool's default.
-   * @defaultValue the
-   * `worker_concurrency` setting
+   * @defaultValue the `worker_concurrency` setting
    */
   readonly concurrency?: number;
   /**
@@ -59,8 +58,7 @@ const OPTIONS: readonly string[] = [
 
 /**
  * Starts a worker in the current process. Resolves once it is consuming tasks.
- * @throws ConfigError,
- * BrokerConnectionError
+ * @throws ConfigError, BrokerConnectionError
  */
 export async function startWorker(app: Celeriac, options: StartWorkerOptions = {}): Promise<StartedWorker> {
   checkArguments(app, options);
@@ -113,8 +111,7 @@ function checkArguments(app: unknown, options: unknown): void {
 
 /**
  * Rounds the concurrency up to an integer. Returns 0 (the pool's default) for null.
- * @throws ConfigError for a negative
- * number or NaN.
+ * @throws ConfigError for a negative number or NaN.
  */
 function normalizeConcurrency(value: number | null): number {
   if (value === null) return 0;

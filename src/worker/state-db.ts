@@ -32,8 +32,9 @@ export class StateDb {
   }
 
   /**
-   * Loads the file and starts saving changes periodically. @throws ConfigError if the file is not a celeriac state
-   * file, or cannot be read or written.
+   * Loads the file and starts saving changes periodically.
+   *
+   * @throws ConfigError if the file is not a celeriac state file, or cannot be read or written.
    */
   start(): void {
     const now = Date.now() / 1000;

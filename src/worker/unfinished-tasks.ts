@@ -22,7 +22,7 @@ export interface UnfinishedTasksOptions {
   readonly rateLimits: RateLimits;
   readonly pool: Pool;
   readonly events: TaskEvents;
-  /** Removes the running record of a job that was about to start here but is being requeued. */
+  /** Undoes the "running" mark in Redis of a job that was about to start here but is being requeued. */
   readonly withdraw: (request: Request) => void;
   readonly logger: Logger;
 }
@@ -67,7 +67,7 @@ export class UnfinishedTasks {
     ]);
   }
 
-  /** Requeues a request that was still being admitted when the worker began to stop. */
+  /** Requeues a request whose checks before the start were still in progress when the worker began to stop. */
   async requeueStarting(request: Request): Promise<void> {
     await this.#requeue([request]);
   }
@@ -115,8 +115,9 @@ export class UnfinishedTasks {
   }
 
   /**
-   * Handles permits that other workers released because they considered this worker dead. Other tasks may already be
-   * using those permits, so running handlers are aborted and waiting requests are requeued.
+   * Handles permits (tasks' shares of a concurrency limit) that other workers released because they considered this
+   * worker dead. Other tasks may already be using that capacity, so running handlers are aborted and waiting requests
+   * are requeued.
    */
   async abortLostPermits(permits: ReadonlySet<string>): Promise<void> {
     const { gates, logger, pool, rateLimits, state } = this.#options;

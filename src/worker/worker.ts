@@ -264,13 +264,13 @@ export class Worker {
   /** Waits for any startup step in progress, so that the shutdown can remove what that step writes to Redis. */
   async #waitForJoin(guard: ShutdownGuard): Promise<void> {
     if (!this.#hasStarted) {
-      // This cancels the startup step's retries.
+      // A startup step may be retrying a Redis call. Stopping the channel cancels those retries.
       void this.#parts.channel.stopTaking();
       // Nothing has been written to Redis yet, so there is no need to wait for a connection.
       if (!this.#parts.channel.redis.isReady) this.#abandon();
     }
-    // Use a timeout, because a reachable broker may still reject an additional connection that the startup is waiting
-    // for.
+    // Use a timeout: the startup may be waiting for an additional connection that Redis keeps rejecting, although the
+    // main connection works.
     await guard.run(Promise.race([this.#joining?.catch(() => undefined), sleep(SHUTDOWN_REDIS_TIMEOUT_MS)]));
   }
 

@@ -28,8 +28,7 @@ export interface HeartOptions {
   readonly intervalSeconds: number;
   /**
    * Returns the number of other workers, which is used to scale the heartbeat interval.
-   * @defaultValue none, so the
-   * interval is fixed
+   * @defaultValue none, so the interval is fixed
    */
   readonly others?: () => number;
   readonly state: WorkerState;

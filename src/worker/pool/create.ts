@@ -68,9 +68,9 @@ export function defaultConcurrency(pool: PoolName, cpus = usableCpus(), memoryBy
 }
 
 /**
- * Default startup timeout for a child. Celery's default of 4 s assumes a fork, which loads nothing. A Node.js child
- * must load and perhaps compile the user's modules, so `worker_proc_alive_timeout` applies only if it is set
- * explicitly.
+ * Default startup timeout for a child. Celery's default for `worker_proc_alive_timeout`, 4 s, assumes a fork, which
+ * loads nothing. A Node.js child must load and perhaps compile the user's modules, so that setting applies only if it
+ * is set explicitly.
  */
 const ALIVE_SECONDS = 60;
 

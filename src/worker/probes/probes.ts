@@ -44,8 +44,9 @@ export class Probes {
   }
 
   /**
-   * Starts the probe thread, and resolves with the actual ports once they are listening. @throws ConfigError if a port
-   * cannot be bound.
+   * Starts the probe thread, and resolves with the actual ports once they are listening.
+   *
+   * @throws ConfigError if a port cannot be bound.
    */
   async start(): Promise<{ readonly healthPort: number | null; readonly metricsPort: number | null }> {
     const { healthPort, metricsPort, host, loopBlockLimitSeconds, logger } = this.#options;

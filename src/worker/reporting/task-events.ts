@@ -47,8 +47,8 @@ export class TaskEvents {
   }
 
   /**
-   * Sends `task-received`, once per message. For a task with an ETA, it is sent when the message is parked and not
-   * again when it is due.
+   * Sends `task-received`, once per message. For a task with an ETA, it is sent when a worker first sees the message,
+   * and not again when it is due.
    */
   received(type: TaskType, headers: ReceivedEventHeaders): void {
     if (!this.isEnabled(type)) return;

@@ -15,8 +15,8 @@ export class ReceivedReporter {
   }
 
   /**
-   * Reports a task that will run now or later. A message that was parked or on a wait list is skipped, because the
-   * worker that first received it already reported it.
+   * Reports a task that will run now or later. A message that comes back after waiting in Redis for its ETA or a limit
+   * is skipped, because the worker that first received it already reported it.
    */
   received(request: Request): void {
     const { type, headers, delivery } = request;

@@ -11,7 +11,10 @@ export type RequestOutcome = Outcome | OutcomeWithoutRun;
 export type OutcomeWithoutRun =
   /** The task was revoked, expired or a duplicate. It is stored as REVOKED. */
   | { readonly kind: 'discarded'; readonly reason: DiscardReason }
-  /** The task fails with this error without running, for example because its limit key or unique key is invalid. */
+  /**
+   * The task fails with this error without running, for example because it lacks the `by` argument of its limit or of
+   * `unique`.
+   */
   | { readonly kind: 'refused'; readonly error: Error }
   /** The task has crashed its process too many times and is not run again. */
   | { readonly kind: 'poison'; readonly crashes: Crashes }

@@ -1,13 +1,22 @@
-/** Return types of the admission checks (gates). consumer/gates.ts defines the gates and their order. */
+/**
+ * Return types of the checks ("gates") that a request passes before it starts. consumer/gates.ts defines them and their
+ * order.
+ */
 
-/** True if the request may proceed. False if the gate has already settled, parked or requeued its message. */
+/**
+ * True if the request may proceed. False if the check has already dealt with its message: acknowledged, postponed or
+ * requeued it.
+ */
 export type GateResult = boolean | Promise<boolean>;
 
-/** Returned by a gate that defers its decision. The gate must later call its `Resume` callback exactly once. */
+/**
+ * Returned by a check that defers its decision about a request. The check must later call its `Resume` callback exactly
+ * once.
+ */
 export const LATER = Symbol('later');
 
 /**
- * Callback for the decision of a gate that returned `LATER`. Unlike a promise, it takes effect synchronously, so a slot
- * cannot be assigned twice in between.
+ * Callback for the decision of a check that returned `LATER`. Unlike a promise, it takes effect synchronously, so no
+ * other request can take the free slot between the decision and its effect.
  */
 export type Resume<Waiting> = (request: Waiting, passes: boolean) => void;

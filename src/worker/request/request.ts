@@ -1,9 +1,10 @@
 /**
- * A task message and its processing state, from receipt to settlement. Counterpart: celery/worker/request.py Request,
- * 5.6.3. Its lifecycle (see consumer/gates.ts, consumer/dispatcher.ts and settling/settle.ts):
+ * A task message and its processing state, from receipt until its outcome is stored. Counterpart:
+ * celery/worker/request.py Request, 5.6.3. Its lifecycle (see consumer/gates.ts, consumer/dispatcher.ts and
+ * settling/settle.ts):
  *
- *   received -> gates -> waits for a slot -> gates -> running -> settled
- *                 \-> settled, parked or added to a wait list
+ *   received -> checks -> waits for a slot -> checks -> running -> finished
+ *                  \-> finished without a run, or left in Redis to wait for its ETA, a limit or a unique key
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { LogFields } from '../../log.ts';
@@ -35,7 +36,10 @@ export class Request {
   readonly hostname: string;
   /** Aborted to ask the handler to stop. Node.js creates `controller.signal` lazily, on first access. */
   readonly controller = new AbortController();
-  /** The number of pre-slot gates that the request has entered. `Gates.admit` resumes from this index. */
+  /**
+   * How many of the checks on arrival have been started for this request. After an asynchronous check, `Gates.admit`
+   * continues from this index.
+   */
   gatesPassed = 0;
   /**
    * True if the task was revoked while in this worker, or is a cancelled job. The flag stays set even after the ID
@@ -43,12 +47,16 @@ export class Request {
    */
   isRevoked = false;
   /**
-   * True if the handler was aborted because other workers released its limit permit after this worker lost its lease.
+   * True if the handler was aborted because other workers considered this worker dead and gave away the task's share of
+   * a concurrency limit.
    */
   hasLostPermit = false;
-  /** The request's outcome. Null until `Settlement.settle` is called. */
+  /** The request's outcome. Null until the worker begins to store it (`Settlement.settle`). */
   end: RequestOutcome | null = null;
-  /** True once `CleanupHooks.left` has been called for this request. */
+  /**
+   * True once the worker is done with this request and has triggered the release of its resources
+   * (`CleanupHooks.left`).
+   */
   hasLeft = false;
   /** Resolves when the handler returns. Set only by pools that cannot kill a handler. */
   handlerEnded: Promise<unknown> | null = null;
@@ -61,7 +69,10 @@ export class Request {
   readonly crashes: Crashes | null;
   /** True if the task has crashed its process too many times. Its message then becomes a dead letter. */
   isPoison = false;
-  /** True if the headers or body differ from the raw message, because the task resumes another task's work. */
+  /**
+   * True if the headers or body differ from the raw message, because this is a resumed job that inherited them from the
+   * old job.
+   */
   isAdopted = false;
   /**
    * For a resumed job, the IDs of the earlier jobs that also receive its outcome, newest first. Null for other tasks.
@@ -169,8 +180,8 @@ export class Request {
   }
 
   /**
-   * True if the task's ETA is in the future. Always false for a message that Redis' clock has found due, because a slow
-   * local clock would otherwise park it repeatedly.
+   * True if the task's ETA is in the future. Always false for a message that has waited in Redis and is due by Redis'
+   * clock, because a slow local clock would otherwise postpone it again and again.
    */
   get hasFutureEta(): boolean {
     return this.etaMs !== null && !this.delivery.isDue && this.etaMs > Date.now();

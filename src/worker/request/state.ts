@@ -12,11 +12,11 @@ export class WorkerState {
   readonly reserved: Request[] = [];
   /** The total size of the raw messages in `reserved`. */
   reservedBytes = 0;
-  /** Requests that have a slot and are going through the final admission checks. */
+  /** Requests that have a slot and are going through the last checks before they run. */
   readonly starting = new Set<Request>();
   /**
-   * Requests that are accepted but not yet settled. Two can have the same ID, because a message can be sent or
-   * delivered twice.
+   * Requests that have started and whose outcome is not stored yet. Two can have the same ID, because a message can be
+   * sent or delivered twice.
    */
   readonly active = new Set<Request>();
   readonly revoked: LimitedSet;

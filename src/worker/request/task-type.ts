@@ -16,11 +16,11 @@ export interface TaskType {
   readonly definition: TaskDefinition;
   readonly acksLate: boolean;
   /**
-   * The value of `acksLate` when the task runs as a job. Jobs use late acknowledgement unless the task's own option
-   * disables it.
+   * The value of `acksLate` when the task runs as a job (a run that can be paused and resumed). Jobs use late
+   * acknowledgement unless the task's own option disables it.
    */
   readonly jobsAckLate: boolean;
-  /** True if every run of this task is a job (the `job` option). */
+  /** True if every run of this task is a job, which can be paused and resumed (the `job` option). */
   readonly isJob: boolean;
   readonly acksOnFailure: boolean;
   readonly acksOnTimeout: boolean;

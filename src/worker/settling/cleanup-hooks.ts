@@ -1,7 +1,7 @@
 /**
- * Releases the resources that a task owns besides its message, such as a unique key, a limit permit or a job's running
- * record. Each feature implements `CleanupHook` and gets the same two calls for every outcome, so no feature has to
- * detect on its own when a task is finished.
+ * Releases the resources that a task owns besides its message, such as a unique key, a share of a limit, or a job's
+ * "running" mark. Each feature implements `CleanupHook` and gets the same two calls for every outcome, so no feature
+ * has to detect on its own when a task is finished.
  */
 import { setTimeout } from '../../util/async/timers.ts';
 import type { RequestOutcome } from '../request/end.ts';
@@ -14,15 +14,15 @@ export interface CleanupHook {
    */
   ending?(request: Request, end: RequestOutcome): Promise<void> | undefined;
   /**
-   * Called once, when this worker is done with the request. If the task was settled, `request.end` contains the
-   * outcome. Otherwise its message was parked, added to a wait list or requeued.
+   * Called once, when this worker is done with the request. If the task has finished, `request.end` contains the
+   * outcome. Otherwise its message was requeued, or waits in Redis for its ETA, a limit or a unique key.
    */
   left?(request: Request): void;
 }
 
 /**
- * Maximum time for which a handler that ignores its hard time limit or `terminate` keeps its permits and its unique
- * key.
+ * Maximum time for which a handler that ignores its hard time limit or `terminate` still counts against its limits and
+ * keeps its unique key.
  */
 export const MAX_OVERRUN_MS = 600_000;
 

@@ -1,4 +1,4 @@
-/** The last step of settling a task: acknowledging or requeuing its message. */
+/** The last step of finishing a task: acknowledging or requeuing its message. */
 import type { Crashes } from '../../protocol/crashes.ts';
 import type { Request } from '../request/request.ts';
 import type { SettlementPorts } from './ports.ts';

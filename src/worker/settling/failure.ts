@@ -1,5 +1,5 @@
 /**
- * Settles a task as FAILURE: the handler threw, its result is not serializable, or its follow-up tasks could not be
+ * Finishes a task as FAILURE: the handler threw, its result is not serializable, or its follow-up tasks could not be
  * sent.
  */
 import type { Ending } from '../../tasks/hooks.ts';

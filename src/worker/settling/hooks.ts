@@ -11,8 +11,8 @@ import { storeFailure } from './store.ts';
 import { reportFailure } from './log-outcome.ts';
 
 /**
- * Calls the task's hooks. Returns true if a hook threw, in which case the request has been settled as failed. A stored
- * SUCCESS is kept, and any other stored state becomes FAILURE. Celery: the outermost `except` in trace_task,
+ * Calls the task's hooks. Returns true if a hook threw, in which case the task has already been finished as failed: a
+ * stored SUCCESS is kept, and any other stored state becomes FAILURE. Celery: the outermost `except` in trace_task,
  * app/trace.py.
  */
 export async function runHooksOrFail(
@@ -28,8 +28,8 @@ export async function runHooksOrFail(
   await storeFailure(request, { exception: stored.exception, traceback: stored.traceback }, ports);
   const second = await finish(request, { kind: 'hook-failure' });
   const action = request.type.acksOnFailure ? 'ack' : 'drop';
-  // Only a failed task can become a dead letter. After a success the result is kept, and after a retry the next attempt
-  // is already sent.
+  // Keep the message as a dead letter only if the task itself failed. If only its hook did, either the successful
+  // result is stored or the retry is already sent.
   if (ending.kind === 'failure') await endFailed(request, action, stored.exception, ports);
   else await endHold(request, action, ports);
   reportFailure(request, stored, ports);

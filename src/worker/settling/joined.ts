@@ -1,4 +1,4 @@
-/** Settles a duplicate of a unique task without running it, using the outcome of the task that owned the key. */
+/** Finishes a duplicate of a unique task without running it, using the outcome of the task that held the key. */
 import { shouldStore } from '../../backend/should-store.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import { readWireException, toWireException } from '../../protocol/exceptions.ts';

@@ -1,7 +1,7 @@
 /**
- * Handles tasks that crash their process. Crashes are recorded in the message (protocol/crashes.ts): recovery adds
- * worker crashes, and this file adds crashes of pool processes. Above `celeriac_max_crashes`, the task fails and its
- * message becomes a dead letter.
+ * Handles tasks that crash their process. Crashes are recorded in the message (protocol/crashes.ts). A crash of a whole
+ * worker is added when its messages are requeued, and a crash of a pool process is added here. Above
+ * `celeriac_max_crashes`, the task fails and its message becomes a dead letter.
  */
 import { PythonError, toWireException } from '../../protocol/exceptions.ts';
 import { addCrash, type Crashes } from '../../protocol/crashes.ts';
@@ -17,8 +17,9 @@ import type { SettlementPorts } from './ports.ts';
 const STOP_SIGNALS = new Set(['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP']);
 
 /**
- * Returns true if the task has crashed too often to run again. @param maxCrashes - the `celeriac_max_crashes` setting,
- * or 0 for no limit.
+ * Returns true if the task has crashed too often to run again.
+ *
+ * @param maxCrashes - the `celeriac_max_crashes` setting, or 0 for no limit.
  */
 export function exceedsCrashLimit({ alone }: Crashes, maxCrashes: number): boolean {
   return maxCrashes > 0 && alone.length > maxCrashes;

@@ -1,4 +1,7 @@
-/** The dependencies needed to settle a task. consumer/consumer.ts provides them. */
+/**
+ * The dependencies needed to finish a task: to store its outcome and acknowledge its message. consumer/consumer.ts
+ * provides them.
+ */
 import type { Backend } from '../../backend/backend.ts';
 import type { Logger } from '../../log.ts';
 import type { Ending, HookFailure } from '../../tasks/hooks.ts';

@@ -1,4 +1,4 @@
-/** Records a failed task in the failure history, without delaying its settlement. */
+/** Records a failed task in the failure history. The write is not awaited, so it does not delay the ack. */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Config } from '../../config/config.ts';
 import { MAX_TEXT_LENGTH } from '../../history/changes.ts';

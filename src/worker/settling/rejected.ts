@@ -1,5 +1,5 @@
 /**
- * Settles a task whose handler rejected its message. With `requeue`, the message is requeued. Otherwise the task never
+ * Finishes a task whose handler rejected its message. With `requeue`, the message is requeued. Otherwise the task never
  * runs again, so it is stored as FAILURE and its chain or chord fails. Counterpart: Request.on_failure in
  * celery/worker/request.py, 5.7.0.
  */

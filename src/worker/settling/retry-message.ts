@@ -3,8 +3,8 @@
  * from the original message unless the retry options override them. As in Celery, the serializer and compression come
  * from the task's options and not from the original message.
  *
- * Counterparts: Task.signature_from_request and Task.retry in celery/app/task.py, 5.7.0. The headers match the messages
- * recorded from Celery in [retry_*].
+ * Counterparts: Task.signature_from_request and Task.retry in celery/app/task.py, 5.7.0. The headers match those of the
+ * retry messages recorded from Celery (the test fixtures [retry_*]).
  */
 import { hostname } from 'node:os';
 import { withPassedHeaders } from '../../client/passed-headers.ts';

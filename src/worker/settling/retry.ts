@@ -1,5 +1,6 @@
 /**
- * Settles a retry: stores RETRY, sends the next attempt (retry-message.ts), and then acknowledges the current message.
+ * Finishes an attempt that asked for a retry: stores RETRY, sends the next attempt (retry-message.ts), and then
+ * acknowledges the current message.
  */
 import { ConfigError, EncodeError } from '../../errors.ts';
 import { sentences } from '../../log.ts';
@@ -22,7 +23,9 @@ export async function retry(request: Request, outcome: RetryOutcome, ports: Sett
 }
 
 /**
- * Stores RETRY and sends the next attempt. @returns null on success, or the rejection if the message could not be sent.
+ * Stores RETRY and sends the next attempt.
+ *
+ * @returns null on success, or the rejection if the message could not be sent.
  */
 export async function sendNext(
   request: Request,

@@ -1,4 +1,4 @@
-/** Settles a discarded or terminated task: stores REVOKED and acknowledges its message. */
+/** Finishes a discarded or terminated task: stores REVOKED and acknowledges its message. */
 import { shouldStore } from '../../backend/should-store.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import { sentences } from '../../log.ts';
@@ -12,7 +12,7 @@ import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
 import { storeRecord } from './store.ts';
 
-/** Settles a revoked, expired or duplicate task that has not started. */
+/** Finishes a revoked, expired or duplicate task that has not started. */
 export async function discard(request: Request, reason: DiscardReason, ports: SettlementPorts): Promise<void> {
   if (ports.jobs?.isJob(request) === true && !(await ports.jobs.mayDiscard(request, reason))) return;
   await revoke(request, reason, null, ports);

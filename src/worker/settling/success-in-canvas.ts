@@ -1,4 +1,4 @@
-/** Settles a successful task that has callbacks, continues a chain or is part of a chord. */
+/** Finishes a successful task that has callbacks, continues a chain or is part of a chord. */
 import { isFollowed } from '../../canvas/follow-ups/continuation.ts';
 import { BrokerConnectionError } from '../../errors.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';

@@ -1,4 +1,4 @@
-/** Settles runs that were terminated by the hard time limit or by the death of their process or thread. */
+/** Finishes tasks whose run was cut short by the hard time limit or by the death of their process or thread. */
 import { TimeLimitExceeded } from '../../errors.ts';
 import { sentences } from '../../log.ts';
 import { exceptionRepr, PythonError, toWireException, type WireException } from '../../protocol/exceptions.ts';
@@ -35,7 +35,7 @@ export async function settleTimeout(
 }
 
 /**
- * Settles a task whose process died. By default it fails with WorkerLostError. With `retryOnWorkerLost` it is retried.
+ * Finishes a task whose process died. By default it fails with WorkerLostError. With `retryOnWorkerLost` it is retried.
  * With `rejectOnWorkerLost` it is requeued, unless it has crashed too many times.
  */
 export async function settleLost(request: Request, outcome: LostOutcome, ports: SettlementPorts): Promise<void> {

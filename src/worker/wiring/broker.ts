@@ -48,8 +48,8 @@ export function createChannel(parts: Wired): Channel {
 }
 
 /**
- * Returns how long the event loop may be blocked before the worker kills itself. As in Celery, a limit of 0 counts as
- * unset.
+ * Returns how many seconds the event loop may be blocked before the worker kills itself. As in Celery, a time limit of
+ * 0 counts as unset.
  */
 export function loopBlockLimitSeconds({ config, broker }: Pick<Wired, 'config' | 'broker'>): number {
   const { celeriacLoopBlockLimit, taskTimeLimit: hard } = config;

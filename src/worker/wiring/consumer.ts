@@ -1,4 +1,4 @@
-/** Creates the message consumer and its admission checks (gates). */
+/** Creates the message consumer and the checks ("gates") that a task passes before it starts. */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
 import { systemClock } from '../../util/async/clock.ts';

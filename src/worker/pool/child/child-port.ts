@@ -21,7 +21,11 @@ export interface ChildPort {
   flushed(): Promise<void>;
 }
 
-/** Opens the connection to the worker. @param gone - called if the worker has died; must exit this process. */
+/**
+ * Opens the connection to the worker.
+ *
+ * @param gone - called if the worker has died; must exit this process.
+ */
 export function openChildPort(outputFd: number, inputFd: number, gone: () => never): ChildPort {
   return isMainThread ? new SocketPort(outputFd, inputFd, gone) : new ThreadPort();
 }

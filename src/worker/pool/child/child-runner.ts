@@ -124,8 +124,8 @@ export class ChildRunner {
     const { queue, soft, hooks, adopted } = loads(head) as RunHead;
     let outcome: RunOutcome;
     let run: ChildRun | undefined;
-    // Report that the task is starting. If this child dies before this frame is flushed, the pool reassigns the task to
-    // another child.
+    // Tell the worker that the task is starting. If this child dies before that message is sent, the task has certainly
+    // not run, so the pool gives it to another child.
     this.#options.send({ kind: FRAME.begun, seq, head: '', body: '' });
     try {
       const read = this.#read(raw);
@@ -274,8 +274,8 @@ export function abortReasonOf(error: Error): AbortReason {
 }
 
 /**
- * Makes `throwIfAborted` check the soft time limit against the clock, because a CPU-bound handler blocks the child from
- * receiving the pool's abort frame.
+ * Makes `throwIfAborted` check the soft time limit against the clock. The worker also sends an abort message, but the
+ * child cannot receive it while a CPU-bound handler blocks its event loop.
  */
 function watchSoftLimit({ context, controller, startedAt }: ChildRun, seconds: number | null): void {
   const dueAt = seconds === null ? Infinity : startedAt + seconds * 1000;

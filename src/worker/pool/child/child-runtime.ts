@@ -48,7 +48,7 @@ export interface ChildRuntimePorts {
   readonly app: Celeriac;
   readonly logger: Logger;
   readonly calls: Calls;
-  /** Returns the sequence number of the request's run. */
+  /** Returns the number that identifies this task's run in messages between the child and the worker. */
   readonly runOf: (request: TaskRequest) => number;
 }
 

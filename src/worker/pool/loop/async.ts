@@ -1,7 +1,7 @@
 /**
  * Runs tasks as promises on the worker's own event loop. This is cheap and suits I/O-bound tasks. A CPU-bound task
- * blocks the other tasks, but a separate thread keeps renewing the worker's lease. With a concurrency of 1, this is
- * Celery's `solo` pool.
+ * blocks the other tasks, but a separate thread keeps the worker registered as alive in Redis. With a concurrency of 1,
+ * this is Celery's `solo` pool.
  *
  * A promise cannot be killed. When a task reaches its hard time limit, it is marked as failed and its slot is released.
  * If the handler keeps running, its AbortSignal is aborted, it can no longer store any state, and a warning is logged

@@ -1,7 +1,7 @@
 /**
  * The prefork and threads pools. Each child process or thread runs one task at a time (or `--child-concurrency` tasks),
- * so a task that blocks, leaks or crashes does not affect the others. The worker's event loop stays free for the
- * broker, remote control and lease renewal. Counterpart: celery/concurrency/prefork.py TaskPool and asynpool.py, 5.6.3.
+ * so a task that blocks, leaks or crashes does not affect the others. The worker's event loop stays free for the broker
+ * and remote control. Counterpart: celery/concurrency/prefork.py TaskPool and asynpool.py, 5.6.3.
  *
  * States of a run, starting at `assign`:
  *
@@ -66,8 +66,8 @@ export interface ChildPoolOptions {
 
 const TITLES = { prefork: 'ForkPoolWorker', threads: 'ThreadPoolWorker' } as const;
 /**
- * Maximum number of times a run is reassigned after its child died. A very large message could otherwise kill every
- * child that reads it.
+ * Maximum number of times a task is given to another child because its child died before starting it. A very large
+ * message could otherwise kill every child that reads it.
  */
 const MAX_MOVES = 5;
 const IMPLEMENTATIONS = {
@@ -139,7 +139,10 @@ export class ChildPool implements Pool {
     return this.#supervisor.size * this.#options.slots;
   }
 
-  /** Capped at `concurrency`, because a retiring child and its replacement can exist at the same time. */
+  /**
+   * Capped at `concurrency`, because a child that is finishing its last tasks and its replacement can exist at the same
+   * time.
+   */
   get capacity(): number {
     return Math.min(this.concurrency, this.#slots.count);
   }

@@ -28,7 +28,10 @@ export class ChildSlots {
     this.#options = options;
   }
 
-  /** Total number of free and occupied slots, including the occupied slots of retiring children. */
+  /**
+   * Total number of free and occupied slots, including those of children that are finishing their last tasks before
+   * they exit.
+   */
   get count(): number {
     return this.#options.supervisor.free + this.#occupied;
   }
@@ -54,7 +57,7 @@ export class ChildSlots {
     else this.#send(run, run.child);
   }
 
-  /** Starts a dedicated child for this run, and sends the run once that child is ready. */
+  /** Starts a new child for this run alone, with the given heap limit, and sends the run once that child is ready. */
   sendToDedicated(run: Run, heapMebibytes: number): void {
     run.child = this.#options.supervisor.launchDedicated(heapMebibytes);
     run.child.occupy(run.seq);

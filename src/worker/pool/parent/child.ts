@@ -13,8 +13,8 @@ import { startFailureReason, type ChildExit, type ChildLink, type Launch } from 
 export type ChildState = 'starting' | 'ready' | 'retiring' | 'leaving' | 'dying' | 'gone';
 
 /**
- * A `member` runs tasks. A `spare` is kept ready to replace a member that dies. A `dedicated` child runs a single task
- * that needs its own child.
+ * A `member` is a regular child that runs tasks. A `spare` is kept idle and ready to replace a member that dies. A
+ * `dedicated` child runs a single task that needs its own heap limit.
  */
 export type ChildRole = 'member' | 'spare' | 'dedicated';
 

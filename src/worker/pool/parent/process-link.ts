@@ -45,8 +45,9 @@ function start(): ChildProcess {
 }
 
 /**
- * Connects to a spawned child's sockets. @throws Error if the sockets are missing because the worker ran out of file
- * descriptors.
+ * Connects to a spawned child's sockets.
+ *
+ * @throws Error if the sockets are missing because the worker ran out of file descriptors.
  */
 function connect(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: number, kills: OomKills): ChildLink {
   const sockets = child.stdio as readonly (Socket | null | undefined)[] | undefined;

@@ -55,8 +55,9 @@ export class RunLimits {
   }
 
   /**
-   * Sets or replaces a run's time limits. @param elapsedMs - how long the task has already been running, if limits are
-   * added after its start.
+   * Sets or replaces a run's time limits.
+   *
+   * @param elapsedMs - how long the task has already been running, if limits are added after its start.
    */
   setTime(run: Run, limits: TimeLimits, elapsedMs = 0): void {
     const { abort, clock, end, logger } = this.#options;

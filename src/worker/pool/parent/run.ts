@@ -24,7 +24,8 @@ export interface Run {
   moves: number;
   isOver: boolean;
   /**
-   * True if the task has post-run hooks. The child then keeps the run's context and its slot until the run is released.
+   * True if the task has post-run hooks. The child then keeps the run's context and its slot until `Pool.release` is
+   * called.
    */
   hasHooks: boolean;
   timers: LimitTimers | undefined;

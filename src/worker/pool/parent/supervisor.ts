@@ -1,9 +1,9 @@
 /**
- * Maintains the pool's children and spares: starts, replaces and retires them. Counterpart: maintain_pool, grow, shrink
- * and restart of billiard's Pool, 5.6.3.
+ * Starts, replaces and stops the pool's child processes or threads. Counterpart: maintain_pool, grow, shrink and
+ * restart of billiard's Pool, 5.6.3.
  *
- * A member that dies is replaced immediately, by a spare if one is ready. Children that fail to start are restarted
- * with exponential backoff, so that a module that crashes on load does not cause a busy loop.
+ * A child that dies is replaced immediately, by an idle spare if one is ready. Children that fail to start are
+ * restarted with exponential backoff, so that a module that crashes on load does not cause a busy loop.
  */
 import { ConfigError } from '../../../errors.ts';
 import type { Logger } from '../../../log.ts';
@@ -72,7 +72,10 @@ export class Supervisor {
     return this.#size;
   }
 
-  /** The children that run tasks or are starting up to do so. Excludes spares and dedicated children. */
+  /**
+   * The regular children, which run tasks or are starting up to do so. Excludes idle spares and children started for a
+   * single task.
+   */
   get members(): readonly Child[] {
     return [...this.#children].filter(
       ({ role, state }) => role === 'member' && (state === 'starting' || state === 'ready' || state === 'retiring'),
@@ -86,7 +89,7 @@ export class Supervisor {
     return this.#starting.promise;
   }
 
-  /** Returns the least busy member that has a free slot. */
+  /** Returns the least busy regular child that has a free slot. */
   pick(): Child | undefined {
     let best: Child | undefined;
     for (const child of this.#children) {
@@ -97,7 +100,7 @@ export class Supervisor {
     return best;
   }
 
-  /** Total number of free slots across all members. */
+  /** Total number of free slots across all regular children. Spares are not counted. */
   get free(): number {
     let free = 0;
     for (const child of this.#children) if (child.role === 'member') free += child.free;
@@ -118,8 +121,8 @@ export class Supervisor {
   }
 
   /**
-   * Called when a child completes a run. If the child started after the last failure, the modules evidently work, so
-   * the failure count is reset.
+   * Called when a child completes a task. If that child started after the last start failure, children can evidently
+   * start again, so the failure count for the backoff is reset.
    */
   recordSuccess(child: Child): void {
     if (this.#failures > 0 && child.startedAt > this.#failedAt) this.#failures = 0;
@@ -219,7 +222,10 @@ export class Supervisor {
     return child;
   }
 
-  /** Returns the starting and ready children of the current generation with this role, ready ones first. */
+  /**
+   * Returns the starting and ready children with this role that were launched since the last pool restart, ready ones
+   * first.
+   */
   #current(role: ChildRole): Child[] {
     return [...this.#children]
       .filter((child) => child.role === role && child.generation === this.#generation)
@@ -249,7 +255,7 @@ export class Supervisor {
     this.#options.onChange();
   }
 
-  /** During a restart, retires one old member for each new member that is ready. */
+  /** During a rolling restart, stops one old child for each new child that is ready. */
   #advanceRestart(): void {
     if (this.#restarting === undefined) return;
     const fresh = this.#current('member').filter(({ state }) => state === 'ready').length;
@@ -267,8 +273,8 @@ export class Supervisor {
     this.#children.delete(child);
     if (child.failure !== undefined && !this.#isStopping) {
       logger.error(`Process '${child.name}' pid:${child.pid} of pool ${pool} could not start: ${child.failure}`);
-      // Do not back off if a dedicated child fails to start: its task's heap limit may just be too small to load the
-      // modules.
+      // Do not back off if the child was started for a single task: that task's heap limit may just be too small to
+      // load the modules.
       if (child.role !== 'dedicated') this.#failed(child.failure);
     } else if (!child.isExitExpected && !this.#isStopping) {
       logger.error(

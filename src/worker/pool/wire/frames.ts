@@ -21,7 +21,7 @@ export const FRAME = {
   abort: 3,
   /** Calls a run's post-run hooks. The head is a WireEnding. */
   finish: 4,
-  /** Notifies the child that a run has been settled, so it can discard the run's state. */
+  /** Notifies the child that the worker is done with a run, so that it can discard the run's state. */
   release: 5,
   /** Replies to a `call` frame. `seq` identifies the call, and the head is a CallReply. */
   reply: 6,
@@ -107,8 +107,9 @@ export class FrameReader {
   }
 
   /**
-   * Adds a chunk and emits every complete frame. @throws RangeError if the data is not a valid frame, after which the
-   * pool stops reading from the child.
+   * Adds a chunk and emits every complete frame.
+   *
+   * @throws RangeError if the data is not a valid frame, after which the pool stops reading from the child.
    */
   push(chunk: Buffer): void {
     this.#chunks.push(chunk);

@@ -11,8 +11,8 @@ export interface ChildExit {
   /** True if the thread exceeded its heap limit. */
   readonly isOutOfHeap?: boolean;
   /**
-   * True if every frame that the child sent was received. A run without a `begun` frame is then known not to have
-   * started.
+   * True if every message that the child sent before it exited was received. A task whose start it did not report has
+   * then certainly not run.
    */
   readonly isReadToEnd?: boolean;
 }

@@ -64,8 +64,10 @@ export function encodeOutcome(
 }
 
 /**
- * Serializes an outcome and checks that it can be parsed again. @throws EncodeError if the worker could not decode it,
- * for example because a retry's arguments contain an unknown `__type__`.
+ * Serializes an outcome and checks that it can be parsed again.
+ *
+ * @throws EncodeError if the worker could not decode it, for example because a retry's arguments contain an unknown
+ * `__type__`.
  */
 function dumpsChecked(outcome: RunOutcome): string {
   const text = dumps(outcome);
