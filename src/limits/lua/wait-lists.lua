@@ -120,8 +120,8 @@ local function blocking_limit(item, from, has_retained)
   return nil
 end
 
--- Moves a wait list's scheduled time (its score) forward if its limit now allows an earlier start. Returns true if the
--- score changed.
+-- Lowers a wait list's score (when its next message may start) if its limit now allows an earlier start. Returns true
+-- if the score changed.
 local function reopen(queue, limit_key)
   local score = tonumber(redis.call('ZSCORE', key_wait_lists(prefix, queue), limit_key) or 0)
   if score <= soon or opens_at(limit_key) + 0.001 >= score then return false end

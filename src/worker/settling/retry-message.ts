@@ -4,7 +4,7 @@
  * from the task's options and not from the original message.
  *
  * Counterparts: Task.signature_from_request and Task.retry in celery/app/task.py, 5.7.0. The headers match those of the
- * retry messages recorded from Celery (the test fixtures [retry_*]).
+ * retry messages recorded from Celery (the `retry_*` scenarios in test/golden/recordings/scenarios.jsonl).
  */
 import { hostname } from 'node:os';
 import { withPassedHeaders } from '../../client/passed-headers.ts';
