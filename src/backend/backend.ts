@@ -11,6 +11,13 @@ import { NoGroups, type Groups } from './groups.ts';
 import { NoKeyValue, type KeyValue } from './key-value.ts';
 import type { WaitOptions } from './awaited-results.ts';
 
+export interface OpenOptions {
+  /** Retries writes forever, however long the backend is unreachable. Workers set this. @defaultValue false */
+  readonly retryForever?: boolean;
+  /** Returns the app's broker connection. Called only by backends that do not use Celery's Redis result backend. */
+  readonly broker: () => RedisPort;
+}
+
 export interface StoreOptions {
   /** TTL of the result in Redis, in seconds. 0 or null means no expiry. @defaultValue the backend's `result_expires` */
   readonly expiresSeconds?: number | null;

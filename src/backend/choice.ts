@@ -2,10 +2,9 @@
  * Resolves `result_backend` to a backend type and its URL. Counterpart: by_url and by_name of celery/app/backends.py,
  * 5.7.0.
  */
-import { settingWithOrigin } from '../config/config.ts';
+import { settingWithOrigin, type Config } from '../config/config.ts';
 import { ConfigError } from '../errors.ts';
 import { maskUrl } from '../util/values/masked-url.ts';
-import type { BackendConfig } from './settings.ts';
 
 export interface BackendChoice {
   readonly kind: 'redis' | 'django-db' | 'sqlalchemy' | 'django-cache';
@@ -25,11 +24,11 @@ const SUPPORTED_BACKENDS = 'redis://..., django-db, django-cache or db+...';
  * Returns the configured backend, or null if results are disabled. @throws ConfigError if the backend is unsupported or
  * its URL is missing
  */
-export function chooseBackend(config: BackendConfig): BackendChoice | null {
+export function chooseBackend(config: Config): BackendChoice | null {
   const name = config.resultBackend ?? '';
   if (name === '' || name === 'disabled' || name === 'disabled://') return null;
   const setting = settingWithOrigin(config, 'result_backend');
-  const from = (other: Parameters<typeof settingWithOrigin>[1], url: string | null | undefined, example: string) => {
+  const from = (other: Parameters<typeof settingWithOrigin>[1], url: string | null, example: string) => {
     if (url) return { url, setting: settingWithOrigin(config, other) };
     throw new ConfigError(`${setting}: "${name}" needs the setting ${other}, such as ${example}`);
   };
@@ -66,6 +65,6 @@ export function chooseBackend(config: BackendConfig): BackendChoice | null {
 }
 
 /** True if results do not expire automatically, so that `celery.backend_cleanup` has to delete them. */
-export function needsCleanup({ resultBackend }: BackendConfig): boolean {
+export function needsCleanup({ resultBackend }: Config): boolean {
   return DJANGO_DB.test(resultBackend ?? '') || SQLALCHEMY.test(resultBackend ?? '');
 }

@@ -10,6 +10,8 @@
  *
  * `add` waits while another delivery of the last part has the lock.
  */
+import type { Config } from '../config/config.ts';
+import { SETTINGS } from '../config/table.ts';
 import { BackendError } from '../errors.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 
@@ -70,6 +72,14 @@ export interface Chords {
    */
   hold(groupId: string, token: string): Promise<boolean>;
   end(groupId: string, token: string, how: ChordEnd): Promise<void>;
+}
+
+/**
+ * Returns the TTL of a completion lock. It equals the worker's lease, so a dead worker's lock expires when its messages
+ * are recovered.
+ */
+export function completionLockMs(config: Config): number {
+  return Math.ceil((config.celeriacLeaseSeconds || SETTINGS.celeriac_lease_seconds.default) * 1000);
 }
 
 /** Used when there is no result backend. Chords cannot work without one, so every method throws. */

@@ -4,6 +4,7 @@
  * one they have configured. Compressed values are self-describing and can be read with any settings.
  * Counterpart: encode, decode and _get_result_meta of celery/backends/base.py, 5.7.0.
  */
+import { SETTINGS } from '../config/table.ts';
 import { ConfigError, DecodeError } from '../errors.ts';
 import { isoformat, zoneOffsetMinutes } from '../protocol/values/iso8601.ts';
 import { dumps } from '../protocol/serializers/json.ts';
@@ -26,22 +27,19 @@ import {
 import { ARRAY_END_BYTES } from '../protocol/pickle/write.ts';
 import { PENDING, READY_STATES, SUCCESS } from '../protocol/states.ts';
 
-/** The default of `celeriac_max_message_bytes`. */
-export const DEFAULT_MAX_BYTES = 268_435_456;
-
 export interface MetaCodecOptions {
-  /** `result_serializer`. @defaultValue json */
+  /** `result_serializer`. */
   readonly serializer?: string;
   /** `result_accept_content`, falling back to `accept_content`. @defaultValue only the configured serializer */
   readonly acceptContent?: readonly string[] | null;
-  /** `result_extended`: whether the request's name, args, worker ... are stored too. @defaultValue false */
+  /** `result_extended`: whether the request's name, args, worker ... are stored too. */
   readonly extended?: boolean;
   /** The compressor for `result_compression`. @defaultValue no compression */
   readonly compress?: ResultCompressor | null;
-  /** Maximum size of a value after decompression. @defaultValue DEFAULT_MAX_BYTES */
+  /** `celeriac_max_message_bytes`: the maximum size of a value after decompression. */
   readonly maxBytes?: number;
   /** The `timezone` setting, used for `date_done`. @defaultValue UTC */
-  readonly timeZone?: string;
+  readonly timeZone?: string | null;
   /** Returns the current time in milliseconds since the epoch. @defaultValue Date.now */
   readonly now?: () => number;
 }
@@ -57,14 +55,14 @@ export class MetaCodec {
 
   /** @throws ConfigError if the serializer is unknown */
   constructor(options: MetaCodecOptions = {}) {
-    this.#serializer = options.serializer ?? 'json';
+    this.#serializer = options.serializer ?? SETTINGS.result_serializer.default;
     assertResultSerializer(this.#serializer, 'result_serializer');
     this.#accept = acceptSet(options.acceptContent ?? [this.#serializer]);
-    this.#extended = options.extended ?? false;
+    this.#extended = options.extended ?? SETTINGS.result_extended.default;
     this.#compress = options.compress ?? null;
-    this.#maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES;
+    this.#maxBytes = options.maxBytes ?? SETTINGS.celeriac_max_message_bytes.default;
     // Skip the time zone lookup for UTC. Getting an offset from Intl is slower than all the rest of encoding a record.
-    this.#timeZone = options.timeZone === 'UTC' ? undefined : options.timeZone;
+    this.#timeZone = options.timeZone === 'UTC' ? undefined : (options.timeZone ?? undefined);
     this.#now = options.now ?? Date.now;
   }
 

@@ -1,10 +1,10 @@
 /** Creates the result backend from the settings. The SQL and Django cache backends are loaded on demand. */
+import type { Config } from '../config/config.ts';
 import type { Logger } from '../log.ts';
 import type { RedisTarget } from '../redis/address/url.ts';
-import { DisabledBackend, type Backend } from './backend.ts';
+import { DisabledBackend, type Backend, type OpenOptions } from './backend.ts';
 import { chooseBackend } from './choice.ts';
 import { openRedisBackend, redisTargetOf } from './redis/open-redis.ts';
-import type { BackendConfig, OpenOptions } from './settings.ts';
 
 /**
  * Opens the configured result backend. A client connects on first use, and a worker connects immediately. If the server
@@ -12,7 +12,7 @@ import type { BackendConfig, OpenOptions } from './settings.ts';
  *
  * @throws ConfigError if the backend settings are invalid
  */
-export async function openBackend(config: BackendConfig, logger: Logger, options: OpenOptions): Promise<Backend> {
+export async function openBackend(config: Config, logger: Logger, options: OpenOptions): Promise<Backend> {
   const choice = chooseBackend(config);
   switch (choice?.kind) {
     case undefined:
@@ -30,7 +30,7 @@ export async function openBackend(config: BackendConfig, logger: Logger, options
 /**
  * Returns the connection target if the result backend is Celery's Redis backend, or null otherwise. @throws ConfigError
  */
-export function resultTarget(config: BackendConfig): RedisTarget | null {
+export function resultTarget(config: Config): RedisTarget | null {
   const choice = chooseBackend(config);
   return choice?.kind === 'redis' ? redisTargetOf(choice, config) : null;
 }

@@ -1,5 +1,5 @@
 /**
- * Retry limits and backoff for result backend operations while Redis is unreachable.
+ * Retry limits and backoff for result backend operations during an outage.
  * Counterparts: celery/backends/base.py (store_result, retry_policy), celery/utils/time.py
  * (get_exponential_backoff_interval), 5.6.3.
  *
@@ -7,6 +7,9 @@
  * 20 seconds, and with early acks the task is lost too. A celeriac worker keeps retrying for as long as it runs. A
  * client gives up as Celery does, because it can report the error to its caller.
  */
+import type { Config } from '../config/config.ts';
+import { SETTINGS } from '../config/table.ts';
+import { ConfigError } from '../errors.ts';
 import { backoffMs, type BackoffPolicy } from '../util/async/backoff.ts';
 
 /** The `retry_policy` of Celery's base backend: 20 retries, the first immediately and then one per second. */
@@ -16,22 +19,6 @@ const CELERY_PAUSES: BackoffPolicy = { startMs: 0, stepMs: 1000, maxMs: 1000, ji
 /** Policies beyond these limits are treated as unlimited, because summing their delays would slow down startup. */
 const DAY_MS = 86_400_000;
 const MAX_FINITE_RETRIES = 100_000;
-
-export interface RetrySettings {
-  /** `result_backend_always_retry`. @defaultValue false */
-  readonly alwaysRetry?: boolean;
-  /** `result_backend_max_retries`. Applies only with `alwaysRetry`. @defaultValue Infinity */
-  readonly maxRetries?: number;
-  /** `result_backend_base_sleep_between_retries_ms`. @defaultValue 10 */
-  readonly baseSleepMs?: number;
-  /** `result_backend_max_sleep_between_retries_ms`. @defaultValue 10000 */
-  readonly maxSleepMs?: number;
-  /**
-   * `result_backend_transport_options.retry_policy.max_retries`. Applies only without `alwaysRetry`.
-   * @defaultValue 20
-   */
-  readonly policyMaxRetries?: number;
-}
 
 export interface RetryPolicy {
   /** Maximum number of attempts after the first one. */
@@ -47,21 +34,34 @@ export interface RetryPolicy {
 }
 
 /**
- * Builds a retry policy from the settings. @param retryForever true for a worker's writes, because the result of
- * finished work must not be lost
+ * Builds a retry policy from the settings.
+ *
+ * @param retryForever - true for a worker's writes, because the result of finished work must not be lost
+ * @throws ConfigError if `retry_policy.max_retries` is invalid
  */
-export function retryPolicy(
-  settings: RetrySettings = {},
-  retryForever = false,
-  random: () => number = Math.random,
-): RetryPolicy {
-  const { alwaysRetry = false, baseSleepMs = 10, maxSleepMs = 10_000 } = settings;
-  if (!alwaysRetry && !retryForever) {
-    return policy(settings.policyMaxRetries ?? CELERY_MAX_RETRIES, (retry) => backoffMs(CELERY_PAUSES, retry));
-  }
+export function retryPolicy(config: Config, retryForever = false, random: () => number = Math.random): RetryPolicy {
+  const maxRetries = transportMaxRetries(config);
+  const { resultBackendBaseSleepBetweenRetriesMs: baseMs, resultBackendMaxSleepBetweenRetriesMs: maxMs } = config;
+  if (config.resultBackendAlwaysRetry) return exponential(config.resultBackendMaxRetries, baseMs, maxMs, random);
+  if (retryForever) return exponential(Infinity, baseMs, maxMs, random);
+  return policy(maxRetries, (retry) => backoffMs(CELERY_PAUSES, retry));
+}
+
+/** Returns a policy that retries forever with the default delays, regardless of the settings. */
+export function unlimitedRetries(maxMs = SETTINGS.result_backend_max_sleep_between_retries_ms.default): RetryPolicy {
+  return exponential(Infinity, SETTINGS.result_backend_base_sleep_between_retries_ms.default, maxMs, Math.random);
+}
+
+function transportMaxRetries(config: Config): number {
+  const option = config.resultBackendTransportOptions['retry_policy'] as { readonly max_retries?: unknown } | undefined;
+  const maxRetries = option?.max_retries ?? CELERY_MAX_RETRIES;
+  if (typeof maxRetries === 'number' && maxRetries >= 0) return maxRetries;
+  throw new ConfigError('result_backend_transport_options: retry_policy.max_retries must be a number from 0, or null');
+}
+
+function exponential(maxRetries: number, baseMs: number, maxMs: number, random: () => number): RetryPolicy {
   // Only half of each delay is random. Celery uses full jitter, so its delay can be zero.
-  const pauses = { startMs: baseSleepMs, factor: 2, maxMs: maxSleepMs / 2, jitter: 1 };
-  const maxRetries = alwaysRetry ? (settings.maxRetries ?? Infinity) : Infinity;
+  const pauses = { startMs: baseMs, factor: 2, maxMs: maxMs / 2, jitter: 1 };
   return policy(maxRetries, (retry) => backoffMs(pauses, retry, random));
 }
 

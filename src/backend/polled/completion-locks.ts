@@ -8,7 +8,7 @@ import { withRetries, type RetryContext } from '../redis/retrying-reads.ts';
 
 const SET_LOCK = defineScript({
   file: 'backend/polled/lua/set-completion-lock.lua',
-  call: (key: string, token: string, lockMs: number) => ({ keys: [key], args: [token, Math.ceil(lockMs)] }),
+  call: (key: string, token: string, lockMs: number) => ({ keys: [key], args: [token, lockMs] }),
   reply: reply.flag,
 });
 

@@ -4,28 +4,30 @@
  * results nor counts chords with this backend.
  * Counterpart: django_celery_results/backends/cache.py, 2.6.0.
  */
+import type { Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
-import type { Backend } from '../backend.ts';
+import type { Backend, OpenOptions } from '../backend.ts';
 import type { BackendChoice } from '../choice.ts';
 import { openRedisBackend } from '../redis/open-redis.ts';
-import type { BackendConfig, OpenOptions } from '../settings.ts';
 import { openBrokerStorage, PolledBackend, type ResultStore } from './polled-backend.ts';
 import { UnlockedChords } from './unlocked-chords.ts';
 
 /** @throws ConfigError */
 export async function openDjangoCache(
   choice: BackendChoice,
-  config: BackendConfig,
+  config: Config,
   logger: Logger,
   options: OpenOptions,
 ): Promise<Backend> {
   const { url, keyPrefix } = readCacheUrl(choice);
-  const transportOptions = config.resultBackendTransportOptions ?? {};
+  const transportOptions = config.resultBackendTransportOptions;
   const celeryPrefix = transportOptions['global_keyprefix'];
-  // Drop the redis_* settings, which apply only to Celery's own Redis backend.
-  const cacheConfig: BackendConfig = {
-    ...Object.fromEntries(Object.entries(config).filter(([name]) => !name.startsWith('redis'))),
+  // Unset the redis_* settings, which apply only to Celery's own Redis backend.
+  const redisSettings = Object.keys(config).filter((name) => name.startsWith('redis'));
+  const cacheConfig: Config = {
+    ...config,
+    ...Object.fromEntries(redisSettings.map((name) => [name, null])),
     resultBackendTransportOptions: {
       ...transportOptions,
       global_keyprefix: keyPrefix + (typeof celeryPrefix === 'string' ? celeryPrefix : ''),

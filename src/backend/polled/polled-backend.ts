@@ -2,18 +2,18 @@
  * Result backend for stores without pub/sub: SQL databases and Django's cache. It waits for results by polling.
  * Features that need Redis (checkpoints, throttles and chord completion locks) use the broker's Redis.
  */
+import type { Config } from '../../config/config.ts';
 import { BackendError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
 import type { WaitOptions } from '../awaited-results.ts';
-import type { Backend, StoredMetas, StoreOptions } from '../backend.ts';
-import type { Chords } from '../chords.ts';
+import type { Backend, OpenOptions, StoredMetas, StoreOptions } from '../backend.ts';
+import { completionLockMs, type Chords } from '../chords.ts';
 import type { Groups } from '../groups.ts';
 import type { KeyValue } from '../key-value.ts';
 import { MetaCache } from '../meta-cache.ts';
 import { RedisKeyValue } from '../redis/redis-key-value.ts';
-import { retryPolicy } from '../retry-policy.ts';
-import { retrySettings, type BackendConfig, type OpenOptions } from '../settings.ts';
+import { retryPolicy, unlimitedRetries } from '../retry-policy.ts';
 import { CompletionLocks } from './completion-locks.ts';
 import { Poller } from './poller.ts';
 
@@ -31,19 +31,17 @@ export interface BrokerStorage {
   close(): void;
 }
 
-export function openBrokerStorage(config: BackendConfig, { broker, retryForever }: OpenOptions): BrokerStorage {
+export function openBrokerStorage(config: Config, { broker, retryForever }: OpenOptions): BrokerStorage {
   const closing = new AbortController();
   const redis = broker();
-  const settings = retrySettings(config);
-  const retryContext = { redis, retry: retryPolicy(settings), signal: closing.signal };
-  const prefix = config.brokerTransportOptions?.['global_keyprefix'];
+  const retryContext = { redis, retry: retryPolicy(config), signal: closing.signal };
+  const prefix = config.brokerTransportOptions['global_keyprefix'];
   return {
     values: new RedisKeyValue(redis, retryContext),
     locks: new CompletionLocks({
-      retryContext: retryForever === true ? { ...retryContext, retry: retryPolicy({}, true) } : retryContext,
+      retryContext: retryForever === true ? { ...retryContext, retry: unlimitedRetries() } : retryContext,
       keyPrefix: typeof prefix === 'string' ? prefix : '',
-      // The lock lasts as long as the worker's lease, so a dead worker's lock expires when its messages are recovered.
-      lockMs: (config.celeriacLeaseSeconds || 20) * 1000,
+      lockMs: completionLockMs(config),
     }),
     close: () => closing.abort(),
   };
@@ -54,7 +52,7 @@ export interface PolledBackendOptions {
   readonly chords: Chords;
   readonly brokerStorage: BrokerStorage;
   readonly logger: Logger;
-  readonly config: Pick<BackendConfig, 'resultCacheMax'>;
+  readonly config: Config;
 }
 
 export class PolledBackend implements Backend {
@@ -77,7 +75,7 @@ export class PolledBackend implements Backend {
     this.groups = results.groups;
     this.#results = results;
     this.#brokerStorage = brokerStorage;
-    this.#cache = new MetaCache(config.resultCacheMax === undefined ? -1 : (config.resultCacheMax ?? 0));
+    this.#cache = new MetaCache(config.resultCacheMax ?? 0);
     this.#poller = new Poller((ids) => this.fetchMany(ids), logger);
   }
 

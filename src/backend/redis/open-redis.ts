@@ -2,6 +2,7 @@
  * Creates the Redis result backend from the settings. Counterpart: RedisBackend.__init__ of celery/backends/redis.py,
  * 5.6.3.
  */
+import type { Config } from '../../config/config.ts';
 import { ConfigError, EncodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { isCompression } from '../../protocol/compression/compression.ts';
@@ -12,12 +13,11 @@ import { clusterPrefixOf, type RedisEvents, type RedisPort } from '../../redis/b
 import { waitingForReplicas } from '../../redis/connection/replicas.ts';
 import { openSubscriber } from '../../redis/connection/subscriber.ts';
 import { parseRedisTarget, type RedisTarget } from '../../redis/address/url.ts';
-import type { Backend } from '../backend.ts';
+import type { Backend, OpenOptions } from '../backend.ts';
 import type { BackendChoice } from '../choice.ts';
 import { ResultKeys } from './keys.ts';
 import { MetaCodec } from '../meta-codec.ts';
 import { RedisBackend } from './redis-backend.ts';
-import { retrySettings, type BackendConfig, type Optional, type OpenOptions } from '../settings.ts';
 
 /**
  * Opens the Redis result backend. A client connects on first use. A worker connects immediately, so that a
@@ -29,12 +29,12 @@ import { retrySettings, type BackendConfig, type Optional, type OpenOptions } fr
  */
 export async function openRedisBackend(
   choice: BackendChoice,
-  config: BackendConfig,
+  config: Config,
   logger: Logger,
   options: OpenOptions,
 ): Promise<Backend> {
   const target = redisTargetOf(choice, config);
-  const transportOptions = config.resultBackendTransportOptions ?? {};
+  const transportOptions = config.resultBackendTransportOptions;
   for (const warning of target.warnings)
     logger.warn(`${choice.kind === 'redis' ? 'result_backend' : choice.setting}: ${warning}`);
   const { retryForever = false } = options;
@@ -50,8 +50,8 @@ export async function openRedisBackend(
   const backend = new RedisBackend({
     redis,
     resultWrites: waitingForReplicas(redis, {
-      replicas: config.celeriacWaitForReplicas ?? 0,
-      timeoutMs: (config.celeriacWaitForReplicasTimeout ?? 5) * 1000,
+      replicas: config.celeriacWaitForReplicas,
+      timeoutMs: config.celeriacWaitForReplicasTimeout * 1000,
     }),
     openSubscriber: () => {
       // A read follows the subscription, so open both connections in parallel. The read reports any connection error.
@@ -61,14 +61,8 @@ export async function openRedisBackend(
     codec,
     keys: new ResultKeys(stringOption(transportOptions, 'global_keyprefix')),
     logger,
-    ...(config.resultExpires === undefined ? {} : { expiresSeconds: config.resultExpires }),
-    failureExpiresSeconds: config.resultFailureExpires ?? null,
-    chordExpiresSeconds: config.resultChordExpires ?? null,
-    retry: retrySettings(config),
-    ...(config.resultCacheMax === undefined ? {} : { cacheMax: config.resultCacheMax ?? 0 }),
+    config,
     retryForever,
-    // The lock lasts as long as the worker's lease, so a dead worker's lock expires when its messages are recovered.
-    ...(config.celeriacLeaseSeconds ? { chordLockMs: config.celeriacLeaseSeconds * 1000 } : {}),
     chordOrdered: flagOption(transportOptions, 'result_chord_ordered', true),
   });
   if (retryForever) {
@@ -84,25 +78,25 @@ export async function openRedisBackend(
 }
 
 /** @throws ConfigError if the URL is invalid */
-export function redisTargetOf({ url, setting }: BackendChoice, config: BackendConfig): RedisTarget {
-  const transportOptions = config.resultBackendTransportOptions ?? {};
+export function redisTargetOf({ url, setting }: BackendChoice, config: Config): RedisTarget {
+  const transportOptions = config.resultBackendTransportOptions;
   const { prefix } = new ResultKeys(stringOption(transportOptions, 'global_keyprefix'));
   return parseRedisTarget(url, {
     setting,
     transportOptions: { ...transportOptions, global_keyprefix: prefix },
-    useSsl: config.redisBackendUseSsl ?? null,
-    credentials: { setting: 'celeriac_backend_credentials', from: config.celeriacBackendCredentials ?? null },
+    useSsl: config.redisBackendUseSsl,
+    credentials: { setting: 'celeriac_backend_credentials', from: config.celeriacBackendCredentials },
     defaults: {
-      username: config.redisUsername ?? null,
-      password: config.redisPassword ?? null,
-      db: config.redisDb ?? null,
+      username: config.redisUsername,
+      password: config.redisPassword,
+      db: config.redisDb,
     },
   });
 }
 
 /** @throws ConfigError if the compression is unknown */
 async function compressorOf(
-  name: Optional<string>,
+  name: string | null,
   target: RedisTarget,
   logger: Logger,
 ): Promise<ResultCompressor | null> {
@@ -125,24 +119,24 @@ async function compressorOf(
   }
 }
 
-function codecOf(config: BackendConfig, compress: ResultCompressor | null): MetaCodec {
+function codecOf(config: Config, compress: ResultCompressor | null): MetaCodec {
   return new MetaCodec({
     compress,
-    ...(config.celeriacMaxMessageBytes ? { maxBytes: config.celeriacMaxMessageBytes } : {}),
-    serializer: config.resultSerializer ?? 'json',
-    acceptContent: config.resultAcceptContent ?? config.acceptContent ?? null,
-    extended: config.resultExtended ?? false,
-    ...(config.timezone ? { timeZone: config.timezone } : {}),
+    maxBytes: config.celeriacMaxMessageBytes,
+    serializer: config.resultSerializer,
+    acceptContent: config.resultAcceptContent ?? config.acceptContent,
+    extended: config.resultExtended,
+    timeZone: config.timezone,
   });
 }
 
-function connectionOptions(config: BackendConfig, target: RedisTarget): RedisOptions {
+function connectionOptions(config: Config, target: RedisTarget): RedisOptions {
   const { query } = target;
   const connectSeconds = query.socketConnectTimeoutSeconds ?? config.redisSocketConnectTimeout;
   const replySeconds = query.socketTimeoutSeconds ?? config.redisSocketTimeout;
   const healthSeconds = query.healthCheckIntervalSeconds ?? config.redisBackendHealthCheckInterval;
   return {
-    clientName: query.clientName ?? config.redisClientName ?? null,
+    clientName: query.clientName ?? config.redisClientName,
     ...(connectSeconds ? { connectTimeoutMs: connectSeconds * 1000 } : {}),
     ...(replySeconds ? { replyTimeoutMs: replySeconds * 1000 } : {}),
     ...(healthSeconds ? { healthCheckMs: healthSeconds * 1000 } : {}),

@@ -5,6 +5,7 @@
  * unchanged.
  * As in Celery, `result_persistent` has no effect on Redis.
  */
+import type { Config } from '../../config/config.ts';
 import { BackendError, ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
@@ -12,6 +13,7 @@ import { FAILURE, READY_STATES, SUCCESS } from '../../protocol/states.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import type { Backend, StoredMetas, StoreOptions } from '../backend.ts';
+import { completionLockMs } from '../chords.ts';
 import { RedisChords } from './redis-chords.ts';
 import { RedisGroups } from './redis-groups.ts';
 import { RedisKeyValue } from './redis-key-value.ts';
@@ -22,10 +24,8 @@ import { type MetaCodec, pendingMeta } from '../meta-codec.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
 import { ResultWaiter } from './result-waiter.ts';
 import { ResultWriter } from './result-writer.ts';
-import { retryPolicy, type RetrySettings } from '../retry-policy.ts';
+import { retryPolicy } from '../retry-policy.ts';
 
-/** Celery's default for `result_expires`. */
-const DAY_SECONDS = 86_400;
 /** Maximum number of keys per MGET or DEL. Results can be large, and Redis blocks other clients during a command. */
 const CHUNK = 200;
 
@@ -39,26 +39,10 @@ export interface RedisBackendOptions {
   readonly codec: MetaCodec;
   readonly keys: ResultKeys;
   readonly logger: Logger;
-  /** `result_expires` in seconds, rounded down. 0 or null means no expiry. @defaultValue 86400 */
-  readonly expiresSeconds?: number | null;
-  /** `result_failure_expires`: the TTL of FAILURE results. 0 means no expiry. @defaultValue same as `expiresSeconds` */
-  readonly failureExpiresSeconds?: number | null;
-  /** `result_chord_expires`: the TTL of chord counters. 0 means no expiry. @defaultValue same as `expiresSeconds` */
-  readonly chordExpiresSeconds?: number | null;
-  readonly retry?: RetrySettings;
-  /**
-   * `result_cache_max`: the number of successful results to cache in memory. 0 means unlimited, and -1 disables the
-   * cache.
-   * @defaultValue -1
-   */
-  readonly cacheMax?: number;
-  /**
-   * `result_chord_ordered`: true keeps chord results in header order, and false in order of completion. @defaultValue
-   * true
-   */
-  readonly chordOrdered?: boolean;
-  /** TTL in milliseconds of the lock that a worker takes to send a chord's body. @defaultValue 20000 */
-  readonly chordLockMs?: number;
+  /** Provides the TTLs, the retry policy and the cache size. */
+  readonly config: Config;
+  /** The transport option `result_chord_ordered`: true keeps chord results in header order, false in completion order. */
+  readonly chordOrdered: boolean;
   /** Retries writes forever, however long Redis is unreachable. Workers set this. @defaultValue false */
   readonly retryForever?: boolean;
   /** Maximum time in milliseconds that `close` waits for pending writes. @defaultValue 10000 */
@@ -81,22 +65,23 @@ export class RedisBackend implements Backend {
   readonly #cache: MetaCache;
   readonly #closing = new AbortController();
 
-  /** @throws ConfigError if a TTL is invalid */
+  /** @throws ConfigError if a TTL or the retry policy is invalid */
   constructor(options: RedisBackendOptions) {
-    const { redis, resultWrites = redis, codec, keys, logger, openSubscriber } = options;
+    const { redis, resultWrites = redis, codec, keys, logger, config, openSubscriber } = options;
     this.#options = options;
-    const { expiresSeconds = DAY_SECONDS, failureExpiresSeconds, chordExpiresSeconds } = options;
-    this.#expiresSeconds = wholeSeconds(expiresSeconds, 'result_expires');
-    this.#failureExpiresSeconds = wholeSeconds(failureExpiresSeconds ?? expiresSeconds, 'result_failure_expires');
-    const chordExpires = wholeSeconds(chordExpiresSeconds ?? expiresSeconds, 'result_chord_expires');
-    this.#cache = new MetaCache(options.cacheMax ?? -1);
+    const { resultExpires, resultFailureExpires, resultChordExpires } = config;
+    this.#expiresSeconds = wholeSeconds(resultExpires, 'result_expires');
+    this.#failureExpiresSeconds = wholeSeconds(resultFailureExpires ?? resultExpires, 'result_failure_expires');
+    const chordExpires = wholeSeconds(resultChordExpires ?? resultExpires, 'result_chord_expires');
+    this.#cache = new MetaCache(config.resultCacheMax ?? 0);
+    const writeRetry = retryPolicy(config, options.retryForever);
     this.#writer = new ResultWriter({
       redis: resultWrites,
       logger,
-      retry: retryPolicy(options.retry, options.retryForever),
+      retry: writeRetry,
       statusOf: (stored) => codec.statusOf(stored),
     });
-    const retryContext: RetryContext = { redis, retry: retryPolicy(options.retry), signal: this.#closing.signal };
+    const retryContext: RetryContext = { redis, retry: retryPolicy(config), signal: this.#closing.signal };
     this.values = new RedisKeyValue(redis, retryContext);
     // A saved chord header can also be read as a group result, so its TTL is at least that of results.
     const headerExpiresSeconds =
@@ -114,11 +99,11 @@ export class RedisBackend implements Backend {
       keys,
       codec,
       // Retry as long as for results, because the chord's body never runs if a header task is not counted.
-      retryContext: { ...retryContext, retry: retryPolicy(options.retry, options.retryForever) },
+      retryContext: { ...retryContext, retry: writeRetry },
       expiresSeconds: chordExpires,
       headerExpiresSeconds,
-      ...(options.chordOrdered === undefined ? {} : { ordered: options.chordOrdered }),
-      ...(options.chordLockMs === undefined ? {} : { lockMs: options.chordLockMs }),
+      isOrdered: options.chordOrdered,
+      lockMs: completionLockMs(config),
     });
     this.metas = {
       key: (taskId) => keys.task(taskId),

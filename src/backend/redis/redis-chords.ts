@@ -23,10 +23,10 @@ export interface RedisChordsOptions {
   readonly expiresSeconds: number;
   /** TTL of the saved chord header, which can also be read as a group result. */
   readonly headerExpiresSeconds: number;
-  /** The transport option `result_chord_ordered`. All workers must use the same value. @defaultValue true */
-  readonly ordered?: boolean;
-  /** TTL of the completion lock in milliseconds. @defaultValue 20000 */
-  readonly lockMs?: number;
+  /** The transport option `result_chord_ordered`. All workers must use the same value. */
+  readonly isOrdered: boolean;
+  /** TTL of the completion lock in milliseconds. */
+  readonly lockMs: number;
 }
 
 /**
@@ -34,19 +34,16 @@ export interface RedisChordsOptions {
  * Celery: done_expires.
  */
 const DONE_SECONDS = 300;
-const DEFAULT_LOCK_MS = 20_000;
 /** Maximum number of header results per read, because Redis blocks other clients during a command. */
 const CHUNK = 1000;
 const BUSY_PAUSE_MS = 200;
 
 export class RedisChords implements Chords {
   readonly #options: RedisChordsOptions;
-  readonly #isOrdered: boolean;
   readonly #adder: Batcher<PartToAdd, string>;
 
   constructor(options: RedisChordsOptions) {
     this.#options = options;
-    this.#isOrdered = options.ordered ?? true;
     this.#adder = new Batcher({
       maxItems: 100,
       maxBytes: 1024 * 1024,
@@ -83,17 +80,15 @@ export class RedisChords implements Chords {
   }
 
   async read(groupId: string): Promise<ChordPart[]> {
-    const { redis, keys, retryContext, codec } = this.#options;
+    const { redis, keys, retryContext, codec, isOrdered } = this.#options;
     const key = keys.chordParts(groupId);
-    const partKeys = this.#isOrdered ? null : await this.#partKeysOf(groupId);
+    const partKeys = isOrdered ? null : await this.#partKeysOf(groupId);
     const parts = new Map<string, ChordPart>();
-    const step = this.#isOrdered ? 2 : 1;
+    const step = isOrdered ? 2 : 1;
     for (let start = 0; ; start += CHUNK) {
       const range = [key, start, start + CHUNK - 1] as const;
       const reply = (await withRetries('chord parts not read', retryContext, () =>
-        this.#isOrdered
-          ? redis.commandBuffers('ZRANGE', ...range, 'WITHSCORES')
-          : redis.commandBuffers('LRANGE', ...range),
+        isOrdered ? redis.commandBuffers('ZRANGE', ...range, 'WITHSCORES') : redis.commandBuffers('LRANGE', ...range),
       )) as Buffer[];
       for (let i = 0; i < reply.length; i += step) {
         const { taskId, state, result } = await codec.decodePart(reply[i] as Buffer);
@@ -118,14 +113,14 @@ export class RedisChords implements Chords {
   }
 
   async hold(groupId: string, token: string): Promise<boolean> {
-    const { redis, keys, retryContext, lockMs = DEFAULT_LOCK_MS } = this.#options;
+    const { redis, keys, retryContext, lockMs } = this.#options;
     return withRetries('chord lock not renewed', retryContext, () =>
       RENEW_CHORD_LOCK.run(redis, keys.chord(groupId), token, lockMs),
     );
   }
 
   async end(groupId: string, token: string, how: ChordEnd): Promise<void> {
-    const { redis, keys, retryContext, expiresSeconds, lockMs = DEFAULT_LOCK_MS } = this.#options;
+    const { redis, keys, retryContext, expiresSeconds, lockMs } = this.#options;
     const doneSeconds = Math.max(DONE_SECONDS, Math.ceil((lockMs / 1000) * 2));
     const markSeconds = how === 'failed' ? expiresSeconds : doneSeconds;
     await withRetries('chord not ended', retryContext, () =>
@@ -156,9 +151,9 @@ export class RedisChords implements Chords {
   }
 
   async #add(parts: readonly PartToAdd[]): Promise<(string | Error)[]> {
-    const { redis, expiresSeconds, headerExpiresSeconds, lockMs = DEFAULT_LOCK_MS, codec } = this.#options;
+    const { redis, isOrdered, expiresSeconds, headerExpiresSeconds, lockMs, codec } = this.#options;
     const replies = await ADD_PARTS.run(redis, parts, {
-      isOrdered: this.#isOrdered,
+      isOrdered,
       expiresSeconds,
       headerExpiresSeconds,
       lockMs,

@@ -129,7 +129,10 @@ class MysqlConnection implements Connection {
       : connect({ host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 });
     this.#socket = socket.unref();
     const connection = this.#library.createConnection({
-      ...{ host, user, password, database },
+      host,
+      user,
+      password,
+      database,
       stream: socket,
       ...(tls === null ? {} : { ssl: { ...tls, verifyIdentity: tls.checkServerIdentity === undefined } }),
       charset: 'utf8mb4',

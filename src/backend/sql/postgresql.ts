@@ -91,7 +91,12 @@ class PostgresqlConnection implements Connection {
   async #connect(ssl: NonNullable<pg.ClientConfig['ssl']>): Promise<void> {
     const { host, port, user, password, database, serverOptions } = this.#target;
     const client = new this.#Client({
-      ...{ host, port, user, password, database, options: serverOptions },
+      host,
+      port,
+      user,
+      password,
+      database,
+      options: serverOptions,
       // Pass a copy, because pg mutates this object.
       ssl: typeof ssl === 'object' ? { ...ssl } : ssl,
       stream: () => this.#socket.unref(),

@@ -1,4 +1,5 @@
 /** Encodes and decodes a single column value according to `result_serializer` and `result_accept_content`. */
+import type { Config } from '../../config/config.ts';
 import { DecodeError } from '../../errors.ts';
 import { decompressResult, isCompressed } from '../../protocol/compression/result-compression.ts';
 import { loadPickle } from '../../protocol/pickle/read.ts';
@@ -14,8 +15,7 @@ import {
   type EncodedPayload,
 } from '../../protocol/serializers/serializers.ts';
 import { EXCEPTION_STATES, READY_STATES } from '../../protocol/states.ts';
-import { assertResultSerializer, DEFAULT_MAX_BYTES } from '../meta-codec.ts';
-import type { BackendConfig } from '../settings.ts';
+import { assertResultSerializer } from '../meta-codec.ts';
 
 export class CellCodec {
   readonly serializer: string;
@@ -24,12 +24,12 @@ export class CellCodec {
   readonly #maxBytes: number;
 
   /** @throws ConfigError if the serializer is unknown or cannot encode results */
-  constructor(config: BackendConfig) {
-    this.serializer = config.resultSerializer ?? 'json';
+  constructor(config: Config) {
+    this.serializer = config.resultSerializer;
     assertResultSerializer(this.serializer, 'result_serializer');
     this.contentType = contentTypeOf(this.serializer) ?? this.serializer;
-    this.#accept = acceptSet(config.resultAcceptContent ?? config.acceptContent ?? [this.serializer]);
-    this.#maxBytes = config.celeriacMaxMessageBytes || DEFAULT_MAX_BYTES;
+    this.#accept = acceptSet(config.resultAcceptContent ?? config.acceptContent);
+    this.#maxBytes = config.celeriacMaxMessageBytes;
   }
 
   /** @throws EncodeError */

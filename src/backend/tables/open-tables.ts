@@ -1,12 +1,12 @@
 /** Opens the SQL result backends: `django-db` and `db+...`. */
+import type { Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
-import type { Backend } from '../backend.ts';
+import type { Backend, OpenOptions } from '../backend.ts';
 import type { BackendChoice } from '../choice.ts';
 import { openBrokerStorage, PolledBackend } from '../polled/polled-backend.ts';
 import { UnlockedChords } from '../polled/unlocked-chords.ts';
-import { retryPolicy, type RetryPolicy } from '../retry-policy.ts';
-import { retrySettings, type BackendConfig, type OpenOptions } from '../settings.ts';
+import { retryPolicy, unlimitedRetries } from '../retry-policy.ts';
 import { Database, DatabaseTrouble } from '../sql/database.ts';
 import type { Driver } from '../sql/driver.ts';
 import { mysqlDriver } from '../sql/mysql.ts';
@@ -26,7 +26,7 @@ const MAX_PAUSE_MS = 2000;
 /** @throws ConfigError if the URL is invalid, the driver is missing, or (in a worker) a Django table is missing */
 export async function openTables(
   choice: BackendChoice,
-  config: BackendConfig,
+  config: Config,
   logger: Logger,
   options: OpenOptions,
 ): Promise<Backend> {
@@ -35,9 +35,10 @@ export async function openTables(
   for (const warning of target.warnings) logger.warn(`${choice.setting}: ${warning}`);
   const isDjango = choice.kind === 'django-db';
   const codec = new CellCodec(config);
-  const format = isDjango ? new DjangoRows(codec, config.resultExtended ?? false) : new SqlalchemyRows(codec, config);
+  const format = isDjango ? new DjangoRows(codec, config.resultExtended) : new SqlalchemyRows(codec, config);
   const { displayUrl } = target;
-  const retry = retryOf(config, retryForever);
+  // Differs from Celery: a worker retries results forever, regardless of `result_backend_max_retries`.
+  const retry = retryForever ? unlimitedRetries(MAX_PAUSE_MS) : retryPolicy(config);
   const { noTableAdvice } = format;
   const database = new Database({ driver: driverOf(target), displayUrl, logger, retry, retryForever, noTableAdvice });
   const expiresSeconds = config.resultExpires ?? 0;
@@ -59,14 +60,6 @@ export async function openTables(
 function driverOf(target: DatabaseTarget): Driver {
   if (target.engine === 'sqlite') return sqliteDriver(target);
   return target.engine === 'mysql' ? mysqlDriver(target) : postgresqlDriver(target);
-}
-
-/**
- * Returns the retry policy. Differs from Celery: a worker retries results forever, regardless of
- * `result_backend_max_retries`.
- */
-function retryOf(config: BackendConfig, retryForever: boolean): RetryPolicy {
-  return retryForever ? retryPolicy({ maxSleepMs: MAX_PAUSE_MS }, true) : retryPolicy(retrySettings(config));
 }
 
 /**

@@ -4,12 +4,12 @@
  * Celery 5.6 always pickles the `result` column. Celery 5.7 uses `result_serializer` but still reads pickles. It also
  * adds a `children` column, so that column shows which version the table belongs to.
  */
+import type { Config } from '../../config/config.ts';
 import { DecodeError } from '../../errors.ts';
 import { dumpPickle, PickledResult } from '../../protocol/pickle/write.ts';
 import type { ExtendedMeta, ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { READY_STATES } from '../../protocol/states.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
-import type { BackendConfig } from '../settings.ts';
 import type { Row } from '../sql/driver.ts';
 import { Name } from '../sql/statement.ts';
 import { readPickle, type CellCodec } from './cell-codec.ts';
@@ -27,9 +27,9 @@ export class SqlalchemyRows implements RowFormat {
   readonly #codec: CellCodec;
   readonly #isExtended: boolean;
 
-  constructor(codec: CellCodec, config: BackendConfig) {
+  constructor(codec: CellCodec, config: Config) {
     this.#codec = codec;
-    this.#isExtended = config.resultExtended ?? false;
+    this.#isExtended = config.resultExtended;
     const layoutOf = (kind: 'task' | 'group', stem: string): TableLayout => {
       const schema = config.databaseTableSchemas?.[kind];
       const name = config.databaseTableNames?.[kind];

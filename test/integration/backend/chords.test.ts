@@ -34,7 +34,7 @@ const failed = { state: 'FAILURE', result: { exc_type: 'ValueError', exc_message
 
 describe('parts of a chord', () => {
   test('are kept as Celery keeps them, in the order of the header, for as long as results are', async () => {
-    const { chords } = harness.backend(url, { expiresSeconds: 6000 }).backend;
+    const { chords } = harness.backend(url, { settings: { resultExpires: 6000 } }).backend;
     await chords.setSize('g', 3);
     expect(await chords.add(part(1, { a: 'é' }), 'one')).toBe('counted');
     expect(await chords.add(part(0, 2), 'two')).toBe('counted');
@@ -146,7 +146,7 @@ describe('parts of a chord', () => {
 
 describe('the claim on a complete chord', () => {
   test('is one caller’s, and the same caller gets the same answer again', async () => {
-    const { chords } = harness.backend(url, { chordLockMs: 600_000 }).backend;
+    const { chords } = harness.backend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
     await chords.setSize('g', 1);
     expect(await chords.add(part(0, 1), 'mine')).toBe('complete');
     expect(await chords.add(part(0, 1), 'mine')).toBe('complete');
@@ -159,7 +159,7 @@ describe('the claim on a complete chord', () => {
   test.each(['celeriac:chord:g', key('.c')])(
     'passes to another delivery of the part when its owner, told of in %s, has died',
     async (claim) => {
-      const { chords } = harness.backend(url, { chordLockMs: 600_000 }).backend;
+      const { chords } = harness.backend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
       await chords.setSize('g', 1);
       await chords.add(part(0, 1), 'dead');
       expect([await lifetime(redis, 'celeriac:chord:g'), await lifetime(redis, key('.c'))]).toEqual([600, 600]);
@@ -196,7 +196,7 @@ describe('the claim on a complete chord', () => {
   });
 
   test('of a chord that failed lets it fail once', async () => {
-    const { chords } = harness.backend(url, { expiresSeconds: 5000 }).backend;
+    const { chords } = harness.backend(url, { settings: { resultExpires: 5000 } }).backend;
     await chords.setSize('g', 1);
     await chords.add(part(0, null, failed), 'one');
     await chords.end('g', 'one', 'failed');

@@ -3,10 +3,11 @@ import zlib from 'node:zlib';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { Backend } from '../../../src/backend/backend.ts';
 import { openBackend } from '../../../src/backend/open.ts';
-import type { BackendConfig } from '../../../src/backend/settings.ts';
+import type { Config } from '../../../src/config/config.ts';
 import { ConfigError, DecodeError } from '../../../src/errors.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { configWith } from '../../unit/backend/config-with.ts';
 import { recordingLogger, type LogLine } from '../../unit/backend/recording-logger.ts';
 import { Harness, until, noBroker } from './harness.ts';
 
@@ -32,8 +33,10 @@ afterEach(async () => {
 });
 afterAll(() => server.stop());
 
-async function open(config: BackendConfig = {}): Promise<Backend> {
-  const backend = await openBackend({ resultBackend: url, ...config }, recordingLogger(log), { broker: noBroker });
+async function open(config: Partial<Config> = {}): Promise<Backend> {
+  const backend = await openBackend(configWith({ resultBackend: url, ...config }), recordingLogger(log), {
+    broker: noBroker,
+  });
   opened.push(backend);
   return backend;
 }

@@ -2,16 +2,23 @@
 import { ResultKeys } from '../../../src/backend/redis/keys.ts';
 import { MetaCodec, type MetaCodecOptions } from '../../../src/backend/meta-codec.ts';
 import { RedisBackend, type RedisBackendOptions } from '../../../src/backend/redis/redis-backend.ts';
+import type { Config } from '../../../src/config/config.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
 import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
+import { configWith } from '../../unit/backend/config-with.ts';
 import { recordingLogger, type LogLine } from '../../unit/backend/recording-logger.ts';
 
 export interface TestBackend {
   readonly backend: RedisBackend;
   readonly redis: RedisPort;
   readonly log: LogLine[];
+}
+
+interface BackendOptions extends Partial<RedisBackendOptions> {
+  readonly meta?: MetaCodecOptions;
+  readonly settings?: Partial<Config>;
 }
 
 export class Harness {
@@ -30,7 +37,7 @@ export class Harness {
     return subscriber;
   }
 
-  backend(url: string, options: Partial<RedisBackendOptions> & { readonly meta?: MetaCodecOptions } = {}): TestBackend {
+  backend(url: string, options: BackendOptions = {}): TestBackend {
     const log: LogLine[] = [];
     const redis = openRedis(parseRedisTarget(url), { backoff: QUICK, clientName: 'backend' });
     const backend = new RedisBackend({
@@ -39,6 +46,8 @@ export class Harness {
       codec: new MetaCodec(options.meta),
       keys: new ResultKeys(),
       logger: recordingLogger(log),
+      config: configWith(options.settings),
+      chordOrdered: true,
       retryForever: true,
       closeTimeoutMs: 500,
       ...options,

@@ -1,9 +1,10 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { DisabledBackend, type Backend } from '../../../src/backend/backend.ts';
 import { openBackend } from '../../../src/backend/open.ts';
-import type { BackendConfig } from '../../../src/backend/settings.ts';
+import type { Config } from '../../../src/config/config.ts';
 import { BackendError, BrokerConnectionError, ConfigError } from '../../../src/errors.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
+import { configWith } from '../../unit/backend/config-with.ts';
 import { recordingLogger, type LogLine } from '../../unit/backend/recording-logger.ts';
 import { Harness, lifetime, noBroker } from './harness.ts';
 
@@ -18,8 +19,8 @@ afterEach(async () => {
 });
 afterAll(() => server.stop());
 
-async function open(config: BackendConfig, retryForever = false, lines: LogLine[] = []): Promise<Backend> {
-  const backend = await openBackend(config, recordingLogger(lines), { retryForever, broker: noBroker });
+async function open(config: Partial<Config>, retryForever = false, lines: LogLine[] = []): Promise<Backend> {
+  const backend = await openBackend(configWith(config), recordingLogger(lines), { retryForever, broker: noBroker });
   opened.push(backend);
   return backend;
 }
@@ -91,7 +92,7 @@ describe('the settings', () => {
     await harness.closeAll();
   });
 
-  test.each<[BackendConfig]>([
+  test.each<[Partial<Config>]>([
     [{ resultBackend: 'amqp://localhost' }],
     [{ resultBackend: 'redis://x', resultSerializer: 'yamll' }],
     [{ resultBackend: 'redis://x', resultSerializer: 'raw' }],

@@ -21,6 +21,7 @@ afterEach(async () => {
   await server.stop();
 });
 
+const ONE_RETRY = { resultBackendTransportOptions: { retry_policy: { max_retries: 1 } } };
 const key = (id: string): string => `celery-task-meta-${id}`;
 const record = (taskId: string, state: string, result: unknown = null): ResultRecord => ({ taskId, state, result });
 const levels = (log: readonly { level: string }[]): string[] => log.map(({ level }) => level);
@@ -54,7 +55,7 @@ describe('when the server dies', () => {
   });
 
   test('a client gives up after the time of its policy, for writing, reading and deleting', async () => {
-    const { backend } = harness.backend(url, { retryForever: false, retry: { policyMaxRetries: 1 } });
+    const { backend } = harness.backend(url, { retryForever: false, settings: ONE_RETRY });
     await backend.store(record('before', 'SUCCESS', 0));
     await server.kill();
     await until(async () => (await Promise.allSettled([backend.fetch('before')]))[0].status === 'rejected', 'a loss');
@@ -117,7 +118,7 @@ describe('when the server takes no writes', () => {
   });
 
   test('a client with a limit of tries gives up with BackendError', async () => {
-    const { backend } = harness.backend(url, { retryForever: false, retry: { policyMaxRetries: 1 } });
+    const { backend } = harness.backend(url, { retryForever: false, settings: ONE_RETRY });
     await redis.command('CONFIG', 'SET', 'maxmemory', '1');
     await expect(backend.store(record('a', 'SUCCESS', 1))).rejects.toThrow(/gave up after 2 tries: .*OOM/);
     await redis.command('CONFIG', 'SET', 'maxmemory', '0');

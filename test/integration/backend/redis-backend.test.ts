@@ -37,7 +37,7 @@ async function listen(): Promise<[string, string][]> {
 }
 
 test('what was read of a success is not asked for again, where there is a cache', async () => {
-  const { backend } = harness.backend(url, { cacheMax: 10 });
+  const { backend } = harness.backend(url, { settings: { resultCacheMax: 10 } });
   for (const [id, state] of [
     ['a', 'SUCCESS'],
     ['b', 'SUCCESS'],
@@ -183,7 +183,7 @@ describe('store', () => {
     [6000.9, 6000],
     [0.5, -1],
   ])('takes result_expires %j for a TTL of %j', async (expiresSeconds, ttl) => {
-    const { backend } = harness.backend(url, { expiresSeconds });
+    const { backend } = harness.backend(url, { settings: { resultExpires: expiresSeconds } });
     await backend.store(record('a', 'SUCCESS', 1));
     expect(await lifetime(redis, key('a'))).toBe(ttl);
   });
@@ -198,7 +198,7 @@ describe('store', () => {
   });
 
   test.each([-1, Number.NaN, Infinity])('refuses result_expires %j', (expiresSeconds) => {
-    expect(() => harness.backend(url, { expiresSeconds })).toThrow(ConfigError);
+    expect(() => harness.backend(url, { settings: { resultExpires: expiresSeconds } })).toThrow(ConfigError);
   });
 
   test('rejects what can not be serialised, and an id that is none, alone', async () => {

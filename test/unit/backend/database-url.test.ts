@@ -4,6 +4,7 @@ import { chooseBackend } from '../../../src/backend/choice.ts';
 import { loadPackage } from '../../../src/backend/sql/driver.ts';
 import { list, Name, sql, type Value } from '../../../src/backend/sql/statement.ts';
 import { parseDatabaseUrl, type ServerTarget } from '../../../src/backend/sql/url.ts';
+import { configWith } from './config-with.ts';
 
 const parse = (url: string): ReturnType<typeof parseDatabaseUrl> => parseDatabaseUrl(url, 'the_setting');
 
@@ -67,7 +68,7 @@ test.each([
     celeriacDjangoCacheUrl: 'redis://cache',
     databaseUrl: 'mysql://own',
   };
-  expect(chooseBackend({ resultBackend, ...urls })).toMatchObject({ kind, url });
+  expect(chooseBackend(configWith({ resultBackend, ...urls }))).toMatchObject({ kind, url });
 });
 
 test.each([
@@ -77,7 +78,7 @@ test.each([
   ['rpc://', /does not have the result backend "rpc:\/\/"/u],
   ['cache+memcached://127.0.0.1:11211/', /does not have the result backend/u],
 ])('result_backend %s says what to write', (resultBackend, message) => {
-  expect(() => chooseBackend({ resultBackend })).toThrow(message);
+  expect(() => chooseBackend(configWith({ resultBackend }))).toThrow(message);
 });
 
 test('a missing driver is one line with the command that installs it', () => {
