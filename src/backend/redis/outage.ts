@@ -5,10 +5,11 @@
  * If the retry policy is bounded, this class also gives up on a connection that stays down. The Redis client reconnects
  * and resends commands by itself, so the writer would otherwise never see an error.
  */
-import { JSON_ONLY, type Logger } from '../../log.ts';
+import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { errorMessage } from '../../redis/base/classify-error.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
+import { WriteOutageLog } from '../write-outage-log.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
 export interface OutageOptions {
@@ -25,21 +26,22 @@ export interface OutageOptions {
 
 export class Outage {
   readonly #options: OutageOptions;
+  readonly #log: WriteOutageLog;
   /** The reason for the disconnect, or null while connected. */
   #disconnectReason: string | null = null;
-  #since: number | null = null;
   #failedAttempts = 0;
   #giveUpTimer: NodeJS.Timeout | undefined;
 
   constructor(options: OutageOptions) {
     this.#options = options;
+    this.#log = new WriteOutageLog(options.logger, options.redis.displayUrl, () => ({ pending: options.pending() }));
     options.redis.on('ready', this.#onReady);
     options.redis.on('lost', this.#onLost);
     options.redis.on('retrying', this.#onRetrying);
   }
 
   get isActive(): boolean {
-    return this.#since !== null;
+    return this.#log.isActive;
   }
 
   /** Called when a result is queued for writing. */
@@ -49,21 +51,15 @@ export class Outage {
 
   /** Records a failed write attempt. Returns the delay before the next attempt, in milliseconds. */
   onFailedAttempt(reason: string): number {
-    this.#begin(reason);
+    this.#log.begin(reason);
     this.#failedAttempts += 1;
     return this.#options.retry.pauseMs(this.#failedAttempts);
   }
 
   /** Ends the outage, if there is one. Called after a successful Redis call. */
   end(): void {
-    if (this.#since === null) return;
-    const seconds = (performance.now() - this.#since) / 1000;
-    this.#since = null;
     this.#failedAttempts = 0;
-    this.#options.logger.info(`results can be written again after ${seconds.toFixed(1)} s`, {
-      pending: this.#options.pending(),
-      [JSON_ONLY]: true,
-    });
+    this.#log.end();
   }
 
   close(): void {
@@ -91,22 +87,12 @@ export class Outage {
 
   #onDisconnected(reason: string): void {
     if (this.#options.redis.isReady) return;
-    this.#begin(reason);
+    this.#log.begin(reason);
     const { retry, giveUp } = this.#options;
     if (retry.maxOutageMs === Infinity) return;
     this.#giveUpTimer ??= setTimeout(() => {
       this.#giveUpTimer = undefined;
       giveUp(`no connection for ${retry.maxOutageMs / 1000} s: ${this.#disconnectReason ?? reason}`);
     }, retry.maxOutageMs);
-  }
-
-  #begin(reason: string): void {
-    if (this.#since !== null) return;
-    const { logger, redis, pending } = this.#options;
-    this.#since = performance.now();
-    logger.error(`results can't be written to ${redis.displayUrl}, they wait: ${reason}`, {
-      pending: pending(),
-      [JSON_ONLY]: true,
-    });
   }
 }

@@ -31,6 +31,7 @@ import { Outage } from './outage.ts';
 import { withoutScript } from '../../redis/base/errors.ts';
 import { isTransientReply, isFixableReply, errorMessage } from '../../redis/base/classify-error.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
+import { retriesExhausted } from '../retry.ts';
 import { STORE, type MetaToStore, type StoreReply } from './scripts.ts';
 
 /** Redis's maximum string size (proto-max-bulk-len). Celery: `_MAX_STR_VALUE_SIZE`. */
@@ -184,7 +185,7 @@ export class ResultWriter {
       results: left.slice(0, 20).map((waiting) => labelOf(waiting)),
       [JSON_ONLY]: true,
     });
-    for (const waiting of left) this.#reject(waiting, 'Redis did not come back');
+    for (const waiting of left) this.#reject(waiting, 'Redis was unreachable at shutdown');
   }
 
   /** Rejects all pending writes. A call that is in flight may still succeed, which is harmless. */
@@ -334,7 +335,7 @@ export class ResultWriter {
     if (waiting.isSettled) return false;
     waiting.attempts += 1;
     if (waiting.attempts <= this.#options.retry.maxRetries) return true;
-    this.#reject(waiting, `gave up after ${waiting.attempts} tries: ${reason}`, cause);
+    this.#reject(waiting, retriesExhausted(waiting.attempts, reason), cause);
     return false;
   }
 

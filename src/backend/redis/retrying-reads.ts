@@ -1,16 +1,12 @@
-/** Retries Redis reads and deletes during an outage, within the limits of the retry policy. */
-import { BackendError, BrokerConnectionError } from '../../errors.ts';
+/** Retries Redis commands during an outage, within the limits of the retry policy. */
+import { BrokerConnectionError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { pause } from '../../util/async/sleep.ts';
 import { isRetryable, errorMessage } from '../../redis/base/classify-error.ts';
-import type { RetryPolicy } from '../retry-policy.ts';
+import { runWithRetries, type RetryOptions } from '../retry.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
-export interface RetryContext {
+export interface RetryContext extends Pick<RetryOptions, 'retry' | 'signal'> {
   readonly redis: RedisPort;
-  readonly retry: RetryPolicy;
-  /** Aborted when the backend closes, which stops all retries. */
-  readonly signal: AbortSignal;
 }
 
 /**
@@ -18,29 +14,19 @@ export interface RetryContext {
  * with a BackendError whose message starts with `what` if Redis rejects the command, the retries or the time run out,
  * or the signal aborts.
  */
-export async function withRetries<T>(
-  what: string,
-  retryContext: RetryContext,
-  operation: () => Promise<T>,
-): Promise<T> {
+export function withRetries<T>(what: string, retryContext: RetryContext, operation: () => Promise<T>): Promise<T> {
   const { redis, retry, signal } = retryContext;
-  for (let attempts = 1; ; attempts += 1) {
-    try {
-      return await withOutageTimeout(redis, retry.maxOutageMs, operation());
-    } catch (error) {
-      const reason = errorMessage(error);
-      if (signal.aborted) throw new BackendError(`${what}: the result backend is closed`, { cause: error });
-      if (error instanceof AwayTooLong || !isRetryable(error))
-        throw new BackendError(`${what}: ${reason}`, { cause: error });
-      if (attempts > retry.maxRetries) {
-        throw new BackendError(`${what}: gave up after ${attempts} tries: ${reason}`, { cause: error });
-      }
-      await pause(retry.pauseMs(attempts), signal);
-    }
-  }
+  return runWithRetries(what, { retry, signal, classify }, () =>
+    withOutageTimeout(redis, retry.maxOutageMs, operation()),
+  );
 }
 
-class AwayTooLong extends BrokerConnectionError {}
+class OutageTimeoutError extends BrokerConnectionError {}
+
+const classify: RetryOptions['classify'] = (error) => ({
+  reason: errorMessage(error),
+  isRetryable: !(error instanceof OutageTimeoutError) && isRetryable(error),
+});
 
 /**
  * Settles like `operation`, but rejects if the connection stays down for `timeoutMs`. Without this, the client would
@@ -53,7 +39,7 @@ function withOutageTimeout<T>(redis: RedisPort, timeoutMs: number, operation: Pr
     const onLost = (): void => {
       timer ??= setTimeout(() => {
         cleanUp();
-        reject(new AwayTooLong(`no connection to ${redis.displayUrl} for ${timeoutMs / 1000} s`));
+        reject(new OutageTimeoutError(`no connection to ${redis.displayUrl} for ${timeoutMs / 1000} s`));
       }, timeoutMs);
     };
     const onReady = (): void => {

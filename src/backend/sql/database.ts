@@ -4,10 +4,11 @@
  * connection is enough because callers batch their work.
  */
 import { BackendError } from '../../errors.ts';
-import { JSON_ONLY, type Logger } from '../../log.ts';
-import { pause } from '../../util/async/sleep.ts';
+import type { Logger } from '../../log.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
+import { runWithRetries, type RetryOptions } from '../retry.ts';
+import { WriteOutageLog } from '../write-outage-log.ts';
 import {
   fieldOf,
   type QueryResult,
@@ -22,7 +23,7 @@ export type Query = (statement: Statement) => Promise<QueryResult>;
 export type Work<T> = (query: Query) => Promise<T>;
 
 /** Wraps a driver error together with its classification. Used as the `cause` of a BackendError. */
-export class DatabaseTrouble extends Error {
+export class DriverError extends Error {
   readonly kind: DatabaseErrorKind;
 
   constructor(kind: DatabaseErrorKind, cause: unknown) {
@@ -35,7 +36,7 @@ export class DatabaseTrouble extends Error {
 /** Returns the kind of database error behind `error`, or null if the database did not cause it. */
 export function errorKindOf(error: unknown): DatabaseErrorKind | null {
   const cause = error instanceof BackendError ? error.cause : error;
-  return cause instanceof DatabaseTrouble ? cause.kind : null;
+  return cause instanceof DriverError ? cause.kind : null;
 }
 
 export interface DatabaseOptions {
@@ -55,6 +56,7 @@ const REPLY_MS = 120_000;
 export class Database {
   readonly dialect: Dialect;
   readonly #options: DatabaseOptions;
+  readonly #outageLog: WriteOutageLog;
   readonly #closing = new AbortController();
   #connection: Connection | null = null;
   #lastOperation: Promise<unknown> = Promise.resolve();
@@ -62,44 +64,39 @@ export class Database {
   #interrupt: ((reason: Error) => void) | null = null;
   /** Number of operations that have failed twice and are still being retried. */
   #stuck = 0;
-  #stuckSince = 0;
 
   constructor(options: DatabaseOptions) {
     this.dialect = options.driver.dialect;
     this.#options = options;
+    this.#outageLog = new WriteOutageLog(options.logger, options.displayUrl);
   }
 
   /**
    * Runs `work` with retries. Rejects with a BackendError whose message starts with `what` if the database rejects the
    * work, the retries are exhausted, or `close` was called.
-   * @param ifNoTable - value to return if the table (or the SQLite file) is missing.
-   * @defaultValue a missing table is
-   * an error
+   * @param ifNoTable - value to return if the table (or the SQLite file) is missing. Without it, that is an error.
    */
   async read<T>(what: string, work: Work<T>, ifNoTable?: T): Promise<T> {
     const { retry, retryForever } = this.#options;
     const { signal } = this.#closing;
     let isStuck = false;
+    const onRetry = (attempts: number, reason: string): void => {
+      // Log only from the second failure. A single one is routine, such as a deadlock or a closed idle connection.
+      if (attempts !== 2 || !retryForever) return;
+      isStuck = true;
+      this.#stuck += 1;
+      this.#outageLog.begin(reason);
+    };
     try {
-      for (let attempts = 1; ; attempts += 1) {
-        try {
-          return await this.once(work);
-        } catch (cause) {
-          if (signal.aborted) throw new BackendError(`${what}: the result backend is closed`);
-          if (!(cause instanceof DatabaseTrouble)) throw cause;
-          if (cause.kind === 'no table' && ifNoTable !== undefined) return ifNoTable;
-          const reason = this.explain(cause);
-          const isRetryable = cause.kind === 'away' || (retryForever && cause.kind !== 'refused');
-          if (!isRetryable) throw new BackendError(`${what}: ${reason}`, { cause });
-          if (attempts > retry.maxRetries)
-            throw new BackendError(`${what}: gave up after ${attempts} tries: ${reason}`, { cause });
-          // Log only from the second failure. A single one is routine, such as a deadlock or a closed idle connection.
-          if (attempts === 2 && retryForever) isStuck = this.#recordStuck(reason);
-          await pause(retry.pauseMs(attempts), signal);
-        }
-      }
+      return await runWithRetries(what, { retry, signal, classify: this.#classify, onRetry }, () =>
+        this.once(work).catch((error: unknown) => {
+          if (ifNoTable !== undefined && errorKindOf(error) === 'no table') return ifNoTable;
+          throw error;
+        }),
+      );
     } finally {
-      if (isStuck) this.#recordUnstuck();
+      if (isStuck) this.#stuck -= 1;
+      if (this.#stuck === 0 && !signal.aborted) this.#outageLog.end();
     }
   }
 
@@ -118,7 +115,7 @@ export class Database {
     });
   }
 
-  /** Runs `work` without retries, after all earlier operations have finished. Rejects with DatabaseTrouble. */
+  /** Runs `work` without retries, after all earlier operations have finished. Rejects with DriverError. */
   once<T>(work: Work<T>): Promise<T> {
     const operation = this.#lastOperation.then(async () => {
       const connection = await this.#connected();
@@ -132,7 +129,7 @@ export class Database {
     return operation;
   }
 
-  explain({ kind, message }: DatabaseTrouble): string {
+  explain({ kind, message }: DriverError): string {
     return kind === 'no table' ? `${message}; ${this.#options.noTableAdvice}` : message;
   }
 
@@ -162,7 +159,7 @@ export class Database {
    * unref'd.
    */
   async #withTimeout<T>(limitMs: number, call: Promise<T>): Promise<T> {
-    const timer = setTimeout(() => this.#interrupt?.(new Error(`no answer for ${limitMs / 1000} s`)), limitMs);
+    const timer = setTimeout(() => this.#interrupt?.(new Error(`no reply within ${limitMs / 1000} s`)), limitMs);
     try {
       return await new Promise<T>((resolve, reject) => {
         this.#interrupt = reject;
@@ -171,8 +168,8 @@ export class Database {
     } catch (error) {
       const kind = this.#options.driver.classifyError(error);
       // Reconnect, because after a failover the host name may point to a different server.
-      if (kind === 'away') this.#disconnect();
-      throw new DatabaseTrouble(kind, error);
+      if (kind === 'transient') this.#disconnect();
+      throw new DriverError(kind, error);
     } finally {
       clearTimeout(timer);
       this.#interrupt = null;
@@ -184,20 +181,9 @@ export class Database {
     this.#connection = null;
   }
 
-  #recordStuck(reason: string): true {
-    const { logger, displayUrl } = this.#options;
-    this.#stuck += 1;
-    if (this.#stuck === 1) {
-      this.#stuckSince = performance.now();
-      logger.error(`results can't be written to ${displayUrl}, they wait: ${reason}`, { [JSON_ONLY]: true });
-    }
-    return true;
-  }
-
-  #recordUnstuck(): void {
-    this.#stuck -= 1;
-    if (this.#stuck > 0 || this.#closing.signal.aborted) return;
-    const seconds = (performance.now() - this.#stuckSince) / 1000;
-    this.#options.logger.info(`results can be written again after ${seconds.toFixed(1)} s`, { [JSON_ONLY]: true });
-  }
+  readonly #classify: RetryOptions['classify'] = (error) => {
+    if (!(error instanceof DriverError)) return null;
+    const isRetryable = error.kind === 'transient' || (this.#options.retryForever && error.kind !== 'refused');
+    return { reason: this.explain(error), isRetryable };
+  };
 }

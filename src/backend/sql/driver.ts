@@ -26,9 +26,9 @@ export interface Connection {
  *
  * - `refused`: the database will never accept these values.
  * - `no table`, `denied`: an operator must create the table, or fix a password or permission.
- * - `away`: a transient error (lost connection, deadlock, full disk, read-only replica). A retry may succeed.
+ * - `transient`: a lost connection, a deadlock, a full disk or a read-only replica. A retry may succeed.
  */
-export type DatabaseErrorKind = 'refused' | 'no table' | 'denied' | 'away';
+export type DatabaseErrorKind = 'refused' | 'no table' | 'denied' | 'transient';
 
 /** The SQL fragments that differ between databases. */
 export interface Dialect extends SqlSyntax {

@@ -167,5 +167,5 @@ function classifyError(error: unknown): DatabaseErrorKind {
   const state = String(fieldOf(error, 'sqlState'));
   if (number === NO_TABLE) return 'no table';
   if (BAD_VALUES.has(number) || /^(?:22|23|45)/u.test(state)) return 'refused';
-  return /^(?:28|42)/u.test(state) && !BUSY.has(number) ? 'denied' : 'away';
+  return /^(?:28|42)/u.test(state) && !BUSY.has(number) ? 'denied' : 'transient';
 }

@@ -119,6 +119,6 @@ function classifyError(error: unknown): DatabaseErrorKind {
   if (state === '42P01' || state === '3F000') return 'no table';
   // Invalid data, constraint violations, exceeded limits and trigger exceptions are permanent. A duplicate id (23505)
   // is retried, because the retry gets the next sequence value.
-  if (/^(?:22|23|54|P0)/u.test(state)) return state === '23505' ? 'away' : 'refused';
-  return /^(?:28|3D|42)/u.test(state) ? 'denied' : 'away';
+  if (/^(?:22|23|54|P0)/u.test(state)) return state === '23505' ? 'transient' : 'refused';
+  return /^(?:28|3D|42)/u.test(state) ? 'denied' : 'transient';
 }

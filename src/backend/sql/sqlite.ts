@@ -105,5 +105,5 @@ function classifyError(error: unknown): DatabaseErrorKind {
   if (/^no such (?:table|file)/u.test(String(fieldOf(error, 'message')))) return 'no table';
   const code = String(fieldOf(error, 'code'));
   if (/^SQLITE_(?:CONSTRAINT|TOOBIG|MISMATCH)/u.test(code)) return 'refused';
-  return /^SQLITE_(?:ERROR|PERM|READONLY|NOTADB|CORRUPT|AUTH)/u.test(code) ? 'denied' : 'away';
+  return /^SQLITE_(?:ERROR|PERM|READONLY|NOTADB|CORRUPT|AUTH)/u.test(code) ? 'denied' : 'transient';
 }

@@ -7,7 +7,7 @@ import type { BackendChoice } from '../choice.ts';
 import { openBrokerStorage, PolledBackend } from '../polled/polled-backend.ts';
 import { UnlockedChords } from '../polled/unlocked-chords.ts';
 import { retryPolicy, unlimitedRetries } from '../retry-policy.ts';
-import { Database, DatabaseTrouble } from '../sql/database.ts';
+import { Database, DriverError } from '../sql/database.ts';
 import type { Driver } from '../sql/driver.ts';
 import { mysqlDriver } from '../sql/mysql.ts';
 import { postgresqlDriver } from '../sql/postgresql.ts';
@@ -77,7 +77,7 @@ async function checkAtStartup(
       for (const table of tables) await query(sql`SELECT id FROM ${table} WHERE 1 = 0`);
     });
   } catch (error) {
-    if (!(error instanceof DatabaseTrouble)) throw error;
+    if (!(error instanceof DriverError)) throw error;
     const reason = database.explain(error);
     if (error.kind !== 'no table' || tables.length === 0) {
       logger.warn(`the result backend ${displayUrl} is not available yet, results are buffered: ${reason}`);

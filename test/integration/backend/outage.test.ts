@@ -69,7 +69,9 @@ describe('when the server dies', () => {
     await backend.store(record('before', 'SUCCESS', 0));
     await server.kill();
     const store = backend.store(record('a', 'SUCCESS', 1));
-    const rejected = expect(store).rejects.toThrow('result of task a (SUCCESS) not stored: Redis did not come back');
+    const rejected = expect(store).rejects.toThrow(
+      'result of task a (SUCCESS) not stored: Redis was unreachable at shutdown',
+    );
     await backend.close();
     await rejected;
     expect(log.at(-1)).toMatchObject({ level: 'error', fields: { results: ['result of task a (SUCCESS)'] } });
@@ -120,7 +122,7 @@ describe('when the server takes no writes', () => {
   test('a client with a limit of tries gives up with BackendError', async () => {
     const { backend } = harness.backend(url, { retryForever: false, settings: ONE_RETRY });
     await redis.command('CONFIG', 'SET', 'maxmemory', '1');
-    await expect(backend.store(record('a', 'SUCCESS', 1))).rejects.toThrow(/gave up after 2 tries: .*OOM/);
+    await expect(backend.store(record('a', 'SUCCESS', 1))).rejects.toThrow(/failed after 2 attempts: .*OOM/);
     await redis.command('CONFIG', 'SET', 'maxmemory', '0');
   });
 });

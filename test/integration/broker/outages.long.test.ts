@@ -325,7 +325,7 @@ describe('a server that takes no writes', () => {
       const told = lines(each, 'ERROR|CRITICAL', /./);
       expect(told.length).toBeLessThanOrEqual(2);
       // The second one asks the first whom it knows: that answer, too, is a write.
-      const reasons = /results can't be written.*OOM|raise maxmemory|Control message could not be handled.*OOM/;
+      const reasons = /cannot write results.*OOM|raise maxmemory|Control message could not be handled.*OOM/;
       for (const line of told) expect(line).toMatch(reasons);
       expect(each.output()).not.toMatch(/Recovered|Lease lost|ran out/);
     }
@@ -465,7 +465,7 @@ describe('a result backend of its own', () => {
     await expectResults(app, ids);
     expectEachOnce(ids);
     await nothingHeld(admin(urls.broker));
-    expect(told()).toEqual([expect.stringMatching(/results can't be written to redis:.*, they wait/)]);
+    expect(told()).toEqual([expect.stringMatching(/cannot write results to redis:.*, buffering them/)]);
   });
 
   test('that is away for a while: results are kept, and late acks wait for them', async () => {
@@ -487,7 +487,7 @@ describe('a result backend of its own', () => {
     });
     // Early acks are given; a late ack is not, as long as its result is not durable.
     expect(await redis.command('HLEN', 'unacked')).toBe(5);
-    expect(told()).toEqual([expect.stringMatching(/results can't be written to redis:.*, they wait/)]);
+    expect(told()).toEqual([expect.stringMatching(/cannot write results to redis:.*, buffering them/)]);
     await server([], port);
     await expectResults(app, ids);
     await nothingHeld(redis);

@@ -99,11 +99,11 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
       const first = await site.startWorker({ settings: LATE });
       await until('some have ended', () => first.output().split('succeeded').length > 20);
       await server.kill();
-      await until('results wait', () => first.output().includes("results can't be written"));
+      await until('results wait', () => first.output().includes('cannot write results'));
       // Its results are in memory only, so it must not have acknowledged their tasks.
       await first.kill();
       const second = await site.startWorker({ settings: LATE });
-      await until('results wait again', () => second.output().includes("results can't be written"));
+      await until('results wait again', () => second.output().includes('cannot write results'));
       await server.start();
       expect(await body).toEqual(numbers);
       expect(second.output()).toContain('results can be written again');

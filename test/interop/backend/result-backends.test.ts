@@ -67,7 +67,7 @@ test("without SQLAlchemy's tables tasks are pending, and a worker's results wait
   expect(await backend.fetch('a')).toMatchObject({ status: 'PENDING' });
   const storing = backend.store(record('a', 'SUCCESS', 1));
   await until('the log says why', () =>
-    site.log.some(({ message }) => /they wait: .*Python makes its tables/u.test(message)),
+    site.log.some(({ message }) => /buffering them: .*Python makes its tables/u.test(message)),
   );
   expect(await site.python("print(app.AsyncResult('a').get(timeout=60, interval=0.05))")).toBe(1);
   await storing;

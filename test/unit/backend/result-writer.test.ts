@@ -181,7 +181,7 @@ describe('while Redis is away', () => {
     const results = writer({ retry: { maxRetries: 2, pauseMs: () => 0, maxOutageMs: Infinity } });
     await expect(results.write(write('a', 'SUCCESS'))).rejects.toMatchObject({
       code: 'CELERIAC_BACKEND',
-      message: expect.stringContaining('gave up after 3 tries: connection lost') as unknown,
+      message: expect.stringContaining('failed after 3 attempts: connection lost') as unknown,
     });
     await results.write(write('b', 'SUCCESS'));
     expect(results.pending).toBe(0);
