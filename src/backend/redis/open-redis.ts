@@ -130,16 +130,17 @@ function codecOf(config: Config, compress: ResultCompressor | null): MetaCodec {
   });
 }
 
-function connectionOptions(config: Config, target: RedisTarget): RedisOptions {
-  const { query } = target;
+/** Returns the connection's name and timeouts. The URL's query takes precedence over the settings. */
+export function connectionOptions(config: Config, { query }: RedisTarget): RedisOptions {
   const connectSeconds = query.socketConnectTimeoutSeconds ?? config.redisSocketConnectTimeout;
   const replySeconds = query.socketTimeoutSeconds ?? config.redisSocketTimeout;
   const healthSeconds = query.healthCheckIntervalSeconds ?? config.redisBackendHealthCheckInterval;
   return {
     clientName: query.clientName ?? config.redisClientName,
     ...(connectSeconds ? { connectTimeoutMs: connectSeconds * 1000 } : {}),
-    ...(replySeconds ? { replyTimeoutMs: replySeconds * 1000 } : {}),
-    ...(healthSeconds ? { healthCheckMs: healthSeconds * 1000 } : {}),
+    // As for the broker, 0 disables the reply timeout and the health check.
+    ...(replySeconds === null ? {} : { replyTimeoutMs: replySeconds === 0 ? null : replySeconds * 1000 }),
+    ...(healthSeconds === null ? {} : { healthCheckMs: healthSeconds === 0 ? null : healthSeconds * 1000 }),
   };
 }
 

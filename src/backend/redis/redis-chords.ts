@@ -2,6 +2,7 @@
  * Chord counters in Redis, with the same keys as Celery's.
  * Counterpart: celery/backends/redis.py on_chord_part_return, set_chord_size, add_to_chord, 5.7.0.
  */
+import { randomUUID } from 'node:crypto';
 import { BackendError } from '../../errors.ts';
 import { SUCCESS } from '../../protocol/states.ts';
 import { withoutScript } from '../../redis/base/errors.ts';
@@ -12,7 +13,7 @@ import type { ChordEnd, ChordPart, Chords, AddPartReply } from '../chords.ts';
 import type { MetaCodec } from '../meta-codec.ts';
 import type { ResultKeys } from './keys.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
-import { ADD_PARTS, BEGIN_CHORD, END_CHORD, RENEW_CHORD_LOCK, type PartToAdd } from './scripts.ts';
+import { ADD_PARTS, ADD_TO_CHORD_SIZE, BEGIN_CHORD, END_CHORD, RENEW_CHORD_LOCK, type PartToAdd } from './scripts.ts';
 
 export interface RedisChordsOptions {
   readonly redis: RedisPort;
@@ -60,8 +61,11 @@ export class RedisChords implements Chords {
   }
 
   async addToSize(groupId: string): Promise<void> {
-    const { redis, keys, retryContext } = this.#options;
-    await withRetries('chord size not raised', retryContext, () => redis.command('INCR', keys.chordAdded(groupId)));
+    const { redis, keys, retryContext, expiresSeconds } = this.#options;
+    const token = `added:${randomUUID()}`;
+    await withRetries('chord size not increased', retryContext, () =>
+      ADD_TO_CHORD_SIZE.run(redis, keys.chord(groupId), token, expiresSeconds),
+    );
   }
 
   async add(part: ChordPart, token: string): Promise<AddPartReply> {

@@ -1,9 +1,10 @@
 /** Stores checkpoints, progress and throttles in Redis. The keys have no prefix, except on Redis Cluster. */
+import { randomUUID } from 'node:crypto';
 import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisCommand, type RedisPort } from '../../redis/base/port.ts';
 import type { KeyValue } from '../key-value.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
-import { RESERVE_RATE } from './scripts.ts';
+import { APPEND_ONCE, RESERVE_RATE } from './scripts.ts';
 
 export class RedisKeyValue implements KeyValue {
   readonly #redis: RedisPort;
@@ -57,15 +58,15 @@ export class RedisKeyValue implements KeyValue {
   }
 
   async append(key: string, texts: readonly string[], keep: number, expiresSeconds: number): Promise<void> {
-    await this.#run(`${key} not written`, (fullKey) =>
-      this.#redis.transaction([
-        ['RPUSH', fullKey(key), ...texts],
-        ['LTRIM', fullKey(key), -keep, -1],
-        ['EXPIRE', fullKey(key), expiresSeconds],
-      ]),
-    );
+    const marker = `${key}:${randomUUID()}`;
+    await this.#run(`${key} not written`, async (fullKey) => {
+      await APPEND_ONCE.run(this.#redis, fullKey(key), fullKey(marker), texts, keep, expiresSeconds);
+      // If this fails, the marker expires.
+      this.#redis.command('DEL', fullKey(marker)).catch(() => undefined);
+    });
   }
 
+  /** A call that is repeated after a lost reply wastes a permit. That delays callers, but never exceeds the rate. */
   async takeTurn(key: string, limit: number, perSeconds: number): Promise<number> {
     return this.#run(`${key} not written`, (fullKey) => RESERVE_RATE.run(this.#redis, fullKey(key), limit, perSeconds));
   }

@@ -46,9 +46,24 @@ export const RESERVE_RATE = defineScript({
   reply: reply.integer,
 });
 
+export const APPEND_ONCE = defineScript({
+  file: 'backend/redis/lua/append-once.lua',
+  call: (key: string, marker: string, texts: readonly string[], keep: number, expiresSeconds: number) => ({
+    keys: [key, marker],
+    args: [-keep, expiresSeconds, ...texts],
+  }),
+  reply: reply.ignored,
+});
+
 export const BEGIN_CHORD = defineScript({
   file: 'backend/redis/lua/begin-chord.lua',
   call: (keys: readonly string[], size: number, expiresSeconds: number) => ({ keys, args: [size, expiresSeconds] }),
+  reply: reply.ignored,
+});
+
+export const ADD_TO_CHORD_SIZE = defineScript({
+  file: 'backend/redis/lua/add-to-chord-size.lua',
+  call: (keys: readonly string[], token: string, expiresSeconds: number) => ({ keys, args: [token, expiresSeconds] }),
   reply: reply.ignored,
 });
 

@@ -122,14 +122,19 @@ export const RESULTS = {
     'Size of the connection pool of the result backend. celeriac shares a single connection.',
     INERT,
   ),
-  redis_socket_timeout: row(nullable(amount), 120, 'How long a Redis command may wait for its reply.', SECONDS),
+  redis_socket_timeout: row(
+    nullable(amount),
+    120,
+    'How long a Redis command may wait for its reply; 0: no limit, null: 60.',
+    SECONDS,
+  ),
   redis_socket_connect_timeout: row(nullable(amount), null, 'Timeout for one connection attempt; null: 4.', SECONDS),
   redis_retry_on_timeout: row(flag, false, 'celeriac always resends commands after reconnecting.', INERT),
   redis_socket_keepalive: row(flag, false, 'TCP keep-alive is always on.', INERT),
   redis_backend_health_check_interval: row(
     nullable(amount),
     null,
-    'Send PING after this much idle time; null: 25.',
+    'Send PING after this much idle time; 0: never, null: 25.',
     SECONDS,
   ),
   result_backend_thread_safe: row(

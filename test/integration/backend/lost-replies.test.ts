@@ -1,0 +1,52 @@
+/** Redis has run a write, but its reply is lost with the connection, so the write is sent again. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import type { RedisBackend } from '../../../src/backend/redis/redis-backend.ts';
+import { Proxy } from '../../support/proxy.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { Harness } from './harness.ts';
+
+let server: TestRedis;
+let harness: Harness;
+let proxy: Proxy;
+let backend: RedisBackend;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(async () => {
+  harness = new Harness();
+  proxy = await Proxy.start(server.freshDb());
+  ({ backend } = harness.backend(proxy.url));
+});
+afterEach(async () => {
+  await harness.closeAll();
+  await proxy.close();
+});
+afterAll(() => server.stop());
+
+async function losingReply(key: string, write: () => Promise<void>): Promise<void> {
+  await Promise.all([proxy.lose('reply', (command) => command.includes(key)), write()]);
+}
+
+test('a task that is added to a chord counts once, so the chord completes', async () => {
+  const { chords } = backend;
+  const add = (taskId: string): Promise<string> =>
+    chords.add({ groupId: 'g', groupIndex: 0, taskId, state: 'SUCCESS', result: 1 }, taskId);
+  await chords.setSize('g', 1);
+  await losingReply('celery-taskset-meta-g.t', () => chords.addToSize('g'));
+  await chords.addToSize('g');
+  expect(await chords.size('g')).toBe(3);
+  expect([await add('a'), await add('b'), await add('c')]).toEqual(['counted', 'counted', 'complete']);
+  await chords.end('g', 'c', 'sent');
+  expect(await backend.redis.command('KEYS', '*')).toEqual(['celery-taskset-meta-g.c']);
+});
+
+test('lines are appended once, and equal lines of another call are kept', async () => {
+  const { values, redis } = backend;
+  await losingReply('log', () => values.append('log', ['a', 'b'], 3, 600));
+  expect(await redis.command('LRANGE', 'log', 0, -1)).toEqual(['a', 'b']);
+  await values.append('log', ['a', 'b'], 3, 600);
+  expect(await redis.command('LRANGE', 'log', 0, -1)).toEqual(['b', 'a', 'b']);
+  expect(await redis.command('KEYS', '*')).toEqual(['log']);
+  expect(await redis.command('TTL', 'log')).toBeGreaterThan(0);
+});
