@@ -60,7 +60,8 @@ export function chooseBackend(config: Config): BackendChoice | null {
     );
   }
   // As in Celery, a plain `redis` means that the URL is built from redis_host, redis_port and redis_db.
-  const urlFromSettings = `redis://${config.redisHost ?? 'localhost'}:${config.redisPort ?? 6379}/${config.redisDb ?? 0}`;
+  const { redisHost, redisPort, redisDb } = config;
+  const urlFromSettings = `redis://${redisHost ?? 'localhost'}:${redisPort ?? 6379}/${redisDb ?? 0}`;
   return { kind: 'redis', url: name === 'redis' ? urlFromSettings : name, setting };
 }
 
