@@ -62,8 +62,8 @@ export class Database {
   #lastOperation: Promise<unknown> = Promise.resolve();
   /** Rejects the driver call that is in flight, if any. */
   #interrupt: ((reason: Error) => void) | null = null;
-  /** Number of operations that have failed twice and are still being retried. */
-  #stuck = 0;
+  /** The operations that have failed twice and are still being retried. */
+  readonly #stuck = new Set<symbol>();
 
   constructor(options: DatabaseOptions) {
     this.dialect = options.driver.dialect;
@@ -79,12 +79,11 @@ export class Database {
   async read<T>(what: string, work: Work<T>, ifNoTable?: T): Promise<T> {
     const { retry, retryForever } = this.#options;
     const { signal } = this.#closing;
-    let isStuck = false;
+    const operation = Symbol(what);
     const onRetry = (attempts: number, reason: string): void => {
       // Log only from the second failure. A single one is routine, such as a deadlock or a closed idle connection.
       if (attempts !== 2 || !retryForever) return;
-      isStuck = true;
-      this.#stuck += 1;
+      this.#stuck.add(operation);
       this.#outageLog.begin(reason);
     };
     try {
@@ -95,8 +94,7 @@ export class Database {
         }),
       );
     } finally {
-      if (isStuck) this.#stuck -= 1;
-      if (this.#stuck === 0 && !signal.aborted) this.#outageLog.end();
+      if (this.#stuck.delete(operation) && this.#stuck.size === 0 && !signal.aborted) this.#outageLog.end();
     }
   }
 
