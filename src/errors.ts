@@ -20,12 +20,13 @@ export class CeleriacError extends Error {
   }
 
   /**
-   * Also matches errors from another copy of celeriac, as when a globally installed worker runs tasks that import a
-   * local copy.
+   * Makes `instanceof` also match errors from another installed copy of celeriac, as when a globally installed worker
+   * runs tasks that import a local copy.
    */
   static override [Symbol.hasInstance](value: unknown): boolean {
     if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
-    // User-defined subclasses have no shared name, so only the normal prototype check applies to them.
+    // Only celeriac's own error classes have a `SHARED_NAME` to compare. For a user-defined subclass, the prototype
+    // check above is final.
     const name = sharedNameOf(this);
     if (name === undefined || !(value instanceof Error)) return false;
     for (let at: unknown = Object.getPrototypeOf(value); at !== null; at = Object.getPrototypeOf(at)) {

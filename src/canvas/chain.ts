@@ -104,7 +104,8 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     // `parent_id` is deliberately not passed on: the first step's parent is always the task that sends it. The body of
     // a chord keeps the chord's parent.
     const sent = await first.dispatch([], {}, { ...options, chain });
-    // With a single step, return the result of sending it: for a group, that result has the members that were sent.
+    // With a single step, return the result of sending it. If that step is a group, this result lists the tasks that
+    // were actually sent.
     return tasks.length === 0 ? sent : (results[0] as ResultBase);
   }
 
@@ -134,7 +135,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     return results[0] ?? new Group([], {}, this.app).freeze();
   }
 
-  /** Returns the chord size of the last step whose size is not zero. @internal */
+  /** Returns how many results this chain adds to an enclosing chord: as many as its last non-empty step. @internal */
   override chordSize(): number {
     return nested(() => {
       for (const task of this.tasks.toReversed()) {
@@ -204,8 +205,8 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
   }
 
   /**
-   * Throws if there is no result backend. A later chord is sent by a worker, where the caller would not see the error.
-   * Celery: ensure_chords_allowed.
+   * Throws if there is no result backend, which chords need. Checked now because a chord later in the chain is sent by
+   * a worker, where the caller would not see the error. Celery: ensure_chords_allowed.
    */
   async #assertChordsAllowed(): Promise<void> {
     const backend = await this.port().results.backend();
@@ -227,7 +228,8 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
         const isFirst = steps.length === 0;
         let task = unrollSingle(step);
         if (isEmptyGroup(task) && !(isFirst && next === null)) continue;
-        // `freeze()` (`clone` is false) assigns ids to the original tasks, so it must not restructure the chord.
+        // Split a chord's body into separate steps only when working on copies. Without `clone`, as in `freeze()`,
+        // these are the caller's own tasks, which get ids but must keep their structure.
         const tail = clone && task instanceof Chord ? unrollChordBody(task as Chord) : null;
         if (tail !== null) {
           steps.push(...tail);
@@ -243,7 +245,8 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
         if (task instanceof Group && next !== null) {
           tasks.pop();
           const bodyResult = results.pop() as ResultBase;
-          // As in Celery, a group result provides no task id for the chord.
+          // The new chord takes the task id of its body, unless the body's result is a group result. Celery does the
+          // same.
           const own = next.result.memberTuples === undefined ? { task_id: next.result.id } : {};
           task = new Chord(task, next.task, { ...own, root_id: ids.rootId ?? null }, this.app);
           next = nextAfter(tasks.at(-1), results.at(-1), bodyResult, next.result);
@@ -271,7 +274,10 @@ interface NextStep {
   readonly result: ResultBase;
 }
 
-/** Returns the step that follows a newly created chord. The previous next step has become the chord's body. */
+/**
+ * Returns the step that follows a chord just created from a group and the task after it. That task is now the chord's
+ * body, so it no longer counts as the next step.
+ */
 function nextAfter(
   task: Signature | undefined,
   result: ResultBase | undefined,

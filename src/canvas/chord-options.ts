@@ -60,8 +60,9 @@ function copyWithMembers(signature: Signature): Signature {
 }
 
 /**
- * Attaches an errback to each final task of a chord's body, so that each failure is reported separately. If a group has
- * its own errbacks, they override those of its members when it runs, so the errback is added to the group instead.
+ * Attaches an errback to each final task of a chord's body, so that each failure is reported separately. Exception: a
+ * group that already has errbacks gets the errback itself, because a group's errbacks override its members' when it is
+ * sent.
  */
 function linkErrorRecursively(signature: Signature, errback: Signature, runsAsGroup: boolean): void {
   nested(() => {

@@ -54,7 +54,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     super({ task, args, kwargs: parts, options, subtaskType: 'chord', immutable }, app);
   }
 
-  /** The header: a list of tasks before the chord is frozen, and a group afterwards. */
+  /** The header: a list of tasks at first, and a group once `freeze()` has assigned the ids. */
   get header(): Group | Signature[] {
     return this.kwargs['header'] as Group | Signature[];
   }
@@ -297,8 +297,8 @@ function headerTasks(header: unknown, app: CanvasApp | undefined): Signature[] {
 }
 
 /**
- * Returns the value of the header tasks' `chord` option: the body, or null if the body is an empty group and the header
- * need not be counted.
+ * Returns the value of the header tasks' `chord` option: the body. Returns null if the body is an empty group, because
+ * nothing then waits for the header to finish.
  */
 function chordOption(body: Signature | null): Signature | null {
   return body === null || isEmptyGroup(body) ? null : body;

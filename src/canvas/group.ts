@@ -161,7 +161,8 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
       {},
       this.app,
     );
-    // The tasks now count toward the new chord, not toward the chord whose body they were.
+    // This group may have been the body of an earlier chord. Remove those chord options, because its tasks now form the
+    // header of the new chord.
     header.forget(['chord', 'group_id', 'group_index']);
     return header.pipe(asSignature(next, this.app) as never);
   }
@@ -241,9 +242,9 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   }
 
   /**
-   * Returns true if this group is the last step of a chain in a chord's header. The sender of the header already stored
-   * the chord size under the same id. Celery overwrites it with this group's size, so the chord completes too early or
-   * never.
+   * Returns true if this group is the last step of a chain in a chord's header. It must then not store a chord size,
+   * because the whole header's size is already stored under the same group id. Celery overwrites that size with this
+   * group's, so the chord completes too early or never.
    */
   #endsHeaderChain(): boolean {
     const { task_id: id, group_id: groupId, group_index: index = null } = this.options;

@@ -6,7 +6,8 @@ import { listOf } from '../util/values/objects.ts';
 const FIXED: readonly string[] = ['group_id', 'stamped_headers'];
 
 /**
- * Returns `own` overridden by `given`, except for existing fixed options and stamps. Celery: Signature._merge, 5.6.3.
+ * Returns `own` overridden by `given`. Stamps and the `FIXED` options keep their value if `own` already has one.
+ * Celery: Signature._merge, 5.6.3.
  */
 export function mergeOptions(own: WireOptions, given: WireOptions): WireOptions {
   const names = Object.keys(given);

@@ -89,8 +89,8 @@ function prepareReplacement(request: TaskRequest, given: Signature, app: CanvasA
 }
 
 /**
- * Converts a group to a chord, whose body can take a task id and callbacks, and counts as one part of an enclosing
- * chord.
+ * Wraps a group in a chord whose body only collects the results; returns other signatures unchanged. Unlike a group,
+ * that single body task can take a task id and callbacks, and counts as one task in an enclosing chord.
  */
 function groupToChord(given: Signature, app: CanvasApp): Signature {
   if (!(given instanceof Group)) return given;
@@ -106,8 +106,8 @@ async function addToChord(
 ): Promise<Signature | ResultBase> {
   if (chord === null || group === null)
     throw new PythonError('ValueError', ['Current task is not member of any chord']);
-  // A group is converted to a chord below. Differs from Celery, where an added group is counted separately and the
-  // chord never completes.
+  // If the added signature is a group, it is wrapped in a chord below, so that it counts as one header task. Differs
+  // from Celery, where an added group is counted separately and the chord never completes.
   const signature = asSignature(given, app);
   // Copy the signature, because it may be added many times. With `lazy`, modify the original as Celery does, because
   // the caller may send that object later.

@@ -8,7 +8,10 @@ import type { WireOptions } from '../tasks/options/send-options.ts';
 import type { CanvasPort } from './canvas-app.ts';
 import type { Signature } from './signature.ts';
 
-/** Routing options that the unlock task copies from the body, because the body's queue must have a worker. */
+/**
+ * Routing options that `celery.chord_unlock` copies from the chord's body. It uses the body's queue because that queue
+ * is certain to need a worker anyway.
+ */
 const ROUTING = ['queue', 'priority', 'exchange', 'routing_key'];
 
 /** @param given - the send options of the chord. */

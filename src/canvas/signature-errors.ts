@@ -35,8 +35,8 @@ export function readLink(value: unknown, option: 'link' | 'linkError'): unknown 
 }
 
 /**
- * Validates one link or a list of links. Returns a list, or null if the option is unset. Celery: maybe_list. @throws
- * InvalidSignatureError
+ * Validates one link or a list of links. Returns a list, or null if the option is unset. Celery: maybe_list.
+ * @throws InvalidSignatureError
  */
 export function readLinks(value: unknown, option: 'link' | 'linkError'): readonly unknown[] | null {
   return value === undefined || value === null ? null : listOf(value).map((each) => readLink(each, option));

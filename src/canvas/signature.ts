@@ -200,8 +200,9 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   }
 
   /**
-   * Like `clone`, but arguments that were a list still display as a list. `clone` makes them a tuple, as in
-   * Celery. @internal
+   * Like `clone`, but arguments that were read as a JSON list still display as a Python list in logs and events. After
+   * `clone` they display as a tuple, as in Celery.
+   * @internal
    */
   copy(): this {
     const copy = this.clone();
@@ -287,14 +288,17 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return this;
   }
 
-  /** Returns how many parts this signature counts as in a chord's header. Celery: `_chord._descend`. @internal */
+  /**
+   * Returns how many results this signature contributes when it is in a chord's header. Celery:
+   * `_chord._descend`. @internal
+   */
   chordSize(): number {
     return 1;
   }
 
   /**
-   * Removes options such as `chord` and `group_id` from the signature and its final tasks. Sending a chord's header
-   * sets them again.
+   * Removes the named options, such as `chord` and `group_id`. A chain, group or chord also removes them from the tasks
+   * that it ends with. Sending a chord's header sets them again.
    */
   forget(names: readonly string[]): void {
     for (const name of names) Reflect.deleteProperty(this.options, name);
@@ -538,8 +542,8 @@ function plainOf(item: unknown): unknown {
 }
 
 /**
- * Result ports for signatures without an app. Such a signature can be frozen to get its ids, but reading its result
- * throws.
+ * Stands in for the result backend when a signature has no app. Such a signature can be frozen to get its ids, but
+ * reading its result throws.
  */
 const NO_RESULTS = noPorts(
   () => new InvalidSignatureError('the signature has no app, so its result cannot be read from a backend'),

@@ -1,5 +1,6 @@
 /**
- * Base class of the client and the worker. It contains `conf` and the app, which is created from `conf` on first use.
+ * Base class of the celery-node style `Client` and `Worker`. It contains `conf` and the celeriac app, which is created
+ * from `conf` on first use.
  * Counterpart: app/base.js of celery-node 0.5.9.
  */
 import { brokerSettings } from '../broker/base/settings.ts';

@@ -11,7 +11,10 @@ export type { CeleryConf } from './conf.ts';
 export type { AsyncResult } from './result.ts';
 export type { Handler, Worker } from './worker.ts';
 
-/** The default URL of celery-node. On first use, it causes an error that explains that celeriac supports only Redis. */
+/**
+ * celery-node's default broker and backend URL. celeriac supports only Redis, so leaving this default causes an error
+ * that says so on first use.
+ */
 const AMQP = 'amqp://';
 
 /**

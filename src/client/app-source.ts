@@ -31,7 +31,8 @@ export interface SourcedApp {
 export async function openApp({ spec, cwd }: AppSource): Promise<SourcedApp> {
   if (spec === null) return { app: new Celeriac('default'), file: null };
   const { app, file } = await withLoaderHint(loadApp(spec, cwd), cwd);
-  // loadApp has checked the marker symbol, so this is a Celeriac, though possibly from another copy of this package.
+  // `loadApp` has checked that the export has the `appMark` symbol, so it is a Celeriac, though possibly from another
+  // installed copy of this package.
   return { app: app as unknown as Celeriac, file };
 }
 
@@ -59,8 +60,8 @@ async function withLoaderHint<T>(loading: Promise<T>, cwd: string): Promise<T> {
 }
 
 /**
- * Returns `source`, which pools need to load the app in other processes or threads. @throws ConfigError if it is
- * undefined
+ * Returns `source`, which pools need to load the app in other processes or threads.
+ * @throws ConfigError if it is undefined
  */
 export function requireSource(source: AppSource | undefined, pool: string): AppSource {
   if (source !== undefined) return source;

@@ -64,7 +64,10 @@ import { UnservedQueues } from './unserved-queues.ts';
 import { Task, type ClientTask, type TaskPorts } from './task.ts';
 
 export class Celeriac {
-  /** Marker by which `-A` recognizes an app, even one created by another copy of this package. */
+  /**
+   * Lets the CLI's `-A` option recognize this object as an app, even if another installed copy of this package created
+   * it.
+   */
   readonly [appMark] = true;
   /** The app's display name. */
   readonly name: string;
@@ -228,8 +231,7 @@ export class Celeriac {
 
   /**
    * The configured queues, plus those created on demand.
-   * @throws ConfigError on first access if the queue settings are
-   * invalid.
+   * @throws ConfigError on first access if the queue settings are invalid.
    * @internal
    */
   get queues(): Queues {
@@ -306,8 +308,9 @@ export class Celeriac {
   }
 
   /**
-   * Schedules a task for `celeriac beat` to send periodically: `app.addPeriodicTask(30, add.s(2, 2), { name: 'every 30
-   * s' })`. Call it in your task module, before beat starts. Celery: add_periodic_task.
+   * Schedules a task for `celeriac beat` to send periodically. Call it in your task module, before beat starts. Celery:
+   * add_periodic_task. Example:
+   * `app.addPeriodicTask(30, add.s(2, 2), { name: 'every 30 s' })`
    *
    * @returns the name of the schedule entry. The entry replaces any `beat_schedule` entry with the same name.
    */
@@ -480,8 +483,8 @@ export class Celeriac {
   }
 
   /**
-   * Makes the app use the worker's result backend, so that backend calls from tasks share the worker's unlimited
-   * retries.
+   * Makes the app use the worker's result backend connection, which retries forever during an outage, so that backend
+   * calls made by tasks do too.
    * @internal
    */
   adoptBackend(backend: Backend): void {
@@ -514,7 +517,10 @@ export class Celeriac {
     return redis;
   }
 
-  /** Turns the app back into a plain client with its own connections. Called if a worker fails to start. @internal */
+  /**
+   * Undoes `outlastOutages` and `adoptBackend`, so that the app opens its own connections again, with a client's
+   * limited retries. Called if a worker fails to start. @internal
+   */
   outliveWorker(): void {
     this.#retriesForever = false;
     this.#broker = undefined;

@@ -7,8 +7,8 @@ import { packageVersion } from '../util/system/package-version.ts';
 import type { Celeriac } from './app.ts';
 
 /**
- * The Celery version that celeriac follows. It is listed first, because it is what readers compare across workers'
- * reports.
+ * The Celery version whose behavior celeriac matches. The report lists it first, for easy comparison with the reports
+ * of Python workers.
  */
 const CELERY_VERSION = '5.7';
 

@@ -58,7 +58,8 @@ export class Connection {
     });
     this.debounced = new Debounced(sends, this.settings);
     this.uniqueSends = uniqueSends(sends, keys);
-    // A client uses an anonymous node name, so that its events are not attributed to a worker.
+    // Events sent on this connection, such as `task-sent`, use an anonymous node name, so that monitors do not
+    // attribute them to a worker.
     const name = anonNodename(process.pid, hostname());
     const { eventExchange: exchange, eventSerializer: serializer } = config;
     const sink = new EventPublisher({ redis, channels: fanout, exchange, serializer, hostname: name, logger });

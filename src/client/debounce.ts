@@ -16,7 +16,7 @@ const CONFLICTING_OPTIONS = ['countdown', 'eta', 'taskId'] as const satisfies re
 const MAX_KEY_LENGTH = 256;
 
 export interface DebouncePorts {
-  /** Returns the pending call stored under this debounce name, or null. */
+  /** Returns the earlier call that is still waiting under this name (`<task>:<debounce key>`), or null. */
   readonly find: (name: string) => Promise<PendingCall | null>;
   /** True if this process revoked the task, even if the workers have not received the revoke yet. */
   readonly isRevoked: (id: string) => boolean;
@@ -25,8 +25,8 @@ export interface DebouncePorts {
 }
 
 /**
- * Sends a debounced call and returns the task id that it shares with the calls it replaces. @throws ConfigError if the
- * options are invalid.
+ * Sends a debounced call and returns the task id that it shares with the calls it replaces.
+ * @throws ConfigError if the options are invalid.
  */
 export async function sendDebounced(taskName: string, options: SendOptions, ports: DebouncePorts): Promise<string> {
   const { debounce, ...call } = options;

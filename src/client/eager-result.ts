@@ -34,8 +34,8 @@ export class EagerResult<Result = unknown> extends AsyncResult<Result> {
   }
 
   /**
-   * Returns the task's result, or null if the task threw Ignore or Reject. @throws the task's error, unless `propagate`
-   * is false.
+   * Returns the task's result, or null if the task threw Ignore or Reject.
+   * @throws the task's error, unless `propagate` is false.
    */
   override async get({ propagate = true }: GetOptions = {}): Promise<Result> {
     const { state, value } = this.#outcome;

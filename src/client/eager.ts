@@ -35,8 +35,7 @@ import type { SendOptions } from './send.ts';
 export interface EagerOptions extends SendOptions {
   /**
    * Throws the task's error, including a Retry, instead of returning it in the result.
-   * @defaultValue the
-   * `task_eager_propagates` setting
+   * @defaultValue the `task_eager_propagates` setting
    */
   readonly throw?: boolean;
 }

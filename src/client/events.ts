@@ -112,8 +112,8 @@ export class AppEvents {
   }
 
   /**
-   * Creates an in-memory view of workers and tasks that is updated from events: `app.events.receiver({ '*': state.event
-   * })`.
+   * Creates an in-memory view of workers and tasks that is updated from events. Example:
+   * `app.events.receiver({ '*': state.event })`
    */
   state(options: ClusterStateOptions = {}): ClusterState {
     return new ClusterState(options);

@@ -22,7 +22,10 @@ const WORKFLOW_TASKS: readonly string[] = ['celery.chain', 'celery.group', 'cele
 export class PeriodicTasks {
   /** The entries by name, in the format of `beat_schedule`. */
   readonly entries = new Map<string, Readonly<Record<string, unknown>>>();
-  /** Default entry names that were used more than once, so that a later entry overwrote an earlier one. */
+  /**
+   * Names of entries that were overwritten by accident: the same call was added twice without a `name`, so both got the
+   * same default name.
+   */
   readonly shadowed: string[] = [];
 
   add(schedule: PeriodicSchedule, call: PeriodicCall, given: PeriodicOptions): string {

@@ -60,13 +60,18 @@ export interface SenderPorts {
 export type PublishOptions = Pick<SendOptions, 'queue' | 'exchange' | 'routingKey' | 'priority' | 'deliveryMode'> & {
   readonly serializer: string;
   readonly compression?: string | undefined;
-  /** Set for a debounced call, which replaces the pending call with the same debounce name. */
+  /**
+   * Set for a debounced call: identifies the earlier call with the same task and debounce key, which this one replaces.
+   */
   readonly place?: DebounceRequest;
 };
 
 const ORIGIN = anonNodename(process.pid, hostname());
 
-/** Placeholders used with `celeriac_hide_arguments`. A caller's own `argsrepr` or `kwargsrepr` overrides them. */
+/**
+ * Shown in logs and events instead of the arguments if `celeriac_hide_arguments` is set. A caller's own `argsrepr` or
+ * `kwargsrepr` overrides them.
+ */
 export const HIDDEN_ARGUMENTS = { argsrepr: HIDDEN, kwargsrepr: HIDDEN } as const;
 
 export class Sender {
@@ -89,8 +94,8 @@ export class Sender {
   }
 
   /**
-   * Adds the options from the task's Python decorator. As in Celery, call options override the decorator, which
-   * overrides the routes.
+   * For a task defined in Python, adds the options of its `@app.task(...)` decorator, as listed in the
+   * `celeriac_python_tasks` setting. As in Celery, call options override the decorator, which overrides the routes.
    */
   #withDecorator(taskName: string, given: SendOptions): SendOptions {
     const decorated = pythonTasks(this.#ports.config().celeriacPythonTasks).get(taskName);
@@ -166,14 +171,17 @@ export class Sender {
     return id;
   }
 
-  /** Returns the options with defaults filled in from the task's Python decorator and from `task_routes`. */
+  /**
+   * Returns the options with defaults filled in from `task_routes` and, for a Python task, from its decorator's options
+   * (`celeriac_python_tasks`).
+   */
   routed(taskName: string, options: SendOptions): SendOptions {
     return this.#ports.routes().apply(taskName, this.#withDecorator(taskName, options));
   }
 
   /**
-   * Publishes a task or retry message that is already built. Returns false without sending if it is a debounced call
-   * and the pending call has changed in the meantime.
+   * Publishes a task or retry message that is already built. Returns false without sending if it is a debounced call,
+   * and the earlier call that it was to replace has changed in the meantime.
    */
   async publish(message: TaskMessage, options: PublishOptions): Promise<boolean> {
     if (!isInstrumented()) return this.#publish(message, options);
@@ -290,7 +298,8 @@ const PARTS = ['args', 'kwargs', 'options'];
 
 /**
  * Serializes a message body. In an error message, `value[0]` becomes `args` and so on, because callers do not know the
- * body's layout. @throws EncodeError
+ * body's layout.
+ * @throws EncodeError
  */
 function encodeBody(body: TaskMessage['body'], serializer: string | null): ReturnType<typeof encodePayload> {
   try {

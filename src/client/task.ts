@@ -169,7 +169,10 @@ export class Task<
   }
 }
 
-/** Type-level function that lets `DefineTask` build the `Task` type from a handler's arguments and result. */
+/**
+ * Lets the generic `DefineTask` type return a `Task` with the handler's argument and result types (a higher-kinded
+ * type).
+ */
 export interface ClientTask extends TaskKind {
   readonly type: Task<KindArgs<this>, this['result'], KindKwargs<this>>;
 }

@@ -1,7 +1,7 @@
 /**
- * Sends tasks that have the `unique` option. A call acquires its unique key when it is sent, and its message records
- * the send time from the Redis clock. A retry keeps the first attempt's send time, and inherits its key if the
- * arguments still produce the same key.
+ * Sends tasks that have the `unique` option. Each call has a unique key, computed from its arguments, and locks that
+ * key in Redis when it is sent. Its message records the send time from the Redis clock. A retry keeps the first
+ * attempt's send time, and inherits the lock if the arguments still produce the same key.
  */
 import type { Push } from '../broker/routing/producer.ts';
 import type { UniqueSends } from '../limits/unique/sends.ts';
@@ -29,8 +29,8 @@ export interface UniqueSendingPorts {
 export interface UniqueSending {
   readonly push: Push;
   /**
-   * Sets only the send time header, for a message that is not pushed to exactly one list. Such a task acquires its
-   * unique key when a worker receives it.
+   * Sets the header with the send time, without locking the task's unique key. Used for a message that is not pushed to
+   * exactly one Redis list; the worker that receives it locks the key instead.
    */
   readonly stamp: (headers: Headers) => Promise<void>;
 }
@@ -85,10 +85,14 @@ function isRetry(headers: Headers): boolean {
   return Number(headers['retries'] ?? 0) > 0;
 }
 
-/** Encodes the message. A first attempt is split in two at the point where the Redis script inserts the send time. */
+/**
+ * Encodes the message. For a first attempt, returns the text in two pieces, between which the Lua script inserts
+ * Redis's current time as the send time. A retry already has a send time.
+ */
 function textOf(envelope: Envelope): readonly [head: string, tail?: string] {
   if (isRetry(envelope.headers)) return [encodeEnvelope(envelope)];
-  // Remove any old send time, which a resumed job inherits from its original message.
+  // Remove any old send time. A paused job that is resumed reuses the headers of its original message, so it may have
+  // one.
   delete envelope.headers[SENT_AT];
   const text = encodeEnvelope(envelope);
   const at = text.indexOf(HEADERS) + HEADERS.length;

@@ -23,8 +23,8 @@ interface Sent {
 const REPLY_TIMEOUT_SECONDS = 1;
 
 /**
- * Delay before checking a queue. An idle worker has emptied the queue by then, so most checks need not query the
- * workers.
+ * Delay between sending a task and checking that its queue has a consumer. An idle worker has emptied the queue by
+ * then, so most checks need not query the workers.
  */
 const CHECK_DELAY_MS = 2_000;
 
@@ -37,8 +37,8 @@ export class UnservedQueues {
   /** The `active_queues` request in flight, shared by concurrent callers. */
   #pendingQuery: Promise<ReadonlySet<string> | null> | undefined;
   /**
-   * The queues that this worker has sent follow-up tasks to, so that each is checked only once. Undefined outside a
-   * worker.
+   * The queues to which this worker has sent follow-up tasks (such as the next task of a chain), so that each is
+   * checked for a consumer only once. Undefined outside a worker.
    */
   #watch: { readonly queues: Set<string>; readonly logger: Logger } | undefined;
 
@@ -99,8 +99,8 @@ export class UnservedQueues {
   }
 
   /**
-   * Warns if the queue has messages but no consumer. Rechecks `#watch` after each await, because querying a closed app
-   * would reopen its connections.
+   * Warns if the queue has messages but no consumer. `#watch` is rechecked after each await: it is cleared when the app
+   * closes, and a query after that would reopen the connections.
    */
   async #warnIfUnserved(task: string, queue: string, logger: Logger): Promise<void> {
     const isWaiting = async (): Promise<boolean> => this.#watch !== undefined && this.#ports.hasMessages(queue);

@@ -1,5 +1,6 @@
 /**
- * Encodes and decodes the entries of the history's event stream. Each entry is a batch of events as compressed JSON.
+ * Encodes and decodes the entries of the Redis stream that stores the task history. Each entry is a batch of task
+ * events as compressed JSON.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { Change } from './record.ts';

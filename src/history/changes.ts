@@ -67,7 +67,8 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change 
 export function maskedTraceback(text: string): string {
   const half = MAX_TRACEBACK_LENGTH / 2;
   if (text.length <= MAX_TRACEBACK_LENGTH) return maskedText(text, MAX_TRACEBACK_LENGTH);
-  // Start the second half at a line break. A secret that is separated from its name would not be masked.
+  // Start the kept tail at a line break. A cut in mid-line could separate a secret from its name, and secrets are
+  // recognized by name.
   const end = text.slice(-half);
   return `${maskedText(text, half)}\n...${maskedText(end.slice(Math.max(0, end.indexOf('\n'))), half)}`;
 }

@@ -8,7 +8,7 @@ import type { Change } from './record.ts';
 import type { Increment } from './scripts.ts';
 
 const MINUTE_MS = 60_000;
-/** Maximum number of not yet started tasks for which the recorder tracks the waiting time. */
+/** Maximum number of tasks that are tracked between being sent and starting, to measure how long they wait. */
 const MAX_WAITING = 200_000;
 
 export interface MinuteCounts {
@@ -44,8 +44,8 @@ export class Tally {
         if (since === undefined) this.#waitingSince.set(id, Math.max(atMs, Date.parse(facts?.eta ?? '') || 0));
         continue;
       }
-      // Keep the waiting time on RETRY: it belongs to the next attempt, whose RECEIVED event arrives before the RETRY
-      // event.
+      // A RETRY event must not clear the time at which the wait began. That time already belongs to the next attempt,
+      // whose RECEIVED event arrives before the RETRY event.
       if (state !== 'RETRY') this.#waitingSince.delete(id);
       if (state === 'STARTED' && since !== undefined) {
         add(atMs, 'waits', 1);

@@ -1,6 +1,6 @@
 /**
- * Stores the tasks that failed on celeriac workers, each with its message, so that they can be listed and rerun without
- * a manager.
+ * Stores the tasks that failed on celeriac workers in Redis, each with its message. They can then be listed and rerun
+ * even if no job manager was recording events.
  */
 import type { Config } from '../config/config.ts';
 import type { RedisPort } from '../redis/base/port.ts';
@@ -22,8 +22,8 @@ export interface Failure extends FailureFacts {
 }
 
 /**
- * Maximum fraction of the byte limit that a single message may use, so that one large message cannot evict all other
- * failures.
+ * Maximum fraction of `celeriac_failed_max_bytes` that a single message may use, so that one large message cannot evict
+ * all other failures.
  */
 const MAX_MESSAGE_SHARE = 1 / 4;
 const PAGE = 1000;
@@ -112,15 +112,16 @@ export class Failures {
   }
 
   /**
-   * Pushes the message to the given lists and deletes the failure. Returns false if the failure is no longer stored.
+   * Pushes the failed task's message to the given Redis queue lists and deletes the stored failure. Returns false if
+   * the failure is no longer stored.
    */
   resend(failure: Failure, message: Buffer, lists: readonly string[]): Promise<boolean> {
     return RESEND_FAILURE.run(this.#redis, this.#keys, failure, message, lists);
   }
 
   /**
-   * Deletes a failure without sending its message, for a task that was resent from another source. A later failure of
-   * the same task is not deleted.
+   * Deletes a stored failure without sending its message, because the task was already resent from its stored result.
+   * If the task has failed again since, that newer failure is kept.
    */
   async forget(failure: Failure): Promise<void> {
     await this.resend(failure, Buffer.alloc(0), []);

@@ -11,11 +11,11 @@ export class HistoryKeys {
   readonly failed: string;
   /** Sorted set of the task ids in `failed`, scored by the time of the failure in Unix milliseconds. */
   readonly failedIndex: string;
-  /** Stream of recorded event batches, including the gaps in the recording. */
+  /** Redis stream of task events, in batches. It also notes the periods during which nothing was recorded. */
   readonly events: string;
   /**
-   * Hash with the recorder's state: the manager that is recording, the time up to which events are recorded, and the
-   * size of `events`.
+   * Hash that says which job manager process is currently writing task events to `events`, the time up to which events
+   * are recorded, and the size of `events`.
    */
   readonly recorder: string;
   readonly #own: string;

@@ -37,8 +37,8 @@ export function maskedText(input: string, maxLength: number): string {
   for (const { 0: match, 1: key, 2: keyword, 3: bare, 4: member, index } of text.matchAll(NAME)) {
     if (!isSecretName(key ?? keyword ?? bare ?? member ?? '')) continue;
     if (index >= done) masked += text.slice(done, index + match.length) + MASK;
-    // Never move backward. If a value starts inside a string (in a URL query, for example), its detected end can be in
-    // the middle of the next secret.
+    // `done` must never move backward. If a secret is inside a string (in a URL query, for example), `endOfValue`
+    // misreads the quotes and can stop in the middle of the next secret.
     done = Math.max(done, endOfValue(text, index + match.length));
   }
   return masked + text.slice(done);

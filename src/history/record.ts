@@ -61,7 +61,9 @@ export interface TaskRecord extends TaskFacts {
 /** A task event in the compact form in which it is stored. */
 export type Change = readonly [id: string, state: HistoryState, atMs: number, worker: string, facts?: TaskFacts];
 
-/** Maximum number of steps per task. If a task keeps retrying, its first step and its most recent steps are kept. */
+/**
+ * Maximum number of state changes kept per task. If a task keeps retrying, the first and the most recent ones are kept.
+ */
 const MAX_STEPS = 60;
 
 /**
@@ -70,8 +72,8 @@ const MAX_STEPS = 60;
  */
 export function applyChange(known: TaskRecord | undefined, [id, state, atMs, worker, facts]: Change): TaskRecord {
   const record = known ?? { id, state: 'PENDING', atMs, worker: null, steps: [] };
-  // PENDING never replaces another state, because the sender's clock may be ahead of the worker's. Also, a worker sends
-  // the message of a retry before it emits the RETRY event.
+  // A PENDING (`task-sent`) event never replaces another state, even if its timestamp is later. The sender's clock may
+  // be ahead of the worker's, and a retry's `task-sent` is emitted before the RETRY event.
   const isLatest = state === 'PENDING' ? record.steps.length === 0 : atMs >= record.atMs || record.state === 'PENDING';
   Object.assign(record, facts);
   if (isLatest) Object.assign(record, { state, atMs, worker: state === 'PENDING' ? null : worker });

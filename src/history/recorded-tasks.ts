@@ -77,7 +77,8 @@ export class RecordedTasks {
       if (sinceMs !== null && entryMs >= sinceMs) break;
       this.#tasks.delete(id);
     }
-    // Allow a margin, because a gap is written to the stream shortly after it ends.
+    // Keep gaps (periods without recording) that ended up to 10 s before the oldest entry, because a gap is written to
+    // the stream shortly after it ends.
     this.#gaps = this.#gaps.filter(({ toMs }) => sinceMs !== null && toMs >= sinceMs - 10_000);
   }
 

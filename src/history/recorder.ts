@@ -1,7 +1,8 @@
 /**
- * Writes the task events of all workers to Redis. Every manager runs a recorder, but only the recorder with the lease
- * subscribes to events. It subscribes after it has acquired the lease, and each write checks the lease, so no event is
- * recorded twice. The time between one recorder and the next is recorded as a gap.
+ * Writes the task events of all workers to Redis. Every job manager process runs a recorder, but only the one that
+ * holds an expiring lock in Redis (the lease) subscribes to events. It subscribes after acquiring the lease, and each
+ * write checks the lease, so no event is recorded twice. The time between one recorder and the next is stored as a gap
+ * in the history.
  */
 import { randomUUID } from 'node:crypto';
 import type { EventReceiver, ReceivedEvent } from '../events/receiver.ts';
@@ -30,7 +31,10 @@ export interface RecorderPorts {
 
 const WRITE_EVERY_MS = 250;
 const LEASE_MS = 10_000;
-/** Interval at which an idle recorder renews its lease, and at which other managers try to acquire the lease. */
+/**
+ * Interval at which an idle recorder renews its lease (the lock that allows it to record), and at which other processes
+ * try to acquire the lease.
+ */
 const IDLE_MS = 3000;
 const BATCH_CHANGES = 3000;
 /** Maximum number of buffered events. If Redis does not accept writes fast enough, further events are dropped. */
@@ -57,7 +61,7 @@ export class Recorder {
     if (this.#ports.bounds.bytes > 0) this.#running ??= this.#run();
   }
 
-  /** Writes the buffered events and releases the lease. */
+  /** Writes the buffered events and releases the recording lock, so that another process can take over. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#running;
@@ -82,16 +86,17 @@ export class Recorder {
   }
 
   /**
-   * Records events until the recorder is stopped, loses the lease or fails. Events that are still unwritten at that
-   * point become part of a gap.
+   * Records events until the recorder is stopped, fails, or loses the recording lock to another process. Events that
+   * are still unwritten then are lost, and the history shows that period as a gap.
    */
   async #record(token: string, recordedUntil: number): Promise<void> {
     const { redis, keys, receiver: open } = this.#ports;
     const bounds = await this.#boundsOnThisServer();
     const tally = new Tally();
     [this.#pending, this.#gaps, this.#droppingSince] = [[], [], null];
-    // The first events of a new subscription can arrive just before `onListening` is called, and must not shorten the
-    // gap. A gap therefore starts at the last event received before the previous iteration of the loop below.
+    // A gap (a period without recording) runs from `listenedUntil` to the next `onListening` call. After a reconnect,
+    // events can arrive just before that call, and must not shorten the gap. So an event sets only `lastEventAt`, and
+    // the loop below copies it to `listenedUntil` later.
     let [listenedUntil, lastEventAt] = [recordedUntil, 0];
     let reason: Gap['reason'] = 'no-recorder';
     const receiver = open(

@@ -17,9 +17,9 @@ export interface Increment {
 
 export interface Recording {
   readonly token: string;
-  /** Sequence number of the batch. Starts at 1 for each token. */
+  /** Sequence number of the batch, which lets Redis ignore a batch that is sent twice. Starts at 1 for each token. */
   readonly number: number;
-  /** Duration of the renewed lease. Pass 0 to release the lease. */
+  /** How long this process keeps the lock that makes it the only event recorder. 0 releases the lock. */
   readonly leaseMs: number;
   readonly untilMs: number;
   readonly batch: Buffer | null;

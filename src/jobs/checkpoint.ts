@@ -1,7 +1,7 @@
 /**
- * Serializes checkpoints in the format of existing Python job managers: a JSON object with `task_name`, `timestamp`
- * (Unix seconds) and `data`. The reader also accepts an ISO 8601 timestamp, and the format `{task_id, task_name,
- * checkpoint_data, created_at, expires_at}`.
+ * Serializes checkpoints (a job's saved progress) in the format of existing Python job managers: a JSON object with
+ * `task_name`, `timestamp` (Unix seconds) and `data`. The reader also accepts an ISO 8601 timestamp, and the format
+ * `{task_id, task_name, checkpoint_data, created_at, expires_at}`.
  */
 import { DecodeError } from '../errors.ts';
 import { isoformat, parseIso8601 } from '../protocol/values/iso8601.ts';

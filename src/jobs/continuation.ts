@@ -1,7 +1,7 @@
 /**
  * Decides whether a new job may continue (resume) an old job. A message can reference the old job in several ways, but
- * its sender can put any id there. A reference is therefore trusted only if both jobs have the same owner in their
- * meta, and the old job's record names the new job as its successor.
+ * its sender can put any id there. A reference is therefore trusted only if Redis confirms it: both jobs have the same
+ * owner, and the old job's `resumed_as` names the new job.
  */
 import {
   CHECKPOINT_KEYWORDS,
@@ -21,7 +21,7 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The old job that is referenced by a message from a Python job manager. */
+/** The earlier job that a message from a Python job manager names in `original_job_id` or `resumed_from`. */
 export interface NamedJob {
   readonly id: string;
   /**
@@ -39,8 +39,8 @@ export function namedJob(headers: Fields, kwargs: Fields): NamedJob | null {
 }
 
 /**
- * Returns true if a message merely copies the metadata of an already resumed job, as a rerun from the start does. A
- * real resume has a checkpoint or its own `resumed_at`.
+ * Returns true if a message only looks like a resume: it reruns a once-resumed job from the start, and copies that
+ * job's `resumed_from` and `resumed_at`. A real resume has a checkpoint or a new `resumed_at`.
  */
 export function copiesMetadata({ meta }: StoredJob, headers: Fields, kwargs: Fields): boolean {
   if (ORIGINAL_KEYWORD in kwargs || CHECKPOINT_KEYWORDS.some((name) => Object.hasOwn(kwargs, name))) return false;
@@ -49,8 +49,9 @@ export function copiesMetadata({ meta }: StoredJob, headers: Fields, kwargs: Fie
 }
 
 /**
- * Returns the id of the user who owns a job, or null if there is none. The message is untrusted, so it is used only
- * while the job has no meta. That happens because Python job managers send the message before they write the meta.
+ * Returns the id of the user who owns a job, or null if there is none. It comes from the job's meta (`job:meta:<id>`).
+ * The message is untrusted, and is used only while there is no meta: Python job managers send the message before they
+ * write the meta.
  */
 export function ownerOf({ meta }: StoredJob, headers: Fields = {}, kwargs: Fields = {}): string | null {
   if (meta !== null) return meta.user_id ?? null;
@@ -58,16 +59,16 @@ export function ownerOf({ meta }: StoredJob, headers: Fields = {}, kwargs: Field
 }
 
 /**
- * Returns true if a job of `owner` may continue the old job. A job without an owner always may, because it was sent by
- * a program that has access to all jobs anyway.
+ * Returns true if a new job that belongs to the user `owner` may resume the old job. A job without an owner always may,
+ * because it was sent by a program that has access to all jobs anyway.
  */
 export function mayContinue(owner: string | null, old: StoredJob): boolean {
   return owner === null || owner === ownerOf(old);
 }
 
 /**
- * Returns the ids of the jobs that this job continues, newest first. The candidates come from the message header and
- * are verified against Redis.
+ * Returns the ids of the earlier jobs that this job resumes, directly or through other resumes, newest first. The ids
+ * come from the message's `celeriac_resumes` header and are verified against Redis.
  */
 export async function continuedJobs(
   store: JobStore,
@@ -80,8 +81,8 @@ export async function continuedJobs(
   const chain = [id];
   for (const old of await store.read(named)) {
     const { meta, record } = old;
-    // Accept a job whose keys have expired. It may have been paused long ago, while a caller is still waiting for its
-    // result.
+    // An old job whose keys have expired cannot be verified, but is accepted. It may have been paused long ago, while a
+    // caller is still waiting for its result.
     const isExpired = meta === null && record === null;
     const successorId = record?.resumedAs ?? textOrNull(meta?.resumed_as) ?? '';
     if (isExpired || (chain.includes(successorId) && mayContinue(owner, old))) chain.push(old.id);
@@ -89,7 +90,10 @@ export async function continuedJobs(
   return chain.slice(1);
 }
 
-/** Returns a copy of the message without references to an older job. The checkpoint is kept. */
+/**
+ * Returns a copy of the message without the headers and arguments that name an earlier job as the one it resumes. The
+ * checkpoint is kept.
+ */
 export function withoutContinuation(message: MessageRecord): MessageRecord {
   const { [RESUMES_HEADER]: _resumes, ...headers } = message.headers;
   const { [ORIGINAL_KEYWORD]: _original, ...kwargs } = message.kwargs;
@@ -120,8 +124,8 @@ interface Arguments {
 }
 
 /**
- * Returns the arguments of a resumed job. Arguments that are missing from its own message are taken from the old job's
- * message.
+ * Returns the arguments of a job that resumes an old job. Arguments that are missing from its own message (`own`) are
+ * taken from the old job's message (`first`).
  *
  * @param names - the names of the task's positional parameters
  */

@@ -1,4 +1,4 @@
-/** Records the final status of a job. Used by both workers and managers. */
+/** Records the final status of a job. Used by both workers and the job manager. */
 import type { Backend } from '../backend/backend.ts';
 import { TaskRevokedError } from '../errors.ts';
 import { toWireException, type WireException } from '../protocol/exceptions.ts';
@@ -32,7 +32,8 @@ export async function closeJob(store: JobStore, id: string, ending: JobEnding): 
   const { status, startedAt, completedAt } = ending;
   const updatedMeta = await store.changeMeta(id, (meta) => ({
     ...meta,
-    // Fill in a missing start time. For a fast job, a manager may have written the meta after the job started.
+    // Fill in a missing start time. The worker may have found no meta to store it in, because a manager can write the
+    // meta after a fast job has started.
     started_at: meta.started_at ?? startedAt,
     completed_at: completedAt,
     status,
@@ -71,9 +72,9 @@ export interface IdleJobPorts {
 }
 
 /**
- * Finishes a job that no worker is running, along with the jobs that it continues. The job's chord and chain are
- * notified before the final state is stored, so after a crash in between, the job is simply finished again. A stored
- * SUCCESS is not overwritten.
+ * Stores the final state of a job that no worker is running, and of the earlier jobs that it resumed. The job's chord
+ * and chain are notified before the state is stored, so after a crash in between, the job is simply finished again. A
+ * stored SUCCESS is not overwritten.
  *
  * @param message - the job's message, or null if it is unknown. In that case, the chord and chain are not notified.
  */

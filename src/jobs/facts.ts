@@ -1,11 +1,11 @@
-/** Collects the facts from which status.ts derives a job's status. Used by both workers and managers. */
+/** Collects the facts from which status.ts derives a job's status. Used by both workers and the job manager. */
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { readStatus, type JobFacts } from './status.ts';
 import type { StoredJob } from './store.ts';
 
 /**
  * @param task - the stored state of the job's task, or an Error if it cannot be read
- * @param liveInstances - the instance ids of the live workers, or null if they are unknown
+ * @param liveInstances - the ids of the worker processes that are alive, or null if they are unknown
  */
 export function factsOf(
   stored: StoredJob,
@@ -15,8 +15,9 @@ export function factsOf(
   const { meta, record } = stored;
   const state = stateOf(task);
   const isRunnerDead = record?.instance != null && liveInstances !== null && !liveInstances.has(record.instance);
-  // A record alone does not mean that the job exists. A Python manager's cleanup deletes the meta and the result, but
-  // leaves the record.
+  // The record (celeriac's hash `celeriac:job:<id>`) proves that the job exists only if it stores a paused job's
+  // message. Otherwise it may be a leftover: a Python manager's cleanup deletes the meta and the result, but not this
+  // hash.
   const hasJobData = meta !== null || record?.shelvedAt != null;
   const isStored = hasJobData || state !== null || task instanceof Error || stored.problems.length > 0;
   return {

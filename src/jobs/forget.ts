@@ -14,8 +14,8 @@ export interface OldJobs {
 }
 
 /**
- * Deletes a job's keys, then its index entry. If the process dies in between, the next pruning run removes the index
- * entry.
+ * Deletes a job's keys, then removes its id from the job index (the sorted sets used for listing). If the process dies
+ * in between, `pruneIndex` removes the id later.
  */
 export async function forgetJob(store: JobStore, backend: Backend, { id, meta, record }: StoredJob): Promise<void> {
   const { keys } = store;

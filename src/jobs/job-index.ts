@@ -39,7 +39,8 @@ export class JobIndex {
   }
 
   /**
-   * Removes jobs from the index. @param extraSets - the sets by type, user or task from which to remove the ids as well
+   * Removes jobs from the index.
+   * @param extraSets - the sets by type, user or task from which to remove the ids as well
    */
   async drop(ids: readonly string[], extraSets: readonly string[] = []): Promise<void> {
     if (ids.length === 0) return;

@@ -9,7 +9,7 @@
  *                        and never once the job has stopped.
  *   checkpoint:<id>      The job's progress (tasks/progress/checkpoint.ts).
  *   job:log:<id>         List of JSON log lines. Expires after 7 days.
- *   celeriac:job:<id>    Hash with the job's message, worker and successor. Expires with the meta; never while paused.
+ *   celeriac:job:<id>    Hash with the job's message, worker and state. Expires with the meta; never while paused.
  *   celeriac:job-results:<id>  Hash with the results of the processed items. Expires with the checkpoint.
  *   celeriac:jobs:*      The index: sorted sets, scored by creation time (manager/list.ts).
  */
@@ -80,12 +80,15 @@ export class JobKeys {
     return this.settings.logPrefix + id;
   }
 
-  /** Hash with celeriac's own state of the job. The fields are described in record.ts. */
+  /**
+   * Hash with celeriac's own state of the job, such as its message and its worker. The fields are described in
+   * record.ts.
+   */
   record(id: string): string {
     return this.#own(`job:${id}`);
   }
 
-  /** Hash with the result of each item that the job's checkpoint counts as processed. */
+  /** Hash with the results of the items (loop iterations) that the job has processed up to its checkpoint. */
   results(id: string): string {
     return this.#own(`job-results:${id}`);
   }
@@ -95,7 +98,10 @@ export class JobKeys {
     return this.#own('audit');
   }
 
-  /** Key that identifies the job created with an idempotency key. */
+  /**
+   * Key that maps a client's idempotency key to the job that it created, so that a repeated request creates no second
+   * job.
+   */
   idempotency(owner: string, digest: string): string {
     return this.#own(`idempotency:${owner}:${digest}`);
   }

@@ -1,6 +1,6 @@
 /**
- * Determines from their leases which workers are alive, to distinguish a running job from a job whose worker died. The
- * list is cached briefly.
+ * Determines which worker processes are alive, to distinguish a running job from a job whose worker died. Each worker
+ * keeps renewing a lease (an expiry time) in Redis. The list is cached briefly.
  *
  * After a Redis outage all leases have expired, so the result is "unknown" until live workers have had time to renew
  * them.
@@ -15,7 +15,7 @@ const CACHE_MS = 500;
  */
 const CONNECT_MS = 1000;
 const STALL_MS = 2000;
-/** Maximum size of the cache of dead instances. Each entry is a worker that died while it was running a job. */
+/** Maximum number of dead worker processes to remember. Each one died while it was running a job. */
 const MAX_MISSED = 10_000;
 
 export class Members {
@@ -24,7 +24,10 @@ export class Members {
   readonly #leaseMs: number;
   #known: Promise<ReadonlySet<string> | null> | undefined;
   #readAt = -Infinity;
-  /** Instances that were still missing after the list was reloaded for them. They do not trigger another reload. */
+  /**
+   * Ids of worker processes that were still absent after the list of live workers was reloaded to look for them. They
+   * do not trigger another reload.
+   */
   readonly #missed = new Set<string>();
   /**
    * Time (`performance.now()`) at which the last known Redis outage ended. Undefined until the server's uptime has been
@@ -47,10 +50,10 @@ export class Members {
   }
 
   /**
-   * Returns the worker instances whose lease has not expired, or null if that is unknown.
+   * Returns the ids of the worker processes that are alive according to Redis, or null if that is unknown.
    *
-   * @param instances - the instances that the caller is interested in. If one is missing from the cached list, the list
-   * is reloaded, because the worker may have just joined.
+   * @param instances - the ids that the caller is interested in. If one is missing from the cached list, the list is
+   * reloaded, because that worker may have just started.
    */
   async liveInstances(instances: readonly string[]): Promise<ReadonlySet<string> | null> {
     const known = await this.#recent();
@@ -84,7 +87,8 @@ export class Members {
     this.#recoveredAt ??= performance.now() - (await uptimeMs(redis));
     const sentAt = performance.now();
     const [time, scores] = await redis.pipeline([['TIME'], ['ZRANGE', this.#keys.members, 0, -1, 'WITHSCORES']]);
-    // Treat a very slow reply as an outage, because a stalled server did not process lease renewals either.
+    // Treat a very slow reply as an outage. A stalled Redis did not process the workers' heartbeats either, so live
+    // workers would look dead.
     if (performance.now() - sentAt > STALL_MS) this.#recoveredAt = performance.now();
     if (performance.now() - this.#recoveredAt < this.#leaseMs || !Array.isArray(time) || !Array.isArray(scores))
       return null;

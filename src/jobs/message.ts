@@ -12,7 +12,7 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Message header of a resumed job. It lists the ids of the jobs that this job continues, newest first. */
+/** Header of a message that resumes a job under a new id. It lists the job's earlier ids, newest first. */
 export const RESUMES_HEADER = 'celeriac_resumes';
 export const METADATA_HEADER = 'metadata';
 export const METADATA_KEYWORD = '_job_metadata';
@@ -32,7 +32,7 @@ export interface JobMessageInfo {
   readonly metadata: Fields;
   readonly jobType: string | null;
   readonly originalJobId: string | null;
-  /** The ids of all earlier jobs that this job continues. */
+  /** The ids of all earlier jobs that this job resumes, directly or through other resumes. */
   readonly resumes: readonly string[];
 }
 
@@ -103,7 +103,8 @@ export function argumentsWithoutJob(kwargs: Fields, asks: (name: string) => bool
   const wanted = CHECKPOINT_KEYWORDS.filter((name) => asks(name));
   const isJob = isJobMessage(headers, kwargs);
   for (const name of CHECKPOINT_KEYWORDS) {
-    // If the message is not a job, a keyword with this name is an ordinary argument from the producer, and is kept.
+    // Pass the checkpoint under each name that the handler declares, and drop the other name. If the message is not a
+    // job and the handler declares neither, the keyword is an ordinary argument and is kept.
     if (wanted.includes(name)) {
       if (checkpoint !== undefined) given[name] = checkpoint;
     } else if (isJob || wanted.length > 0) delete given[name];

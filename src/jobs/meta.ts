@@ -1,6 +1,7 @@
 /**
- * Reads and writes a job's meta: `job:meta:<id>` in the format of current Python job managers, and `job_meta:<id>` in
- * the format of older ones. Other programs own some of the fields, so unknown fields are written back unchanged.
+ * Reads and writes a job's meta, the JSON with its description, status and timestamps: `job:meta:<id>` in the format of
+ * current Python job managers, and `job_meta:<id>` in the format of older ones. Other programs own some of the fields,
+ * so unknown fields are written back unchanged.
  */
 import { DecodeError } from '../errors.ts';
 import { isoformat, parseIso8601 } from '../protocol/values/iso8601.ts';
@@ -19,7 +20,7 @@ export interface JobMeta {
   readonly status?: string | null;
   readonly job_type?: string | null;
   readonly user_id?: string | null;
-  /** Id of the earlier job that this job continues. */
+  /** Id of the earlier job that this job resumes. */
   readonly original_job_id?: string | null;
   readonly resumed_from?: string | null;
   readonly resumed_at?: string | null;
@@ -54,8 +55,8 @@ export function writeMeta(meta: JobMeta): string {
 }
 
 /**
- * Merges the meta with the legacy meta, whose fields have lower priority. Older managers store the job's user and its
- * predecessor inside `metadata`, so those are copied to the top level.
+ * Merges `job:meta:<id>` with the older format `job_meta:<id>`, whose fields have lower priority. Older Python managers
+ * store the job's user and the id of the job that it resumes inside `metadata`, so those are copied to the top level.
  */
 export function mergeMeta(meta: JobMeta | null, legacy: JobMeta | null): JobMeta {
   const merged: JobMeta = { ...legacy, ...meta };

@@ -1,6 +1,6 @@
 /**
- * Removes expired jobs from the index, whose sets have no TTL. Called by the manager, by workers that run jobs, and by
- * the task `celery.cleanup_completed_jobs`.
+ * Removes expired jobs from the job index (sorted sets of job ids, which have no TTL). Called by the job manager, by
+ * workers that run jobs, and by the task `celery.cleanup_completed_jobs`.
  */
 import type { Backend } from '../backend/backend.ts';
 import { escapeGlob } from '../util/values/glob.ts';
@@ -22,7 +22,8 @@ export async function pruneIndex(store: JobStore, backend: Backend, signal?: Abo
     }
   };
   await prune(keys.index('all'), Date.now(), (ids) => expiredOf(store, backend, ids));
-  // The type, user and task of an expired job are no longer known, so find these sets by scanning for their key prefix.
+  // Also prune the index sets per type, user and task. An expired job no longer says which of them it is in, so scan
+  // for all of them by key prefix.
   const oldMs = Date.now() - keys.settings.metaSeconds * 1000;
   for (const by of ['type', 'user', 'task'] as const) {
     for await (const sets of keysWithPrefix(store, keys.index(by, ''), signal)) {
@@ -46,8 +47,8 @@ export async function* keysWithPrefix(
 }
 
 /**
- * Returns the ids of the jobs that have no meta and no task state, and are not shelved. For finished jobs, also deletes
- * the data that was kept for a restart.
+ * Returns the ids of the expired jobs: those with no meta, no task state, and no message stored by a pause. For
+ * finished jobs, also deletes the data that was kept for a restart.
  */
 async function expiredOf(store: JobStore, backend: Backend, ids: readonly string[]): Promise<string[]> {
   const { keys, redis } = store;

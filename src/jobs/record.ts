@@ -1,7 +1,8 @@
 /**
  * The job record: celeriac's own state of a job, stored in the hash `celeriac:job:<id>`. It contains the job's message
- * (for resending), the worker that runs the job, whether the job is shelved, and its successor. The record expires with
- * the job's meta. It has no TTL while the job is paused, because a pause can last indefinitely.
+ * (for resending), the worker that runs the job, whether the job has stopped for a pause, and the id of the new job
+ * that resumes it. The record expires with `job:meta:<id>`. It has no TTL while the job is paused, because a pause can
+ * last indefinitely.
  */
 import { promisify } from 'node:util';
 import { deflateRaw, inflateRaw } from 'node:zlib';
@@ -82,8 +83,8 @@ const MIN_COMPRESSED_LENGTH = 2048;
 const MAX_MESSAGE_BYTES = 512 * 1024 * 1024;
 
 /**
- * Serializes a message for the job's record, and compresses it if it is large. Returns the hash field and its value.
- * Not used for shelved jobs, whose message is never compressed.
+ * Serializes a message for the hash `celeriac:job:<id>`, and compresses it if it is large. Returns the hash field and
+ * its value. Not used when a job stops for a pause: that message is never compressed.
  */
 export async function packMessage(record: MessageRecord): Promise<readonly [field: string, value: string | Buffer]> {
   const text = writeMessage(record);
@@ -120,16 +121,18 @@ export function readMessage(key: string, text: string): MessageRecord {
 /** Field names of the hash `celeriac:job:<id>`. */
 export const FIELD = {
   message: 'message',
-  /** The compressed form of `message`. Shelved jobs use the uncompressed field, which every release can read. */
+  /**
+   * The compressed form of `message`. Paused jobs use the uncompressed field, which every celeriac release can read.
+   */
   packedMessage: 'message_z',
-  /** Time at which the job was shelved, that is, paused with its message stored here. */
+  /** Time at which the job stopped for a pause and its message was stored in this hash. */
   shelvedAt: 'held_at',
   resumedAs: 'resumed_as',
-  /** '1' once the message of the job's successor has been sent. */
+  /** '1' once the message of the new job that resumes this one (`resumed_as`) has been sent. */
   isResumeSent: 'resume_sent',
-  /** '1' if the job's successor starts from the beginning instead of from the checkpoint. */
+  /** '1' if the new job (`resumed_as`) starts from the beginning instead of from this job's checkpoint. */
   restarts: 'restarts',
-  /** Id of the latest rerun of this job after it finished. */
+  /** If this job was run again after it finished, the id of the latest such run. */
   restartedAs: 'restarted_as',
   /** '1' once the message of the rerun (`restarted_as`) has been sent. */
   isRestartSent: 'restart_sent',
@@ -144,7 +147,9 @@ export const FIELD = {
    * releases.
    */
   isSent: 'sent',
-  /** Time at which this job began to wait for the job that it resumes to stop, in Unix milliseconds. */
+  /**
+   * Set on a job that resumes an earlier one: when it began to wait for that earlier job to stop, in Unix milliseconds.
+   */
   waitsSince: 'waits_since',
   /** Time at which a worker first found the job revoked, in Unix milliseconds. */
   revokedAt: 'revoked_at',
@@ -155,12 +160,15 @@ export const FIELD = {
   isUnpaused: 'unpaused',
   /** '1' once the job has finished. After that, the stored message is needed only for a restart. */
   hasEnded: 'ended',
-  /** The final status and the finish time. They are duplicated here because a Python manager may overwrite the meta. */
+  /**
+   * The final status and the finish time. They are also in `job:meta:<id>`, but a Python job manager may overwrite that
+   * key.
+   */
   endedAs: 'ended_as',
   endedAt: 'ended_at',
 } as const;
 
-/** The parsed fields of a job's record, except for the message, which may be large. */
+/** The parsed fields of the hash `celeriac:job:<id>`, except for the message, which may be large. */
 export interface JobRecord {
   readonly shelvedAt: string | null;
   readonly resumedAs: string | null;
@@ -203,7 +211,10 @@ export const RECORD_FIELDS = [
   FIELD.endedAt,
 ] as const;
 
-/** Parses a job's record. Returns null if no field is set. @param values - the values of RECORD_FIELDS, in order */
+/**
+ * Parses the hash `celeriac:job:<id>`. Returns null if no field is set.
+ * @param values - the values of RECORD_FIELDS, in order
+ */
 export function readRecord(values: readonly unknown[]): JobRecord | null {
   if (values.every((value) => value === null)) return null;
   const of = (field: (typeof RECORD_FIELDS)[number]): string | null => textOrNull(values[RECORD_FIELDS.indexOf(field)]);

@@ -15,14 +15,17 @@ import { JOB_STATUSES, type JobStatus } from './status.ts';
  */
 export type StartResult = 'started' | 'copy' | 'cancelled';
 
-/** Result of shelving a paused job. `runs on` means that the pause request was canceled in the meantime. */
+/**
+ * Result of storing a paused job's message until it is resumed. `shelved`: stored. `copy`: the job was already resumed
+ * under another id. `runs on`: the pause request was canceled in the meantime.
+ */
 export type ShelveResult = 'shelved' | 'copy' | 'runs on' | 'cancelled';
 
 /** Size limits for one read, in bytes. 0 means no limit. */
 export interface ReadLimits {
   /**
-   * Maximum size of the extra value that is read with each job. If the value is larger, only its first bytes are
-   * returned.
+   * Maximum size of the additional string key (such as the task's result) that the caller reads with each job. If its
+   * value is larger, only the first bytes are returned.
    */
   readonly maxExtraBytes: number;
   readonly total: number;
@@ -106,14 +109,17 @@ export const SHELVE = defineScript({
   reply: reply.text as reply.Reader<ShelveResult>,
 });
 
-/** A new job that the caller proposes as the successor of an old job. */
+/** A new job that the caller proposes for resuming an old job. If several callers propose one, the first wins. */
 export interface Candidate {
   readonly id: string;
-  /** The worker instance that was running the old job when the caller read it. */
+  /** Id of the worker process that was running the old job when the caller read it, or null if there was none. */
   readonly seenInstance: string | null;
-  /** True if the successor gets a copy of the old job's progress, false if it starts from the beginning. */
+  /**
+   * True if the new job gets a copy of the old job's checkpoint and item results, false if it starts from the
+   * beginning.
+   */
   readonly takesProgress: boolean;
-  /** True if the successor's message has already been sent. */
+  /** True if the new job's message has already been sent. */
   readonly isSent: boolean;
 }
 
@@ -147,7 +153,10 @@ export const PAUSE = defineScript({
   reply: reply.ignored,
 });
 
-/** Cancels a pause request. Returns false if the job is already shelved or has a successor. */
+/**
+ * Cancels a pause request. Returns false if it is too late: the job has already stopped and stored its message, or has
+ * been resumed as a new job.
+ */
 export const UNPAUSE = defineScript({
   file: 'jobs/lua/job-unpause.lua',
   call: (keys: JobKeys, id: string) => ({
@@ -200,7 +209,6 @@ export interface IndexWalk {
   readonly after: IndexCursor;
   /** Earliest creation time to include, in Unix milliseconds. @defaultValue no limit */
   readonly minScore?: number;
-  /** The page size. */
   readonly pageSize: number;
   /** Maximum number of ids to examine. This bounds the time for which the script blocks other Redis clients. */
   readonly maxScanned: number;

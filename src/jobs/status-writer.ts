@@ -1,4 +1,4 @@
-/** Writes a job's status into its meta, and updates the index. */
+/** Writes a job's status to `job:meta:<id>`, and updates the sorted sets that list jobs by status. */
 import { indexEntry } from './ending.ts';
 import { readJobMessage } from './message.ts';
 import type { JobMeta } from './meta.ts';
@@ -14,7 +14,10 @@ export interface StatusUpdate {
   readonly isPersistent?: boolean;
 }
 
-/** Writes a job's status to its meta and to the index. Does nothing if the job was canceled. */
+/**
+ * Writes a job's status to `job:meta:<id>` and to the sorted sets that list jobs by status. Does nothing if the job was
+ * canceled.
+ */
 export async function writeJobStatus(
   store: JobStore,
   id: string,

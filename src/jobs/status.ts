@@ -7,7 +7,7 @@
  *   FAILURE, REJECTED              failed
  *   any other                      cancelled if the meta has that status, even if the task still stores states
  *   REVOKED                        running until the task stops; then cancelled, or paused if an older Python manager
- *                                  used the revoke to pause it; resumed once it has a successor
+ *                                  used the revoke to pause it; resumed once it continues under another id
  *   PAUSED                         paused; resumed once it continues under another id
  *   none, PENDING, RECEIVED        paused while the pause flag is set; scheduled before its ETA; otherwise pending.
  *                                  Treated as STARTED once a celeriac worker has started the job, because tasks that
@@ -38,7 +38,10 @@ export const PAUSED = 'PAUSED';
 export const FINAL_STATUSES: ReadonlySet<JobStatus> = new Set<JobStatus>(['completed', 'failed', 'cancelled']);
 
 export interface JobFacts {
-  /** True if the job exists: it has a meta (current or legacy), a shelved message, or a task state. */
+  /**
+   * True if the job exists: Redis has its meta (`job:meta:<id>` or `job_meta:<id>`), a message stored by a pause, or a
+   * task state.
+   */
   readonly isKnown: boolean;
   /** The Celery state of the task, or null if it was never stored or has expired. */
   readonly state: string | null;
@@ -46,7 +49,7 @@ export interface JobFacts {
   readonly isStateCorrupt: boolean;
   /** True if the pause flag `job:pause:<id>` is set. */
   readonly isFlagged: boolean;
-  /** True if the job is paused and its message is stored in its record. */
+  /** True if the job has stopped for a pause, and its message is stored in `celeriac:job:<id>` until it is resumed. */
   readonly isShelved: boolean;
   /** True if the meta contains `paused: true`, which older Python managers write. */
   readonly isMarkedPaused: boolean;
@@ -54,7 +57,10 @@ export interface JobFacts {
   readonly isResumed: boolean;
   /** True if a celeriac worker has started the job. */
   readonly isStarted: boolean;
-  /** The final status from the job's record, or else the status from its meta. Used when the task state is missing. */
+  /**
+   * The final status in `celeriac:job:<id>`, or else the status in `job:meta:<id>`. Used when the Celery task state is
+   * missing.
+   */
   readonly metaStatus: JobStatus | null;
   /** The job's ETA, in Unix milliseconds. */
   readonly etaMs: number | null;
@@ -85,7 +91,7 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
     case null:
     case PENDING:
     case RECEIVED:
-      // The task state has expired before the meta, or was never stored. Use the final status from the meta.
+      // The Celery task state has expired or was never stored. If the job's own keys have a final status, use that.
       if (metaStatus !== null && FINAL_STATUSES.has(metaStatus)) return metaStatus;
       if (isResumed) return 'resumed';
       if (facts.isStarted && !facts.isShelved) return startedStatus(facts, isPaused);

@@ -45,7 +45,10 @@ export class JobStore {
     this.index = new JobIndex(redis, keys);
   }
 
-  /** Reads several jobs. @param extraKey - returns the name of an additional string key to read with each job */
+  /**
+   * Reads several jobs.
+   * @param extraKey - returns the name of an additional string key to read with each job
+   */
   async read(ids: readonly string[], extraKey?: (id: string) => string): Promise<StoredJob[]> {
     const jobs: StoredJob[] = [];
     for (let from = 0; from < ids.length; from += CHUNK)
@@ -95,7 +98,7 @@ export class JobStore {
     throw new IllegalStateError(`${key} keeps being changed by other programs`);
   }
 
-  /** Sets fields of a job's record, and extends the record's TTL to at least that of a meta. */
+  /** Sets fields of the hash `celeriac:job:<id>`, and extends its TTL to at least `celeriac_job_meta_expires`. */
   async setRecord(id: string, fields: RecordFields): Promise<void> {
     const pairs = pairsOf(fields);
     if (pairs.length === 0) return;
@@ -154,7 +157,8 @@ export class JobStore {
   }
 
   /**
-   * Shelves a paused job: stores its message, and removes the TTL from all keys that are needed to resume it.
+   * Stores the message of a job that has stopped for a pause, and removes the TTL from all keys that are needed to
+   * resume it.
    *
    * @param given - the checkpoint that was passed in the message, or null if there was none
    */
@@ -164,8 +168,8 @@ export class JobStore {
   }
 
   /**
-   * Assigns the job's successor. Returns the candidate, or the successor that was assigned earlier. Returns null if the
-   * job was started or canceled after the caller read it.
+   * Records which new job resumes the job `id`. Returns the candidate, or the new job that another caller recorded
+   * first. Returns null if the old job was started or canceled after the caller read it.
    */
   async nameSuccessor(id: string, candidate: Candidate): Promise<Pick<Candidate, 'id' | 'isSent'> | null> {
     const successor = await NAME_SUCCESSOR.run(this.redis, this.keys, id, candidate);
@@ -181,14 +185,17 @@ export class JobStore {
     return NAME_RERUN.run(this.redis, this.keys, id, newId, previous);
   }
 
-  /** Sets the pause flag. A running job stops at its next pause point, and a queued job does not start. */
+  /**
+   * Sets the pause flag `job:pause:<id>`. A running job stops the next time it checks the flag, and a queued job does
+   * not start.
+   */
   async setPause(id: string, taskName: string): Promise<void> {
     await PAUSE.run(this.redis, this.keys, id, writeCheckpoint(taskName, null));
   }
 
   /**
-   * Cancels a job, so that it can no longer be started, shelved or resumed. A running job stops at its next pause point
-   * at the latest.
+   * Cancels a job, so that it can no longer be started, paused or resumed. It also sets the pause flag, so a running
+   * job stops at the latest when it next checks that flag.
    */
   async cancel(id: string): Promise<void> {
     await this.changeMeta(id, (meta) => ({ ...meta, status: 'cancelled' }));
@@ -196,8 +203,8 @@ export class JobStore {
   }
 
   /**
-   * Cancels the pause request of a job that is still running or queued. Returns false if the job is already shelved or
-   * has a successor.
+   * Cancels the pause request of a job that is still running or queued. Returns false if it is too late: the job has
+   * already stopped and stored its message, or has been resumed as a new job.
    */
   unpause(id: string): Promise<boolean> {
     return UNPAUSE.run(this.redis, this.keys, id);
@@ -212,7 +219,7 @@ export class JobStore {
     await this.redis.command('SET', this.keys.meta(id), meta, 'EX', this.#ttlAfter(etaMs));
   }
 
-  /** Deletes the checkpoint and the item results. */
+  /** Deletes the job's checkpoint and the stored results of the items that it has processed. */
   async forgetProgress(id: string): Promise<void> {
     await this.delete(this.keys.checkpoint(id), this.keys.results(id));
   }
@@ -222,7 +229,8 @@ export class JobStore {
   }
 
   /**
-   * Stores the final status in the job's record, deletes the pause flag, and restores the normal TTL of the job's keys.
+   * Stores the final status in `celeriac:job:<id>` and deletes the pause flag. Also sets the normal TTL on the job's
+   * keys, which have none while a job is paused.
    */
   async release(id: string, end: { readonly status: JobStatus; readonly completedAt: string }): Promise<void> {
     const { keys } = this;

@@ -11,7 +11,10 @@ import { READ, type ReadLimits } from './scripts.ts';
 /** The stored data of one job, not including the state of its task. */
 export interface StoredJob {
   readonly id: string;
-  /** The meta merged with the legacy meta, or null if neither exists. */
+  /**
+   * The job's description and timestamps: `job:meta:<id>` merged with the older `job_meta:<id>`. Null if neither
+   * exists.
+   */
   readonly meta: JobMeta | null;
   readonly record: JobRecord | null;
   readonly isFlagged: boolean;
@@ -23,7 +26,7 @@ export interface StoredJob {
 
 /** A job that was read with a size limit. */
 export interface SizedJob extends StoredJob {
-  /** Full size of the additional value if it was truncated, otherwise null. */
+  /** Full size of `further` in bytes if it was truncated, otherwise null. */
   readonly furtherBytes: number | null;
   /** Number of bytes that were read for this job. */
   readonly bytes: number;

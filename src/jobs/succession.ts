@@ -19,25 +19,29 @@ export interface Predecessor {
   /** The old job's message, or null if no worker or manager has stored it. */
   readonly message: MessageRecord | null;
   /**
-   * True if the old job's outcome is stored and its chord and chain were notified. False for a job whose worker died.
+   * True if the old job's outcome is stored and its chord and chain were notified. False if its worker died before
+   * that, even though the job then shows as failed.
    */
   readonly hasEnded: boolean;
 }
 
 export interface Successor {
-  /** Id of the successor: the caller's candidate, or a candidate that was assigned earlier. */
+  /**
+   * Id of the new job that resumes the old one: the id that this caller proposed, or the one that another caller
+   * recorded first.
+   */
   readonly id: string;
   readonly isSent: boolean;
   /**
-   * Ids of the earlier jobs under which the successor's outcome is also stored, newest first. A finished job is not
-   * included, because it keeps its own outcome.
+   * Ids of the earlier jobs that the new job resumes, newest first. Its outcome is also stored under these ids. A
+   * finished job is not included, because it keeps its own outcome.
    */
   readonly continues: readonly string[];
 }
 
 /**
- * Assigns a job its only successor, which gets a copy of the job's progress. Returns null if the job was started or
- * canceled after the caller read it.
+ * Records which new job resumes the old job, and copies the old job's progress to it. Only the first caller's candidate
+ * is recorded. Returns null if the old job was started or canceled after the caller read it.
  */
 export async function nameSuccessor(
   store: JobStore,
@@ -52,8 +56,8 @@ export async function nameSuccessor(
 }
 
 /**
- * Returns the parts of the old message that a successor inherits: the task call and, unless the old job has finished,
- * its callbacks, chain and chord.
+ * Returns the parts of an old job's message that the job resuming it inherits: the task call and, unless the old job
+ * has finished, its callbacks, chain and chord.
  */
 export function inheritedMessage(message: MessageRecord, hasEnded: boolean): MessageRecord {
   const call = withoutContinuation(message);
@@ -62,18 +66,20 @@ export function inheritedMessage(message: MessageRecord, hasEnded: boolean): Mes
   return { ...call, ...followers, rootId: null, parentId: null, groupId: null, groupIndex: null };
 }
 
-/** Sets the old job's status to `resumed`. Call this after the successor's message has been sent. */
+/** Sets the old job's status to `resumed`. Call this after the message of the new job that resumes it has been sent. */
 export async function markResumed(store: JobStore, old: Predecessor, task: string, successorId: string): Promise<void> {
   if (old.hasEnded) return;
   await writeJobStatus(store, old.stored.id, old.message ?? { task, headers: {}, kwargs: {} }, {
     status: 'resumed',
-    // Skip the update if a fast successor has already finished, because that also finished the old job.
+    // Skip the update if the new job was so fast that it has already finished, which also gave the old job its final
+    // status.
     change: (meta) => (meta.completed_at == null ? { resumed_as: successorId, paused: false } : undefined),
   });
 }
 
 /**
- * Returns the data of a job's stored checkpoint, or undefined if there is none. @throws DecodeError if it is corrupt
+ * Returns the data of a job's stored checkpoint, or undefined if there is none.
+ * @throws DecodeError if it is corrupt
  */
 export async function savedCheckpoint(store: JobStore, id: string): Promise<unknown> {
   const key = store.keys.checkpoint(id);

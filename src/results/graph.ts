@@ -13,8 +13,8 @@ export interface ResultGraph {
 }
 
 /**
- * @param intermediate - whether to include unfinished tasks. @throws IncompleteStreamError if it is false and a task is
- * unfinished.
+ * @param intermediate - whether to include unfinished tasks.
+ * @throws IncompleteStreamError if `intermediate` is false and a task is unfinished.
  */
 export async function resultGraph(root: ResultBase, intermediate = false): Promise<ResultGraph> {
   const graph = new Graph();

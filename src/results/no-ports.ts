@@ -1,7 +1,10 @@
 import { ErrorRegistry } from '../protocol/exceptions.ts';
 import type { ResultPorts } from './result-base.ts';
 
-/** Returns ports for results without a backend. Every operation that needs a backend fails with the given error. */
+/**
+ * Returns stub dependencies for result objects that have no result backend. Every operation that needs one fails with
+ * the given error.
+ */
 export function noPorts(error: () => Error): ResultPorts {
   const reject = (): Promise<never> => Promise.reject(error());
   return {

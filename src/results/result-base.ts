@@ -24,8 +24,8 @@ export interface GetOptions {
 }
 
 /**
- * Validates the options of `get()`. Without this check, Python's `get(10)` or a misspelled `timeout` would wait
- * forever.
+ * Validates the options of `get()`. Without this check, a Python-style call such as `get(10)`, or a misspelled
+ * `timeout`, would wait forever.
  * @throws TypeError
  */
 export function checkGetOptions(options: unknown): void {

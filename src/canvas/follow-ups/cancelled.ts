@@ -28,7 +28,8 @@ export interface CancelledTask {
 export type CancelledState = typeof REVOKED | typeof FAILURE;
 
 /**
- * Counts a canceled task in its chord and fails the rest of its chain. A repeated call does not count the task twice.
+ * Counts a canceled task as a finished header task of its chord, and marks the rest of its chain as failed. A repeated
+ * call does not count the task twice.
  */
 export async function followCancelled(
   { id, groupId, groupIndex, chord, chain }: CancelledTask,

@@ -12,7 +12,7 @@ import type { FollowUpPorts, Failed, HeaderTask } from './ports.ts';
 import { unsentTasks, type WireRecord } from './unsent-tasks.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
-/** Counts a task that will never run as a failed part of its chord. */
+/** Reports a header task that will never run to its chord as failed, so that the chord does not wait for it. */
 export type CountFailed = (task: HeaderTask, failed: Failed) => Promise<void>;
 
 export interface FailRestOptions {

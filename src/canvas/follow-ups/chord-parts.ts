@@ -14,7 +14,10 @@ import type { CountFailed } from './chain-tail.ts';
 import { joinHeader, readHeader } from './join.ts';
 import type { FollowUpPorts, HeaderTask } from './ports.ts';
 
-/** Runs `work` in the context of the finished task. Most header tasks are only counted and never need that context. */
+/**
+ * Runs `work` with the finished header task as the current task. It is a callback because only the task that completes
+ * or fails the chord needs this.
+ */
 export type InTask = (work: () => Promise<void>) => Promise<unknown>;
 
 /**
@@ -57,9 +60,11 @@ async function complete(task: HeaderTask, groupId: string, token: string, ports:
     await fail(task, failure, ports);
     return chords.end(groupId, token, 'failed');
   }
-  // Another worker counted a task twice, so some header tasks have not finished yet.
+  // Results are missing although the counter is full: another worker counted one task twice. Release the chord's lock,
+  // because some header tasks have yet to finish.
   if (results === undefined) return chords.end(groupId, token, 'released');
-  // If the chord's lock has expired, another delivery of the last header task may be sending the body.
+  // Send the body only while this call still owns the chord's lock. If the lock was lost, a worker that received the
+  // last header task again may be sending the body.
   if (!(await chords.hold(groupId, token))) return;
   try {
     await asSignature(task.chord, ports.app).dispatch([results], {}, {});
@@ -69,7 +74,7 @@ async function complete(task: HeaderTask, groupId: string, token: string, ports:
   return chords.end(groupId, token, 'sent');
 }
 
-/** Returns a function that counts a task that never ran as a failed part of its chord. */
+/** Returns a function that reports a header task that never ran to its chord as failed. */
 export function countFailed(ports: FollowUpPorts): CountFailed {
   return (task, { exception }) => countPart(task, 'FAILURE', exception, ports);
 }
@@ -79,7 +84,10 @@ async function fail(task: HeaderTask, error: ChordError, ports: FollowUpPorts): 
   await failChord(task.chord, error, countFailed(ports), ports);
 }
 
-/** Marks the chord as failed and only logs an error, because with corrupt counters this write may fail too. */
+/**
+ * Marks the chord as failed in Redis. This write may fail too if the chord's counters are corrupt, so its error is
+ * logged instead of thrown.
+ */
 async function endQuietly(groupId: string, token: string, { backend, logger }: FollowUpPorts): Promise<void> {
   try {
     await backend.chords.end(groupId, token, 'failed');
@@ -89,8 +97,8 @@ async function endQuietly(groupId: string, token: string, { backend, logger }: F
 }
 
 /**
- * Returns the header results for the body, or undefined if some are missing. @throws ChordError if a header task
- * failed.
+ * Returns the header results for the body, or undefined if some are missing.
+ * @throws ChordError if a header task failed.
  */
 async function readResults(groupId: string, ports: FollowUpPorts): Promise<unknown> {
   const { backend } = ports;
@@ -100,8 +108,8 @@ async function readResults(groupId: string, ports: FollowUpPorts): Promise<unkno
   const header = saved === null ? null : readHeader(saved, ports);
   const parts = await backend.chords.read(groupId);
   const size = await backend.chords.size(groupId);
-  // A Python worker overwrites the chord size when a chain in the header continues with a group, so also check the
-  // saved header.
+  // The stored chord size may be too small: a Python worker overwrites it when a chain in the header continues with a
+  // group. So also compare with the number of tasks in the saved header.
   if (parts.length < Math.max(size ?? 0, header?.taskIds().length ?? 0)) return undefined;
   if (header !== null) return joinHeader(header, ports);
   const failed = parts.find(({ state }) => PROPAGATE_STATES.has(state));

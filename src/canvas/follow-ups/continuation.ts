@@ -31,7 +31,8 @@ export function isFollowed({ callbacks, chain }: Followers): boolean {
  * @throws InvalidSignatureError, EncodeError or any other send error. Earlier signatures may already have been sent.
  */
 export async function sendFollowers({ id, rootId, embed }: Finished, value: unknown, app: CanvasApp): Promise<void> {
-  // Matches recorded Celery messages: inside a chain, group or chord, a priority that is not inherited is null.
+  // `priority` is null to match messages captured from Celery, where a chain, group or chord task that inherits no
+  // priority has null.
   const lineage = { parent_id: id, root_id: rootId ?? id, priority: null };
   const { callbacks, chain } = embed;
   const next = chain?.at(-1);

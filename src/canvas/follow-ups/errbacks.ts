@@ -30,7 +30,7 @@ export async function callErrbacks(request: TaskRequest, failed: Failed, ports: 
   }
   if (sent.length === 0) return;
   const { id, rootId, isEager } = request;
-  // Matches recorded Celery messages: errbacks are always sent as one group, even a single errback.
+  // As in messages captured from Celery, errbacks are always sent as one group, even a single errback.
   const group = new Group(sent, {}, app);
   const lineage = { parent_id: id, root_id: rootId ?? id };
   await (isEager ? group.runEagerly([id], {}, lineage) : group.dispatch([id], {}, lineage));

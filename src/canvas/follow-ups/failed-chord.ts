@@ -97,8 +97,9 @@ async function failGroup(
 }
 
 /**
- * Returns the id under which a member of the body stores its result, and its errbacks. A chord uses the id and adds the
- * errbacks of its body. A group adds the errbacks of all its members. Celery: _result_errbacks.
+ * Returns the result id and the errbacks of one member of a chord body that is a group. If the member is a chord, the
+ * id is its body's, and that body's errbacks are included. If it is a group, its members' errbacks are included.
+ * Celery: _result_errbacks.
  */
 function resultErrbacks(task: Signature): [string | null, WireSignature[]] {
   return nested(() => {
@@ -145,8 +146,8 @@ async function callBodyErrbacks(
 }
 
 async function store(taskId: string, { exception, traceback }: Failed, { backend }: FollowUpPorts): Promise<void> {
-  // Matches recorded Celery results: the children are the tasks that the header task has sent so far, including
-  // errbacks.
+  // As in results captured from Celery, the failed body lists the children of the header task that is running now: the
+  // tasks it has sent so far, including errbacks.
   const children = findCurrentTask()?.request.children ?? [];
   await backend.store({ taskId, state: 'FAILURE', result: exception, traceback, children });
 }

@@ -1,6 +1,6 @@
 /**
  * Collects the results of a chord header that contains nested groups, keeping the nesting. All tasks have finished, but
- * a result may arrive slightly late, because counting a part and storing its result are separate writes.
+ * a result may arrive slightly late, because a worker counts a header task and stores its result in separate writes.
  * Counterpart: GroupResult.join_native of celery/result.py, as on_chord_part_return calls it, 5.6.3.
  */
 import { DecodeError, TimeoutError } from '../../errors.ts';

@@ -16,7 +16,10 @@ export interface UnsentTask {
   readonly id: string;
   readonly signature: WireRecord;
   readonly options: WireRecord;
-  /** True if the task must be counted in a chord. False if that chord is itself never sent. */
+  /**
+   * True if a chord is waiting for this task and must be notified that it failed. False if the task has no chord, or
+   * that chord will never be sent either.
+   */
   readonly isPart: boolean;
 }
 
@@ -34,7 +37,10 @@ export function unsentTasks(signature: WireRecord, app: CanvasApp): UnsentTask[]
   }
 }
 
-/** @param counts - whether the tasks must be counted in the chord that they belong to. */
+/**
+ * @param counts - false if the chord that these tasks belong to will never be sent, and so need not be notified of
+ * their failure.
+ */
 function collectTasks(signature: Signature, counts: boolean): UnsentTask[] {
   const each = (tasks: readonly Signature[], count: boolean): UnsentTask[] =>
     tasks.flatMap((task) => collectTasks(task, count));

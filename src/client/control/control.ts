@@ -96,8 +96,8 @@ export class Control {
   }
 
   /**
-   * Changes a task's rate limit. @param rateLimit - tasks per second, or a string such as `10/s`, `100/m` or `5/h`. 0
-   * removes the limit.
+   * Changes a task's rate limit.
+   * @param rateLimit - tasks per second, or a string such as `10/s`, `100/m` or `5/h`. 0 removes the limit.
    */
   rateLimit(taskName: string, rateLimit: string | number, options: BroadcastOptions = {}): Replies {
     return this.broadcast('rate_limit', { task_name: taskName, rate_limit: rateLimit }, options);
@@ -177,8 +177,8 @@ export class Control {
   }
 
   /**
-   * Lists the queues with their message counts by location, the age of their oldest message, and their consumers. Not
-   * in Celery.
+   * Lists the queues, each with its message counts (queued, scheduled and so on), the age of its oldest message, and
+   * its consumers. Not in Celery.
    */
   async listQueues(options: ListQueuesOptions = {}): Promise<QueueStatus[]> {
     const { listQueues } = await import('../operations/queue-list.ts');

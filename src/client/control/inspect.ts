@@ -46,8 +46,8 @@ export class Inspect {
   }
 
   /**
-   * Returns the tasks that are currently running. @param safe - return the arguments as truncated strings instead of
-   * values.
+   * Returns the tasks that are currently running.
+   * @param safe - return the arguments as truncated strings instead of values.
    */
   active(safe: boolean | null = null): Promise<ByNode<TaskInfo[]> | null> {
     return this.request('active', { safe });

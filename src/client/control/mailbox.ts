@@ -76,14 +76,14 @@ interface Call {
 }
 
 /**
- * Redis round trips allowed for latency: one for the request and its reply, and one in case a script must be loaded
- * first.
+ * Number of Redis round trips added to the reply timeout: one for the request and its reply, and one in case a Lua
+ * script must be loaded first.
  */
 const ROUND_TRIPS = 2;
 
 export class Mailbox {
   readonly #ports: MailboxPorts;
-  /** Pending calls, keyed by ticket. */
+  /** Broadcasts that are waiting for replies, keyed by ticket (the id that each reply echoes). */
   readonly #calls = new Map<string, Call>();
   readonly #clock = new LamportClock();
   #reader: RedisPort | undefined;
@@ -91,7 +91,7 @@ export class Mailbox {
   /** Promise chain that serializes opening and closing the reply queue. */
   #lastStep: Promise<unknown> = Promise.resolve();
   #isReading = false;
-  /** The reader's last error, or null if its last read succeeded. */
+  /** The error of the last blocking pop on the reply queue, or null if that pop succeeded. */
   #readError: unknown = null;
 
   constructor(ports: MailboxPorts) {
@@ -196,8 +196,8 @@ export class Mailbox {
   }
 
   async #closeQueue(): Promise<void> {
-    // Keep the queue if a new call has started. After a close, the reader may stay blocked briefly, and the next call
-    // reuses it.
+    // Keep the reply queue if a new broadcast has started meanwhile. Closing does not interrupt a blocking pop in
+    // progress; the next broadcast reuses that read loop.
     if (this.#calls.size === 0) await this.#queue?.close();
   }
 

@@ -57,7 +57,7 @@ export interface PidboxOptions {
    * `expires` header.
    */
   readonly onRequest?: (to: ReplyTo, expires: unknown) => void;
-  /** Removes the mailbox's registration, which was created when the process joined the broker. Called on stop. */
+  /** Removes this node's pidbox binding from Redis. The binding was created at startup. Called on stop. */
   readonly remove?: () => Promise<unknown>;
 }
 

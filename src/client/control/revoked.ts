@@ -16,7 +16,10 @@ export interface RevokedPorts {
 
 export class Revoked {
   readonly #ports: RevokedPorts;
-  /** Ids that this process revoked in the last minute, kept while the revoke reaches the workers. */
+  /**
+   * Task ids that this process revoked in the last minute. They cover the time until the revoke has reached the
+   * workers.
+   */
   readonly #recent = new LimitedSet(1000, 60, () => performance.now() / 1000);
 
   constructor(ports: RevokedPorts) {

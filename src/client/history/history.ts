@@ -1,6 +1,6 @@
 /**
- * The task history (`app.history`). It combines two sources: the failures that celeriac workers store, and the events
- * of all workers, which a celeriac manager records.
+ * The task history (`app.history`). It combines two sources in Redis: the failures that celeriac workers store, and the
+ * task events of all workers, which the manager (celeriac's HTTP server) records.
  */
 import { InputError } from '../../errors.ts';
 import type { Gap } from '../../history/batch.ts';
@@ -33,7 +33,7 @@ export interface TaskPage {
 }
 
 export interface Coverage {
-  /** True if a manager is currently recording events. */
+  /** True if a manager (celeriac's HTTP server) is currently recording task events in Redis. */
   readonly isRecording: boolean;
   /** Time of the oldest recorded event in milliseconds since the epoch, or null if there is none. */
   readonly sinceMs: number | null;
@@ -71,8 +71,7 @@ export class TaskHistory {
 
   /**
    * Returns one page of the tasks that match the query, newest first.
-   * @throws InputError if the state or cursor is
-   * invalid
+   * @throws InputError if the state or cursor is invalid
    */
   async list({ limit = 100, cursor = null, ...filter }: TaskQuery = {}): Promise<TaskPage> {
     const matching = await this.#select(matcherOf(filter));

@@ -28,7 +28,8 @@ export async function withPendingState(
     await Promise.all(records.map((record) => backend.store({ ...record, ...pending })));
     await send();
   } catch (error) {
-    // The message may have been sent even though the reply was lost. `onlyIfWaiting` then protects the new run's state.
+    // Restore the old states. The message may have been sent despite the error, if only Redis's reply was lost, so
+    // `onlyIfWaiting` avoids overwriting a state that the new run has stored.
     await Promise.allSettled(records.map((record) => backend.store(record, { onlyIfWaiting: true })));
     throw error;
   }

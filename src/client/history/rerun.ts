@@ -1,7 +1,7 @@
 /**
  * Reruns a failed task with the same id. The message comes from the first of these sources that has it: the failures
- * that celeriac workers store, the dead letters, or an extended result. Arguments are never reconstructed from a
- * `repr`.
+ * that celeriac workers store, the dead letters, or a result stored with `result_extended`. Arguments are never
+ * reconstructed from a `repr`.
  */
 import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
 import { priorityStep } from '../../broker/base/priorities.ts';
@@ -131,7 +131,8 @@ async function fromResult(
   if (stored?.status !== FAILURE) refuse(taskId, 'it has been sent again already');
   options.check?.(taskName);
   const queueName = textOrNull(queue);
-  // A stored result does not show whether the sender masked the arguments. Take their displayed form from the history.
+  // The original sender may have masked the arguments with a custom `argsrepr`, which a stored result does not keep. So
+  // take the displayed form from the task history.
   const shown = failure ?? (await ports.recorded(taskId));
   const sendOptions = {
     taskId,

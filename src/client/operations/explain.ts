@@ -5,7 +5,7 @@ import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
 
 type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 
-/** Maximum number of a chord's missing header tasks that the summary lists by id. */
+/** Maximum number of a chord's unfinished header tasks that the summary lists by id. */
 const MAX_LISTED_PARTS = 5;
 
 export function explain(facts: Facts): Pick<Whereabouts, 'summary' | 'advice'> {

@@ -1,6 +1,6 @@
 /**
- * A view of all workers for the duration of one operation. celeriac workers are found by their leases in Redis, and
- * Python workers by their remote control replies.
+ * A view of all workers for the duration of one operation. celeriac workers are found by the registration that each
+ * keeps renewing in Redis, and Python workers by their remote control replies.
  */
 import { boundQueues } from '../../broker/admin/bound-queues.ts';
 import { backlogOwner } from '../../broker/base/keys.ts';
@@ -16,8 +16,8 @@ export class Fleet {
   readonly #ports: OperationsPorts;
   readonly #timeout: number;
   /**
-   * Names of the nodes that have a remote control mailbox. This can include killed Python workers, which leave their
-   * mailbox behind.
+   * Names of the nodes that have a pidbox (remote control) binding in Redis. This can include killed Python workers,
+   * which leave their binding behind.
    */
   readonly #mailboxes: readonly string[];
   #queuesByNode: Promise<Map<string, QueueInfo[]>> | undefined;
@@ -79,8 +79,8 @@ export class Fleet {
   }
 
   /**
-   * Returns the sorted names of the workers that consume the queue. A celeriac worker with a valid lease is included
-   * even if it does not reply.
+   * Returns the sorted names of the workers that consume the queue. A celeriac worker whose registration in Redis has
+   * not expired is included even if it does not reply.
    */
   async consumersOf(queue: string): Promise<string[]> {
     const leased = this.members.filter(({ isAlive, queues }) => isAlive && queues.includes(queue));
@@ -89,8 +89,8 @@ export class Fleet {
   }
 
   /**
-   * Returns the nodes that have a mailbox but no celeriac lease and did not reply. These are Python workers that are
-   * busy or dead.
+   * Returns the nodes that have a pidbox binding, are not registered as celeriac workers, and did not reply. These are
+   * Python workers that are busy or dead.
    */
   async silentNodes(): Promise<string[]> {
     const replies = await this.queuesByNode();

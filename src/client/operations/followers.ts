@@ -16,8 +16,8 @@ import { MAX_SIGNATURE_DEPTH } from '../../protocol/signature.ts';
 export type Relation = 'chord' | 'task';
 
 /**
- * Returns a message's follow-ups (chain, chord, callbacks, errbacks), or null if its body cannot be decoded. A worker
- * of this app would reject such a message too.
+ * Returns the `embed` part of a message's body (chain, chord, callbacks, errbacks), or null if the body cannot be
+ * decoded. A worker of this app would reject such a message too.
  */
 export async function embedOf(envelope: Envelope, config: Config): Promise<TaskEmbed | null> {
   const reading = { accept: acceptSet(config.acceptContent), maxBytes: config.celeriacMaxMessageBytes };
@@ -28,7 +28,10 @@ export async function embedOf(envelope: Envelope, config: Config): Promise<TaskE
   }
 }
 
-/** Returns how a message with these follow-ups leads to the given task, or null if it does not. */
+/**
+ * Checks whether a message's `embed` (chain, chord, callbacks, errbacks) contains the given task. Returns `chord` if it
+ * is in the chord's body, `task` if it is elsewhere, and null if it is absent.
+ */
 export function relationTo(taskId: string, { chord, chain, callbacks, errbacks }: TaskEmbed): Relation | null {
   if (mentions(chord, taskId, 0)) return 'chord';
   return mentions([chain, callbacks, errbacks], taskId, 0) ? 'task' : null;

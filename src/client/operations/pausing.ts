@@ -36,7 +36,10 @@ export interface PauseReport {
 }
 
 const POLL_MS = 20;
-/** Timeout for a worker's reply, and the interval at which `celeriac_read_pauses` is resent. */
+/**
+ * Timeout for a worker's reply. Also the interval at which the control command that makes workers reload the paused
+ * queues (`celeriac_read_pauses`) is resent.
+ */
 const REPLY_TIMEOUT_SECONDS = 2;
 
 export async function pauseQueue(
@@ -68,7 +71,8 @@ export async function resumeQueue(
   const store = new PausedQueues(ports.redis, ports.settings.keys);
   const pause = await store.get(queue);
   if (pause === null) return { queue, wasPaused: false, confirmed: [], told: [], unconfirmed: [], silent: [] };
-  // Delete the stored pause only after `add_consumer`, so that a resume that fails halfway can be retried.
+  // Delete the pause from Redis only after `add_consumer`. It lists the workers to restore, which a second attempt
+  // needs if this resume fails halfway.
   const others = await addConsumers(await Fleet.open(ports, Math.min(timeout, REPLY_TIMEOUT_SECONDS)), pause);
   await store.delete(queue);
   const own = await confirmations(ports, queue, timeout, (ids) => !ids.includes(pause.id));
@@ -149,8 +153,8 @@ async function addConsumers(
     {},
     Object.keys(cancelled).filter((node) => fleet.hasMailbox(node)),
   );
-  // Skip workers that restarted during the pause. They consume the queues from their command line, which may have
-  // changed.
+  // Send no `add_consumer` to workers that restarted during the pause. The restart undid `cancel_consumer`, and their
+  // new command line may deliberately omit this queue.
   const isNew = (reply: unknown): boolean => isObjectNotArray(reply) && Number(reply['uptime']) < pausedSeconds - 2;
   const nodes = Object.keys(cancelled).filter((node) => fleet.hasMailbox(node) && !isNew(stats.get(node)));
   const replies = await Promise.all(nodes.map((node) => fleet.request('add_consumer', cancelled[node], [node])));

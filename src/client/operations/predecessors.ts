@@ -27,8 +27,8 @@ const PLACE_OF_PART: Readonly<Record<Found['place'], TaskPlace>> = {
 };
 
 /**
- * Returns what an unsent task is waiting for, or null if nothing is found. @param id - the id of the task, or the group
- * id of a chord's header
+ * Returns what an unsent task is waiting for, or null if nothing is found.
+ * @param id - the id of the task, or the group id of a chord's header
  */
 export async function predecessorsOf(
   ports: PredecessorPorts,
@@ -42,7 +42,10 @@ export async function predecessorsOf(
   return { kind: 'task', taskId: before.taskId };
 }
 
-/** Searches Redis for a message that has `id` among its follow-ups. Compressed bodies are not searched. */
+/**
+ * Searches Redis for a message whose chain, chord, callbacks or errbacks contain the task `id`. Compressed bodies are
+ * not searched.
+ */
 async function messageBefore({ places, search, config }: PredecessorPorts, id: string): Promise<Predecessor | null> {
   for await (const { place, taskId, envelope } of places.scan({ ...search, containing: base64Forms(id) })) {
     if (place === 'dead-letter' || taskId === null) continue;

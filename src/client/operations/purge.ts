@@ -14,8 +14,8 @@ import { base64Forms, embedOf } from './followers.ts';
 import type { OperationsPorts } from './ports.ts';
 
 /**
- * Substrings that identify a message that belongs to a group or has a chain in its body. Python's JSON has a space
- * after the colon and JavaScript's does not.
+ * Substrings that identify a message that belongs to a group or has a chain in its body. Each is listed with and
+ * without a space after the colon, because Python's JSON has one and JavaScript's does not.
  */
 const CANVAS_MARKERS = ['', ' '].flatMap((blank) => [`"group":${blank}"`, ...base64Forms(`"chain":${blank}[{`)]);
 
@@ -33,8 +33,8 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
       if (followUps.backend.isEnabled)
         await followCancelled({ id, groupId, groupIndex, ...embed }, exception, followUps);
     } catch (error) {
-      // The result backend is probably unreachable. Record the error and skip the remaining messages, which would each
-      // wait for it.
+      // Any error other than an invalid message probably means that the result backend is unreachable. Record it, so
+      // that the remaining messages are skipped instead of each waiting for the backend.
       if (!(error instanceof InvalidTaskError)) failure = error;
     }
   };

@@ -11,9 +11,15 @@ export interface QueueStatus {
   readonly name: string;
   /** Number of messages that are ready for a worker to take. */
   readonly queued: number;
-  /** Number of messages waiting for an ETA, a retry delay, a debounce period or a unique key. */
+  /**
+   * Number of messages waiting for an ETA, a retry delay, a debounce period, or another task with the same `unique`
+   * key.
+   */
   readonly scheduled: number;
-  /** Number of messages held back by a concurrency limit, a rate limit or fair scheduling (`fairBy`). */
+  /**
+   * Number of messages held back by a concurrency limit, a rate limit or round-robin scheduling between keys
+   * (`fairBy`).
+   */
   readonly limited: number;
   /**
    * Number of messages that workers have taken but not yet acknowledged. Running tasks that were acknowledged early are
@@ -22,8 +28,9 @@ export interface QueueStatus {
   readonly reserved: number;
   readonly deadLetters: number;
   /**
-   * Age of the oldest queued or limited message. Messages from Python have no send time, so their age is counted from
-   * the first listing that saw them at the front of the queue, and `isExact` is false.
+   * Age of the oldest message counted in `queued` or `limited`, or null if there is none. Messages from Python have no
+   * send time, so their age is counted from the first `listQueues` call that saw them at the front of the queue, and
+   * `isExact` is false.
    */
   readonly oldest: { readonly seconds: number; readonly isExact: boolean } | null;
   /** Node names of the workers that consume the queue. celeriac workers are listed even while the queue is paused. */

@@ -1,4 +1,7 @@
-/** Reads a task's Celery state, and its job status if it is a job, from the result backend. */
+/**
+ * Reads a task's Celery state from the result backend. For a job (a task that can be paused and resumed), also reads
+ * the job's status.
+ */
 import { DecodeError } from '../../errors.ts';
 import { factsOf } from '../../jobs/facts.ts';
 import { jobKeysAt } from '../../jobs/keys.ts';

@@ -25,16 +25,19 @@ export type WaitsFor =
   | { readonly kind: 'time'; readonly until: Date }
   /** The task's queue is paused and must be resumed. */
   | { readonly kind: 'queue-resume' }
-  /** The task is a paused job and must be resumed. */
+  /** The task is a job (a pausable task) that was paused and must be resumed. */
   | { readonly kind: 'job-resume' }
   /** The task's message must be recovered from a dead or unresponsive worker. */
   | { readonly kind: 'recovery' }
-  /** The task is waiting for its key to come up in the round-robin of `fairBy`. */
+  /**
+   * The task option `fairBy` serves the values of one argument round-robin, and the task is waiting for the turn of its
+   * value, `key`.
+   */
   | { readonly kind: 'turn'; readonly key: string | null }
   | {
       readonly kind: 'limit';
       readonly name: string;
-      /** The task's value for the limit's `by` option. */
+      /** The value of the task argument by which the limit is counted (its `by` option), such as a customer id. */
       readonly key: string | null;
       readonly concurrency: number | null;
       readonly running: number;
@@ -68,7 +71,9 @@ export interface Whereabouts {
   /** The task's Celery state, or null if there is no result backend. */
   readonly state: string | null;
   readonly queue: string | null;
-  /** Number of messages ahead of the task in its queue, or in the wait list of its limit. */
+  /**
+   * Number of messages ahead of the task in its queue, or among those that wait for the same concurrency or rate limit.
+   */
   readonly ahead: number | null;
   /** The workers that consume the task's queue, or null if the task is not waiting for a worker. */
   readonly consumers: readonly string[] | null;

@@ -27,7 +27,10 @@ type Located = Pick<Facts, 'place'> & Partial<Facts>;
  * workers.
  */
 const MAX_ATTEMPTS = 3;
-/** If a task has several messages, the one closest to running is reported. This is their order of precedence. */
+/**
+ * If a task has several messages, the one closest to running is reported. The order: taken by a worker, just popped by
+ * a worker, in its queue, waiting for a limit, waiting for its ETA, dead letter.
+ */
 const NEAREST_FIRST: readonly Found['place'][] = ['held', 'arriving', 'queued', 'limited', 'parked', 'dead-letter'];
 
 const NO_FACTS = {
@@ -81,8 +84,8 @@ class TaskLocator {
   async locate(): Promise<Located> {
     for (let attempt = 1; ; attempt += 1) {
       const located = await this.#attempt(attempt === MAX_ATTEMPTS);
-      // Search again for a failed task, because it may have been resent to a queue that the first attempt did not
-      // cover.
+      // The task has ended without success, but it may have been resent since, to a queue that the first attempt did
+      // not search. So search once more, in all queues.
       const mayBeResent = attempt === 1 && located?.place === 'ended' && located.state !== SUCCESS;
       if (located !== null && !mayBeResent) return located;
       if (attempt === 1 && this.#options.queues === undefined)
@@ -160,8 +163,8 @@ class TaskLocator {
         const { ahead, ...limit } = position;
         if (limit.concurrency === null && limit.rate === null && limit.name.startsWith('turns/'))
           return { place: 'limited', ahead, waitsFor: { kind: 'turn', key: limit.key } };
-        // If the limit has spare capacity or was removed, the message is only in its wait list because no worker slot
-        // is free.
+        // The message is listed as waiting for a limit. If that limit has spare capacity or was removed, the real cause
+        // is that no worker has a free slot.
         const hasCapacity = limit.rate === null && limit.running < (limit.concurrency ?? Infinity);
         return { place: 'limited', ahead, waitsFor: hasCapacity ? { kind: 'slot' } : { kind: 'limit', ...limit } };
       }
@@ -175,8 +178,8 @@ class TaskLocator {
   #fromReports({ all }: WorkerReports, message: Found | undefined, stored: StoredState): Located | null {
     const own = all.filter(({ taskId }) => taskId === this.#id);
     const report = own.find(({ place }) => place === 'running') ?? own[0];
-    // Prefer the stored state, because a worker keeps listing a task until its result is stored and its message is
-    // acknowledged.
+    // If the backend says that the task is paused or has succeeded, trust it over the worker's reply. A worker keeps
+    // listing a task until its result is stored and its message is acknowledged.
     if (report === undefined || stored.isPaused || (stored.state === SUCCESS && report.place === 'running'))
       return null;
     const { place, node, taskName } = report;

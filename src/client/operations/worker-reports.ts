@@ -15,8 +15,8 @@ export interface WorkerReport {
   readonly place: 'running' | 'reserved' | 'scheduled';
   readonly groupId: string | null;
   /**
-   * How this task leads to the requested task. Null if it is the requested task itself, or a member of the requested
-   * group.
+   * Set if the requested task runs after this one: as the body of its chord (`chord`), or in its chain, callbacks or
+   * errbacks (`task`). Null if this is the requested task itself, or a member of the requested group.
    */
   readonly relation: Relation | null;
 }
@@ -33,8 +33,8 @@ const PLACES: ReadonlyMap<unknown, WorkerReport['place']> = new Map([
 ] as const);
 
 /**
- * Sends `query_task` to all workers. With `celeriac_related`, celeriac workers also list the tasks that lead to `id` or
- * belong to the group `id`. Python workers ignore that argument.
+ * Sends `query_task` to all workers. With `celeriac_related`, celeriac workers also list the tasks that precede `id` in
+ * a workflow or belong to the group `id`. Python workers ignore that argument.
  */
 export async function queryWorkers(fleet: Fleet, id: string): Promise<WorkerReports> {
   const replies = await fleet.request('query_task', { ids: [id], celeriac_related: true });

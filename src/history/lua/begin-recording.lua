@@ -1,4 +1,4 @@
--- Makes the calling manager the history recorder, unless another manager has the recorder's lease.
+-- Makes the calling job manager the only process that records task events, by taking an expiring lock (the lease).
 -- KEYS: recorder
 -- ARGV: token, lease duration in milliseconds
 -- Reply: nil if another manager is recording. Otherwise, the time up to which events were recorded (Unix milliseconds,

@@ -10,10 +10,11 @@ local id, facts, message = ARGV[1], ARGV[2], ARGV[3]
 local max_age_ms, max_tasks, max_bytes = tonumber(ARGV[4]), tonumber(ARGV[5]), tonumber(ARGV[6])
 local now_ms = math.floor(tonumber(now) * 1000)
 
--- When Redis is out of memory, it checks only the first write of a script. Start with a write that it rejects in that
--- case, so that the script cannot exceed `maxmemory`.
+-- Redis enforces `maxmemory` only on a script's first write, and lets deletions pass. So start with this no-op
+-- increment, which Redis rejects when it is full, before anything is stored.
 redis.call('HINCRBY', hash, 'bytes', 0)
--- If the hash contains only `bytes`, Redis may have evicted it, and any remaining index is stale.
+-- If the hash has only the `bytes` field set above, it is new or Redis has evicted it. Any ids left in the index then
+-- point to nothing.
 if redis.call('HLEN', hash) == 1 then
   redis.call('DEL', index)
 end

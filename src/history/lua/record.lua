@@ -1,4 +1,5 @@
--- Appends a batch of events, increments the counters, renews the recorder's lease, and trims the stream to its limits.
+-- Appends a batch of task events to the history stream, increments the per-minute counters, renews the caller's
+-- recording lock (the lease), and trims the stream to its limits.
 -- A batch that is resent after a lost reply has no effect.
 -- KEYS: recorder, events, then the hash of each counter
 -- ARGV: token, batch number, lease in milliseconds, recorded-until time, batch or '', finished tasks in the batch,

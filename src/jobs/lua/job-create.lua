@@ -1,4 +1,4 @@
--- Writes the meta and the record of a new job.
+-- Writes the meta (`job:meta:<id>`, JSON) and the record (`celeriac:job:<id>`, a hash) of a new job.
 --
 -- KEYS   1 meta, 2 record
 -- ARGV   1 the meta, 2 TTL in seconds, 3... fields and values of the record

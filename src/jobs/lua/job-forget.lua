@@ -1,4 +1,4 @@
--- Removes job ids from the index.
+-- Removes job ids from the job index (the sorted sets used for listing jobs).
 --
 -- KEYS   every set that may contain them
 -- ARGV   the ids

@@ -1,4 +1,4 @@
--- Adds jobs to the index, or moves them to another status.
+-- Adds jobs to the job index (the sorted sets used for listing jobs), or moves them to another status.
 --
 -- KEYS   1 the set of all jobs, 2 to 5 the prefixes of the sets by status, type, user and task,
 --        6 the set of cancelled jobs that may still run

@@ -1,9 +1,9 @@
--- Assigns a job its successor (the new job that resumes it), and atomically copies the job's progress to the successor.
+-- Records which new job (the successor) resumes a job, and atomically copies the job's progress to the successor.
 -- The first caller wins, and later callers get the winner's id.
 --
 -- KEYS   1 record, 2 pause flag, 3 meta, 4 checkpoint, 5 item results, 6 and 7 the successor's checkpoint and results.
 --        If keys 4 to 7 are omitted, the successor starts from the beginning.
--- ARGV   1 the successor's id, 2 the instance that was running the job when the caller read it ('' for none),
+-- ARGV   1 the successor's id, 2 the worker process that was running the job when the caller read it ('' for none),
 --        3 TTL of the record and 4 TTL of a checkpoint, in seconds, 5 '1' if the successor's message has been sent
 -- Reply  { the successor's id, '1' if its message has been sent }. The id is '' if the job was started or canceled
 --        after the caller read it.
@@ -15,10 +15,11 @@ if not chosen then
   if (redis.call('HGET', KEYS[1], 'instance') or '') ~= ARGV[2] or is_cancelled(KEYS[3]) then return { '', '' } end
   chosen = ARGV[1]
   redis.call('HSET', KEYS[1], 'resumed_as', chosen)
-  -- Record that this is a restart from the beginning, so that another manager can complete it if the caller dies.
+  -- Only three keys were passed, so the new job starts from the beginning. Store that fact, so that another job manager
+  -- can finish the restart correctly if the caller dies.
   if #KEYS == 3 then redis.call('HSET', KEYS[1], 'restarts', '1') end
-  -- Delete the pause flag only if the job was shelved. Otherwise the old message still exists, and the flag must stop a
-  -- Python worker that receives it.
+  -- Delete the pause flag only if the old job has stopped and its message is stored (`held_at` was set). Otherwise the
+  -- old message is still on the broker, and the flag must stop a Python worker that receives it.
   if redis.call('HDEL', KEYS[1], 'held_at') == 1 then redis.call('DEL', KEYS[2]) end
   if redis.call('TTL', KEYS[1]) < 0 then redis.call('EXPIRE', KEYS[1], ARGV[3]) end
 end

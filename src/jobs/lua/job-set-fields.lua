@@ -1,4 +1,4 @@
--- Sets fields of a job's record and extends its TTL.
+-- Sets fields of a job's record (the hash `celeriac:job:<id>`) and extends its TTL.
 --
 -- KEYS   1 record
 -- ARGV   1 minimum TTL in seconds, 2... fields and values

@@ -1,5 +1,5 @@
--- Shelves a paused job: stores its message in its record, and removes the TTL from all keys that are needed to resume
--- it.
+-- Stores the message of a job that has stopped for a pause in its record (`celeriac:job:<id>`), and removes the TTL
+-- from all keys that are needed to resume it.
 --
 -- KEYS   1 record, 2 pause flag, 3 checkpoint, 4 meta, 5 item results
 -- ARGV   1 the current time, 2 the message, 3 the checkpoint to store if the job has not saved one
@@ -12,7 +12,7 @@ if is_cancelled(KEYS[4]) then return 'cancelled' end
 if redis.call('HDEL', KEYS[1], 'unpaused') == 1 and redis.call('EXISTS', KEYS[2]) == 0 then return 'runs on' end
 redis.call('HSET', KEYS[1], 'message', ARGV[2], 'held_at', ARGV[1])
 redis.call('HDEL', KEYS[1], 'instance', 'worker', 'acks_late', 'message_z', 'ended', 'ended_as', 'ended_at')
--- celeriac does not need the pause flag of a shelved job, but Python job managers read it.
+-- Set the pause flag without a TTL. celeriac relies on `held_at` instead, but Python job managers read the flag.
 redis.call('SET', KEYS[2], '1')
 -- Python job managers cannot resume a job that has no checkpoint.
 if not has_progress(KEYS[3]) then redis.call('SET', KEYS[3], ARGV[3]) end

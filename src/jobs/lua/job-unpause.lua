@@ -2,12 +2,12 @@
 --
 -- KEYS   1 record, 2 pause flag
 -- ARGV   1 minimum TTL in seconds
--- Reply  1, or 0 if the job is already shelved or has a successor
+-- Reply  1, or 0 if the job has already stopped and stored its message, or has been resumed as a new job
 
 if redis.call('HEXISTS', KEYS[1], 'held_at') == 1 or redis.call('HEXISTS', KEYS[1], 'resumed_as') == 1 then return 0 end
 redis.call('DEL', KEYS[2])
--- A worker may already have seen the pause flag. The `unpaused` field makes that worker requeue the message instead of
--- shelving the job.
+-- A worker may already have seen the pause flag and be stopping the job. The `unpaused` field makes that worker requeue
+-- the message instead of storing it as paused.
 if redis.call('HGET', KEYS[1], 'acks_late') == '1' or redis.call('HEXISTS', KEYS[1], 'instance') == 0 then
   redis.call('HSET', KEYS[1], 'unpaused', '1')
   if redis.call('TTL', KEYS[1]) < tonumber(ARGV[1]) then redis.call('EXPIRE', KEYS[1], ARGV[1]) end
