@@ -91,11 +91,8 @@ async function quickstart(lifetime) {
       `Left behind: the quickstart's keys in databases ${first} and ${second} of your server, which were empty`,
     );
   }
-  if (keep && api !== undefined) {
-    lifetime.defer(await keepBusy(api, urls));
-    log.plain(`The console: ${new URL('/', api).href}   It shows the tasks that are sent from now on.`);
-  }
-  if (keep) await serve(worker, isPython ? python : undefined, urls);
+  if (keep && api !== undefined) lifetime.defer(await keepBusy(api, urls));
+  if (keep) await serve(worker, isPython ? python : undefined, urls, api);
   else log.plain('Try more:    npm run quickstart -- --keep     What it is and can do: README.md');
   return isRight;
 }
@@ -122,12 +119,14 @@ function runProducer(lifetime, command, args, env) {
 }
 
 /**
- * Shows the worker's log and how to talk to it, until Ctrl-C or its end.
+ * Shows how to talk to the worker, and waits for Ctrl-C or its end. The worker's log stays in its file, because it would
+ * scroll the console's address away.
  * @param {Awaited<ReturnType<typeof startWorker>>} worker
  * @param {import('../bootstrap/python.mjs').RealCelery | undefined} python
  * @param {Record<string, string>} urls
+ * @param {string | undefined} api - the address of the manager's API, if it runs
  */
-async function serve(worker, python, urls) {
+async function serve(worker, python, urls, api) {
   const broker = String(urls.CELERY_BROKER_URL);
   const backend = String(urls.CELERY_RESULT_BACKEND);
   const celery =
@@ -144,11 +143,13 @@ async function serve(worker, python, urls) {
             ...(python.versions.flower ? [`  ${celery} flower        # then open the address it prints`] : []),
           ]
         : []),
-      'Ctrl-C stops all of it. The worker says:',
-      '',
+      `  tail -f ${relative(process.cwd(), worker.logPath)}`,
+      'Ctrl-C stops all of it.',
+      ...(api === undefined
+        ? []
+        : ['', `The console: ${new URL('/', api).href}   It shows the tasks that are sent from now on.`]),
     ].join('\n'),
   );
-  worker.follow((line) => process.stdout.write(`${line}\n`));
   await worker.ended;
   throw new BootstrapError('the worker ended by itself');
 }

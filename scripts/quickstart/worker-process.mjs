@@ -15,7 +15,7 @@ export const readNodeName = (/** @type {string} */ line) => /(\S+@\S+) ready\.?\
 
 /**
  * @param {NodeJS.ProcessEnv} env
- * @returns {Promise<{ nodeName: string, logPath: string, follow(show: (line: string) => void): void, ended: Promise<void>, stop(): Promise<void> }>}
+ * @returns {Promise<{ nodeName: string, logPath: string, ended: Promise<void>, stop(): Promise<void> }>}
  */
 export async function startWorker(env) {
   const command = inRoot('dist', 'cli', 'main.js');
@@ -35,8 +35,6 @@ export async function startWorker(env) {
   });
   /** @type {string[]} */
   const lastLines = [];
-  /** @type {(line: string) => void} */
-  let listener = () => undefined;
   /** @type {Promise<string>} */
   const ready = new Promise((resolve) => {
     for (const stream of [child.stdout, child.stderr]) {
@@ -44,7 +42,6 @@ export async function startWorker(env) {
       createInterface({ input: stream }).on('line', (line) => {
         logFile.write(`${line}\n`);
         if (lastLines.push(line) > 20) lastLines.shift();
-        listener(line);
         const nodeName = readNodeName(line);
         if (nodeName !== undefined) resolve(nodeName);
       });
@@ -67,5 +64,5 @@ export async function startWorker(env) {
     await stop();
     throw new BootstrapError(`the worker ${why}. Its last lines:\n${lastLines.map((line) => `  ${line}`).join('\n')}`);
   }
-  return { nodeName, logPath, follow: (show) => (listener = show), ended, stop };
+  return { nodeName, logPath, ended, stop };
 }

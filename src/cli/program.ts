@@ -2,10 +2,12 @@
  * Defines the global options of the `celeriac` command and registers the subcommands from `commands/`. To keep worker
  * startup fast, the other subcommands are not loaded when the command is `worker`.
  */
+import { resolve } from 'node:path';
 import { Command } from 'commander';
 import type { GlobalOptions } from './base/app-option.ts';
 import { CommandError, EX_OK, EX_USAGE } from './base/exit-codes.ts';
 import { hintFor } from './base/hints.ts';
+import { stopWithParent } from './process/reload-child.ts';
 import { respawnReason } from './process/respawn.ts';
 import { readVariables } from './base/variables.ts';
 import { loadEnvFile } from '../config/env-file.ts';
@@ -42,7 +44,12 @@ export async function createProgram(args: readonly string[] = []): Promise<Comma
     )
     .hook('preAction', (global, command) => {
       const { envFile } = global.opts<GlobalOptions>();
-      if (envFile) loadEnvFile(envFile, process.env);
+      stopWithParent();
+      if (envFile) {
+        loadEnvFile(envFile, process.env);
+        // Reloading reads the file again, after `--workdir` has been applied.
+        global.setOptionValueWithSource('envFile', resolve(envFile), 'cli');
+      }
       readVariables(global);
       changeDirectory(global.opts<GlobalOptions>().workdir);
       command.processedArgs = command.processedArgs.map(trimArgument);

@@ -443,7 +443,7 @@ export class Celeriac {
    * loadTasks}. Directories are searched recursively, skipping tests, type declarations, hidden files and names that
    * start with `_`.
    *
-   * @param options.from - base for relative paths, usually the caller's `import.meta.url`.
+   * @param options.from - base for relative paths, usually the caller's `import.meta.url` or `__filename`.
    * @defaultValue the working
    * directory
    */

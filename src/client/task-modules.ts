@@ -1,6 +1,7 @@
 /**
  * Loads an app's task modules: those in the `imports` and `include` settings, and those added with `autodiscoverTasks`.
  */
+import { statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { settingWithOrigin, type Config } from '../config/config.ts';
@@ -16,7 +17,7 @@ export class TaskModules {
   }
 
   /**
-   * @param from - the base directory for relative paths, or the `file:` URL of a module in it.
+   * @param from - the base directory for relative paths, or the path or `file:` URL of a module in it.
    * @defaultValue the
    * working directory
    */
@@ -58,5 +59,6 @@ export async function absentPythonModules({ imports, include }: Config): Promise
 
 function folderOf(from: string | URL): string {
   const text = String(from);
-  return text.startsWith('file:') ? dirname(fileURLToPath(text)) : text;
+  if (text.startsWith('file:')) return dirname(fileURLToPath(text));
+  return statSync(text, { throwIfNoEntry: false })?.isFile() === true ? dirname(text) : text;
 }

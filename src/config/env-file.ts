@@ -17,6 +17,20 @@ export function loadEnvFile(file: string, env: Record<string, string | undefined
 }
 
 /**
+ * Returns a function that reads the file again, and returns the changes to apply to `env`. A variable that the file no
+ * longer has is undefined. Variables that were set with another value than the file's keep their precedence.
+ *
+ * @param env - the environment into which the file has been loaded.
+ */
+export function envFileReloader(file: string, env: Environment): () => Record<string, string | undefined> {
+  const loaded = readEnvFile(file).flatMap(([name, value]) => (env[name] === value ? [name] : []));
+  return () => ({
+    ...Object.fromEntries(loaded.map((name) => [name, undefined])),
+    ...Object.fromEntries(readEnvFile(file).filter(([name]) => loaded.includes(name) || env[name] === undefined)),
+  });
+}
+
+/**
  * Returns a warning if the folder's `.env` file defines celeriac variables that are not set in `env`. The warning lists
  * their names, never their values.
  */

@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import type { ScalarTag, Tags, YAMLParseError } from 'yaml';
 import { ConfigError } from '../errors.ts';
 import { yaml } from '../util/packages.cjs';
+import { recordFile } from '../util/system/loaded-files.ts';
 import { prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
 import { readText } from './read-text.ts';
 import { camelCase, SETTING_NAMES } from './table.ts';
@@ -163,6 +164,7 @@ const UNSUPPORTED_FILES: Readonly<Record<string, string>> = {
 };
 
 function read(file: string, warnings: string[]): unknown {
+  recordFile(file);
   // `extname('.env')` is empty, so match that file name separately.
   const extension = (extname(file) || /\.env$/iu.exec(file)?.[0] || '').toLowerCase();
   if (Object.hasOwn(UNSUPPORTED_FILES, extension)) throw new ConfigError(`${file} ${UNSUPPORTED_FILES[extension]}`);

@@ -8,6 +8,7 @@ import { createRequire } from 'node:module';
 import { extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { ConfigError } from '../errors.ts';
+import { recordFile, recordFolder } from '../util/system/loaded-files.ts';
 import { canImport, isTypeScript, prepareImport, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
 
 /** Identifies app objects (`[appMark] = true`), including those created by another copy of celeriac. */
@@ -130,11 +131,13 @@ export async function loadModules(path: string, cwd: string): Promise<void> {
     return;
   }
   const files = (await modulesIn(folder)).sort();
+  recordFolder(folder, files);
   if (files.length === 0) throw new ConfigError(`there are no modules in ${folder}, which is to be searched for tasks`);
   for (const file of files) await importFile(file);
 }
 
-async function modulesIn(folder: string): Promise<string[]> {
+/** Returns the modules that {@link loadModules} imports from a directory. */
+export async function modulesIn(folder: string): Promise<string[]> {
   const entries = await readdir(folder, { withFileTypes: true });
   const found = entries.map(async (entry) => {
     const { name } = entry;
@@ -274,6 +277,7 @@ export function moduleLoadError(error: unknown): Error | undefined {
 
 async function importFile(file: string): Promise<Record<string, unknown>> {
   let namespace: Record<string, unknown>;
+  recordFile(file);
   try {
     await prepareImport(file);
     namespace = (await import(pathToFileURL(file).href)) as Record<string, unknown>;

@@ -7,26 +7,34 @@ export interface ProjectInfo {
   /** The app's name. */
   readonly name: string;
   readonly isTypeScript: boolean;
+  /** True if package.json makes `.ts` files CommonJS, which has no `import.meta`. */
+  readonly isCommonJs?: boolean;
 }
 
+/** The names under which Docker Compose finds its file, in order of precedence. */
+export const COMPOSE_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yaml', 'docker-compose.yml'] as const;
+
 /** Returns a map from file name to content. `package.json` is built separately, by {@link withScripts}. */
-export function projectFiles({ name, isTypeScript }: ProjectInfo): ReadonlyMap<string, string> {
+export function projectFiles(project: ProjectInfo): ReadonlyMap<string, string> {
+  const { isTypeScript } = project;
   const tasks = isTypeScript ? 'tasks.ts' : 'tasks.mjs';
   const files: [string, string][] = [
-    [tasks, tasksModule(name, isTypeScript)],
+    [tasks, tasksModule(project)],
     [isTypeScript ? 'tasks.test.ts' : 'tasks.test.mjs', testModule(isTypeScript)],
     ['settings.yaml', SETTINGS],
     ['Dockerfile', DOCKERFILE],
-    ['.dockerignore', 'node_modules\n.git\n'],
+    ['compose.yaml', COMPOSE],
+    ['.dockerignore', DOCKERIGNORE],
+    ['.gitignore', GITIGNORE],
   ];
   if (isTypeScript) files.push(['tsconfig.json', TSCONFIG]);
   return new Map(files);
 }
 
-const tasksModule = (name: string, isTypeScript: boolean): string => `import { Celeriac } from 'celeriac';
+const tasksModule = ({ name, isTypeScript, isCommonJs }: ProjectInfo): string => `import { Celeriac } from 'celeriac';
 
 export const app = new Celeriac(${quoted(name)});
-app.configFromObject('./settings.yaml');
+app.configFromObject('./settings.yaml', { cwd: ${isTypeScript && isCommonJs === true ? '__dirname' : 'import.meta.dirname'} });
 
 // From Python: app.send_task('tasks.add', args=[2, 2]).get()
 export const add = app.task('tasks.add', ${isTypeScript ? '(x: number, y: number)' : '(x, y)'} => x + y);
@@ -71,6 +79,29 @@ RUN npm ci && npm cache clean --force
 COPY . .
 `;
 
+const COMPOSE = `# Redis for development: docker compose up -d redis
+services:
+  redis:
+    image: redis:7-alpine
+    command: redis-server --appendonly yes
+    ports:
+      # This Redis has no password, so only this machine may reach it.
+      - '127.0.0.1:6379:6379'
+    volumes:
+      - redis-data:/data
+
+volumes:
+  redis-data:
+`;
+
+/** Secrets, installed packages, and the files that Python, beat and a local Redis write into the project. */
+const IGNORED = ['node_modules', '.env', '.env.*', 'venv', '.venv', '__pycache__', 'celerybeat-schedule*', 'dump.rdb'];
+
+const GITIGNORE = `${[...IGNORED, '!.env.example'].join('\n')}\n`;
+
+/** Unlike Git, Docker matches a pattern in subfolders only if it begins with `**`. */
+const DOCKERIGNORE = `${['.git', ...IGNORED.map((pattern) => `**/${pattern}`)].join('\n')}\n`;
+
 const TSCONFIG = `{
   "compilerOptions": {
     "target": "es2023",
@@ -86,7 +117,7 @@ const TSCONFIG = `{
 /** Returns the npm scripts. They use `exec`, so that the worker receives the signals sent to npm. */
 const scripts = (isTypeScript: boolean): Readonly<Record<string, string>> => ({
   worker: 'exec celeriac worker -l info',
-  dev: 'exec celeriac worker -l debug --reload',
+  dev: 'exec celeriac dev',
   test: isTypeScript ? 'node --import tsx --test tasks.test.ts' : 'node --test tasks.test.mjs',
 });
 

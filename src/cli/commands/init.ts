@@ -7,7 +7,14 @@ import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
-import { serializeManifest, projectFiles, withScripts, type Manifest, type ProjectInfo } from '../base/new-project.ts';
+import {
+  COMPOSE_FILES,
+  serializeManifest,
+  projectFiles,
+  withScripts,
+  type Manifest,
+  type ProjectInfo,
+} from '../base/new-project.ts';
 import { print } from '../base/printing.ts';
 
 interface InitFlags {
@@ -16,7 +23,9 @@ interface InitFlags {
 
 export function initCommand(): Command {
   return new Command('init')
-    .description('Write a small project: tasks, settings, a test, a Dockerfile. Does not change existing files.')
+    .description(
+      'Write a small project: tasks, settings, a test, files for Docker and Git. Does not change existing files.',
+    )
     .argument('[folder]', 'project folder', '.')
     .option('--js', 'in JavaScript (default: TypeScript, unless the folder has a project without it)')
     .addHelpText('after', '\nExample:\n  $ npx celeriac init shop\n')
@@ -30,7 +39,8 @@ export function initCommand(): Command {
           name: manifest?.name ?? (basename(projectDir) || 'app'),
           isTypeScript: js !== true && usesTypeScript(projectDir, manifest),
         };
-        writeFiles(projectDir, project);
+        const isCommonJs = withScripts(manifest ?? {}, project).manifest['type'] !== 'module';
+        writeFiles(projectDir, { ...project, isCommonJs });
         addScripts(projectDir, { text, manifest }, project);
         print(nextSteps(folder, projectDir, project));
       } catch (cause) {
@@ -70,11 +80,13 @@ function usesTypeScript(projectDir: string, manifest: Manifest | undefined): boo
 
 function writeFiles(projectDir: string, project: ProjectInfo): void {
   for (const [name, text] of projectFiles(project)) {
-    const file = join(projectDir, name);
-    const exists = existsSync(file);
+    // A new compose.yaml would take precedence over the project's Compose file with another name.
+    const names = name === 'compose.yaml' ? COMPOSE_FILES : [name];
+    const existing = names.find((each) => existsSync(join(projectDir, each)));
     // The "wx" flag prevents overwriting a file that another process has created since the check above.
-    if (!exists) writeFileSync(file, text, { flag: 'wx' });
-    print(`${exists ? 'kept   ' : 'written'} ${name}`);
+    if (existing === undefined) writeFileSync(join(projectDir, name), text, { flag: 'wx' });
+    const lacksEnv = name.endsWith('ignore') && !readFileSync(join(projectDir, name), 'utf8').includes('.env');
+    print(existing === undefined ? `written ${name}` : `kept    ${existing}${lacksEnv ? ': add .env to it' : ''}`);
   }
 }
 
@@ -115,7 +127,8 @@ function nextSteps(folder: string, projectDir: string, { isTypeScript }: Project
     ...(resolve(folder) === process.cwd() ? [] : [`cd ${folder}`]),
     ...(missing.length === 0 ? [] : [`npm install ${missing.join(' ')}`]),
     'npm test',
-    'npm run worker     # needs Redis at the address in settings.yaml',
+    'docker compose up -d redis     # or any Redis at the address in settings.yaml',
+    'npm run dev',
     "npx celeriac call tasks.add -a '[2, 2]' --wait",
   ];
   return `\nNext:\n${steps.map((step) => `  ${step}`).join('\n')}`;

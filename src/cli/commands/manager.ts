@@ -5,10 +5,11 @@ import { createLogger } from '../../log.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
 import { collectWhenIdle } from '../../util/system/idle-memory.ts';
 import { loadCommandApp } from '../base/app-option.ts';
-import { wholeNumber } from '../base/options.ts';
+import { port } from '../base/options.ts';
 import { examine } from '../doctor/examine.ts';
 import { levelOption, type Level } from '../process/daemon.ts';
 import { removeEarlyStop } from '../process/early-stop.ts';
+import { reportReady, waitForLocalRedis } from '../process/reload-child.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { signalled } from '../process/signalled.ts';
 
@@ -26,7 +27,7 @@ export function managerCommand(): Command {
       'Serve the console and the HTTP API, and record the history of tasks. The page /docs describes the API.',
     )
     .option('--host <address>', 'address to listen on', '127.0.0.1')
-    .option('--port <n>', 'port to listen on; 0: any free port', wholeNumber(0), 8000)
+    .option('--port <n>', 'port to listen on; 0: any free port', port, 8000)
     .option('--open-access', 'for development: no login; only on a loopback address')
     .addOption(levelOption('info'))
     .option('--log-format <format>', "json, or a format in Python's %-style")
@@ -51,6 +52,7 @@ export function managerCommand(): Command {
       if (app.config.celeriacCollectWhenIdle) collectWhenIdle();
       await app.loadTasks();
       for (const warning of await settingsWarnings(app)) logger.warn(warning);
+      await waitForLocalRedis(app.config);
       try {
         const server = await serve(new JobManager(app), {
           host: flags.host,
@@ -68,6 +70,7 @@ export function managerCommand(): Command {
           logger.warn('open access: anyone who can reach this address is an admin');
         const stopSignal = signalled('SIGTERM', 'SIGINT');
         removeEarlyStop();
+        reportReady();
         const sig = await stopSignal;
         logger.info(`job manager stops (${sig})`);
         await server.stop();

@@ -4,6 +4,7 @@ import { adoptCommand } from './adopt.ts';
 import { beatCommand } from './beat.ts';
 import { callCommand } from './call.ts';
 import { deadLetterCommand } from './dead-letter.ts';
+import { devCommand } from './dev.ts';
 import { doctorCommand } from './doctor.ts';
 import { eventsCommand } from './events.ts';
 import { graphCommand } from './graph.ts';
@@ -28,6 +29,7 @@ export function otherCommands(): Command[] {
     beatCommand(),
     managerCommand(),
     initCommand(),
+    devCommand(),
     adoptCommand(),
     jobsCommand(),
     callCommand(),

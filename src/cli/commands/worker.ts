@@ -46,7 +46,7 @@ function groups(): readonly (readonly [heading: string, options: readonly Option
           wholeNumber(0),
         ),
         new Option('--disable-prefetch', 'take a message only when a slot is free'),
-        new Option('--reload', 'for development: restart when a file of the app changes'),
+        new Option('--reload', 'for development: restart when a file that the app has loaded changes'),
       ],
     ],
     [

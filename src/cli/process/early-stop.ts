@@ -7,7 +7,7 @@ import { EX_OK } from '../base/exit-codes.ts';
 import { stopWithNpm } from './parent-watch.ts';
 
 /** The commands that run until they are stopped. */
-const SERVICES = ['worker', 'beat', 'manager'];
+const SERVICES = ['worker', 'beat', 'manager', 'dev'];
 
 const exitCleanly = (): void => process.exit(EX_OK);
 

@@ -1,96 +1,167 @@
 /**
- * Implements `--reload` for development. The worker runs as a child process. When a file of the app changes, the worker
- * is restarted with a warm shutdown: running tasks finish and the other messages are requeued. If the worker fails to
- * start, for example because of a syntax error, it is started again on the next change.
+ * Implements `worker --reload` and `dev`. Services run as child processes, and this process never loads the app. When a
+ * file that the app has loaded changes, they are restarted with a warm shutdown: running tasks finish and the other
+ * messages are requeued. If a service fails, for example because of a syntax error, it starts again on the next change.
  */
 import type { ChildProcess } from 'node:child_process';
-import { basename, dirname, extname, relative } from 'node:path';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, relative, resolve } from 'node:path';
+import { envFileReloader } from '../../config/env-file.ts';
+import { ConfigError } from '../../errors.ts';
+import { pause } from '../../util/async/sleep.ts';
+import { JOURNAL_VARIABLE } from '../../util/system/loaded-files.ts';
+import { EX_FAILURE, EX_OK } from '../base/exit-codes.ts';
+import { print, warn } from '../base/printing.ts';
 import { removeEarlyStop } from './early-stop.ts';
-import { EX_FAILURE } from '../base/exit-codes.ts';
-import { setTimeout } from '../../util/async/timers.ts';
+import { FollowedFiles } from './followed-files.ts';
+import { READY } from './reload-child.ts';
 import { respawn } from './respawn.ts';
-import { watchTree } from './watch-tree.ts';
+import { REPEATED_WITHIN_MS } from './signalled.ts';
+
+export interface Service {
+  readonly name: string;
+  /** The arguments of `celeriac`. @defaultValue those of this process */
+  readonly args?: readonly string[];
+}
 
 export interface ReloadOptions {
-  readonly directories: readonly string[];
-  readonly log: (message: string) => void;
+  /** Each service starts when the previous one is ready. They stop in reverse order. */
+  readonly services: readonly Service[];
+  /** The absolute path of `--env-file`, which is read again for each start. */
+  readonly envFile: string | undefined;
+  /** Called each time all services are ready. */
+  readonly onReady?: () => void;
 }
 
-const SOURCES = new Set(['.js', '.mjs', '.cjs', '.ts', '.mts', '.cts', '.json', '.yaml', '.yml']);
-/** Debounce delay for file changes, because editors write a file in several steps. */
-const DEBOUNCE_MS = 200;
+interface RunningService {
+  readonly child: ChildProcess;
+  /** Resolves to the exit code, or to the signal that ended the process. */
+  readonly exited: Promise<number | string>;
+  /** True once the service has been told to stop. */
+  isStopping: boolean;
+}
 
-/** Runs and restarts the worker until a signal stops this process. Resolves to the exit code. */
-export function runReloading({ directories, log }: ReloadOptions): Promise<number> {
-  return new Promise((resolve) => {
-    let child: ChildProcess | undefined;
-    let isStopping = false;
-    let isRestarting = false;
-    let debounceTimer: NodeJS.Timeout | undefined;
-    let watched: readonly (() => void)[] = [];
+const POLL_INTERVAL_MS = 200;
 
-    const finish = (code: number): void => {
-      clearTimeout(debounceTimer);
-      for (const stop of watched) stop();
-      resolve(code);
-    };
-    const start = (): void => {
-      isRestarting = false;
-      const started = startChild();
-      child = started;
-      started.once('exit', (code, signal) => {
-        child = undefined;
-        if (isStopping) finish(code ?? (signal === null ? 0 : EX_FAILURE));
-        else if (isRestarting) start();
-        else log(`reload: the worker exited with ${code ?? String(signal)}; it starts again when a file changes`);
-      });
-    };
-    const restart = (file: string): void => {
-      if (isStopping) return;
-      log(`reload: ${file} has changed, restarting the worker`);
-      if (child === undefined) start();
-      else if (!isRestarting) {
-        isRestarting = true;
-        child.kill('SIGTERM');
-      }
-    };
-    watched = directories.map((directory) =>
-      watchTree(
-        directory,
-        (path) => isProjectEntry(basename(path)),
-        (path) => {
-          if (!SOURCES.has(extname(path))) return;
-          clearTimeout(debounceTimer);
-          debounceTimer = setTimeout(() => restart(relative(directory, path)), DEBOUNCE_MS);
-        },
-      ),
-    );
-    for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT'] as const) {
-      process.on(signal, () => {
-        isStopping = true;
-        if (child === undefined) finish(0);
-        else child.kill(signal);
-      });
-    }
+/** Runs and restarts the services until a signal stops this process. Resolves to the exit code. */
+export async function runReloading(options: ReloadOptions): Promise<number> {
+  const folder = mkdtempSync(join(tmpdir(), 'celeriac-reload-'));
+  process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
+  return new Reloader(options, join(folder, 'journal')).run();
+}
+
+class Reloader {
+  readonly #options: ReloadOptions;
+  readonly #journal: string;
+  readonly #readVariables: () => NodeJS.ProcessEnv;
+  readonly #running: RunningService[] = [];
+  #isExiting = false;
+  #exitCode: number | undefined;
+  #hasHangup = false;
+  #hasRestarted = false;
+  #interruptedAt = -Infinity;
+
+  constructor(options: ReloadOptions, journal: string) {
+    this.#options = options;
+    this.#journal = journal;
+    this.#readVariables = options.envFile === undefined ? () => ({}) : envFileReloader(options.envFile, process.env);
+  }
+
+  async run(): Promise<number> {
+    for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT'] as const) process.on(signal, () => this.#exit(signal));
+    process.on('SIGHUP', () => (this.#hasHangup = true));
     removeEarlyStop();
-    process.on('SIGHUP', () => restart('SIGHUP: nothing'));
-    start();
-  });
-}
+    // `.env` is followed even without `--env-file`, because many apps read it themselves.
+    const settingsFiles = ['package.json', this.#options.envFile ?? '.env'].map((file) => resolve(file));
+    while (!this.#isExiting) {
+      const files = new FollowedFiles(this.#journal, settingsFiles);
+      this.#hasHangup = false;
+      this.#start(this.#options.services, files);
+      const reason = await this.#nextRestart(files);
+      if (reason !== undefined) print(`reload: ${reason}, restarting the worker`);
+      await this.#stopAll();
+      files.close();
+      this.#hasRestarted = true;
+    }
+    return this.#exitCode ?? EX_OK;
+  }
 
-export function directoryOf(file: string): string {
-  return dirname(file);
-}
+  /** Waits for a reason to restart. Resolves to undefined if this process is exiting instead. */
+  async #nextRestart(files: FollowedFiles): Promise<string | undefined> {
+    for (;;) {
+      await pause(POLL_INTERVAL_MS);
+      const file = await files.findChange();
+      if (this.#isExiting) return undefined;
+      if (this.#hasHangup) return 'received SIGHUP';
+      if (file !== undefined) return `${relative(process.cwd(), file)} has changed`;
+    }
+  }
 
-function startChild(): ChildProcess {
-  return respawn('reload', {
-    // Use a separate process group, so that the child receives Ctrl+C only once, forwarded by this process.
-    detached: true,
-    // The IPC channel lets the child detect that this process has died.
-    stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
-  });
-}
+  #start([service, ...later]: readonly Service[], files: FollowedFiles): void {
+    if (service === undefined) {
+      this.#options.onReady?.();
+      return;
+    }
+    const child = this.#spawn(service);
+    if (child === undefined) return;
+    const exited = new Promise<number | string>((done) => {
+      child.once('exit', (code, signal) => done(code ?? String(signal)));
+      child.once('error', (error) => done(error.message));
+    });
+    const running: RunningService = { child, exited, isStopping: false };
+    this.#running.push(running);
+    child.on('message', (message) => {
+      if (message === READY && !running.isStopping) this.#start(later, files);
+    });
+    void exited.then((status) => {
+      this.#running.splice(this.#running.indexOf(running), 1);
+      // If the first start found no app, the command line is wrong, and no change of a file would help.
+      if (!running.isStopping && !this.#hasRestarted && files.appFile === undefined) this.#isExiting = true;
+      if (this.#isExiting) this.#exitCode ??= typeof status === 'number' ? status : EX_FAILURE;
+      else if (!running.isStopping) {
+        files.followProject();
+        print(`reload: the ${service.name} exited with ${status}; it starts again when a file changes`);
+      }
+    });
+  }
 
-function isProjectEntry(name: string): boolean {
-  return name !== 'node_modules' && !name.startsWith('.');
+  /** Returns undefined if `--env-file` has become unreadable. */
+  #spawn({ args }: Service): ChildProcess | undefined {
+    try {
+      return respawn('reload', {
+        args,
+        env: { ...this.#readVariables(), [JOURNAL_VARIABLE]: this.#journal },
+        // Use a separate process group, so that the child receives Ctrl+C only once, forwarded by this process.
+        detached: true,
+        // The child reports over the IPC channel that it is ready, and detects by it that this process has died.
+        stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+      });
+    } catch (error) {
+      if (!(error instanceof ConfigError)) throw error;
+      warn(`Error: ${error.message}`);
+      return undefined;
+    }
+  }
+
+  async #stopAll(): Promise<void> {
+    for (const service of this.#running.toReversed()) {
+      if (!service.isStopping) service.child.kill('SIGTERM');
+      service.isStopping = true;
+      await service.exited;
+    }
+  }
+
+  /** Forwards the signal to the service that stops first, so that a second Ctrl+C still means a cold shutdown. */
+  #exit(signal: NodeJS.Signals): void {
+    if (signal === 'SIGINT') {
+      if (performance.now() - this.#interruptedAt < REPEATED_WITHIN_MS) return;
+      this.#interruptedAt = performance.now();
+    }
+    this.#isExiting = true;
+    const last = this.#running.at(-1);
+    if (last === undefined) return;
+    last.isStopping = true;
+    last.child.kill(signal);
+  }
 }

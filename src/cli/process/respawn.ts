@@ -13,17 +13,20 @@ export const respawnReason = process.env[VARIABLE] as RespawnReason | undefined;
 // Delete the variable, so that processes spawned by tasks do not inherit it.
 Reflect.deleteProperty(process.env, VARIABLE);
 
+interface RespawnOptions extends SpawnOptions {
+  /** The arguments of `celeriac`. @defaultValue those of this process */
+  readonly args?: readonly string[] | undefined;
+}
+
 export function respawn(
   purpose: RespawnReason,
-  { env, ...options }: SpawnOptions,
+  { args = process.argv.slice(2), env, ...options }: RespawnOptions,
   node = process.execPath,
 ): ChildProcess {
   // Drop `--env-file`. The new process already inherits the file's variables, and a relative path may resolve
   // differently after `--workdir`.
-  const args = process.argv
-    .slice(1)
-    .filter((word, at, all) => !/^--env-file(?:=|$)/u.test(word) && all[at - 1] !== '--env-file');
-  return spawn(node, [...process.execArgv, ...args], {
+  const kept = args.filter((word, at, all) => !/^--env-file(?:=|$)/u.test(word) && all[at - 1] !== '--env-file');
+  return spawn(node, [...process.execArgv, ...process.argv.slice(1, 2), ...kept], {
     ...options,
     env: { ...process.env, ...env, [VARIABLE]: purpose },
   });

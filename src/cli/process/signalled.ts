@@ -1,10 +1,11 @@
+/** Waits for a signal that stops a service. */
+import { setTimeout } from '../../util/async/timers.ts';
+
 /**
  * Repeated signals within this time are ignored. Under npm and npx, Ctrl+C arrives twice: once from the terminal, and
  * once forwarded by npm.
  */
-import { setTimeout } from '../../util/async/timers.ts';
-
-const REPEATED_WITHIN_MS = 1_000;
+export const REPEATED_WITHIN_MS = 1_000;
 
 /**
  * Resolves with the first of the given signals to arrive. After a short delay the handlers are removed, so a later

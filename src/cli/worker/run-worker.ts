@@ -31,7 +31,8 @@ import { dropPrivileges } from '../process/privileges.ts';
 import { pid1Warning } from '../process/pid1.ts';
 import { openProcessLog } from '../process/process-log.ts';
 import { saveOriginals, redirectToLog, type Originals } from '../../log/redirect.ts';
-import { directoryOf, runReloading } from '../process/reload.ts';
+import { runReloading } from '../process/reload.ts';
+import { reportReady, waitForLocalRedis } from '../process/reload-child.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { stopOnSignals } from '../process/shutdown.ts';
 import { respawnReason } from '../process/respawn.ts';
@@ -60,8 +61,14 @@ const METHODS: Readonly<Record<string, LogMethod>> = { WARNING: 'warn', FATAL: '
 export async function runWorker(extra: readonly string[], _parsed: WorkerFlags, command: Command): Promise<void> {
   // Read the options again, because environment variables may have filled in some of them after parsing.
   const flags = command.optsWithGlobals<WorkerFlags & GlobalOptions>();
+  if (flags.detach === true && (flags.reload === true || respawnReason === 'reload')) {
+    throw new CommandError(EX_USAGE, 'error: --reload and --detach cannot be used together');
+  }
+  if (flags.reload === true && respawnReason !== 'reload') {
+    process.exit(await runReloading({ services: [{ name: 'worker' }], envFile: flags.envFile }));
+  }
   const originals = saveOriginals();
-  const { app, file, source: appSource } = await loadCommandApp(command, settingsOf(flags, extra));
+  const { app, source: appSource } = await loadCommandApp(command, settingsOf(flags, extra));
   const { config } = app;
   const pool = poolOf(config.workerPool);
   const nodename = workerNodename(flags.hostname ?? null, hostname());
@@ -71,12 +78,7 @@ export async function runWorker(extra: readonly string[], _parsed: WorkerFlags, 
   const pidfile = expandPath(config.workerPidfile);
 
   if (flags.detach === true) {
-    if (flags.reload === true) throw new CommandError(EX_USAGE, 'error: --reload and --detach cannot be used together');
     if (await detach({ logfile, pidfile, executable: config.workerExecutable ?? undefined })) process.exit(EX_OK);
-  }
-  if (flags.reload === true && respawnReason !== 'reload') {
-    const directories = file === null ? [process.cwd()] : [directoryOf(file)];
-    process.exit(await runReloading({ directories, log: (message) => originals.stdout(`${message}\n`) }));
   }
 
   dropPrivileges({
@@ -92,6 +94,7 @@ export async function runWorker(extra: readonly string[], _parsed: WorkerFlags, 
   await loadTaskModules(app, source);
   // Log the warnings now, before a bad setting can abort the startup.
   for (const warning of await settingsWarnings(app)) logger.warn(warning);
+  await waitForLocalRedis(config);
   await serve({ app, source, flags, pool, nodename, logger, originals });
 }
 
@@ -154,7 +157,6 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
   });
   removeEarlyStop();
   shutDown = shutDownWarm;
-  stopWithParent();
   if (flags.purge === true || flags.discard === true) await purge(app, queues, originals);
   if (flags.quiet !== true) {
     const tasks = logger.isEnabled('debug') ? 'all' : logger.isEnabled('info') ? 'own' : 'none';
@@ -172,6 +174,7 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
     if (worker.isStopping) await failed;
     probes?.changed();
     logger.info(sentences.ready(nodename));
+    reportReady();
     beat?.start(shutDownWarm);
     // Use the same process title as Celery with setproctitle installed (platforms.set_mp_process_title).
     process.title = `[celeryd: ${nodename}:MainProcess] -active- (${process.argv.slice(2).join(' ')})`;
@@ -234,10 +237,4 @@ function logMethodFor(level: string): LogMethod {
   const method = METHODS[upper] ?? (upper.toLowerCase() as LogMethod);
   if (['debug', 'info', 'warn', 'error', 'critical'].includes(method)) return method;
   throw new CommandError(EX_FAILURE, `Error: worker_redirect_stdouts_level: unknown log level "${level}"`);
-}
-
-/** With `--reload`, stops the worker if its parent process dies, which closes the IPC channel. */
-function stopWithParent(): void {
-  if (respawnReason !== 'reload' || process.channel === undefined) return;
-  process.on('disconnect', () => process.kill(process.pid, 'SIGTERM'));
 }

@@ -62,15 +62,22 @@ export async function serve(
   server.timeout = IDLE_MS;
   serveUpgrades(server, app);
   await listen(server, host, port);
-  await api.start();
   const address = server.address() as AddressInfo;
+  const stopAll = (): Promise<void> => stop(server, () => api.closeStreams()).then(() => api.stop());
+  try {
+    await api.start();
+  } catch (error) {
+    // Report why the start failed, even if the cleanup fails too.
+    await stopAll().catch(() => undefined);
+    throw error;
+  }
   let stopping: Promise<void> | undefined;
   return {
     host,
     port: address.port,
     url: `http://${isIP(host) === 6 ? `[${host}]` : host}:${address.port}`,
     stop: () => {
-      stopping ??= stop(server, () => api.closeStreams()).then(() => api.stop());
+      stopping ??= stopAll();
       return stopping;
     },
   };

@@ -3,7 +3,15 @@ import { serializeManifest, projectFiles, withScripts } from '../../../../src/cl
 
 test('a project in JavaScript has no types and needs no compiler', () => {
   const files = projectFiles({ name: "Ada's shop", isTypeScript: false });
-  expect([...files.keys()]).toEqual(['tasks.mjs', 'tasks.test.mjs', 'settings.yaml', 'Dockerfile', '.dockerignore']);
+  expect([...files.keys()]).toEqual([
+    'tasks.mjs',
+    'tasks.test.mjs',
+    'settings.yaml',
+    'Dockerfile',
+    'compose.yaml',
+    '.dockerignore',
+    '.gitignore',
+  ]);
   expect(files.get('tasks.mjs')).toContain(String.raw`new Celeriac('Ada\'s shop')`);
   expect(files.get('tasks.mjs')).toContain('(x, y) => x + y');
 });

@@ -1,0 +1,60 @@
+/** `celeriac dev`: runs a worker and the console, and reloads both. Celery has no such command. */
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
+import { Command } from 'commander';
+import type { GlobalOptions } from '../base/app-option.ts';
+import { port } from '../base/options.ts';
+import { print } from '../base/printing.ts';
+import { runReloading } from '../process/reload.ts';
+
+interface DevFlags extends GlobalOptions {
+  readonly port?: number;
+}
+
+const HOST = '127.0.0.1';
+const DEFAULT_PORT = 8000;
+
+export function devCommand(): Command {
+  return new Command('dev')
+    .description('For development: run a worker with events and the console, and restart them when the app changes.')
+    .argument('[worker-options...]', 'options and settings of `worker`')
+    .allowUnknownOption()
+    .option('--port <n>', `port of the console on ${HOST} (default: ${DEFAULT_PORT}, or any free port)`, port)
+    .addHelpText('after', '\nExamples:\n  $ celeriac dev\n  $ celeriac -A ./tasks.mjs dev --port 8100 -Q mails\n')
+    .action(async (workerArgs: string[], _parsed: DevFlags, command: Command) => {
+      const flags = command.optsWithGlobals<DevFlags>();
+      // Choose the port once, so that the console keeps its address across restarts.
+      const consolePort = await (flags.port === undefined
+        ? freePort(DEFAULT_PORT).catch(() => freePort(0))
+        : freePort(flags.port));
+      const globals = globalArgs(command.parent);
+      const manager = ['manager', '--open-access', '--host', HOST, '--port', String(consolePort), '-l', 'error'];
+      process.exitCode = await runReloading({
+        // The console starts first and stops last, so that it records the events of every task.
+        services: [
+          { name: 'console', args: [...globals, ...manager] },
+          { name: 'worker', args: [...globals, 'worker', '-E', '-l', 'info', ...workerArgs] },
+        ],
+        envFile: flags.envFile,
+        onReady: () => print(`\nConsole: http://${HOST}:${consolePort}/`),
+      });
+    });
+}
+
+/** Returns the global options that were given on the command line, as arguments. */
+function globalArgs(program: Command | null): string[] {
+  return (program?.options ?? []).flatMap((option) => {
+    const name = option.attributeName();
+    if (program?.getOptionValueSource(name) !== 'cli') return [];
+    return option.required ? `${option.long}=${String(program.getOptionValue(name))}` : String(option.long);
+  });
+}
+
+/** Returns the port if it is free, or any free port for 0. Rejects with the error of `listen`. */
+async function freePort(wanted: number): Promise<number> {
+  const server = createServer().listen(wanted, HOST);
+  await once(server, 'listening');
+  const address = server.address() as AddressInfo;
+  await once(server.close(), 'close');
+  return address.port;
+}

@@ -1,0 +1,64 @@
+/** The side of a service that runs under `worker --reload` or `dev`. Elsewhere these functions do nothing. */
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { connect } from 'node:net';
+import { brokerSettings } from '../../broker/base/settings.ts';
+import type { Config } from '../../config/config.ts';
+import { pause } from '../../util/async/sleep.ts';
+import { COMPOSE_FILES } from '../base/new-project.ts';
+import { warn } from '../base/printing.ts';
+import { respawnReason } from './respawn.ts';
+
+/** The IPC message with which a service reports that it has started. */
+export const READY = 'celeriac:ready';
+
+const REDIS_PORT = 6379;
+const POLL_INTERVAL_MS = 250;
+
+const isReloaded = respawnReason === 'reload';
+
+/** Stops this process if its parent dies, which closes the IPC channel. */
+export function stopWithParent(): void {
+  if (!isReloaded) return;
+  const stop = (): boolean => process.kill(process.pid, 'SIGTERM');
+  if (process.connected) process.on('disconnect', stop);
+  else stop();
+}
+
+export function reportReady(): void {
+  // The callback receives the error if the parent has just died.
+  if (isReloaded) process.send?.(READY, undefined, undefined, () => undefined);
+}
+
+/**
+ * If the broker is on this machine and is not running, prints how to start it, and waits for it. All other connection
+ * errors are left to the service.
+ */
+export async function waitForLocalRedis(config: Config): Promise<void> {
+  if (!isReloaded) return;
+  const [server, ...others] = brokerSettings(config, 'read').target.servers;
+  if (others.length > 0 || server.socketPath !== null || server.sentinel !== null) return;
+  const { host, port } = server.address;
+  if (!['localhost', '127.0.0.1', '::1'].includes(host) || !(await isRefused(host, port))) return;
+  const docker =
+    port === REDIS_PORT && COMPOSE_FILES.some((file) => existsSync(file))
+      ? 'docker compose up -d redis'
+      : `docker run -d -p 127.0.0.1:${port}:${REDIS_PORT} redis:7`;
+  const native = port === REDIS_PORT ? 'redis-server' : `redis-server --port ${port}`;
+  warn(`Waiting for Redis on port ${port}. Start it in another terminal with "${docker}" or "${native}".`);
+  while (await isRefused(host, port)) await pause(POLL_INTERVAL_MS);
+}
+
+async function isRefused(host: string, port: number): Promise<boolean> {
+  const socket = connect({ host, port });
+  try {
+    await once(socket, 'connect');
+    return false;
+  } catch (error) {
+    // A name with several addresses fails with an AggregateError.
+    const errors: unknown[] = error instanceof AggregateError ? error.errors : [error];
+    return errors.some((each) => (each as NodeJS.ErrnoException).code === 'ECONNREFUSED');
+  } finally {
+    socket.destroy();
+  }
+}

@@ -1,0 +1,130 @@
+/** The development loop of a project that `celeriac init` wrote: what restarts it, and what does not. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { execFile } from 'node:child_process';
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { killLeftovers, launch, type RunningWorker } from '../../support/processes.ts';
+import { freePort, startServer, testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const root = join(import.meta.dirname, '..', '..', '..');
+const main = join(root, 'dist', 'cli', 'main.js');
+
+let server: TestRedis;
+let folder: string;
+let env: NodeJS.ProcessEnv;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'celeriac-dev-'));
+  mkdirSync(join(folder, 'node_modules'));
+  symlinkSync(root, join(folder, 'node_modules', 'celeriac'));
+  symlinkSync(join(root, 'node_modules', 'tsx'), join(folder, 'node_modules', 'tsx'));
+  useRedis(server.freshDb());
+});
+afterEach(async () => {
+  await killLeftovers();
+  rmSync(folder, { recursive: true });
+});
+afterAll(() => server.stop());
+
+function useRedis(url: string): void {
+  const others = Object.entries(process.env).filter(([name]) => !/^(?:CELER|REDIS)/u.test(name));
+  env = { ...Object.fromEntries(others), CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: url };
+}
+
+const write = (name: string, text: string): void => writeFileSync(join(folder, name), text);
+
+async function celeriac(...args: string[]): Promise<string> {
+  return (await promisify(execFile)(process.execPath, [main, ...args], { cwd: folder, env })).stdout.trim();
+}
+
+const start = (args: readonly string[], ready: RegExp): Promise<RunningWorker> =>
+  launch(process.execPath, [main, '--workdir', folder, ...args], env, ready);
+
+/** Makes a change, and returns the reasons of all restarts so far, once the worker is ready again. */
+async function restartsAfter(running: RunningWorker, change: () => unknown): Promise<string[]> {
+  const starts = (): number => running.output().split(' ready.').length;
+  const before = starts();
+  change();
+  await until('the worker is ready again', () => starts() > before);
+  return [...running.output().matchAll(/reload: (.*), restarting the worker/gu)].map(([, reason = '']) => reason);
+}
+
+test('dev says how to start Redis, and then serves a console that keeps its address and records tasks', async () => {
+  const port = await freePort();
+  useRedis(`redis://127.0.0.1:${port}/0`);
+  await celeriac('init');
+  write('price.ts', 'export const price: number = 1;');
+  appendFileSync(join(folder, 'tasks.ts'), "import { price } from './price.js';\napp.task('price', () => price);");
+  const dev = await start(['dev', '--port', '0', '--without-mingle'], /Redis.*\n/u);
+  expect(dev.output().trim().split('\n')).toEqual([expect.stringContaining(`"redis-server --port ${port}"`)]);
+
+  const redis = await startServer([], { port });
+  try {
+    const address = (): string | undefined => /\nConsole: (http:\/\/127\.0\.0\.1:\d+\/)\n$/u.exec(dev.output())?.[1];
+    await until('the address is printed last', address);
+    const url = address();
+    expect(await restartsAfter(dev, () => write('price.ts', 'export const price: number = 2;'))).toEqual([
+      'price.ts has changed',
+    ]);
+    await until('the same address is printed last', () => address() === url);
+    expect(await celeriac('-q', 'call', 'price', '--wait')).toBe('2');
+    await until('the console has the task', async () =>
+      (await (await fetch(`${url}api/v1/tasks`)).text()).includes('"price"'),
+    );
+    expect(await dev.stop()).toBe(0);
+    await expect(fetch(`${url}`)).rejects.toThrow('fetch failed');
+  } finally {
+    await redis.stop();
+  }
+}, 180_000);
+
+test('--reload follows what the app loads, also in a child process, and not what its tasks write', async () => {
+  await celeriac('init', '--js');
+  mkdirSync(join(folder, 'more'));
+  write('more/first.mjs', '');
+  write('late.cjs', 'exports.value = 1;');
+  write('rates.json', '1');
+  write('local.env', 'SHOP=old');
+  appendFileSync(
+    join(folder, 'tasks.mjs'),
+    `import { writeFileSync } from 'node:fs';
+    import rates from './rates.json' with { type: 'json' };
+    app.autodiscoverTasks(['./more'], { from: import.meta.filename });
+    app.task('report', async () => {
+      for (const file of ['report.json', 'more/report.json', 'report.mjs']) writeFileSync(file, '{}');
+      return [process.env.SHOP, rates, (await import('./late.cjs')).value].join();
+    });`,
+  );
+  const args = ['--env-file', join(folder, 'local.env'), 'worker', '--reload', '-l', 'info', '--without-mingle'];
+  const worker = await start([...args, '-P', 'prefork', '-c', '1'], / ready\./u);
+  expect(await celeriac('-q', 'call', 'report', '--wait')).toBe('old,1,1');
+
+  await restartsAfter(worker, () => write('late.cjs', 'exports.value = 2;'));
+  await restartsAfter(worker, () => write('more/second.mjs', ''));
+  await restartsAfter(worker, () => write('rates.json', '2'));
+  await restartsAfter(worker, () => appendFileSync(join(folder, 'settings.yaml'), 'task_track_started: true\n'));
+  await restartsAfter(worker, () => write('local.env', 'SHOP=new'));
+  expect(await celeriac('-q', 'call', 'report', '--wait')).toBe('new,2,2');
+  expect(await restartsAfter(worker, () => worker.child.kill('SIGHUP'))).toEqual([
+    ...['late.cjs', 'more/second.mjs', 'rates.json', 'settings.yaml', 'local.env'].map((file) => `${file} has changed`),
+    'received SIGHUP',
+  ]);
+  expect(await worker.stop()).toBe(0);
+}, 180_000);
+
+test('an app that cannot load starts when its missing module is written; a wrong -A ends the command', async () => {
+  await celeriac('init', '--js');
+  appendFileSync(join(folder, 'tasks.mjs'), "import './missing.mjs';");
+  const worker = await start(['worker', '--reload', '-l', 'info', '--without-mingle'], /starts again when/u);
+  expect(await restartsAfter(worker, () => write('missing.mjs', ''))).toEqual(['missing.mjs has changed']);
+  expect(await worker.stop()).toBe(0);
+
+  const wrong = await launch(process.execPath, [main, '-A', join(folder, 'no.mjs'), 'dev', '--port', '0'], env, null);
+  expect([await wrong.ended, wrong.output()]).toEqual([2, expect.stringMatching(/^Error: .*no such module.*\n$/u)]);
+}, 180_000);
