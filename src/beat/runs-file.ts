@@ -6,6 +6,7 @@
  */
 import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { fileErrorReason } from '../util/system/file-errors.ts';
 import { decodeText } from '../config/read-text.ts';
 import { ConfigError } from '../errors.ts';
 import type { Logger } from '../log.ts';
@@ -48,7 +49,7 @@ export class RunsFile {
         this.#warnOfPythonFile();
         return null;
       }
-      throw new ConfigError(`beat: cannot read ${this.#path}: ${(cause as Error).message}`, { cause });
+      throw new ConfigError(`beat: cannot read ${this.#path}: ${fileErrorReason(cause)}`, { cause });
     }
     if (bytes.length === 0) {
       // An empty file may have been created in advance to set its permissions, or left by a power failure.
@@ -82,7 +83,7 @@ export class RunsFile {
       this.#write(stored);
     } catch (cause) {
       throw new ConfigError(
-        `beat: cannot write ${this.#path} (-s, beat_schedule_filename): ${(cause as Error).message}`,
+        `beat: cannot write ${this.#path} (-s, beat_schedule_filename): ${fileErrorReason(cause)}`,
         { cause },
       );
     }
@@ -142,7 +143,7 @@ export class RunsFile {
     try {
       renameSync(this.#path, backupPath);
     } catch (cause) {
-      throw new ConfigError(`beat: ${this.#path} is damaged, and cannot be moved: ${(cause as Error).message}`, {
+      throw new ConfigError(`beat: ${this.#path} is damaged, and cannot be moved: ${fileErrorReason(cause)}`, {
         cause,
       });
     }

@@ -1,4 +1,5 @@
 /** Parses and runs a command line, prints any error, and exits the process. */
+import { fileErrorReason } from '../util/system/file-errors.ts';
 import { CeleriacError } from '../errors.ts';
 import { printableLines } from '../log/celery-log-lines.ts';
 import { moduleLoadError } from '../tasks/loader.ts';
@@ -32,21 +33,25 @@ function withoutEquals(arg: string): string {
 }
 
 async function fail(error: unknown): Promise<never> {
-  // Errors that the user can fix are printed without a stack trace.
-  const text =
-    error instanceof CommandError
-      ? error.message
-      : error instanceof CeleriacError
-        ? `Error: ${error.message}`
-        : (error as NodeJS.ErrnoException | null)?.syscall === 'uv_cwd'
-          ? 'Error: the working folder was deleted, perhaps by a deployment: start this command in another one'
-          : error instanceof Error
-            ? (error.stack ?? error.message)
-            : String(error);
+  const text = describe(error);
   const exitCode = error instanceof CommandError ? error.exitCode : EX_FAILURE;
   const thrown = moduleLoadError(error);
   const locations = thrown === undefined ? '' : userStackFrames(thrown);
   process.stderr.write(`${printableLines(text)}${printableLines(locations)}\n`);
   if (thrown instanceof SyntaxError && locations === '') await rethrowUncaught(thrown, exitCode);
   process.exit(exitCode);
+}
+
+/** Returns the text to print. Errors that the user can fix have no stack trace. */
+function describe(error: unknown): string {
+  if (error instanceof CommandError) return error.message;
+  if (error instanceof CeleriacError) return `Error: ${error.message}`;
+  if (!(error instanceof Error)) return String(error);
+  const { syscall, path } = error as NodeJS.ErrnoException;
+  if (syscall === 'uv_cwd') {
+    return 'Error: the working folder was deleted, perhaps by a deployment: start this command in another one';
+  }
+  if (syscall === undefined) return error.stack ?? error.message;
+  // The system has refused something, such as a path or a port.
+  return path === undefined ? `Error: ${error.message}` : `Error: cannot use ${path}: ${fileErrorReason(error)}`;
 }

@@ -4,6 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { Command } from 'commander';
+import { fileErrorReason } from '../util/system/file-errors.ts';
 import type { GlobalOptions } from './base/app-option.ts';
 import { CommandError, EX_OK, EX_USAGE } from './base/exit-codes.ts';
 import { hintFor } from './base/hints.ts';
@@ -74,7 +75,7 @@ function changeDirectory(folder: string | undefined): void {
   try {
     process.chdir(folder);
   } catch (cause) {
-    throw new CommandError(EX_USAGE, `Error: --workdir: cannot change to ${folder}: ${(cause as Error).message}`, {
+    throw new CommandError(EX_USAGE, `Error: --workdir: cannot change to ${folder}: ${fileErrorReason(cause)}`, {
       cause,
     });
   }

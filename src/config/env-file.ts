@@ -1,6 +1,7 @@
 /** Loads the file given with `--env-file`, and warns about a `.env` file that was not loaded. */
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
+import { fileErrorReason } from '../util/system/file-errors.ts';
 import { ConfigError } from '../errors.ts';
 import type { Environment } from './environment.ts';
 import { readText } from './read-text.ts';
@@ -52,6 +53,6 @@ function readEnvFile(file: string): [string, string][] {
     return Object.entries(parseEnv(readText(file)) as Record<string, string>);
   } catch (cause) {
     if (cause instanceof ConfigError) throw cause;
-    throw new ConfigError(`cannot read the variables in ${file}: ${(cause as Error).message}`, { cause });
+    throw new ConfigError(`cannot read the variables in ${file}: ${fileErrorReason(cause)}`, { cause });
   }
 }

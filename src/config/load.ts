@@ -12,7 +12,7 @@ import { ConfigError } from '../errors.ts';
 import { yaml } from '../util/packages.cjs';
 import { recordFile } from '../util/system/loaded-files.ts';
 import { prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
-import { readText } from './read-text.ts';
+import { readText, rejectUtf16 } from './read-text.ts';
 import { camelCase, SETTING_NAMES } from './table.ts';
 import { jsonHint } from './env-values.ts';
 import { parseLenientJson } from './lenient-json.ts';
@@ -288,6 +288,7 @@ function withPythonTags(tags: Tags): Tags {
 
 function requireModule(file: string): unknown {
   if (!prepareRequire(file)) throw new ConfigError(`cannot read the settings in ${file}: ${TYPESCRIPT_ADVICE}`);
+  rejectUtf16(file);
   return requireFrom(process.cwd())(file) as unknown;
 }
 

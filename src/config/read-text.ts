@@ -14,8 +14,7 @@ export function readText(file: string): string {
 
 /** Returns the decoded string, or the number of the first line that cannot be decoded. */
 export function decodeText(bytes: Buffer): string | { readonly invalidLine: number } {
-  const encoding =
-    bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : bytes[0] === 0xfe && bytes[1] === 0xff ? 'utf-16be' : 'utf-8';
+  const encoding = encodingOf(bytes);
   let text: string;
   try {
     // TextDecoder strips the byte order mark.
@@ -26,6 +25,30 @@ export function decodeText(bytes: Buffer): string | { readonly invalidLine: numb
   // UTF-16 without a byte order mark also decodes as valid UTF-8, so detect it by its NUL characters.
   const zero = text.indexOf('\0');
   return zero === -1 ? text.replace(/\r\n?/gu, '\n') : { invalidLine: lineOf(text, zero) };
+}
+
+/** Returns the encoding that the byte order mark names, or UTF-8 if there is none. */
+export function encodingOf([first, second]: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' {
+  if (first === 0xff && second === 0xfe) return 'utf-16le';
+  return first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8';
+}
+
+/**
+ * Explains why Node.js could not parse a module or package.json, if the reason is UTF-16, which Windows PowerShell writes.
+ *
+ * @throws ConfigError if the file is UTF-16.
+ */
+export function rejectUtf16(file: string): void {
+  let bytes: Buffer;
+  try {
+    bytes = readFileSync(file);
+  } catch {
+    // The caller reports its own error.
+    return;
+  }
+  if (encodingOf(bytes) !== 'utf-8' || bytes.subarray(0, 2).includes(0)) {
+    throw new ConfigError(`${file} is UTF-16, which Node.js does not read; save the file as UTF-8`);
+  }
 }
 
 function lineOf(text: string, at: number): number {

@@ -5,6 +5,7 @@
 
 import { closeSync, existsSync, fstatSync, openSync, renameSync, statSync, writeSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { fileErrorReason } from '../util/system/file-errors.ts';
 import { ConfigError } from '../errors.ts';
 
 const CHECK_INTERVAL_MS = 1_000;
@@ -49,7 +50,7 @@ export class WatchedFile {
     try {
       this.#descriptor = openSync(path, 'a');
     } catch (error) {
-      throw new ConfigError(`cannot write the log file "${path}": ${(error as Error).message}`, { cause: error });
+      throw new ConfigError(`cannot write the log file "${path}": ${fileErrorReason(error)}`, { cause: error });
     }
   }
 

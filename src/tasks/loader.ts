@@ -7,6 +7,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { rejectUtf16 } from '../config/read-text.ts';
 import { ConfigError } from '../errors.ts';
 import { recordFile, recordFolder } from '../util/system/loaded-files.ts';
 import { canImport, isTypeScript, prepareImport, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
@@ -41,6 +42,7 @@ export async function findApp(cwd: string): Promise<string | undefined> {
     // Strip the byte order mark that some Windows editors add, as Node.js and npm do.
     named = property(property(JSON.parse(text.replace(/^\uFEFF/u, '')), 'celeriac'), 'app');
   } catch (cause) {
+    rejectUtf16(manifest);
     throw new ConfigError(`${manifest} is not valid JSON: ${String(cause)}`, { cause });
   }
   if (typeof named === 'string') return named;
@@ -282,6 +284,7 @@ async function importFile(file: string): Promise<Record<string, unknown>> {
     await prepareImport(file);
     namespace = (await import(pathToFileURL(file).href)) as Record<string, unknown>;
   } catch (cause) {
+    rejectUtf16(file);
     if (cause instanceof Error) thrownByModules.add(cause);
     throw new ConfigError(`cannot load ${file}: ${describeLoadError(file, cause)}`, { cause });
   }

@@ -2,6 +2,7 @@
  * Collects the settings warnings that long-running commands log at startup. Some settings, such as routes, are normally
  * parsed on first use. They are parsed here so that mistakes are reported early.
  */
+import { totalmem } from 'node:os';
 import { ignoredQueueFields, readExchangeType } from '../broker/routing/read-queue.ts';
 import type { Celeriac } from '../client/app.ts';
 import { Routes } from '../client/routes.ts';
@@ -14,6 +15,7 @@ import { acceptSet } from '../protocol/serializers/serializers.ts';
 import { absentPythonModules } from '../client/task-modules.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { pythonTasks } from '../tasks/python-tasks.ts';
+import { memoryLimitWarning } from '../tasks/options/resource-limits.ts';
 import { parseRate } from '../tasks/context/rate.ts';
 
 interface Reader {
@@ -89,6 +91,10 @@ export async function settingsWarnings(app: Celeriac): Promise<string[]> {
       const stop = /[.?]$/u.test(what) ? '' : '.';
       warnings.add(`${settingWithOrigin(app.config, setting)}${what}${stop} Until this is fixed, ${impact}`);
     }
+  }
+  for (const { name, options } of app.registry) {
+    const warning = memoryLimitWarning(name, options.resourceLimits, totalmem());
+    if (warning !== undefined) warnings.add(warning);
   }
   return [...warnings, ...(await ignoredParts(app)), ...unloadedEnvFileWarnings(process.cwd(), process.env)];
 }

@@ -10,7 +10,7 @@ import { loadTaskModules, type AppSource } from '../client/app-source.ts';
 import type { Celeriac } from '../client/app.ts';
 import { ConfigError } from '../errors.ts';
 import { workerNodename } from '../protocol/nodename.ts';
-import { nearestName } from '../util/values/nearest.ts';
+import { nearestOption } from '../util/values/nearest.ts';
 import { flushTelemetry } from '../tasks/tracing/flush.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import type { PoolName } from './pool/create.ts';
@@ -103,7 +103,7 @@ function checkArguments(app: unknown, options: unknown): void {
     throw new ConfigError('startWorker: the options must be an object, such as { concurrency: 10 }');
   for (const name of Object.keys(options)) {
     if (OPTIONS.includes(name)) continue;
-    const nearest = nearestName(name, OPTIONS);
+    const nearest = nearestOption(name, OPTIONS);
     const hint = nearest === null ? `there are ${OPTIONS.join(', ')}` : `did you mean "${nearest}"?`;
     throw new ConfigError(`startWorker: unknown option "${name}"; ${hint}`);
   }

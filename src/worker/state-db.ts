@@ -7,6 +7,7 @@
  * clock used for revokes resets on reboot.
  */
 import { readFileSync } from 'node:fs';
+import { fileErrorReason } from '../util/system/file-errors.ts';
 import { ConfigError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import type { LimitedSet } from '../util/values/limited-set.ts';
@@ -45,7 +46,7 @@ export class StateDb {
     try {
       this.#write();
     } catch (cause) {
-      throw new ConfigError(`--statedb: cannot write ${this.#path}: ${(cause as Error).message}`, { cause });
+      throw new ConfigError(`--statedb: cannot write ${this.#path}: ${fileErrorReason(cause)}`, { cause });
     }
     this.#timer = setInterval(() => this.#save(), SAVE_INTERVAL_MS);
     this.#timer.unref();
@@ -63,7 +64,7 @@ export class StateDb {
       text = readFileSync(this.#path, 'utf8');
     } catch (cause) {
       if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return [];
-      throw new ConfigError(`--statedb: cannot read ${this.#path}: ${(cause as Error).message}`, { cause });
+      throw new ConfigError(`--statedb: cannot read ${this.#path}: ${fileErrorReason(cause)}`, { cause });
     }
     if (text.trim() === '') return [];
     const state = parse(text);

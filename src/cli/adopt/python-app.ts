@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { SETTING_NAMES } from '../../config/table.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
@@ -81,7 +82,7 @@ export function inspectPythonApp(app: string, python = defaultPython()): PythonA
   if (error !== undefined && status === null && signal === null) {
     throw new CommandError(
       EX_USAGE,
-      `Error: cannot run ${python} (${error.message}). Name the app's Python with --python`,
+      `Error: cannot run ${python} (${fileErrorReason(error)}). Name the app's Python with --python`,
     );
   }
   const lastLine = stdout.trimEnd().split('\n').at(-1) ?? '';

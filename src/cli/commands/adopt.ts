@@ -3,6 +3,7 @@
  * command.
  */
 import { Command } from 'commander';
+import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { AdoptedFolder } from '../adopt/folder.ts';
 import { inspectPythonApp, type PythonTask } from '../adopt/python-app.ts';
@@ -37,7 +38,7 @@ export function adoptCommand(): Command {
         else write(folder, adoption, moved);
       } catch (cause) {
         if (!(cause instanceof Error && 'syscall' in cause)) throw cause;
-        throw new CommandError(EX_CANTCREAT, `Error: --out ${out}: ${cause.message}`, { cause });
+        throw new CommandError(EX_CANTCREAT, `Error: --out ${out}: ${fileErrorReason(cause)}`, { cause });
       }
     });
 }

@@ -6,6 +6,7 @@
  */
 import { Command, Option } from 'commander';
 import { readFileSync } from 'node:fs';
+import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { signature } from '../../canvas/canvas.ts';
 import { canvasGraph, canvasTree } from '../../canvas/graph.ts';
 import { decodeText } from '../../config/read-text.ts';
@@ -66,11 +67,11 @@ function readInput(file: string): string {
   try {
     bytes = readFileSync(file === '-' ? 0 : file);
   } catch (cause) {
-    throw new CommandError(EX_FAILURE, `Error: cannot read ${file}: ${String(cause)}`, { cause });
+    throw new CommandError(EX_FAILURE, `Error: cannot read ${file}: ${fileErrorReason(cause)}`, { cause });
   }
   const text = decodeText(bytes);
   if (typeof text === 'string') return text;
-  throw new CommandError(EX_FAILURE, `Error: ${file}, line ${text.invalidLine}: invalid UTF-8`);
+  throw new CommandError(EX_FAILURE, `Error: ${file}, line ${text.invalidLine}: this is not valid UTF-8; save the file as UTF-8`);
 }
 
 function formatOption(): Option {

@@ -6,6 +6,9 @@ import { createRequire } from 'node:module';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
+import { rejectUtf16 } from '../../config/read-text.ts';
+import { ConfigError } from '../../errors.ts';
+import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
 import {
   COMPOSE_FILES,
@@ -44,10 +47,9 @@ export function initCommand(): Command {
         addScripts(projectDir, { text, manifest }, project);
         print(nextSteps(folder, projectDir, project));
       } catch (cause) {
-        if (cause instanceof CommandError) throw cause;
-        throw new CommandError(EX_CANTCREAT, `Error: ${cause instanceof Error ? cause.message : String(cause)}`, {
-          cause,
-        });
+        if (cause instanceof CommandError || cause instanceof ConfigError) throw cause;
+        const { path = projectDir } = cause as NodeJS.ErrnoException;
+        throw new CommandError(EX_CANTCREAT, `Error: cannot write ${path}: ${fileErrorReason(cause)}`, { cause });
       }
     });
 }
@@ -62,6 +64,7 @@ function readManifest(projectDir: string, text: string | undefined): Manifest | 
     // Strip the byte order mark that Windows editors may add. Node.js and npm ignore it too.
     return text === undefined ? undefined : (JSON.parse(text.replace(/^\uFEFF/u, '')) as Manifest);
   } catch (cause) {
+    rejectUtf16(join(projectDir, 'package.json'));
     throw new CommandError(
       EX_CANTCREAT,
       `Error: ${join(projectDir, 'package.json')} is not valid JSON: ${String(cause)}`,

@@ -4,13 +4,15 @@
  */
 import { Command } from 'commander';
 import { once } from 'node:events';
+import { createReadStream, type ReadStream } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
-import { createInterface } from 'node:readline';
+import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { InputError } from '../../errors.ts';
 import { positionOf, type ArchivePosition, type JobArchive } from '../../manager/archive.ts';
 import type { GlobalOptions } from '../base/app-option.ts';
-import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
+import { CommandError, EX_CANTCREAT, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { pluralize, print, warn } from '../base/printing.ts';
+import { textLines } from '../base/text-lines.ts';
 import { withJobs } from './with-jobs.ts';
 
 const PROGRESS_INTERVAL_MS = 1000;
@@ -29,7 +31,7 @@ export function exportCommand(): Command {
       '\nExamples:\n  $ celeriac jobs export -o jobs.jsonl\n  $ celeriac jobs export | gzip > jobs.jsonl.gz\n',
     )
     .action(async ({ output }: { readonly output?: string }, command: Command) => {
-      const file = output === undefined ? null : await open(output, 'a+', 0o600);
+      const file = output === undefined ? null : await openOutput(output);
       try {
         const after = file === null ? undefined : await resumePosition(file);
         const reportProgress = progress(command);
@@ -62,18 +64,16 @@ export function importCommand(): Command {
       '\nExamples:\n  $ celeriac jobs import jobs.jsonl\n  $ gunzip -c jobs.jsonl.gz | celeriac jobs import\n',
     )
     .action(async (path: string | undefined, _flags: unknown, command: Command) => {
-      const file = path === undefined ? null : await open(path);
-      const input = file === null ? process.stdin : file.createReadStream();
+      const input = path === undefined ? process.stdin : await openInput(path);
       const counts = { new: 0, known: 0, bad: 0 };
       const reportProgress = progress(command);
       await withJobs(command, async (manager) => {
         const archive = await manager.archive();
         let [batch, number]: [Promise<void>[], number] = [[], 0];
-        for await (const line of createInterface({ input, crlfDelay: Infinity })) {
+        for await (const line of textLines(input, path ?? 'the input')) {
           number += 1;
-          if (line.trim() === '') continue;
-          // Strip the byte order mark that Windows editors may add before the first line.
-          batch.push(addLine(archive, line.replace(/^\uFEFF/u, ''), number, counts));
+          if (line?.trim() === '') continue;
+          batch.push(addLine(archive, line, number, counts));
           if (batch.length < IMPORT_BATCH_SIZE) continue;
           await Promise.all(batch);
           batch = [];
@@ -86,13 +86,34 @@ export function importCommand(): Command {
     });
 }
 
+async function openOutput(path: string): Promise<FileHandle> {
+  try {
+    return await open(path, 'a+', 0o600);
+  } catch (cause) {
+    throw new CommandError(EX_CANTCREAT, `Error: cannot write ${path}: ${fileErrorReason(cause)}`, { cause });
+  }
+}
+
+/** Opens the file and waits for its first bytes, because opening succeeds for a folder too. */
+async function openInput(path: string): Promise<ReadStream> {
+  const stream = createReadStream(path);
+  try {
+    await once(stream, 'readable');
+    return stream;
+  } catch (cause) {
+    throw new CommandError(EX_FAILURE, `Error: cannot read ${path}: ${fileErrorReason(cause)}`, { cause });
+  }
+}
+
+/** @param line - null if the line could not be decoded. */
 async function addLine(
   archive: JobArchive,
-  line: string,
+  line: string | null,
   number: number,
   counts: { new: number; known: number; bad: number },
 ): Promise<void> {
   try {
+    if (line === null) throw new InputError('this is not valid UTF-8; save the file as UTF-8', []);
     counts[(await archive.add(line)) ? 'new' : 'known'] += 1;
   } catch (error) {
     if (!(error instanceof InputError)) throw error;

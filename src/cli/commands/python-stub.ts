@@ -5,6 +5,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
+import { fileErrorReason } from '../../util/system/file-errors.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { loadCommandApp } from '../base/app-option.ts';
@@ -104,10 +105,7 @@ function write(file: string, text: string): void {
   } catch (cause) {
     throw new CommandError(
       EX_CANTCREAT,
-      `Error: -o ${file}: ${cause instanceof Error ? cause.message : String(cause)}`,
-      {
-        cause,
-      },
+      `Error: cannot write ${file}: ${fileErrorReason(cause)}`, { cause }
     );
   }
 }

@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
+import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { CommandError, EX_CANTCREAT, EX_FAILURE } from '../base/exit-codes.ts';
 import { NPM_VARIABLES } from './parent-watch.ts';
 import { assertPidfileAvailable } from './pidfile.ts';
@@ -40,7 +41,7 @@ export async function detach(options: DetachOptions): Promise<boolean> {
   } catch (cause) {
     throw new CommandError(
       EX_FAILURE,
-      `Error: cannot start ${options.executable ?? process.execPath}: ${(cause as Error).message}`,
+      `Error: cannot start ${options.executable ?? process.execPath}: ${fileErrorReason(cause)}`,
       { cause },
     );
   } finally {
@@ -56,7 +57,7 @@ function openLog(path: string | undefined): number {
   } catch (cause) {
     throw new CommandError(
       EX_CANTCREAT,
-      `Error: cannot write the log file ${String(path)}: ${(cause as Error).message}`,
+      `Error: cannot write the log file ${String(path)}: ${fileErrorReason(cause)}`,
       { cause },
     );
   }

@@ -6,6 +6,7 @@
  */
 import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { resolveSymlinks, isSpecial } from '../../util/system/replace-file.ts';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
 
@@ -89,7 +90,7 @@ function readPid(path: string): number | 'broken' | null {
     text = readFileSync(path, 'utf8');
   } catch (error) {
     if (codeOf(error) === 'ENOENT') return null;
-    throw new CommandError(EX_CANTCREAT, `ERROR: cannot read the pidfile ${path}: ${(error as Error).message}`);
+    throw new CommandError(EX_CANTCREAT, `ERROR: cannot read the pidfile ${path}: ${fileErrorReason(error)}`);
   }
   // A missing trailing newline means that the file was only partially written.
   const [, digits] = /^\s*(\d+)\s*\n/u.exec(text) ?? [];
@@ -126,7 +127,7 @@ function write(path: string, pid: number): void {
 }
 
 function unwritable(path: string, cause: unknown): CommandError {
-  const reason = codeOf(cause) === 'EEXIST' ? 'another process created it at the same time' : (cause as Error).message;
+  const reason = codeOf(cause) === 'EEXIST' ? 'another process created it at the same time' : fileErrorReason(cause);
   return new CommandError(EX_CANTCREAT, `ERROR: cannot write the pidfile ${path}: ${reason}`, { cause });
 }
 

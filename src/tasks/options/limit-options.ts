@@ -6,7 +6,7 @@
 import { ConfigError } from '../../errors.ts';
 import type { LimitConfig } from '../../limits/limit-config.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import { nearestName } from '../../util/values/nearest.ts';
+import { nearestOption } from '../../util/values/nearest.ts';
 import { isKeyNames, type KeyNames } from '../arguments/argument-key.ts';
 import { readRate, invalidRateMessage } from '../context/rate.ts';
 
@@ -85,7 +85,7 @@ function checkOptions(
     throw new ConfigError(`${where} must be an object such as { concurrency: 5, by: 'tenant_id' }`);
   for (const option of Object.keys(limits)) {
     if (known.includes(option)) continue;
-    const nearest = nearestName(option, known);
+    const nearest = nearestOption(option, known);
     const hint = nearest === null ? `known are ${known.join(', ')}` : `did you mean "${nearest}"?`;
     throw new ConfigError(`${where}: unknown option "${option}" (${hint})`);
   }

@@ -6,7 +6,7 @@
  * worker and the client then fall back to the setting.
  */
 import { ConfigError } from '../../errors.ts';
-import { nearestName } from '../../util/values/nearest.ts';
+import { nearestOption } from '../../util/values/nearest.ts';
 import { isBreakerOptions, type CircuitBreakerOptions } from '../context/breaker.ts';
 import { isCacheOptions, type CacheOptions } from '../context/caching.ts';
 import { type TaskContext } from '../context/context.ts';
@@ -265,6 +265,17 @@ const errors: Validator = {
 };
 
 /** The validator of each option. The `Record` type makes the compiler require one for every key of TaskOptions. */
+/** Names that users expect for an option, and that are too different from it to be found by their spelling. */
+const SYNONYMS = new Map<string, keyof TaskOptions>([
+  ['memory', 'resourceLimits'],
+  ['memoryLimit', 'resourceLimits'],
+  ['maxMemory', 'resourceLimits'],
+  ['onError', 'onFailure'],
+  ['retry', 'maxRetries'],
+  ['retryOn', 'autoretryFor'],
+  ['schema', 'args'],
+]);
+
 const validators: Readonly<Record<keyof TaskOptions, Validator>> = {
   bind: flag,
   args: { expected: 'a zod object (3.24 or later) or any other Standard Schema', fits: isStandardSchema },
@@ -362,7 +373,7 @@ export function resolveTaskOptions(taskName: string, options: unknown): Resolved
   const given: Record<string, unknown> = {};
   for (const [option, value] of Object.entries(options)) {
     if (!Object.hasOwn(validators, option)) {
-      const nearest = nearestName(option, Object.keys(validators));
+      const nearest = SYNONYMS.get(option) ?? nearestOption(option, Object.keys(validators));
       const hint = bullmqHint(option, 'task') || (nearest === null ? '' : ` (did you mean "${nearest}"?)`);
       throw new ConfigError(`task "${taskName}": unknown option "${option}"${hint}`);
     }

@@ -28,3 +28,14 @@ export function isResourceLimits(value: unknown): value is ResourceLimits {
     ([name, limit]) => name === 'memory' && (limit === undefined || parseMemory(limit) !== null),
   );
 }
+
+/** A limit this many times the machine's memory is taken for a mistake, rather than for a limit meant for other machines. */
+const IMPLAUSIBLE_FACTOR = 4;
+
+/** Returns a warning if the memory limit can never be reached, which usually means that it was given in KiB or bytes. */
+export function memoryLimitWarning(taskName: string, limits: ResourceLimits | undefined, machineBytes: number): string | undefined {
+  const mebibytes = parseMemory(limits?.memory);
+  const machine = Math.round(machineBytes / 2 ** 20);
+  if (mebibytes === null || mebibytes <= machine * IMPLAUSIBLE_FACTOR) return undefined;
+  return `task "${taskName}": resourceLimits.memory is ${mebibytes} MiB, but this machine has ${machine} MiB. A number counts in MiB; to name a unit, write a string such as '512MB'`;
+}

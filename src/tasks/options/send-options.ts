@@ -4,7 +4,7 @@
  * 5.6.3.
  */
 import { setOwn } from '../../protocol/values/own-property.ts';
-import { nearestName } from '../../util/values/nearest.ts';
+import { nearestOption } from '../../util/values/nearest.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
 import { bullmqHint } from './bullmq-names.ts';
 
@@ -172,7 +172,7 @@ function unknownOption(name: string): TypeError {
   // The key '0' means that an array was passed, as in Python's `apply_async([2, 2])`.
   if (name === '0')
     return new TypeError('arguments and options are one object, such as { args: [2, 2], countdown: 10 }');
-  const nearest = names.get(name) ?? nearestName(name, OWN_NAMES);
+  const nearest = names.get(name) ?? nearestOption(name, OWN_NAMES);
   const hint = bullmqHint(name, 'call') || (nearest === null ? '' : ` (did you mean "${nearest}"?)`);
   return new TypeError(`unknown option "${name}"${hint}`);
 }

@@ -1,7 +1,7 @@
 /** The `unique` option of a task, which allows only one waiting or running task per key across all workers. */
 import { ConfigError } from '../../errors.ts';
 import type { OnDuplicate } from '../../limits/unique/scripts.ts';
-import { nearestName } from '../../util/values/nearest.ts';
+import { nearestOption } from '../../util/values/nearest.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { isKeyNames, type KeyNames } from '../arguments/argument-key.ts';
 
@@ -38,7 +38,7 @@ export function checkUnique(where: string, unique: unknown, ignoresResult: boole
   if (!isObjectNotArray(unique)) return fail(" must be an object such as { by: 'order_id' }");
   for (const option of Object.keys(unique)) {
     if (OPTIONS.includes(option)) continue;
-    const nearest = nearestName(option, OPTIONS);
+    const nearest = nearestOption(option, OPTIONS);
     fail(
       ` has no option "${option}" (${nearest === null ? `known are ${OPTIONS.join(', ')}` : `did you mean "${nearest}"?`})`,
     );

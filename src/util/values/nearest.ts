@@ -15,6 +15,28 @@ export function nearestName(name: string, known: Iterable<string>): string | nul
   return best;
 }
 
+/**
+ * Like {@link nearestName}, but also finds an option of which the name has a word too many or too few, such as
+ * `cacheResult` for `cache`, or `retries` for `maxRetries`. Returns null if several options fit equally well.
+ */
+export function nearestOption(name: string, known: readonly string[]): string | null {
+  const given = wordsOf(name);
+  const contains = (all: readonly string[], part: readonly string[]): boolean => part.every((word) => all.includes(word));
+  const only = (names: readonly string[]): string | undefined => (names.length === 1 ? names[0] : undefined);
+  const shorter = known.filter((option) => contains(given, wordsOf(option)));
+  const mostWords = Math.max(...shorter.map((option) => wordsOf(option).length));
+  return (
+    (isTypoOf(name, known) ? nearestName(name, known) : null) ??
+    only(shorter.filter((option) => wordsOf(option).length === mostWords)) ??
+    only(known.filter((option) => contains(wordsOf(option), given))) ??
+    nearestName(name, known)
+  );
+}
+
+function wordsOf(name: string): string[] {
+  return name.split(/_|(?=[A-Z])/u).map((word) => word.toLowerCase());
+}
+
 /** Returns true if `name` is within two edits of a known name. */
 export function isTypoOf(name: string, known: readonly string[]): boolean {
   return known.some((candidate) => Math.abs(candidate.length - name.length) <= 2 && editDistance(name, candidate) <= 2);

@@ -333,7 +333,7 @@ describe('file', () => {
 
   test('a file that cannot be written is refused at once', () => {
     expect(() => createLogger({ file: '/nonexistent/dir/w.log' })).toThrow(
-      /cannot write the log file "\/nonexistent\/dir\/w.log": ENOENT/,
+      /cannot write the log file "\/nonexistent\/dir\/w.log": the folder \/nonexistent\/dir does not exist/,
     );
   });
 });

@@ -82,5 +82,5 @@ test('a file that cannot be written is told of before the worker starts', () => 
   const path = join(folder, 'no-such-folder', 'state');
   const start = (): void => new StateDb(path, revokes(), keepingLogger()).start();
   expect(start).toThrow(ConfigError);
-  expect(start).toThrow(`--statedb: cannot write ${path}: ENOENT`);
+  expect(start).toThrow(`--statedb: cannot write ${path}: the folder `);
 });

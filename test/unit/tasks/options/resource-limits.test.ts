@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { parseMemory } from '../../../../src/tasks/options/resource-limits.ts';
+import { memoryLimitWarning, parseMemory } from '../../../../src/tasks/options/resource-limits.ts';
 import { resolveTaskOptions } from '../../../../src/tasks/options/options.ts';
 
 test.each([
@@ -21,4 +21,10 @@ test.each([{ memory: 'many' }, { cpu: 1 }, 5, null])('%j is refused as resourceL
   expect(() => resolveTaskOptions('t', { resourceLimits })).toThrow(
     'task "t": the option resourceLimits must be { memory } in MiB',
   );
+});
+
+test('a memory limit far above the memory of the machine gets a warning that names the unit', () => {
+  const warningFor = (memory: number | string) => memoryLimitWarning('resize', { memory }, 8 * 2 ** 30);
+  expect(warningFor(512_000)).toMatch(/^task "resize": .* 512000 MiB, but this machine has 8192 MiB\. A number counts in MiB/u);
+  expect([warningFor(512), warningFor('16GB')]).toEqual([undefined, undefined]);
 });
