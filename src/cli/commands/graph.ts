@@ -71,7 +71,10 @@ function readInput(file: string): string {
   }
   const text = decodeText(bytes);
   if (typeof text === 'string') return text;
-  throw new CommandError(EX_FAILURE, `Error: ${file}, line ${text.invalidLine}: this is not valid UTF-8; save the file as UTF-8`);
+  throw new CommandError(
+    EX_FAILURE,
+    `Error: ${file}, line ${text.invalidLine}: this is not valid UTF-8; save the file as UTF-8`,
+  );
 }
 
 function formatOption(): Option {

@@ -103,9 +103,6 @@ function write(file: string, text: string): void {
   try {
     writeFileSync(file, text);
   } catch (cause) {
-    throw new CommandError(
-      EX_CANTCREAT,
-      `Error: cannot write ${file}: ${fileErrorReason(cause)}`, { cause }
-    );
+    throw new CommandError(EX_CANTCREAT, `Error: cannot write ${file}: ${fileErrorReason(cause)}`, { cause });
   }
 }

@@ -33,7 +33,11 @@ export function isResourceLimits(value: unknown): value is ResourceLimits {
 const IMPLAUSIBLE_FACTOR = 4;
 
 /** Returns a warning if the memory limit can never be reached, which usually means that it was given in KiB or bytes. */
-export function memoryLimitWarning(taskName: string, limits: ResourceLimits | undefined, machineBytes: number): string | undefined {
+export function memoryLimitWarning(
+  taskName: string,
+  limits: ResourceLimits | undefined,
+  machineBytes: number,
+): string | undefined {
   const mebibytes = parseMemory(limits?.memory);
   const machine = Math.round(machineBytes / 2 ** 20);
   if (mebibytes === null || mebibytes <= machine * IMPLAUSIBLE_FACTOR) return undefined;

@@ -21,7 +21,8 @@ export function nearestName(name: string, known: Iterable<string>): string | nul
  */
 export function nearestOption(name: string, known: readonly string[]): string | null {
   const given = wordsOf(name);
-  const contains = (all: readonly string[], part: readonly string[]): boolean => part.every((word) => all.includes(word));
+  const contains = (all: readonly string[], part: readonly string[]): boolean =>
+    part.every((word) => all.includes(word));
   const only = (names: readonly string[]): string | undefined => (names.length === 1 ? names[0] : undefined);
   const shorter = known.filter((option) => contains(given, wordsOf(option)));
   const mostWords = Math.max(...shorter.map((option) => wordsOf(option).length));

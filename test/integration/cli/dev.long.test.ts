@@ -82,7 +82,7 @@ test('dev says how to start Redis, and then serves a console that keeps its addr
   } finally {
     await redis.stop();
   }
-}, 180_000);
+});
 
 test('--reload follows what the app loads, also in a child process, and not what its tasks write', async () => {
   await celeriac('init', '--js');
@@ -116,7 +116,7 @@ test('--reload follows what the app loads, also in a child process, and not what
     'received SIGHUP',
   ]);
   expect(await worker.stop()).toBe(0);
-}, 180_000);
+});
 
 test('an app that cannot load starts when its missing module is written; a wrong -A ends the command', async () => {
   await celeriac('init', '--js');
@@ -127,4 +127,4 @@ test('an app that cannot load starts when its missing module is written; a wrong
 
   const wrong = await launch(process.execPath, [main, '-A', join(folder, 'no.mjs'), 'dev', '--port', '0'], env, null);
   expect([await wrong.ended, wrong.output()]).toEqual([2, expect.stringMatching(/^Error: .*no such module.*\n$/u)]);
-}, 180_000);
+});

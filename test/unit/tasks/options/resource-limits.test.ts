@@ -25,6 +25,8 @@ test.each([{ memory: 'many' }, { cpu: 1 }, 5, null])('%j is refused as resourceL
 
 test('a memory limit far above the memory of the machine gets a warning that names the unit', () => {
   const warningFor = (memory: number | string) => memoryLimitWarning('resize', { memory }, 8 * 2 ** 30);
-  expect(warningFor(512_000)).toMatch(/^task "resize": .* 512000 MiB, but this machine has 8192 MiB\. A number counts in MiB/u);
+  expect(warningFor(512_000)).toMatch(
+    /^task "resize": .* 512000 MiB, but this machine has 8192 MiB\. A number counts in MiB/u,
+  );
   expect([warningFor(512), warningFor('16GB')]).toEqual([undefined, undefined]);
 });
