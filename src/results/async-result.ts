@@ -139,8 +139,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
   /**
    * Yields `[result, value]` for this task and, recursively, for all tasks that it sent.
    *
-   * @param options.intermediate - if false, throws IncompleteStreamError when a task has not finished. @defaultValue
-   * false
+   * @param options.intermediate - if false (the default), throws IncompleteStreamError when a task has not finished.
    */
   async *collect(
     options: GetOptions & { readonly intermediate?: boolean } = {},

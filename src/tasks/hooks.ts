@@ -44,7 +44,10 @@ export type Ending =
   | { readonly kind: 'retry' }
   /** A hook threw, and that failure has been stored. */
   | { readonly kind: 'hook-failure' }
-  /** The request is settled. `state` is used only if no other outcome was reported before. */
+  /**
+   * The worker has finished with the task, so `task_postrun` is due. `state` is used only if no other outcome was
+   * reported before.
+   */
   | { readonly kind: 'over'; readonly state: string };
 
 /** A serializable description of an error thrown by a hook. */
@@ -60,8 +63,8 @@ export interface HookFailure {
 const noHooks: TaskHooks = Object.freeze({});
 
 /**
- * Collects a task's hooks from its options, falling back to the methods of its class. @throws ConfigError if a class
- * member has a hook's name but is not a method.
+ * Collects a task's hooks from its options, falling back to the methods of its class.
+ * @throws ConfigError if a class member has a hook's name but is not a method.
  */
 export function collectHooks(taskName: string, options: TaskHooks, instance: object | null): TaskHooks {
   const hooks: Record<string, unknown> = {};
@@ -141,7 +144,10 @@ export async function runEndHooks(
   return null;
 }
 
-/** A hook or signal to call. A signal is labeled with the hook that it follows, and never throws. */
+/**
+ * A hook or Celery signal to call, with the hook name under which its error is reported. A signal never throws, and
+ * just borrows the name of the hook that it follows.
+ */
 type Call = readonly [hook: keyof TaskHooks, call: () => unknown];
 
 function callsAfter(hooks: TaskHooks, context: TaskContext, ending: Ending): Call[] {

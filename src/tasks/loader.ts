@@ -89,8 +89,8 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
     const choices = others.map(([name]) => `${module}:${name}`).join(' or ');
     throw new ConfigError(`-A ${spec}: ${file} exports several apps; choose one with -A ${choices}`);
   }
-  // If the module exports only tasks, use the app that they belong to. In Python, the imported app would be visible in
-  // the module.
+  // If the module exports only tasks, use the app that they belong to. Python needs no such step, because an app that a
+  // module imports is also an attribute of that module.
   const owners = new Set(
     Object.values(exports)
       .map((value) => property(value, 'app'))

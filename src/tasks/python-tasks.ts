@@ -1,7 +1,7 @@
 /**
- * The `celeriac_python_tasks` setting, which repeats the decorator options of Python tasks. When a Celery worker sends
- * the next task of a chain, it reads these options from the imported task. They are not in the message, so celeriac
- * needs the setting.
+ * The `celeriac_python_tasks` setting, which repeats the decorator options (such as `queue`) of Python tasks. When a
+ * Celery worker sends the next task of a chain, it reads these options from the imported task. They are not in the
+ * message, and celeriac cannot import Python, so it needs the setting.
  */
 import { camelCase } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';

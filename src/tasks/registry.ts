@@ -48,8 +48,8 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
   }
 
   /**
-   * Returns the sorted task names, as `inspect registered` shows them. @param options.builtins - include the built-in
-   * `celery.*` tasks.
+   * Returns the sorted task names, as `inspect registered` shows them.
+   * @param options.builtins - include the built-in `celery.*` tasks.
    */
   names(options: { readonly builtins?: boolean } = {}): string[] {
     const names = [...this.#definitions.keys()].sort();

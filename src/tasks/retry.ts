@@ -122,8 +122,8 @@ function canEncode(serializer: string, value: unknown): boolean {
 }
 
 /**
- * Returns the keyword arguments that mark the message as a job. They are hidden from the handler, so it cannot pass
- * them to `retry()` itself.
+ * Returns the keyword arguments that a job manager added to the message, such as `_job_metadata`, and that the handler
+ * does not declare. A retry must keep them, but the handler never sees them and so cannot pass them to `retry()`.
  */
 function jobKeywords(kwargs: Arguments['kwargs'], parameters: readonly Parameter[]): Arguments['kwargs'] {
   const seen = argumentsWithoutJob(kwargs, (name) => acceptsJobKeyword(name, parameters));

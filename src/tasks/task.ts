@@ -51,8 +51,8 @@ export interface TaskDefinition {
   /** Calls the handler with the arguments from `bind`, and returns its result or promise. */
   readonly run: (context: TaskContext, bound: Args) => unknown;
   /**
-   * Builds a `run` function that uses the cache and circuit breaker of the given options. @throws ConfigError if they
-   * are invalid for the task.
+   * Builds a `run` function that uses the cache and circuit breaker of the given options.
+   * @throws ConfigError if they are invalid for the task.
    */
   readonly runWith: (options: ResolvedTaskOptions) => TaskDefinition['run'];
 }
@@ -119,8 +119,8 @@ export function defineTask(
     const read = ([value]: Args): Kwargs => (isObjectNotArray(value) ? value : {});
     return Object.freeze({ ...shared, kind: 'schema', parameters, bind, ...runs({ names: keys, read }) });
   }
-  // If `run` is only a wrapper, as in DatabaseTask, read the parameters of the wrapped method and skip its first one
-  // (the session).
+  // In DatabaseTask, `run(...args)` only forwards to `execute(db, ...)`. Read the parameter names from that method
+  // instead, and skip its first one (the database session).
   const wrappedMethod: unknown = instance === null ? undefined : Reflect.get(instance, 'argumentsTakenBy');
   const signature =
     typeof wrappedMethod === 'function'

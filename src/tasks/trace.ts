@@ -71,8 +71,8 @@ async function endJobRun(context: TaskContext, outcome: SuccessOutcome): Promise
  * Calls a task's handler as a plain function, without hooks or an outcome. Its resources are still committed or rolled
  * back.
  *
- * @param withMiddleware - true if the call replaces a message, as for an item of `map` or an errback called in the
- * worker.
+ * @param withMiddleware - true if the call stands in for a task that would otherwise be sent as a message, such as an
+ * item of `celery.map` or an errback that the worker calls directly.
  */
 export async function callDirectly(
   definition: TaskDefinition,

@@ -137,7 +137,8 @@ class Recording {
       assertStorable: (_request, value) => void encodePayload(value, serializer),
       sendEvent: async (type, fields) => void this.events.push({ type, fields }),
       captureSend: ({ options, ...sent }) => {
-        // Every call sets `ignoreResult`. Omit it from the recording unless it is true.
+        // Sending a locally defined task always sets `ignoreResult`, usually to false. Omit it from the recorded
+        // options unless it is true.
         const { ignoreResult, ...others } = options;
         this.sent.push({ ...sent, options: ignoreResult === true ? options : others });
       },

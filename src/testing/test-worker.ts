@@ -102,8 +102,8 @@ async function untilIdle(
   const { state, rateLimits } = worker;
   const deadline = performance.now() + timeout * 1000;
   for (;;) {
-    // Count Redis first and the worker second. A message is removed from Redis only after the worker has it, so none is
-    // missed.
+    // Count the messages in Redis first, then those in the worker. A message leaves Redis only after the worker has it,
+    // so one that moves between the two counts is not missed.
     const { queued, arriving, held, limited, parked: later } = await places.countAll(queues);
     const now = queued + arriving + held + limited;
     const inWorker = state.reserved.length + state.starting.size + state.active.size + rateLimits.size;

@@ -166,8 +166,7 @@ export class Control {
    * Deletes the messages that are queued or waiting for a concurrency or rate limit. Chords and chains that depend on
    * them fail.
    *
-   * @param options.queues - the queues to purge.
-   * @defaultValue the app's queues
+   * @param options.queues - the queues to purge. By default, the app's queues.
    * @returns the number of deleted messages.
    */
   async purge(options: { readonly queues?: readonly string[] } = {}): Promise<number> {

@@ -1,6 +1,6 @@
 /**
- * Selects the arguments that form a task's key, such as a tenant or order id. Limits and other per-key features use
- * this key.
+ * Selects the arguments that form a task's key, such as a tenant or order id. The options `limits`, `unique` and
+ * `fairBy` treat calls with the same key as one group.
  *
  * A string names a parameter, whether it was passed by keyword or by position. A path such as `order.customer.id` reads
  * a nested value. A number is an index: `0` is the first argument, and `items.0` is the first item. A list of names
@@ -17,8 +17,8 @@ import { orderedNames, type Parameter } from './parameters.ts';
 export type KeyNames = string | number | readonly (string | number)[];
 
 /**
- * Explains why no key can be read from the arguments. `reason` continues the phrase "the message", as in "has no
- * argument tenant_id".
+ * Explains why a task's key (such as a tenant id) cannot be read from its arguments. `reason` completes a sentence that
+ * starts with "the message", such as "has no argument tenant_id".
  */
 export class BadKey {
   readonly reason: string;

@@ -57,8 +57,8 @@ export function compileBinding(
       } else if (takesKeywords) {
         setOwn(keywords, name, kwargs[name]);
       } else {
-        // Add a hint for minified code. Python's message alone is confusing, because the name is correct in the
-        // original source.
+        // A minifier renames parameters, so a keyword that matches the original source is rejected here. Python's
+        // message alone would be confusing, so add a hint.
         const hint = isMinified && name.length > 2 ? minifiedHint(parameters.map((one) => one.name)) : '';
         throw fail(`got an unexpected keyword argument '${name}'${hint}`);
       }

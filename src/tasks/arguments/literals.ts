@@ -1,7 +1,10 @@
 /** Reads a parameter's default value from the source code if it is a literal. No code is evaluated. */
 import type { AnyNode } from 'acorn';
 
-/** Parses a boolean or integer token from the regex-based parameter reader. Returns undefined for any other token. */
+/**
+ * Parses the source text of a default value if it is `true`, `false` or an integer. Returns undefined for anything
+ * else.
+ */
 export function literalOfWord(word: string): unknown {
   if (word === 'true' || word === 'false') return word === 'true';
   return /^-?\d+$/u.test(word) ? Number(word) : undefined;

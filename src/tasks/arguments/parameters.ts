@@ -65,8 +65,8 @@ export function readParameters(
   const bind = options.bind ?? false;
   const source = readSource(taskName, handler, options.params !== undefined);
   const context = bind ? source?.[0] : undefined;
-  // Skip the context parameter, unless it is a rest parameter, which receives both the context and the arguments, like
-  // `*args`.
+  // A bound handler's first parameter is the task context, not an argument, so skip it. Keep it if it is a rest
+  // parameter (`...args`), which receives both the context and the arguments.
   const own = source === null ? null : context !== undefined && !context.isRest ? source.slice(1) : source;
   const parameters =
     options.params === undefined
@@ -104,7 +104,8 @@ export function orderedNames(parameters: readonly Parameter[]): string[] {
 }
 
 /**
- * Returns true if the handler declares a keyword that jobs inject. A schema with unknown keys is assumed to accept only
+ * Returns true if the handler declares one of the keyword arguments that job managers add to a message, such as
+ * `resume_from` or `_job_metadata`. A schema with unknown keys (a parameter named '') is assumed to accept only
  * `resume_from`.
  */
 export function acceptsJobKeyword(keyword: string, parameters: readonly Parameter[]): boolean {
@@ -175,8 +176,8 @@ export function constructorParameters(target: Callable): readonly string[] | und
 const nativeCode = /\{\s*\[native code\]\s*\}\s*$/u;
 
 /**
- * Parses the parameters from the handler's source. If that fails, returns null when `mayFail` is set (`params` was
- * given), and throws otherwise.
+ * Parses the parameters from the handler's source. If that fails, returns null when `mayFail` is set (the user named
+ * the parameters in the `params` option), and throws otherwise.
  */
 function readSource(taskName: string, handler: Callable, mayFail: boolean): SourceParameter[] | null {
   const text = Function.prototype.toString.call(handler);

@@ -62,8 +62,8 @@ export function compileSchema(
   };
 
   /**
-   * If validating the named arguments failed, validates the single object instead. If both fail, the second error is
-   * reported, because it is more useful.
+   * A lone object argument is either the first argument or all arguments by name. `result` tested the first reading; if
+   * it failed, this tests the second. If both fail, the second error is reported, because it is more useful.
    */
   const orArgumentsObject = (result: SchemaResult<unknown>, argumentsObject: unknown): unknown => {
     if (result.issues === undefined) return result.value;

@@ -32,8 +32,8 @@ export function isBreakerOptions(value: unknown): boolean {
 }
 
 /**
- * Creates a circuit breaker. The name appears in errors. Example: `const llm = circuitBreaker('llm'); await llm.run(()
- * => fetch(...))`.
+ * Creates a circuit breaker. The name appears in errors. Example:
+ * `const llm = circuitBreaker('llm'); await llm.run(() => fetch(...))`
  */
 export function circuitBreaker(name: string, options: CircuitBreakerOptions = {}): CircuitBreaker {
   const { failures = 5, resetAfter = 60, errors } = options;

@@ -47,7 +47,10 @@ export interface TaskRuntime<App = unknown> {
   updateState(request: TaskRequest, taskId: string, state: string, meta: unknown): Promise<void>;
   /** Returns the result backend's key-value store, which contains checkpoints and other job data. */
   values(): KeyValue | Promise<KeyValue>;
-  /** The key names and expiration times for job data. @defaultValue the same as in the Python job managers */
+  /**
+   * The Redis key names and TTLs for job data, such as checkpoints and pause flags. @defaultValue the same as in the
+   * Python job managers
+   */
   readonly jobKeys?: JobKeys;
   /** Throws EncodeError when a value cannot be stored as the request's result. */
   assertStorable(request: TaskRequest, value: unknown): void;
@@ -59,7 +62,7 @@ export interface TaskRuntime<App = unknown> {
   captureSend?(sent: SentTask): void;
 }
 
-/** The canvas operations of a running task. They are injected because the canvas is in a higher layer than tasks. */
+/** The canvas operations of a running task. They are injected because `src/tasks` may not import `src/canvas`. */
 export interface TaskCanvas {
   replace(context: TaskContext, signature: unknown): Promise<Ignore>;
   addToChord(context: TaskContext, signature: unknown, lazy: boolean): Promise<unknown>;
@@ -144,7 +147,10 @@ export class TaskContext<App = unknown> {
     return this.#checkpoint;
   }
 
-  /** The job state of this run, created on first access. @internal */
+  /**
+   * This run's access to job features: pausing, progress checkpoints and the job log. Created on first
+   * access. @internal
+   */
   get job(): JobRun {
     this.#jobRun ??= new JobRun({
       request: this.request,
@@ -158,7 +164,7 @@ export class TaskContext<App = unknown> {
     return this.#jobRun;
   }
 
-  /** Like {@link job}, but returns undefined if the job state has not been created. @internal */
+  /** Like {@link job}, but returns undefined instead of creating it, if the run has used no job feature. @internal */
   get jobRun(): JobRun | undefined {
     return this.#jobRun;
   }
@@ -180,8 +186,7 @@ export class TaskContext<App = unknown> {
    * Stops the run and frees its worker slot if a pause was requested for the job, and returns normally otherwise. A
    * resumed job continues from its checkpoint.
    *
-   * @param data - saved as the checkpoint before the run stops.
-   * @defaultValue the last saved checkpoint
+   * @param data - saved as the checkpoint before the run stops. If omitted, the last saved checkpoint is kept.
    * @throws Pause, which you must not catch, or `signal.reason` if the run was aborted.
    */
   pausePoint(data?: unknown): Promise<void> {
@@ -219,8 +224,8 @@ export class TaskContext<App = unknown> {
   }
 
   /**
-   * Waits until a rate limit allows the run to continue. All workers share the limit for a key. Example: `await
-   * task.throttle('openai:gpt', '60/m')`.
+   * Waits until a rate limit allows the run to continue. All workers share the limit for a key. Example:
+   * `await task.throttle('openai:gpt', '60/m')`
    */
   async throttle(key: string, rate: string | number, options: ThrottleOptions = {}): Promise<void> {
     await waitForPermit(await this.#runtime.values(), this.#jobKeys, key, rate, options, this.signal);
@@ -254,8 +259,8 @@ export class TaskContext<App = unknown> {
   }
 
   /**
-   * Marks the run as finished with this error and rolls back its resources. Called by a pool while the handler is still
-   * running.
+   * Ends the run with this error and rolls back its resources, although its handler is still running. The worker's pool
+   * calls this, for example at the hard time limit.
    * @internal
    */
   end(reason: Error): void {
@@ -264,14 +269,18 @@ export class TaskContext<App = unknown> {
     this.#onEnd?.(reason);
   }
 
-  /** Sets the listener that {@link end} calls. Used by tracing instruments. @internal */
+  /**
+   * Sets the listener that {@link end} calls. Tracing uses it to close the run's span while the handler is still
+   * running. @internal
+   */
   onEnd(listener: (reason: Error) => void): void {
     this.#onEnd = listener;
   }
 
   /**
-   * The error that terminated the run externally, if any. If it is set, the handler's return value is
-   * discarded. @internal
+   * The error that ended the run from outside, such as the hard time limit or a revoke with `terminate`. If it is set,
+   * the handler's return value is discarded.
+   * @internal
    */
   get endedBy(): Error | undefined {
     return this.#endedBy ?? revokedBy(this.#controller.signal);
@@ -282,7 +291,10 @@ export class TaskContext<App = unknown> {
     return this.#resources;
   }
 
-  /** True if tasks sent by this run go to {@link captureSend} instead of the broker. @internal */
+  /**
+   * True in tests that record the tasks sent by this run: they go to {@link captureSend} instead of the
+   * broker. @internal
+   */
   get isCapturing(): boolean {
     return this.#runtime.captureSend !== undefined;
   }
@@ -310,8 +322,9 @@ export class TaskContext<App = unknown> {
   }
 
   /**
-   * Sets the function that `throwIfAborted` calls to enforce the soft time limit synchronously. Called by
-   * pools. @internal
+   * Sets the function that `throwIfAborted` calls to enforce the soft time limit synchronously. Called by the worker's
+   * pool.
+   * @internal
    */
   watchSoftLimit(check: () => void): void {
     this.#checkSoftLimit = check;
@@ -353,8 +366,7 @@ export class TaskContext<App = unknown> {
   /**
    * Adds a task to the header of the chord that the current task belongs to.
    *
-   * @param options.lazy - if true, returns the signature for you to send, instead of sending it.
-   * @defaultValue false
+   * @param options.lazy - if true, returns the signature for you to send, instead of sending it. False by default.
    * @returns the result object of the added task.
    * @throws Python's ValueError if the current task is not in a chord.
    */
@@ -379,8 +391,7 @@ export class TaskContext<App = unknown> {
    * Stores a custom state for this task, or for the task `taskId`. Clients see it until the next state is stored.
    *
    * @param update.state - the state name, such as `PROGRESS`.
-   * @param update.meta - the data stored as the result.
-   * @defaultValue null
+   * @param update.meta - the data stored as the result. Null by default.
    */
   async updateState(update: {
     readonly state: string;
@@ -414,7 +425,10 @@ export class TaskContext<App = unknown> {
     await this.job.keepProgress(current, total, extra);
   }
 
-  /** True if this run is a job. Does not create the JobRun, which only jobs need. */
+  /**
+   * True if this run is a job (a task that can be paused and resumed). Avoids `this.job`, which would allocate a JobRun
+   * for ordinary tasks too.
+   */
   get #isJob(): boolean {
     const { headers, kwargs } = this.request;
     return this.#jobRun?.isJob ?? (this.#task.options.job === true || isJobMessage(headers, kwargs));

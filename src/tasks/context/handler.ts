@@ -78,8 +78,8 @@ export abstract class TaskHandler<App = unknown> {
 }
 
 /**
- * Returns the object whose `run` method is the handler, or null for a function handler. @throws ConfigError if the
- * class has no `run` method or cannot be constructed.
+ * Returns the object whose `run` method is the handler, or null for a function handler.
+ * @throws ConfigError if the class has no `run` method or cannot be constructed.
  */
 export function instanceOf(taskName: string, handler: unknown): Runnable | null {
   if (typeof handler === 'object') return handler !== null && hasRun(handler) ? handler : null;

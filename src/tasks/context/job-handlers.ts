@@ -1,6 +1,7 @@
 /**
- * Base classes modeled on Python's job tasks: BaseTask, CheckpointableTask, ResumableTask and DatabaseTask. Each makes
- * its runs jobs, like the `job` option. One instance serves all runs, so per-run data belongs in `this.task`.
+ * Base classes modeled on Python's job tasks: BaseTask, CheckpointableTask, ResumableTask and DatabaseTask. Like the
+ * `job` option, they make every run a job, which can be listed, paused and resumed. One instance serves all runs, so
+ * per-run data belongs in `this.task`.
  */
 import type { Checkpoint } from '../progress/checkpoint.ts';
 import { TaskHandler } from './handler.ts';
@@ -55,8 +56,8 @@ export abstract class BaseTask<App = unknown> extends TaskHandler<App> {
 }
 
 /**
- * A job that processes items one at a time with `processItem`. Example: `run(...) { return
- * this.processWithCheckpoints(items); }`.
+ * A job that processes items one at a time with `processItem`. Example:
+ * `run(...) { return this.processWithCheckpoints(items); }`
  */
 export abstract class CheckpointableTask<Item = unknown, App = unknown> extends BaseTask<App> {
   /** Number of items between checkpoints. */
@@ -111,7 +112,10 @@ export abstract class DatabaseTask<
 
   abstract execute(db: Db, ...args: Args): unknown;
 
-  /** The method whose parameters, after the session, define the task's arguments. */
+  /**
+   * Tells task registration to read the argument names from `execute` (skipping its `db` parameter), because `run` has
+   * only `...args`.
+   */
   get argumentsTakenBy(): unknown {
     return Reflect.get(this, 'execute');
   }

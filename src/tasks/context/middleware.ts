@@ -24,7 +24,8 @@ export async function callThrough(
   const [layer, ...inner] = layers;
   if (layer === undefined) {
     const value: unknown = await handler();
-    // The result of a terminated run is discarded, so throw to keep an enclosing transaction from committing.
+    // The run was ended from outside (hard time limit or revoke), so its result is discarded. Throw, so that a
+    // middleware's transaction does not commit.
     if (task.endedBy !== undefined) throw task.endedBy;
     return value;
   }

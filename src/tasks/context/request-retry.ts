@@ -16,8 +16,7 @@ export interface RetryOptions extends RetryMessageOptions {
   readonly eta?: Date | string | null;
   /**
    * Overrides the maximum number of retries for this call. Null uses the task's value.
-   * @defaultValue the task's
-   * maxRetries
+   * @defaultValue the task's maxRetries
    */
   readonly maxRetries?: number | null;
   /** New arguments for the next attempt. @defaultValue the current arguments */

@@ -1,11 +1,14 @@
-/** Per-run state for hooks and tracing instruments, kept in the process that ran the task. */
+/** Per-run state for hooks and tracing, kept in the process that ran the task. */
 import { AsyncResource } from 'node:async_hooks';
 import type { TaskContext } from './context.ts';
 
 /** The last error thrown by each run or its hooks. These original error objects never leave this process. */
 const thrownIn = new WeakMap<TaskContext, unknown>();
 
-/** The innermost async context of runs that have middleware or instruments. */
+/**
+ * For each run, the async context (AsyncLocalStorage values) that middleware or tracing set up around the handler. The
+ * hooks that follow the run are called in it.
+ */
 const scopes = new WeakMap<TaskContext, AsyncResource>();
 
 export function recordThrown(context: TaskContext, thrown: unknown): void {

@@ -27,13 +27,13 @@ export interface LimitOptions {
   /** The name of the limit. Tasks that use the same name share one limit. @defaultValue the task's name */
   readonly name?: string;
   /**
-   * If true, a task retains its concurrency permit while it waits for a retry, so later tasks with the same key cannot
-   * overtake it. Requires `concurrency`.
+   * If true, a task still counts against `concurrency` while it waits for a retry, so later tasks with the same `by`
+   * value cannot overtake it. Requires `concurrency`.
    * @defaultValue false
    */
   readonly keepOrder?: boolean;
   /**
-   * What to do if no key can be read from a task's arguments: run it without the limit, or fail it.
+   * What to do if the `by` argument is missing or cannot be used as a key: run the task without the limit, or fail it.
    * @defaultValue 'run'
    */
   readonly onBadKey?: 'run' | 'fail';
@@ -47,8 +47,8 @@ export interface QueueLimitOptions extends Omit<LimitOptions, 'name'> {
 
 const OPTIONS = ['rate', 'concurrency', 'by', 'name', 'keepOrder', 'onBadKey'];
 /**
- * Minimum timing tolerance of a rate limit, in seconds. Workers poll wait lists at most every 10 ms, so one poll must
- * be able to start several tasks.
+ * Minimum timing tolerance of a rate limit, in seconds. Workers check for rate-limited tasks at most every 10 ms, so at
+ * a high rate one check must be able to start several tasks.
  */
 const MIN_TOLERANCE_S = 0.02;
 

@@ -135,20 +135,20 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
    */
   readonly rateLimit?: number | string | null;
   /**
-   * Concurrency and rate limits across all workers (write/limits.md): `{ concurrency: 5, rate: '100/m', by: 'tenant_id'
-   * }`. With `by`, each value of that argument has its own limit.
+   * Concurrency and rate limits across all workers (write/limits.md). With `by`, each value of that argument has its
+   * own limit: `{ concurrency: 5, rate: '100/m', by: 'tenant_id' }`.
    * @defaultValue none
    */
   readonly limits?: LimitOptions;
   /**
-   * Allows only one waiting or running task per key across all workers (write/unique.md): `{ by: 'order_id', until:
-   * 'done', onDuplicate: 'skip' }`.
+   * Allows only one waiting or running task per value of the `by` argument, across all workers (write/unique.md):
+   * `{ by: 'order_id', until: 'done', onDuplicate: 'skip' }`.
    * @defaultValue none
    */
   readonly unique?: UniqueOptions;
   /**
-   * Releases the lock that Python callers acquire with celery-once or celery-singleton (start/adopt.md): `{ library:
-   * 'celery-once' }`.
+   * Releases the lock that Python callers acquire with celery-once or celery-singleton (start/adopt.md):
+   * `{ library: 'celery-once' }`.
    * @defaultValue setting celeriac_python_tasks
    */
   readonly pythonLock?: PythonLock;
@@ -186,8 +186,8 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
    */
   readonly job?: boolean;
   /**
-   * Allow the job to pause at each call of `task.progress` or `updateProgress`. Use it for loops without pause points,
-   * and report only completed work.
+   * Allow the job to pause at each call of `task.progress` or `updateProgress`. Use it for loops that do not call
+   * `task.pausePoint()`, and report only completed work.
    * @defaultValue false
    */
   readonly pauseOnProgress?: boolean;

@@ -15,8 +15,7 @@ export interface PythonLock {
   readonly library: 'celery-once' | 'celery-singleton';
   /**
    * The parameters of the Python function, such as `['order_id', '*args', '**kwargs']`.
-   * @defaultValue the handler's
-   * parameters in snake_case
+   * @defaultValue the handler's parameters in snake_case
    */
   readonly params?: readonly string[];
   /** The parameters that form the lock key, as in `once={"keys": [...]}` or `unique_on`. @defaultValue all arguments */

@@ -87,7 +87,10 @@ type BoundSchemaObject<Context, Schema extends StandardSchema, Returned> = OrCla
 type ArgsOf<Handler> = Handler extends (...args: infer Args) => unknown ? Args : never;
 type ReturnOf<Handler> = Handler extends (...args: never) => infer Returned ? Returned : never;
 
-/** Matches options passed in a variable of type TaskOptions, whose type does not show whether there is a schema. */
+/**
+ * Selects the `app.task` overloads for options passed in a variable of type TaskOptions instead of an object literal.
+ * That type does not show whether there is a schema. `unknown` for such options, otherwise `never`.
+ */
 type FromOptionsVariable<Options> = [Exclude<keyof Options, keyof TaskOptions>] extends [never]
   ? Options extends { readonly args?: infer Schema }
     ? [unknown] extends [Schema]

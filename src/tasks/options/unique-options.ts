@@ -7,11 +7,14 @@ import { isKeyNames, type KeyNames } from '../arguments/argument-key.ts';
 
 export interface UniqueOptions {
   /**
-   * The argument whose value is the key: a name, a path such as `order.customer_id`, or a list of them. @defaultValue
-   * one key for all calls
+   * The argument whose value is the key: a name, a path such as `order.customer_id`, or a list of them.
+   * @defaultValue one key for all calls
    */
   readonly by?: KeyNames;
-  /** When a task releases its key: when it finishes (`'done'`) or when it starts (`'started'`). @defaultValue 'done' */
+  /**
+   * When another task with the same key is allowed again: once this one has finished (`'done'`) or started
+   * (`'started'`). @defaultValue 'done'
+   */
   readonly until?: 'done' | 'started';
   /**
    * What happens to a task whose key is in use. `'skip'` revokes it, `'join'` gives it the other task's outcome, and
@@ -19,7 +22,10 @@ export interface UniqueOptions {
    * @defaultValue 'skip'
    */
   readonly onDuplicate?: OnDuplicate;
-  /** What to do if no key can be read from a task's arguments: run it anyway, or fail it. @defaultValue 'run' */
+  /**
+   * What to do if the `by` argument is missing or cannot be used as a key: run the task anyway, or fail
+   * it. @defaultValue 'run'
+   */
   readonly onBadKey?: 'run' | 'fail';
 }
 

@@ -1,6 +1,6 @@
 /**
- * The outcome of a task run, as a union that the worker's `settle` handles by `kind`. Outcomes are plain data, so they
- * can be sent between processes unchanged.
+ * The outcome of a task run. The worker stores a result and acknowledges the message according to its `kind`. Outcomes
+ * are plain data, so they can be sent between processes unchanged.
  * Counterpart: the branches of celery/app/trace.py, trace_task, plus those of celery/worker/request.py for runs that
  * are terminated externally (5.6.3).
  */
@@ -8,7 +8,9 @@ import { type ErrorIdentity } from '../../protocol/values/error-identity.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
 import { type RetryPlan } from './predicates.ts';
 
-/** An outcome that tracing instruments observed in the process that ran the task. */
+/**
+ * The part of an outcome that is added if tracing (OpenTelemetry or Sentry) is active in the process that ran the task.
+ */
 interface Traced {
   /** The trace headers of the run's span, which let the worker continue the same trace. */
   readonly trace?: Readonly<Record<string, unknown>>;
@@ -28,8 +30,8 @@ export interface SuccessOutcome extends Trail {
   /** The return value, or null if the handler returned undefined. */
   readonly value: unknown;
   /**
-   * The string shown in logs and monitors if the serialized value would be misleading, as with another task's result
-   * object.
+   * The text that logs and monitors show instead of `value`. Set only if the serialized value would be misleading, as
+   * when the task returns another task's result object.
    */
   readonly shown?: string;
   readonly runtimeSeconds: number;
@@ -64,8 +66,8 @@ export interface IgnoredOutcome extends Trail {
 }
 
 /**
- * The handler threw Reject, which fails the task. With `requeue`, nothing is stored, and with `acksLate` the message is
- * requeued.
+ * The handler threw Reject. Without `requeue`, the task fails. With `requeue`, nothing is stored, and the message
+ * returns to its queue if the task has `acksLate`.
  */
 export interface RejectedOutcome extends Trail {
   readonly kind: 'rejected';
@@ -75,7 +77,10 @@ export interface RejectedOutcome extends Trail {
   readonly runtimeSeconds: number;
 }
 
-/** The job stopped at a pause point. The state is PAUSED, and the message is shelved until the job is resumed. */
+/**
+ * The job stopped because a pause was requested. The state is PAUSED, and the message is stored in Redis until the job
+ * is resumed.
+ */
 export interface PausedOutcome extends Trail {
   readonly kind: 'paused';
   /** The last reported progress, or null if there was none. */

@@ -44,7 +44,10 @@ export class Checkpoint {
     return this.#keys.results(this.#taskId);
   }
 
-  /** True if this run saved a checkpoint explicitly, as opposed to only its automatic progress. @internal */
+  /**
+   * True if the handler saved a checkpoint in this run. The checkpoints that `task.progress()` saves automatically do
+   * not count. @internal
+   */
   get isSavedByTask(): boolean {
     return this.#isSavedByTask;
   }
@@ -64,7 +67,9 @@ export class Checkpoint {
     await this.#write(data);
   }
 
-  /** Like `save`, but also adds item results to the stored ones in the same atomic step. @internal */
+  /**
+   * Like `save`, but atomically also stores the results of the items that were processed since the last save. @internal
+   */
   async saveWithResults(data: unknown, results: Readonly<Record<string, string>>): Promise<void> {
     this.#isSavedByTask = true;
     const text = writeCheckpoint(this.#taskName, data);
@@ -89,7 +94,8 @@ export class Checkpoint {
   async load<Data = unknown>(): Promise<Data | null> {
     const text = await (await this.#values()).get(this.key);
     const saved = text === null ? null : readCheckpoint(this.key, text);
-    // A job that was paused before its first save has an empty checkpoint.
+    // `saved` is also null if the job was paused before its first save, because pausing stores a checkpoint without
+    // data.
     return (saved ?? this.#resumeData?.() ?? null) as Data | null;
   }
 

@@ -58,7 +58,10 @@ export class JobRun {
     return this.#log?.written();
   }
 
-  /** Returns true if a pause was requested, through either the pause flag or the metadata of an older job manager. */
+  /**
+   * Returns true if a pause was requested: `job:pause:<id>` is set, or an older Python job manager wrote `paused: true`
+   * to `job_meta:<id>`.
+   */
   async isPauseAsked(): Promise<boolean> {
     const { keys, request, values } = this.#ports;
     const legacyKey = keys.legacyMeta(request.id);
@@ -67,7 +70,7 @@ export class JobRun {
     try {
       return readMeta(legacyKey, legacy)?.paused === true;
     } catch {
-      return false; // Corrupt metadata is reported by the job manager and by the worker's gate.
+      return false; // Corrupt JSON is reported elsewhere: by the job manager, and by the worker.
     }
   }
 
@@ -95,7 +98,10 @@ export class JobRun {
     await checkpoint.saveProgress(progressData(current, total, extra));
   }
 
-  /** A pause point for loops that only report progress. It assumes that the reported steps are complete. */
+  /**
+   * Like `pausePoint`, for loops that only call `task.progress()`. If a pause was requested, saves the progress as the
+   * checkpoint and throws Pause. It assumes that the reported steps are complete.
+   */
   async pauseAtProgress(current: number, total: number, extra: Readonly<Record<string, unknown>>): Promise<void> {
     const { checkpoint, throwIfAborted } = this.#ports;
     throwIfAborted();

@@ -136,8 +136,8 @@ export async function processItems<Item, State>(
   } finally {
     await reports.stop();
   }
-  // Save instead of clearing, so that a crash before the result is stored repeats no items. The worker clears the
-  // checkpoint after the success.
+  // Save a final checkpoint instead of deleting it, so that a crash before the task's result is stored repeats no
+  // items. The worker deletes it once the result is stored.
   if (total > 0) await save();
   checkpoint.clearsOnSuccess = true;
   return {
@@ -163,8 +163,8 @@ async function stopIfRequested(
 }
 
 /**
- * The shared state and its snapshot after the last finished item. Only the snapshot is saved, because a failed item may
- * leave partial changes.
+ * The caller's `state` object, which all items can modify, and its snapshot after the last finished item. Only the
+ * snapshot is saved, because a failed item may leave partial changes.
  */
 class SharedState<State> {
   readonly value: State;

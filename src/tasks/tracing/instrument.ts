@@ -9,14 +9,14 @@ import type { RunOutcome } from '../outcome/outcome.ts';
 
 export type Headers = Record<string, unknown>;
 
-/** The outcome of a run, as reported to instruments. */
+/** The outcome of a run, as reported to tracers and error reporters. */
 export interface RunEnd {
   readonly outcome: RunOutcome | { readonly kind: 'timeout' };
   /** The thrown error or the hard time limit's error. Undefined after a success. */
   readonly error: unknown;
 }
 
-/** The final status of a message after the worker has settled it. */
+/** The final status of a task, reported after the worker has stored its outcome. */
 export interface Settled {
   /**
    * `failed` includes an attempt that will be retried. `other` means ignored, revoked, paused or requeued on request.
@@ -56,6 +56,7 @@ export interface Instrument {
 }
 
 /**
- * The registered instruments, keyed by their `header`. OpenTelemetry is detected automatically and is not listed here.
+ * The registered tracers and error reporters (such as Sentry), keyed by their trace header. OpenTelemetry is detected
+ * automatically and is not listed here.
  */
 export const registeredInstruments = globalSingleton('instruments', () => new Map<string, Instrument>());

@@ -1,6 +1,6 @@
 /**
- * Calls the tracing instruments of this process. Hot paths check `isInstrumented` first, so they have no other overhead
- * when tracing is off.
+ * Calls this process's instruments: its tracers and error reporters, such as OpenTelemetry and Sentry. Hot paths check
+ * `isInstrumented` first, so they have no other overhead when tracing is off.
  */
 import { customHeaders, joinedHeaders } from '../../protocol/task-message.ts';
 import type { TaskContext } from '../context/context.ts';
@@ -21,8 +21,8 @@ export function isInstrumented(): boolean {
 }
 
 /**
- * Runs a task inside all instruments and adds the trace headers to the outcome. Never rejects, and calls `run` exactly
- * once.
+ * Runs a task wrapped in all tracers, and adds their trace headers to the outcome. Never rejects, and calls `run`
+ * exactly once.
  */
 export async function instrumentRun(task: TaskContext, run: () => Promise<RunOutcome>): Promise<RunOutcome> {
   const instruments = await findInstruments();
@@ -46,7 +46,7 @@ export async function instrumentRun(task: TaskContext, run: () => Promise<RunOut
   return { ...(await (running ?? run())), trace };
 }
 
-/** Publishes a message inside the instruments, which write their headers into it. */
+/** Publishes a message wrapped in all tracers, which write their trace headers into it. */
 export async function instrumentSend<Result>(
   headers: Headers,
   queue: string,
@@ -69,7 +69,9 @@ export async function inTrace<Result>(headers: Readonly<Headers>, work: () => Pr
   return nest(await findInstruments(), (instrument, next) => instrument.resume(headers, next), work);
 }
 
-/** Reports a settled task to all instruments. Logs their errors instead of throwing. */
+/**
+ * Reports a task's final status to the registered tracers and error reporters. Logs their errors instead of throwing.
+ */
 export function reportSettled(task: TaskContext, settled: Settled): void {
   try {
     for (const instrument of registeredInstruments.values()) instrument.settled?.(task, settled);
@@ -78,7 +80,7 @@ export function reportSettled(task: TaskContext, settled: Settled): void {
   }
 }
 
-/** Sends a periodic task inside all instruments. `send` receives the headers that they add. */
+/** Sends a periodic task wrapped in the registered tracers. `send` receives the headers that they add. */
 export function instrumentDue<Result>(entry: DueEntry, send: (headers: Headers) => Promise<Result>): Promise<Result> {
   const added: Headers = {};
   return nest(
@@ -93,8 +95,8 @@ export function instrumentDue<Result>(entry: DueEntry, send: (headers: Headers) 
 }
 
 /**
- * Returns the active instruments. Omits OpenTelemetry if another instrument is built on it, as Sentry 10 is, to avoid
- * duplicate spans.
+ * Returns the active tracers and error reporters. Omits OpenTelemetry if another one is built on it, as Sentry 10 is,
+ * to avoid duplicate spans.
  */
 async function findInstruments(): Promise<readonly Instrument[]> {
   const own = [...registeredInstruments.values()];
@@ -102,7 +104,7 @@ async function findInstruments(): Promise<readonly Instrument[]> {
   return found === undefined || own.some(({ header }) => found.propagates(header)) ? own : [found, ...own];
 }
 
-/** Calls `work` inside all instruments. The first is the outermost. */
+/** Calls `work` wrapped in each of the tracers, using `around` for each. The first is the outermost. */
 function nest<Result>(
   instruments: readonly Instrument[],
   around: (instrument: Instrument, next: () => Promise<Result>) => Promise<Result>,
