@@ -443,9 +443,8 @@ export class Celeriac {
    * loadTasks}. Directories are searched recursively, skipping tests, type declarations, hidden files and names that
    * start with `_`.
    *
-   * @param options.from - base for relative paths, usually the caller's `import.meta.url` or `__filename`.
-   * @defaultValue the working
-   * directory
+   * @param options.from - base for relative paths, usually the caller's `import.meta.url` or `__filename`. By default,
+   * the working directory.
    */
   autodiscoverTasks(paths: readonly string[], options: { readonly from?: string | URL } = {}): void {
     this.#modules.add(paths, options.from);

@@ -17,9 +17,8 @@ export class TaskModules {
   }
 
   /**
-   * @param from - the base directory for relative paths, or the path or `file:` URL of a module in it.
-   * @defaultValue the
-   * working directory
+   * @param from - the base directory for relative paths, or the path or `file:` URL of a module in it. If undefined,
+   * the working directory.
    */
   add(paths: readonly string[], from: string | URL | undefined): void {
     for (const path of paths) this.#added.push({ path, from: from === undefined ? undefined : folderOf(from) });
