@@ -3,12 +3,10 @@
  * itself by size. Counterparts: Python's WatchedFileHandler, which `celery worker -f` uses, and RotatingFileHandler.
  */
 
-import { closeSync, existsSync, fstatSync, openSync, renameSync, statSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync, renameSync, statSync, writeSync, type Stats } from 'node:fs';
 import { resolve } from 'node:path';
 import { fileErrorReason } from '../util/system/file-errors.ts';
 import { ConfigError } from '../errors.ts';
-
-const CHECK_INTERVAL_MS = 1_000;
 
 export interface Rotation {
   readonly maxBytes?: number;
@@ -30,8 +28,9 @@ export class WatchedFile {
   readonly #backupCount: number;
   readonly #report: (text: string) => void;
   #descriptor: number;
-  #checkedAt = 0;
-  /** The file size at the last check, plus the bytes that this process has written since. */
+  /** Identifies the open file. */
+  #opened: Pick<Stats, 'dev' | 'ino'>;
+  /** The file size at the last check. */
   #bytes = 0;
   /** Lines lost since the file became unwritable. */
   #lost = 0;
@@ -49,6 +48,7 @@ export class WatchedFile {
     this.#path = resolve(path);
     try {
       this.#descriptor = openSync(path, 'a');
+      this.#opened = fstatSync(this.#descriptor);
     } catch (error) {
       throw new ConfigError(`cannot write the log file "${path}": ${fileErrorReason(error)}`, { cause: error });
     }
@@ -57,9 +57,10 @@ export class WatchedFile {
   /** Writes synchronously, so that the last lines before a crash are not lost. */
   write(text: string): void {
     try {
-      if (Date.now() - this.#checkedAt >= CHECK_INTERVAL_MS) this.#checkFile();
+      // Check before every line, because logrotate may compress and delete the old file right after moving it.
+      this.#followPath();
       if (this.#maxBytes !== Infinity) this.#rotateIfFull(Buffer.byteLength(text));
-      this.#bytes += writeSync(this.#descriptor, text);
+      writeSync(this.#descriptor, text);
       if (this.#lost > 0) this.#report(`The log file ${this.#path} can be written again; ${this.#lost} lines are lost`);
       this.#lost = 0;
     } catch (error) {
@@ -77,26 +78,32 @@ export class WatchedFile {
     closeSync(this.#descriptor);
   }
 
+  /**
+   * Keeps the old file if the path cannot be opened, as when logrotate has created the new file but not yet changed its
+   * owner. @throws if the old file has been deleted too.
+   */
+  #followPath(): void {
+    try {
+      this.#checkFile();
+    } catch (error) {
+      if (fstatSync(this.#descriptor).nlink === 0) throw error;
+    }
+  }
+
   /** Reopens the path if it now refers to a different file, and updates the size. Devices and pipes count as empty. */
   #checkFile(): void {
-    this.#checkedAt = Date.now();
-    let open = fstatSync(this.#descriptor);
-    const named = statSync(this.#path, { throwIfNoEntry: false });
-    if (named?.ino !== open.ino || named.dev !== open.dev) {
+    let file = statSync(this.#path, { throwIfNoEntry: false });
+    if (file?.ino !== this.#opened.ino || file.dev !== this.#opened.dev) {
       const descriptor = openSync(this.#path, 'a');
       closeSync(this.#descriptor);
       this.#descriptor = descriptor;
-      open = fstatSync(descriptor);
+      file = this.#opened = fstatSync(descriptor);
     }
-    this.#bytes = open.isFile() ? open.size : 0;
+    this.#bytes = file.isFile() ? file.size : 0;
   }
 
   #rotateIfFull(bytes: number): void {
-    const isFull = (): boolean => this.#bytes > 0 && this.#bytes + bytes > this.#maxBytes;
-    if (!isFull()) return;
-    // Another process that shares the file may have rotated it already.
-    this.#checkFile();
-    if (!isFull()) return;
+    if (this.#bytes === 0 || this.#bytes + bytes <= this.#maxBytes) return;
     try {
       this.#rotate();
       this.#cannotRotate = false;

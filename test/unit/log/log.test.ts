@@ -13,7 +13,6 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { openProcessLog } from '../../../src/cli/process/process-log.ts';
 import { Celeriac } from '../../../src/client/app.ts';
 import { ConfigError } from '../../../src/errors.ts';
@@ -278,7 +277,6 @@ describe('file', () => {
       const logger = createLogger({ file, level: 'info' });
       logger.info('one');
       renameSync(file, `${file}.1`);
-      await new Promise((resolve) => setTimeout(resolve, 1_050));
       logger.info('two');
       await logger.close();
       await logger.close();
@@ -320,10 +318,27 @@ describe('file', () => {
       file.write('two\n');
       expect(told).toEqual([expect.stringMatching(/w\.log cannot be written, .* ENOSPC/u)]);
       unlinkSync(path);
-      // It looks once a second.
-      await sleep(1100);
       file.write('three\n');
       expect(told.slice(1)).toEqual([expect.stringMatching(/written again; 2 lines are lost$/u)]);
+      expect(readFileSync(path, 'utf8')).toBe('three\n');
+      await file.finish();
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
+  });
+
+  test('no line is lost to a rotation that deletes the old file at once, or whose new file cannot be opened yet', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'celeriac-log-'));
+    try {
+      const path = join(directory, 'w.log');
+      const file = new WatchedFile(path);
+      file.write('one\n');
+      renameSync(path, `${path}.1`);
+      mkdirSync(path);
+      file.write('two\n');
+      expect(readFileSync(`${path}.1`, 'utf8')).toBe('one\ntwo\n');
+      for (const old of [path, `${path}.1`]) rmSync(old, { recursive: true });
+      file.write('three\n');
       expect(readFileSync(path, 'utf8')).toBe('three\n');
       await file.finish();
     } finally {
@@ -362,6 +377,12 @@ describe('rotation by size', () => {
     const logger = open({ maxBytes: 10 });
     for (const line of ['longer than ten', 'next']) logger.info(line);
     expect(files()).toEqual({ 'w.log': 'next\n', 'w.log.1': 'longer than ten\n', 'w.log.2': 'earlier\n' });
+  });
+
+  test('workers that share a file keep it within its size', () => {
+    const workers = [open({ maxBytes: 8 }), open({ maxBytes: 8 })];
+    for (const [i, line] of ['one', 'two', 'six', 'ten'].entries()) workers[i % 2]?.info(line);
+    expect(files()).toEqual({ 'w.log': 'six\nten\n', 'w.log.1': 'one\ntwo\n' });
   });
 
   test('two workers that share a file lose no line', () => {
