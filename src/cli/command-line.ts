@@ -4,8 +4,9 @@ import { CeleriacError } from '../errors.ts';
 import { printableLines } from '../log/celery-log-lines.ts';
 import { moduleLoadError } from '../tasks/loader.ts';
 import { flushTelemetry } from '../tasks/tracing/flush.ts';
-import { CommandError, EX_FAILURE } from './base/exit-codes.ts';
+import { CommandError, EX_FAILURE, EX_OK } from './base/exit-codes.ts';
 import { rethrowUncaught, userStackFrames } from './module-errors.ts';
+import { runAppHandlers } from './process/signalled.ts';
 import { createProgram } from './program.ts';
 
 export async function runCommandLine(args: readonly string[]): Promise<void> {
@@ -24,6 +25,7 @@ async function flushAndExit(): Promise<never> {
   for (const stream of [process.stdout, process.stderr]) {
     await new Promise((resolve) => stream.write('', resolve));
   }
+  await runAppHandlers(Number(process.exitCode ?? EX_OK));
   process.exit();
 }
 
@@ -39,6 +41,7 @@ async function fail(error: unknown): Promise<never> {
   const locations = thrown === undefined ? '' : userStackFrames(thrown);
   process.stderr.write(`${printableLines(text)}${printableLines(locations)}\n`);
   if (thrown instanceof SyntaxError && locations === '') await rethrowUncaught(thrown, exitCode);
+  await runAppHandlers(exitCode);
   process.exit(exitCode);
 }
 

@@ -30,6 +30,7 @@ import { type Autoscaler } from './pool/base/autoscale.ts';
 import { logCannotConnect } from './broker-loss.ts';
 import type { PeerServices } from './peer-services.ts';
 import { emitHeartbeat, emitLifecycle, emitSetup, emitShuttingDown } from './reporting/worker-signals.ts';
+import { ExitReport } from './reporting/exit-report.ts';
 import { type RateLimits } from './gates/rate-limits.ts';
 import { workerSnapshot, type WorkerSnapshot } from './metrics/snapshot.ts';
 import { QueueWatch, type QueueStats } from './metrics/queue-watch.ts';
@@ -62,6 +63,7 @@ export class Worker {
   readonly #config: Config;
   readonly #logger: Logger;
   readonly #parts: Parts;
+  readonly #exitReport: ExitReport;
   readonly #releasers = new CleanupStack();
   readonly #stopController = new AbortController();
   /** Resolves when the worker stops. Startup steps are raced against it, so that a shutdown does not wait for them. */
@@ -89,6 +91,7 @@ export class Worker {
       gaveUp: (error) => this.#failure.resolve(error),
     });
     ({ state: this.state, rateLimits: this.rateLimits, autoscaler: this.autoscaler } = this.#parts);
+    this.#exitReport = new ExitReport(this.state.active, this.#logger);
   }
 
   /** Resolves with the error if the worker gives up reconnecting to the broker. The process should then exit. */
@@ -172,9 +175,15 @@ export class Worker {
     return this.#stopping;
   }
 
+  /** Logs the running tasks. Call this before closing the log for an exit that does not wait for them. */
+  logRunningTasks(): void {
+    this.#exitReport.log();
+  }
+
   async #start(): Promise<void> {
     await this.#unlessStopped(this.#app.loadTasks());
     this.#app.outlastOutages();
+    this.#releasers.add(this.#exitReport.watch());
     this.#releasers.add(onBackgroundError((text) => this.#logger.warn(text)));
     await this.#unlessStopped(emitLifecycle('workerInit', this, this.#logger));
     const backend = await this.#openOwnBackend();
@@ -236,10 +245,11 @@ export class Worker {
     const finished = dispatcher.stop().then(() => background.idle());
     await guard.run(unfinished.requeueOnShutdown());
     if (mode !== 'cold') await Promise.race([finished, this.#forceStop.promise]);
+    this.#exitReport.log();
     await guard.run(unfinished.abortRunning());
     // Requeue again, for messages that were still being decoded during the first requeue.
     await guard.run(unfinished.requeueOnShutdown());
-    await pool.stop();
+    await pool.stop(sig ?? undefined);
     await guard.run(this.#parts.peers?.stopListening());
     await guard.run(gates.close());
     await guard.run(this.#parts.peers?.leave());

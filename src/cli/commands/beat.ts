@@ -26,7 +26,7 @@ import { print } from '../base/printing.ts';
 import { dropPrivileges } from '../process/privileges.ts';
 import { openProcessLog } from '../process/process-log.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
-import { signalled } from '../process/signalled.ts';
+import { runAppHandlers, signalled } from '../process/signalled.ts';
 import { handleUncaughtErrors } from '../process/uncaught-errors.ts';
 import { readSettings } from '../worker/worker-settings.ts';
 
@@ -96,11 +96,12 @@ async function runBeat(extra: readonly string[], command: Command): Promise<void
   const nodename = app.config.beatEnableRemoteControl ? beatNodename(flags.hostname) : undefined;
   if (flags.quiet !== true) print(banner(app, scheduler, flags, nodename));
   await serve(app, new Beat(app, scheduler, { nodename }), logger);
+  await runAppHandlers(EX_OK);
   process.exit(EX_OK);
 }
 
 async function serve(app: Celeriac, beat: Beat, logger: RootLogger): Promise<void> {
-  const stopSignal = signalled('SIGTERM', 'SIGINT', 'SIGHUP');
+  const stopSignal = signalled(['SIGTERM', 'SIGINT', 'SIGHUP'], logger);
   removeEarlyStop();
   try {
     await Promise.race([stopSignal, beat.run()]);

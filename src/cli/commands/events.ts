@@ -99,7 +99,7 @@ async function dump(app: Celeriac, isJson: boolean): Promise<void> {
     '*': (event) => (isJson ? printJson(event) : print(printable(lines.line(event)))),
   });
   await receiver.start();
-  await signalled('SIGINT', 'SIGTERM');
+  await signalled(['SIGINT', 'SIGTERM'], app.logger);
   await receiver.stop();
 }
 
@@ -124,7 +124,7 @@ async function runCamera(app: Celeriac, spec: string, flags: EventFlags): Promis
       app.logger.error(`The camera failed: ${error instanceof Error ? error.message : String(error)}`);
     },
   );
-  await signalled('SIGINT', 'SIGTERM');
+  await signalled(['SIGINT', 'SIGTERM'], app.logger);
   stopController.abort();
   await snapshotLoop;
   // Take a final snapshot, so that the camera sees the events that arrived since the last one.

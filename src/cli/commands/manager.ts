@@ -68,7 +68,7 @@ export function managerCommand(): Command {
         );
         if (app.config.celeriacManagerOpenAccess)
           logger.warn('open access: anyone who can reach this address is an admin');
-        const stopSignal = signalled('SIGTERM', 'SIGINT');
+        const stopSignal = signalled(['SIGTERM', 'SIGINT'], logger);
         removeEarlyStop();
         reportReady();
         const sig = await stopSignal;

@@ -13,6 +13,7 @@ import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { readAnyBody } from '../base/message-body.ts';
 import { queueListWarning, list, seconds, wholeNumber } from '../base/options.ts';
 import { pluralize, print, warn } from '../base/printing.ts';
+import { signalled } from '../process/signalled.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';
 
@@ -53,9 +54,9 @@ export function migrateCommand(): Command {
       const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
       const { quiet = false } = command.optsWithGlobals<GlobalOptions>();
       if (flags.forever === true) for (const warning of await settingsWarnings(app)) warn(`warning: ${warning}`);
-      // The first signal lets the in-flight message finish. A second signal terminates the process.
+      // The first signal lets the in-flight message finish. A later signal terminates the process.
       const stopController = new AbortController();
-      for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stopController.abort());
+      void signalled(['SIGINT', 'SIGTERM'], app.logger).then(() => stopController.abort());
       const advice = queueListWarning(flags.queues, (name) => app.queues.has(name));
       if (advice !== undefined) warn(advice);
       const renamed = parseQueueRenames(flags.queues);

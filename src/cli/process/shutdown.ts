@@ -28,7 +28,7 @@ export interface ShutdownOptions {
   readonly log: (message: string) => void;
   readonly exit: (code: number) => void;
   readonly env: NodeJS.ProcessEnv;
-  readonly signals: Pick<NodeJS.EventEmitter, 'on'>;
+  readonly signals: { on(signal: NodeJS.Signals, listener: () => void): unknown };
 }
 
 /**

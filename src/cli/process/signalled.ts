@@ -1,5 +1,12 @@
-/** Waits for a signal that stops a service. */
+/** Stops a command on a signal, before the signal handlers of the app run. */
+import type { Logger } from '../../log.ts';
 import { setTimeout } from '../../util/async/timers.ts';
+import {
+  deferSignalHandlers,
+  onSignal,
+  restoreSignalHandlers,
+  runDeferredHandlers,
+} from '../../util/system/signal-handlers.ts';
 
 /**
  * Repeated signals within this time are ignored. Under npm and npx, Ctrl+C arrives twice: once from the terminal, and
@@ -8,19 +15,27 @@ import { setTimeout } from '../../util/async/timers.ts';
 export const REPEATED_WITHIN_MS = 1_000;
 
 /**
- * Resolves with the first of the given signals to arrive. After a short delay the handlers are removed, so a later
- * signal terminates the process.
+ * Resolves with the first of the given signals to arrive. The app's handlers for it wait for `runAppHandlers`. After a
+ * short delay celeriac stops listening, so a later signal terminates the process, or reaches the app's handlers.
  */
-export function signalled(...names: readonly NodeJS.Signals[]): Promise<NodeJS.Signals> {
+export function signalled(names: readonly NodeJS.Signals[], logger: Pick<Logger, 'warn'>): Promise<NodeJS.Signals> {
   return new Promise((resolve) => {
-    const ignore = (): void => undefined;
-    const done = (signal: NodeJS.Signals): void => {
-      for (const name of names) process.on(name, ignore).off(name, done);
-      setTimeout(() => {
-        for (const name of names) process.off(name, ignore);
-      }, REPEATED_WITHIN_MS).unref();
-      resolve(signal);
+    let timer: NodeJS.Timeout | undefined;
+    const removers = names.map((name) =>
+      onSignal(name, () => {
+        timer ??= setTimeout(stopListening, REPEATED_WITHIN_MS).unref();
+        resolve(name);
+      }),
+    );
+    const stopListening = (): void => {
+      restoreSignalHandlers();
+      for (const remove of removers) remove();
     };
-    for (const name of names) process.on(name, done);
+    deferSignalHandlers(names, (name) => logger.warn(`The app's ${name} handlers run after the shutdown`));
   });
+}
+
+/** Runs the app's handlers for the signals that stopped this command. The log is closed by then, so errors go to stderr. */
+export function runAppHandlers(exitCode: number): Promise<void> {
+  return runDeferredHandlers({ exitCode, warn: (message) => process.stderr.write(`${message}\n`) });
 }

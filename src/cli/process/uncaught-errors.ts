@@ -14,16 +14,15 @@ import type { RootLogger } from '../../log.ts';
 import { findCurrentTask } from '../../tasks/context/context.ts';
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
 
-export function handleUncaughtErrors(
-  logger: RootLogger,
-  exit: (code: number) => void = (code) => process.exit(code),
-): () => void {
+/** @param beforeExit - called while the log is still open. */
+export function handleUncaughtErrors(logger: RootLogger, beforeExit?: () => void): () => void {
   const report = (what: string, error: unknown): void => {
     const task = findCurrentTask();
     if (task === undefined) {
       logger.critical(`${what} outside of any task; this process exits`, { error });
+      beforeExit?.();
       // Flush the log before exiting, because its last line explains the crash.
-      void Promise.all([logger.close(), flushTelemetry()]).finally(() => exit(1));
+      void Promise.all([logger.close(), flushTelemetry()]).finally(() => process.exit(1));
       return;
     }
     const { id } = task.request;

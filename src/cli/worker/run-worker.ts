@@ -12,6 +12,8 @@ import { sentences, type LogMethod, type Logger, type RootLogger } from '../../l
 import { nodeFormat, workerNodename } from '../../protocol/nodename.ts';
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
 import { collectWhenIdle } from '../../util/system/idle-memory.ts';
+import { STOP_SIGNALS } from '../../util/system/process-signals.ts';
+import { deferSignalHandlers, onSignal } from '../../util/system/signal-handlers.ts';
 import { startProbes, createTaskCounters } from '../../worker/observability.ts';
 import { currentLogFields } from '../../worker/request/log-fields.ts';
 import { StateDb } from '../../worker/state-db.ts';
@@ -35,6 +37,7 @@ import { runReloading } from '../process/reload.ts';
 import { reportReady, waitForLocalRedis } from '../process/reload-child.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { stopOnSignals } from '../process/shutdown.ts';
+import { runAppHandlers } from '../process/signalled.ts';
 import { respawnReason } from '../process/respawn.ts';
 import { handleUncaughtErrors } from '../process/uncaught-errors.ts';
 import { autoscaleOf, poolOf, settingsOf, umaskOf, type SettingFlags } from './worker-settings.ts';
@@ -137,25 +140,44 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
     config.workerStateDb === null
       ? null
       : new StateDb(resolve(nodeFormat(config.workerStateDb, nodename)), worker.state.revoked, logger);
-  handleUncaughtErrors(logger);
-  const flush = (): Promise<unknown> => Promise.all([logger.close(), flushTelemetry()]);
+  handleUncaughtErrors(logger, () => worker.logRunningTasks());
+  let undoRedirect: () => void = () => undefined;
+  const flush = (): Promise<unknown> => {
+    worker.logRunningTasks();
+    undoRedirect();
+    return Promise.all([logger.close(), flushTelemetry()]);
+  };
+  let hasStopped = false;
+  const exit = async (code: number): Promise<void> => {
+    try {
+      await flush();
+      // A forced exit does not wait for the app's handlers.
+      if (hasStopped) await runAppHandlers(code);
+    } finally {
+      process.exit(code);
+    }
+  };
   const beat = flags.beat === true ? await (await import('./embedded-beat.ts')).embeddedBeat(app) : null;
   const { failed, warm: shutDownWarm } = stopOnSignals({
     worker: {
       stop: async (mode, signal) => {
         await Promise.all([worker.stop(mode, signal), beat?.stop()]);
+        hasStopped = true;
       },
     },
     softTimeoutSeconds: config.workerSoftShutdownTimeout,
     log: (message) => originals.stdout(`\n${message}\n`),
     exit: (code) => {
       stateDb?.stop();
-      void flush().finally(() => process.exit(beat?.hasFailed === true ? EX_FAILURE : code));
+      void exit(beat?.hasFailed === true ? EX_FAILURE : code);
     },
     env: process.env,
-    signals: process,
+    signals: { on: onSignal },
   });
   removeEarlyStop();
+  deferSignalHandlers(STOP_SIGNALS, (signal) =>
+    logger.warn(`The app's ${signal} handlers run after the shutdown. To act before it, use workerShuttingDown`),
+  );
   shutDown = shutDownWarm;
   if (flags.purge === true || flags.discard === true) await purge(app, queues, originals);
   if (flags.quiet !== true) {
@@ -165,7 +187,7 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
   warnOfUnusedSettings(app, pool, logger);
   const advice = pid1Warning();
   if (advice !== undefined) logger.warn(advice);
-  const undoRedirect = redirect === null ? () => undefined : redirectToLog(logger, redirect, currentLogFields);
+  if (redirect !== null) undoRedirect = redirectToLog(logger, redirect, currentLogFields);
   stateDb?.start();
   try {
     const probes = await startProbes(worker, tally, app, logger);
@@ -184,7 +206,6 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
     stateDb?.stop();
     // Stop beat so that it releases its lock, and other beat processes need not wait for the lock to expire.
     await beat?.stop();
-    undoRedirect();
     await flush();
     throw error;
   }

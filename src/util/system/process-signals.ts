@@ -1,6 +1,9 @@
 /** Helpers for the names and numbers of process signals. */
 import { constants } from 'node:os';
 
+/** The signals that stop a worker. */
+export const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP'];
+
 /** Returns the number of a signal, or 0 if the name is unknown on this platform. */
 export function signalNumber(name: string): number {
   return (constants.signals as Readonly<Record<string, number>>)[name] ?? 0;

@@ -6,15 +6,10 @@
 import { PythonError, toWireException } from '../../protocol/exceptions.ts';
 import { addCrash, type Crashes } from '../../protocol/crashes.ts';
 import type { LostOutcome } from '../../tasks/outcome/outcome.ts';
+import { STOP_SIGNALS } from '../../util/system/process-signals.ts';
 import type { Request } from '../request/request.ts';
 import { fail } from './failure.ts';
 import type { SettlementPorts } from './ports.ts';
-
-/**
- * An exit caused by one of these signals is not counted as a crash, because systemd may send them to all of a worker's
- * processes.
- */
-const STOP_SIGNALS = new Set(['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP']);
 
 /**
  * Returns true if the task has crashed too often to run again.
@@ -31,7 +26,8 @@ export function crashesAfter(
   { signal, suspects, pid }: LostOutcome,
   { maxCrashes, stopSignal }: SettlementPorts,
 ): Crashes | null {
-  const isStopped = stopSignal.aborted || (signal !== null && STOP_SIGNALS.has(signal));
+  // An exit caused by a stop signal is not a crash, because systemd may send it to all of a worker's processes.
+  const isStopped = stopSignal.aborted || STOP_SIGNALS.some((name) => name === signal);
   return maxCrashes === 0 || isStopped ? crashes : addCrash(crashes, String(pid), suspects);
 }
 

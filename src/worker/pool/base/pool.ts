@@ -84,8 +84,12 @@ export interface Pool {
   restart(): Promise<void>;
   /** Returns the pool's part of the `inspect stats` reply, with Celery's field names. */
   info(): PoolInfo;
-  /** Stops all processes and threads, killing any tasks that are still running in them. Idempotent. */
-  stop(): Promise<void>;
+  /**
+   * Stops all processes and threads, killing any tasks that are still running in them. Idempotent.
+   *
+   * @param signal - the signal that stopped the worker. Child processes run the app's handlers for it before they exit.
+   */
+  stop(signal?: NodeJS.Signals): Promise<void>;
 }
 
 /** A task's time limits in seconds. Null means no limit. */

@@ -26,7 +26,14 @@ import { ChildRunner } from './child-runner.ts';
 import { CHILD_OUTPUT_FD, FRAME, CHILD_INPUT_FD, type Frame } from '../wire/frames.ts';
 import type { ChildInit } from '../wire/messages.ts';
 import { collectWhenIdle } from '../../../util/system/idle-memory.ts';
-import { setTimeout } from '../../../util/async/timers.ts';
+import { STOP_SIGNALS } from '../../../util/system/process-signals.ts';
+import {
+  deferSignalHandlers,
+  onSignal,
+  restoreSignalHandlers,
+  runDeferredHandlers,
+} from '../../../util/system/signal-handlers.ts';
+import { withTimeout } from '../../../util/async/with-timeout.ts';
 
 /** Maximum time to wait for outgoing frames to be flushed before the child exits. */
 const FLUSH_TIMEOUT_MS = 1000;
@@ -42,6 +49,8 @@ let logger: ChildLogger | undefined;
 let customLogger: CustomLogger | undefined;
 let app: Celeriac | undefined;
 let runner: ChildRunner | undefined;
+/** The signal whose handlers are waiting for this child to exit. */
+let deferredSignal: NodeJS.Signals | undefined;
 const calls = new Calls(send);
 
 port.listen((frame) => {
@@ -54,7 +63,12 @@ port.listen((frame) => {
       calls.handleReply(frame);
       break;
     case FRAME.exit:
-      void shutDown();
+      // A thread leaves the worker's signal to the handlers in the main thread, as Node.js does.
+      void shutDown(port.isThread ? undefined : STOP_SIGNALS.find((signal) => signal === frame.head));
+      break;
+    case FRAME.terminate:
+      // The signal may have arrived before this frame.
+      for (const signal of restoreSignalHandlers()) process.kill(process.pid, signal);
       break;
     case FRAME.ping:
       send({ kind: FRAME.pong, seq: 0, head: '', body: '' });
@@ -66,7 +80,12 @@ port.listen((frame) => {
 process.on('unhandledRejection', (reason) => handleUncaught('Unhandled rejection', reason));
 process.on('uncaughtException', (error) => handleUncaught('Uncaught exception', error));
 // Ignore SIGINT. If it is sent to all processes, the worker handles it and decides when its children stop.
-if (!port.isThread) process.on('SIGINT', () => undefined);
+if (!port.isThread) onSignal('SIGINT', () => undefined);
+// This includes threads, because Deno delivers signals to them.
+deferSignalHandlers(STOP_SIGNALS, (signal) => {
+  deferredSignal = signal;
+  retireIfSignalled();
+});
 // Ignore write errors on stdout and stderr, so that a closed pipe or a full disk does not crash the child.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 
@@ -102,6 +121,7 @@ async function start(given: ChildInit): Promise<void> {
       },
     });
     send({ kind: FRAME.ready, seq: slots, head: '', body: '' });
+    retireIfSignalled();
   } catch (error) {
     fail(error);
   }
@@ -125,6 +145,12 @@ async function findCustomLogger(
 /** Asks the pool to replace this child once its running tasks have finished. */
 function retire(reason: string): void {
   send({ kind: FRAME.retire, seq: 0, head: '', body: reason });
+}
+
+/** Retires a child that has received a stop signal. One that is still starting is retired when it is ready. */
+function retireIfSignalled(): void {
+  if (runner === undefined || deferredSignal === undefined) return;
+  retire(`it received ${deferredSignal}, and the app's handlers run after its tasks have finished`);
 }
 
 /** Sends a startup error to the worker, which logs it, and exits. */
@@ -153,19 +179,20 @@ function handleUncaught(what: string, error: unknown): void {
 }
 
 /** Shuts the child down at the worker's request. No task is running at this point. */
-async function shutDown(): Promise<void> {
+async function shutDown(signal: NodeJS.Signals | undefined): Promise<void> {
   if (logger !== undefined)
     await signals.workerProcessShutdown.send({ sender: null, pid: process.pid, exitcode: 0 }, logger);
   await app?.close().catch(() => undefined);
-  await flushAndExit(0);
+  await flushAndExit(0, signal);
 }
 
-async function flushAndExit(code: number): Promise<void> {
+async function flushAndExit(code: number, signal?: NodeJS.Signals): Promise<void> {
   if (isExiting) return;
   isExiting = true;
   await Promise.all([flushTelemetry(), customLogger && flushCustomLogger(customLogger)]);
-  setTimeout(() => process.exit(code), FLUSH_TIMEOUT_MS).unref();
-  await port.flushed();
+  await withTimeout(FLUSH_TIMEOUT_MS, port.flushed());
+  // Skip the handlers after a crash, because the child's tasks would continue meanwhile.
+  if (code === 0) await runDeferredHandlers({ exitCode: code, signal, warn: (message) => logger?.warn(message) });
   process.exit(code);
 }
 

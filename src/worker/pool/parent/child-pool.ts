@@ -254,8 +254,8 @@ export class ChildPool implements Pool {
     };
   }
 
-  async stop(): Promise<void> {
-    await this.#supervisor.stop();
+  async stop(signal?: NodeJS.Signals): Promise<void> {
+    await this.#supervisor.stop(signal);
   }
 
   #running(request: Request): Run | undefined {
@@ -331,6 +331,7 @@ export class ChildPool implements Pool {
           this.#calls.log(child, frame);
           break;
         case FRAME.retire:
+          if (child.state === 'dying') break;
           this.#options.logger.info(`Process '${child.name}' pid:${child.pid} is replaced: ${frame.body}`);
           this.#supervisor.retire(child);
           break;

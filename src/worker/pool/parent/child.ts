@@ -84,6 +84,7 @@ export class Child {
   readonly #link: ChildLink;
   /** Sequence numbers of the runs that occupy a slot in this child. */
   readonly #busy = new Set<number>();
+  #stopSignal: NodeJS.Signals | undefined;
   #cancelTimer: () => void;
   #cancelPongTimer: (() => void) | undefined;
 
@@ -133,14 +134,19 @@ export class Child {
     if (this.state !== 'gone') this.#link.send(frame);
   }
 
-  /** Stops assigning tasks to the child. It exits after its last run has finished. */
-  retire(): void {
+  /**
+   * Stops assigning tasks to the child. It exits after its last run has finished.
+   *
+   * @param signal - the signal that stopped the worker, for the app's handlers in the child.
+   */
+  retire(signal?: NodeJS.Signals): void {
     if (this.state === 'starting') {
       this.isExitExpected = true;
       this.kill('SIGKILL');
     }
     if (this.state !== 'ready') return;
     this.state = 'retiring';
+    this.#stopSignal = signal;
     if (this.#busy.size === 0) this.#requestExit();
   }
 
@@ -154,6 +160,7 @@ export class Child {
       signal === 'SIGKILL'
         ? clock.after(KILL_TIMEOUT_MS, () => this.#exited({ exitCode: null, signal }))
         : afterUnlessStalled(clock, SIGNAL_GRACE_MS, () => this.kill('SIGKILL'));
+    if (signal !== 'SIGKILL') this.send({ kind: FRAME.terminate, seq: 0, head: '', body: '' });
     this.#link.kill(signal);
   }
 
@@ -169,7 +176,7 @@ export class Child {
   #requestExit(): void {
     this.state = 'leaving';
     this.isExitExpected = true;
-    this.send({ kind: FRAME.exit, seq: 0, head: '', body: '' });
+    this.send({ kind: FRAME.exit, seq: 0, head: this.#stopSignal ?? '', body: '' });
     this.#cancelTimer = afterUnlessStalled(this.#options.clock, EXIT_TIMEOUT_MS, () => this.kill('SIGKILL'));
   }
 

@@ -157,13 +157,13 @@ export class Supervisor {
   }
 
   /** Stops all children. Tasks that are still running are killed with their child. */
-  async stop(): Promise<void> {
+  async stop(signal?: NodeJS.Signals): Promise<void> {
     this.#isStopping = true;
     this.#clearBackoff();
     if (this.#children.size === 0) return;
     this.#empty ??= deferred();
     for (const child of this.#children) {
-      if (child.state === 'ready' && child.busy === 0) child.retire();
+      if (child.state === 'ready' && child.busy === 0) child.retire(signal);
       else if (child.state !== 'leaving') child.kill('SIGKILL');
     }
     await this.#empty.promise;

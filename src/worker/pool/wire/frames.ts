@@ -11,7 +11,7 @@
 export const CHILD_OUTPUT_FD = 3;
 export const CHILD_INPUT_FD = 4;
 
-/** The frame kinds. Kinds 1 to 9 go from the pool to the child, and kinds from 16 go from the child to the pool. */
+/** The frame kinds. Kinds 1 to 10 go from the pool to the child, and kinds from 16 go from the child to the pool. */
 export const FRAME = {
   /** Initializes the child. Always the first frame. The body is a ChildInit. */
   init: 1,
@@ -25,12 +25,17 @@ export const FRAME = {
   release: 5,
   /** Replies to a `call` frame. `seq` identifies the call, and the head is a CallReply. */
   reply: 6,
-  /** Asks the child to emit the `workerProcessShutdown` signal and exit. Always the last frame. */
+  /**
+   * Asks the child to emit the `workerProcessShutdown` signal and exit. The head is the process signal that stopped the
+   * worker, if any.
+   */
   exit: 7,
   /** Checks whether the child's event loop is responsive. The child replies with `pong`. */
   ping: 8,
   /** Changes a run's soft time limit. The head is the new limit in seconds from the run's start, or null. */
   soft: 9,
+  /** Accompanies a signal that terminates the child's task, so that the child does not defer the signal's handlers. */
+  terminate: 10,
 
   /** Reports that the child has started and can run tasks. */
   ready: 16,

@@ -1,0 +1,177 @@
+/**
+ * Defers the signal handlers of the app and its libraries until celeriac has shut down. Many of them clean up and call
+ * `process.exit()`, which would end running tasks. In Python a signal has one handler, and Celery replaces it with its
+ * own; Node.js calls every listener.
+ *
+ * Each foreign listener is replaced by a placeholder that only records the signal. Like the wrapper of `once`, a
+ * placeholder has the original in its `listener` property, so `process.off`, `listeners` and `listenerCount` still work
+ * for the library. Only use this module in a process that celeriac owns.
+ */
+import { pause } from '../async/sleep.ts';
+import { signalNumber } from './process-signals.ts';
+
+type Listener = ((...args: unknown[]) => unknown) & { listener?: unknown };
+
+/** Maximum time for the deferred handlers. */
+const HANDLERS_TIMEOUT_MS = 5_000;
+/** Minimum time for a handler that returns no promise, because it may still be using a connection that is open. */
+const HANDLER_GRACE_MS = 1_000;
+const POLL_MS = 20;
+
+const emitter: NodeJS.EventEmitter = process;
+/** celeriac's own listeners, which are never deferred. */
+const own = new Map<Listener, NodeJS.Signals>();
+/** Maps each placeholder to the listener that it replaces. */
+const replaced = new WeakMap<Listener, Listener>();
+/** The signals that have arrived while their handlers were deferred. */
+const received = new Set<NodeJS.Signals>();
+let deferredSignals: readonly NodeJS.Signals[] = [];
+let onDeferred: (signal: NodeJS.Signals) => void = () => undefined;
+let isUpdateScheduled = false;
+let running: Promise<void> | undefined;
+
+/** Adds one of celeriac's own signal listeners. Returns a function that removes it. */
+export function onSignal(signal: NodeJS.Signals, handle: () => void): () => void {
+  // A deferred handler may raise its signal again, which is not a request for a more forceful shutdown.
+  const listener = (): void => (running === undefined ? handle() : undefined);
+  own.set(listener, signal);
+  emitter.on(signal, listener);
+  return () => {
+    own.delete(listener);
+    emitter.off(signal, listener);
+  };
+}
+
+/**
+ * Defers the present and future foreign handlers of these signals.
+ *
+ * @param report - called once for each signal that arrives and has such handlers.
+ */
+export function deferSignalHandlers(signals: readonly NodeJS.Signals[], report: typeof onDeferred): void {
+  if (deferredSignals.length === 0) emitter.on('newListener', scheduleUpdate).on('removeListener', scheduleUpdate);
+  deferredSignals = signals;
+  onDeferred = report;
+  for (const signal of signals) scheduleUpdate(signal);
+}
+
+/** Stops deferring, so that the next signal reaches the foreign handlers. Returns the signals that they have missed. */
+export function restoreSignalHandlers(): NodeJS.Signals[] {
+  emitter.off('newListener', scheduleUpdate).off('removeListener', scheduleUpdate);
+  for (const signal of deferredSignals) setListeners(signal, listenersOf(signal).map(originalOf));
+  deferredSignals = [];
+  return [...received];
+}
+
+export interface RunOptions {
+  /** The process's exit code. It also applies if a handler exits with 0, or with 128 plus the signal's number. */
+  readonly exitCode: number;
+  /** Reports a handler that fails or hangs. */
+  readonly warn: (message: string) => void;
+  /** A signal to handle although it has not reached this process. */
+  readonly signal?: NodeJS.Signals | undefined;
+}
+
+/**
+ * Runs the deferred handlers of the signals that have arrived, once. Never rejects, and resolves within
+ * HANDLERS_TIMEOUT_MS. Flush all output first, because a handler may exit the process.
+ */
+export function runDeferredHandlers(options: RunOptions): Promise<void> {
+  if (options.signal !== undefined) received.add(options.signal);
+  if (received.size === 0) return Promise.resolve();
+  return (running ??= run([...received], options));
+}
+
+async function run(signals: readonly NodeJS.Signals[], { exitCode, warn }: RunOptions): Promise<void> {
+  const handlers = signals.flatMap((signal) =>
+    listenersOf(signal)
+      .filter((listener) => replaced.has(listener) || isForeign(signal, listener))
+      .map((listener) => ({ signal, handler: originalOf(listener) })),
+  );
+  // Keep listening, so that a handler which raises its signal again does not kill the process before the others finish.
+  for (const signal of signals) onSignal(signal, () => undefined);
+  process.on('exit', (code) => {
+    if (code === 0 || signals.some((signal) => code === 128 + signalNumber(signal))) process.exitCode = exitCode;
+  });
+  const startedAt = performance.now();
+  const resourcesBefore = process.getActiveResourcesInfo().length;
+  let graceMs = 0;
+  let pending = handlers.length;
+  const call = async (signal: NodeJS.Signals, handler: Listener): Promise<void> => {
+    try {
+      const result = handler.call(process, signal, signalNumber(signal));
+      if (result instanceof Promise) await result;
+      else graceMs = HANDLER_GRACE_MS;
+    } catch (error) {
+      warn(`A ${signal} handler of the app failed: ${error instanceof Error ? error.stack : String(error)}`);
+    }
+    pending -= 1;
+  };
+  for (const { signal, handler } of handlers) void call(signal, handler);
+  // Also wait for the timers and I/O that the handlers have started without returning a promise for them.
+  const isBusy = (): boolean => pending > 0 || process.getActiveResourcesInfo().length > resourcesBefore;
+  while (isBusy() || performance.now() - startedAt < graceMs) {
+    if (performance.now() - startedAt >= HANDLERS_TIMEOUT_MS) {
+      warn(`The app's ${signals.join(' and ')} handlers did not finish within ${HANDLERS_TIMEOUT_MS / 1000} s`);
+      return;
+    }
+    await pause(POLL_MS);
+  }
+}
+
+/** Updates the listeners in a microtask: after the listener has been added, and before any signal can be delivered. */
+function scheduleUpdate(event: unknown): void {
+  if (isUpdateScheduled || !deferredSignals.includes(event as NodeJS.Signals)) return;
+  isUpdateScheduled = true;
+  queueMicrotask(() => {
+    for (const signal of deferredSignals) update(signal);
+    isUpdateScheduled = false;
+  });
+}
+
+/** Replaces the signal's new foreign listeners, and adds celeriac's own again after a `removeAllListeners`. */
+function update(signal: NodeJS.Signals): void {
+  const listeners = listenersOf(signal);
+  const missing = [...own.keys()].filter((listener) => own.get(listener) === signal && !listeners.includes(listener));
+  const next = listeners.map((listener) => (isForeign(signal, listener) ? placeholderFor(signal, listener) : listener));
+  setListeners(signal, [...missing, ...next]);
+}
+
+/**
+ * Returns true for a listener of the app that is not deferred yet. A listener that `process.listeners` hides belongs to
+ * a launcher: the `tsx` command kills the process unless its hidden listener confirms the signal immediately.
+ */
+function isForeign(signal: NodeJS.Signals, listener: Listener): boolean {
+  if (own.has(listener) || replaced.has(listener)) return false;
+  return (emitter.listeners(signal) as unknown[]).includes(listener.listener ?? listener);
+}
+
+function placeholderFor(signal: NodeJS.Signals, original: Listener): Listener {
+  const placeholder: Listener = () => {
+    if (received.has(signal) || running !== undefined) return;
+    received.add(signal);
+    onDeferred(signal);
+  };
+  placeholder.listener = original.listener ?? original;
+  replaced.set(placeholder, original);
+  return placeholder;
+}
+
+function originalOf(listener: Listener): Listener {
+  return replaced.get(listener) ?? listener;
+}
+
+function listenersOf(signal: NodeJS.Signals): Listener[] {
+  return emitter.rawListeners(signal) as Listener[];
+}
+
+function setListeners(signal: NodeJS.Signals, next: readonly Listener[]): void {
+  const current = listenersOf(signal);
+  if (next.length === current.length && next.every((listener, index) => listener === current[index])) return;
+  // Keep one listener throughout, because a signal without listeners kills the process.
+  const guard = (): void => undefined;
+  const maxListeners = emitter.getMaxListeners();
+  emitter.setMaxListeners(0).on(signal, guard);
+  for (const listener of current) emitter.off(signal, listener);
+  for (const listener of next) emitter.on(signal, listener);
+  emitter.off(signal, guard).setMaxListeners(maxListeners);
+}

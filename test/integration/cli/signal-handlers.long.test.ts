@@ -1,0 +1,166 @@
+/** The signal handlers of the app and its libraries run after the shutdown, and no exit ends a task without a log line. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Celeriac } from '../../../src/index.ts';
+import { closedGate } from '../../support/gate.ts';
+import { killLeftovers, launch, type RunningWorker } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const root = join(import.meta.dirname, '..', '..', '..');
+const command = [join(root, 'dist', 'cli', 'main.js'), '-A', join(root, 'test/fixtures/apps/signal-handlers.mjs')];
+const folder = mkdtempSync(join(tmpdir(), 'celeriac-handlers-'));
+const notesFile = join(folder, 'notes');
+let server: TestRedis;
+let broker: string;
+let app: Celeriac;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(() => {
+  broker = server.freshDb();
+  app = new Celeriac('client', { brokerUrl: broker, resultBackend: broker });
+  writeFileSync(notesFile, '');
+});
+afterEach(async () => {
+  await killLeftovers();
+  await app.close();
+});
+afterAll(async () => {
+  await server.stop();
+  rmSync(folder, { recursive: true });
+});
+
+function start(args: readonly string[], handlers: string, ready: RegExp): Promise<RunningWorker> {
+  const env = { ...process.env, INTEROP_BROKER: broker, INTEROP_BACKEND: broker, HANDLERS: handlers, NOTES: notesFile };
+  return launch(process.execPath, args, env, ready);
+}
+
+function notesOf(pid: number): string[] {
+  const lines = readFileSync(notesFile, 'utf8').split('\n');
+  return lines.filter((line) => line.startsWith(`${pid} `)).map((line) => line.replace(/^\d+ /u, ''));
+}
+
+interface Setup {
+  readonly pool?: string;
+  /** The handlers that the app's module installs, and those that the task installs. */
+  readonly early?: string;
+  readonly late?: readonly string[];
+  readonly flags?: readonly string[];
+}
+
+/** Starts a worker with one running task. `pid` is the process in which the task runs. */
+async function busyWorker({ pool = 'async', early = '', late = [], flags = [] }: Setup = {}) {
+  const args = ['worker', '-l', 'info', '--without-mingle', '-P', pool, '-c', pool === 'async' ? '2' : '1', ...flags];
+  const worker = await start([...command, ...args], early, / ready\./u);
+  const gate = closedGate();
+  const result = await app.sendTask('gated', { args: [gate.path, late] });
+  const pidOfTask = (): number => Number(readFileSync(`${gate.path}.begun`, 'utf8'));
+  await until('the task to begin', () => gate.hasBegun() && pidOfTask() > 0);
+  const logged = (text: string) => until(`the line "${text}"`, () => worker.output().includes(text));
+  return { worker, gate, result, pid: pidOfTask(), logged };
+}
+
+test.each([
+  ['async', 'SIGTERM', 0],
+  ['solo', 'SIGINT', 1],
+  ['threads', 'SIGTERM', 0],
+] as const)('pool %s: handlers of %s run after the task, and the exit code stays %d', async (pool, signal, code) => {
+  const { worker, gate, result, logged } = await busyWorker({ pool, early: 'exits,last,once,removed' });
+  await worker.kill(signal);
+  await logged(`The app's ${signal} handlers run after the shutdown`);
+  gate.open();
+  expect(await worker.ended).toBe(code);
+  expect(await result.state()).toBe('SUCCESS');
+  const handled = ['once', 'last', 'exits'].map((kind) => `${kind} ${signal}`);
+  expect(notesOf(worker.pid)).toEqual(['shutting down', 'finished', ...handled]);
+  expect(worker.output()).not.toMatch(/will terminate all|still running/u);
+});
+
+test("handlers that a task adds wait too, even if it removes all others, including the worker's", async () => {
+  const { worker, gate, logged } = await busyWorker({ early: 'last', late: ['replaces', 'exits', 'removed'] });
+  await worker.kill('SIGTERM');
+  await logged('Warm shutdown');
+  gate.open();
+  expect(await worker.ended).toBe(0);
+  expect(notesOf(worker.pid)).toEqual(['shutting down', 'finished', 'exits SIGTERM']);
+});
+
+test('handlers that hang or throw are reported, and stop neither the others nor the exit', async () => {
+  const worker = await start([...command, 'worker', '-l', 'info'], 'hangs,throws,last', / ready\./u);
+  expect(await worker.stop()).toBe(0);
+  expect(worker.output()).toMatch(/handler of the app failed: Error: cannot disconnect[^]*did not finish within 5 s/u);
+  expect(notesOf(worker.pid)).toEqual(['shutting down', 'last SIGTERM']);
+});
+
+test('QUIT logs the task that it stops, and a failure code of a handler is kept', async () => {
+  const { worker, result } = await busyWorker({ early: 'fails' });
+  await worker.kill('SIGQUIT');
+  expect(await worker.ended).toBe(7);
+  expect(worker.output().split(`gated[${result.id}] is still running as the worker exits`)).toHaveLength(2);
+});
+
+test('prefork: a child runs its handlers when the worker stops', async () => {
+  const { worker, gate, pid, logged } = await busyWorker({ pool: 'prefork', early: 'exits' });
+  await worker.kill('SIGTERM');
+  await logged('Warm shutdown');
+  gate.open();
+  expect(await worker.ended).toBe(0);
+  expect(notesOf(pid)).toEqual(['finished', 'exits SIGTERM']);
+});
+
+test('prefork: a child that gets TERM itself finishes its task, runs its handlers and is replaced', async () => {
+  const { worker, gate, result, pid, logged } = await busyWorker({ pool: 'prefork', late: ['last', 'exits'] });
+  process.kill(pid, 'SIGTERM');
+  await logged('is replaced: it received SIGTERM');
+  gate.open();
+  await result.get({ timeout: 60 });
+  await (await app.sendTask('gated', { args: [gate.path] })).get({ timeout: 60 });
+  expect(await worker.stop()).toBe(0);
+  expect(notesOf(pid)).toEqual(['finished', 'last SIGTERM', 'exits SIGTERM']);
+});
+
+test('prefork: the signal that terminates a revoked task reaches its handlers at once', async () => {
+  const flags = ['--', 'celeriac_terminate_grace=0'];
+  const { result, pid } = await busyWorker({ pool: 'prefork', late: ['last'], flags });
+  await app.control.revoke(result.id, { terminate: true });
+  await until('the handler to run', () => notesOf(pid).length > 0);
+  expect(notesOf(pid)).toEqual(['last SIGTERM']);
+});
+
+test.each([
+  ['beat', ['-l', 'info', '-s', join(folder, 'schedule')], /beat: Starting/u],
+  ['manager', ['--port', '0', '--open-access'], /open access/u],
+])('%s stops before the handlers run', async (name, args, ready) => {
+  const service = await start([...command, name, ...args], 'fails,last', ready);
+  expect(await service.stop()).toBe(7);
+  expect(service.output()).toContain("The app's SIGTERM handlers run after the shutdown");
+});
+
+test.each([
+  ['exit', 0],
+  ['crash', 1],
+])('a task that makes the process %s leaves the ids of the running tasks in the log', async (name, code) => {
+  const { worker, result } = await busyWorker();
+  await app.sendTask(name);
+  expect(await worker.ended).toBe(code);
+  expect(worker.output()).toContain(`gated[${result.id}] is still running as the worker exits; it is not delivered`);
+});
+
+test('startWorker leaves signals to the program, and logs the tasks that its exit ends', async () => {
+  const program = `
+    import { startWorker } from ${JSON.stringify(join(root, 'dist', 'index.js'))};
+    import { app } from ${JSON.stringify(command[2])};
+    await startWorker(app);
+    console.log('started');`;
+  const host = await start(['--input-type=module', '-e', program], 'exits', /started/u);
+  const gate = closedGate();
+  const { id } = await app.sendTask('gated', { args: [gate.path] });
+  await until('the task to begin', () => gate.hasBegun());
+  expect(await host.stop()).toBe(0);
+  expect(notesOf(host.pid)).toEqual(['exits SIGTERM']);
+  expect(host.output()).toContain(`gated[${id}] is still running as the worker exits`);
+});
