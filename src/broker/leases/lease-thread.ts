@@ -103,7 +103,8 @@ async function stop(): Promise<void> {
   clearTimeout(timer);
   void responder?.terminate();
   await redis.close();
-  parentPort?.close();
+  // Let the thread exit. Deno's `parentPort` has no `close`.
+  parentPort?.unref();
 }
 
 parentPort?.on('message', (command: LeaseCommand) => {

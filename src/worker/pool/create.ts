@@ -1,6 +1,7 @@
 /** Creates the pool selected by the `-P` option. */
 import { requireSource, type AppSource } from '../../client/app-source.ts';
 import { isGiven, type Config } from '../../config/config.ts';
+import { ConfigError } from '../../errors.ts';
 import type { Logger, LogMethod } from '../../log.ts';
 import type { TaskRuntime } from '../../tasks/context/context.ts';
 import { usableCpus } from '../../util/system/cpus.ts';
@@ -74,12 +75,18 @@ export function defaultConcurrency(pool: PoolName, cpus = usableCpus(), memoryBy
  */
 const ALIVE_SECONDS = 60;
 
-/** @throws ConfigError if the pool's children need to load the app, but the app's module is unknown. */
+/** @throws ConfigError if the pool's children need the app's module and it is unknown, or for prefork on Deno. */
 export function createPool(options: PoolOptions): Pool {
   const { name, concurrency, runtime, logger, config, nodename } = options;
   if (name === 'async' || name === 'solo') {
     const { running } = options;
     return new AsyncPool({ name, concurrency: name === 'solo' ? 1 : concurrency, runtime, logger, running });
+  }
+  if (name === 'prefork' && 'deno' in process.versions) {
+    throw new ConfigError(
+      'pool prefork does not work on Deno, whose child processes cannot open the sockets that connect them to the ' +
+        'worker: use the pool threads, or run the worker with Node.js',
+    );
   }
   return new ChildPool({
     name,

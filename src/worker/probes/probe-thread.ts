@@ -151,7 +151,8 @@ parentPort?.on('message', (command: ProbeCommand) => {
     server.closeAllConnections();
   }
   clearInterval(watching);
-  parentPort?.close();
+  // Let the thread exit. Deno's `parentPort` has no `close`.
+  parentPort?.unref();
 });
 
 /**
