@@ -170,8 +170,10 @@ function setListeners(signal: NodeJS.Signals, next: readonly Listener[]): void {
   // Keep one listener throughout, because a signal without listeners kills the process.
   const guard = (): void => undefined;
   const maxListeners = emitter.getMaxListeners();
-  emitter.setMaxListeners(0).on(signal, guard);
+  emitter.setMaxListeners(0);
+  emitter.on(signal, guard);
   for (const listener of current) emitter.off(signal, listener);
   for (const listener of next) emitter.on(signal, listener);
-  emitter.off(signal, guard).setMaxListeners(maxListeners);
+  emitter.off(signal, guard);
+  emitter.setMaxListeners(maxListeners);
 }
