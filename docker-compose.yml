@@ -1,11 +1,10 @@
 # Redis, two celeriac workers, each for its queues, a beat, Flower, and a Python producer that has never heard of celeriac.
 #
-#   export REDIS_PASSWORD=letters-and-digits     # it stands in URLs, so nothing that would need escaping
-#   export FLOWER_BASIC_AUTH=user:password
-#   export MANAGER_API_KEY=16-characters-or-more  # of the job manager's admin
+#   cp .env.example .env                         # and fill in its three secrets
 #   docker compose up -d --build
 #   docker compose run --rm producer             # add.delay(2, 2).get() and friends, answered by the worker
 #   open http://localhost:5555                   # Flower
+#   docker compose --profile insight up -d       # adds Redis Insight at http://localhost:5540
 #
 # CELERIAC_MODULE is the module with your tasks, in JavaScript or TypeScript: a volume brings it into any folder, or an image
 # of your own (docs/run/deploying.md). Flower's buttons for tasks need their names: celeriac -A MODULE python-stub -o
@@ -158,6 +157,23 @@ services:
     profiles:
       - tools
     restart: 'no'
+    logging: *logging
+
+  # A browser for the keys in Redis. It has no login and knows Redis' password, so publish it only on loopback.
+  redis-insight:
+    image: redis/redisinsight:2.70
+    environment:
+      RI_REDIS_HOST: redis
+      RI_REDIS_PORT: '6379'
+      RI_REDIS_PASSWORD: ${REDIS_PASSWORD:?set REDIS_PASSWORD, letters and digits}
+    depends_on:
+      redis:
+        condition: service_healthy
+    ports:
+      - '127.0.0.1:${REDIS_INSIGHT_PORT:-5540}:5540'
+    profiles:
+      - insight
+    restart: unless-stopped
     logging: *logging
 
 volumes:

@@ -1,11 +1,12 @@
-# More workers while a queue is long (KEDA). `max`, not `sum`: for the time of a lease two workers may tell of one queue.
+# Scales the workers by queue length, with KEDA. Use it instead of hpa.yaml, never both.
+# `max`, not `sum`: for the duration of a lease, two workers may report the same queue.
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:
   name: worker
 spec:
   scaleTargetRef: { name: worker }
-  # Never 0: the workers themselves tell how long the queue is.
+  # Never 0: the workers themselves report the queue's length.
   minReplicaCount: 2
   maxReplicaCount: 20
   advanced:

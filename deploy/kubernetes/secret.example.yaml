@@ -3,6 +3,8 @@ kind: Secret
 metadata:
   name: celeriac
 stringData:
+  # The password of redis.yaml. The two URLs must have the same one.
+  REDIS_PASSWORD: password
   # In a password / is written %2F, @ %40 and : %3A.
   CELERY_BROKER_URL: redis://:password@redis:6379/0
   CELERY_RESULT_BACKEND: redis://:password@redis:6379/1

@@ -5,7 +5,7 @@ metadata:
   name: worker
   labels: { app: worker }
 spec:
-  # No `replicas`: scaling.yaml says how many. Without it, add them here.
+  # No `replicas`: hpa.yaml or scaling.yaml sets the number. Without them, add it here.
   selector: { matchLabels: { app: worker } }
   strategy:
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }

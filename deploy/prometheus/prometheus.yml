@@ -1,4 +1,4 @@
-# What Prometheus needs to know: workers that were started with --metrics-port 9464, and the rules.
+# Scrapes workers that were started with --metrics-port 9464, and loads the alert rules.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

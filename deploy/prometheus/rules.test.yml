@@ -2,21 +2,65 @@
 rule_files: [rules.yml]
 evaluation_interval: 1m
 tests:
-  - name: no worker takes tasks
+  - name: no worker is consuming
     interval: 1m
     input_series:
       - { series: 'celery_worker_consuming{instance="a"}', values: '1x5 0x10' }
       - { series: 'celery_worker_consuming{instance="b"}', values: '1x8 _x10' }
     alert_rule_test:
-      # One is still there.
+      # One worker is still consuming.
       - { eval_time: 8m, alertname: CeleryNoWorker, exp_alerts: [] }
       - eval_time: 17m
         alertname: CeleryNoWorker
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: No worker takes tasks
-              description: All workers are stopped, or cut off from Redis. /readyz of a worker says which.
+              summary: No worker is consuming tasks
+              description: All workers are stopped or cannot reach Redis. A worker's /readyz reports the cause.
+
+  - name: a worker that is unreachable, one that restarts, and another job
+    interval: 1m
+    input_series:
+      - { series: 'up{job="celery",instance="a"}', values: '1x2 0x10' }
+      - { series: 'up{job="celery",instance="b"}', values: '1x6 0x2 1x3' }
+      - { series: 'up{job="node",instance="c"}', values: '0x13' }
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: CeleryWorkerDown
+        exp_alerts:
+          - exp_labels: { severity: warning, job: celery, instance: a }
+            exp_annotations:
+              summary: Worker a is unreachable
+
+  - name: a constant backlog that two workers report, and a short burst
+    interval: 1m
+    input_series:
+      - { series: 'celery_queue_length{queue="mails",instance="a"}', values: '2000x15' }
+      - { series: 'celery_queue_length{queue="mails",instance="b"}', values: '2000x15' }
+      - { series: 'celery_queue_length{queue="images",instance="a"}', values: '0x8 5000x6' }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: CeleryQueueBacklog
+        exp_alerts:
+          - exp_labels: { severity: warning, queue: mails }
+            exp_annotations:
+              summary: Queue mails has 2000 waiting tasks
+
+  - name: failures that exceed the rate only over all workers
+    interval: 1m
+    input_series:
+      - { series: 'celery_task_total{status="SUCCESS",instance="a"}', values: '0+600x30' }
+      - { series: 'celery_task_total{status="FAILURE",instance="a"}', values: '0+4x30' }
+      - { series: 'celery_task_total{status="FAILURE",instance="b"}', values: '0x14 0+5x15' }
+      - { series: 'celery_task_total{status="FAILURE",instance="c"}', values: '0x14 0+3x15' }
+    alert_rule_test:
+      - { eval_time: 14m, alertname: CeleryTaskFailureRate, exp_alerts: [] }
+      - eval_time: 28m
+        alertname: CeleryTaskFailureRate
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: 0.2 tasks fail per second
 
   - name: a backlog that grows, and one that shrinks
     interval: 1m
@@ -30,10 +74,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, queue: mails }
             exp_annotations:
-              summary: Queue mails grows, 3000 tasks wait
-              description: More tasks come than workers finish. Start workers, or look for a task that became slow.
+              summary: Queue mails is growing, 3000 tasks are waiting
+              description: Tasks arrive faster than workers finish them. Add workers, or check for a task that has become slow.
 
-  - name: a task that has waited for long
+  - name: a task with a long wait
     interval: 1m
     input_series:
       - { series: 'celery_queue_oldest_message_age_seconds{queue="mails"}', values: '0+60x20' }
@@ -46,7 +90,7 @@ tests:
             exp_annotations:
               summary: A task in queue mails has waited for 15m 0s
 
-  - name: a task of which a fifth fails, and one that failed once
+  - name: a task with 20% failures, and one that failed once
     interval: 1m
     input_series:
       - { series: 'celery_tasks_total{task_name="charge",status="SUCCESS"}', values: '0+8x30' }
@@ -58,7 +102,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, task_name: charge }
             exp_annotations:
-              summary: 20% of charge fail
+              summary: 20% of charge runs fail
 
   - name: a lease that was lost
     interval: 1m
@@ -71,8 +115,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
-              summary: Worker a lost its lease, and others took over its tasks
-              description: It stood still, or was cut off from Redis, for longer than its lease. Late-acknowledged tasks may have run twice.
+              summary: Worker a lost its lease, and other workers recovered its tasks
+              description: It was stalled or disconnected from Redis for longer than its lease. Late-acknowledged tasks may have run twice.
       - { eval_time: 25m, alertname: CeleryLeaseLost, exp_alerts: [] }
 
   - name: a Redis that may evict
@@ -86,5 +130,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: Redis may throw away tasks or results when its memory is full
+              summary: Redis may evict tasks or results when its memory is full
               description: Set maxmemory-policy to noeviction.

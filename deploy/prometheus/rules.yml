@@ -1,4 +1,4 @@
-# Alerts on celeriac's workers. rules.test.yml has what each fires on: promtool test rules rules.test.yml
+# Alerts for celeriac workers. rules.test.yml shows when each one fires: promtool test rules rules.test.yml
 groups:
   - name: celery
     rules:
@@ -7,16 +7,31 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: No worker takes tasks
-          description: All workers are stopped, or cut off from Redis. /readyz of a worker says which.
+          summary: No worker is consuming tasks
+          description: All workers are stopped or cannot reach Redis. A worker's /readyz reports the cause.
+
+      - alert: CeleryWorkerDown
+        # `job` is the job_name in prometheus.yml.
+        expr: up{job="celery"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Worker {{ $labels.instance }} is unreachable
+
+      - alert: CeleryQueueBacklog
+        expr: max by (queue) (celery_queue_length) > 1000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Queue {{ $labels.queue }} has {{ $value }} waiting tasks
 
       - alert: CeleryBacklogGrows
         expr: max by (queue) (celery_queue_length) > 1000 and max by (queue) (deriv(celery_queue_length[15m])) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: Queue {{ $labels.queue }} grows, {{ $value }} tasks wait
-          description: More tasks come than workers finish. Start workers, or look for a task that became slow.
+          summary: Queue {{ $labels.queue }} is growing, {{ $value }} tasks are waiting
+          description: Tasks arrive faster than workers finish them. Add workers, or check for a task that has become slow.
 
       - alert: CeleryOldestMessage
         expr: max by (queue) (celery_queue_oldest_message_age_seconds) > 600
@@ -26,7 +41,7 @@ groups:
           summary: A task in queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}
 
       - alert: CeleryTasksFail
-        # A share of what ended; and more than a few, or one failure at night would wake somebody.
+        # The failure ratio of each task. The minimum count prevents an alert for a single failure of a rare task.
         expr: |
           sum by (task_name) (rate(celery_tasks_total{status="FAILURE"}[10m]))
             / sum by (task_name) (rate(celery_tasks_total{status=~"SUCCESS|FAILURE"}[10m])) > 0.1
@@ -34,19 +49,27 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value | humanizePercentage }} of {{ $labels.task_name }} fail'
+          summary: '{{ $value | humanizePercentage }} of {{ $labels.task_name }} runs fail'
+
+      - alert: CeleryTaskFailureRate
+        # Failures per second, over all tasks and workers. `status` is a Celery state, so it is FAILURE and never "failed".
+        expr: sum(rate(celery_task_total{status="FAILURE"}[5m])) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value | printf "%.1f" }} tasks fail per second'
 
       - alert: CeleryLeaseLost
         expr: increase(celery_lease_losses_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: Worker {{ $labels.instance }} lost its lease, and others took over its tasks
-          description: It stood still, or was cut off from Redis, for longer than its lease. Late-acknowledged tasks may have run twice.
+          summary: Worker {{ $labels.instance }} lost its lease, and other workers recovered its tasks
+          description: It was stalled or disconnected from Redis for longer than its lease. Late-acknowledged tasks may have run twice.
 
       - alert: CeleryRedisMayEvict
         expr: max(celery_broker_may_evict) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Redis may throw away tasks or results when its memory is full
+          summary: Redis may evict tasks or results when its memory is full
           description: Set maxmemory-policy to noeviction.

@@ -74,8 +74,15 @@ describe('what stands in the files', () => {
     expect(() => interpolate(read('docker-compose.yml'), halfway)).toThrow(/set FLOWER_BASIC_AUTH/);
     const further = { ...halfway, FLOWER_BASIC_AUTH: login };
     expect(() => interpolate(read('docker-compose.yml'), further)).toThrow(/set MANAGER_API_KEY/);
-    for (const port of [redis, flower, manager].flatMap((service) => service.ports ?? []))
+    for (const port of Object.values(compose.services).flatMap((service) => service.ports ?? []))
       expect(port).toMatch(/^127\.0\.0\.1:/);
+  });
+
+  test('.env.example has every variable, with its default and without a secret', () => {
+    const used = [...read('docker-compose.yml').matchAll(/\$\{(\w+):([?-])([^}]*)\}/gu)].map(([, name, kind, rest]) =>
+      kind === '-' ? `# ${name}=${rest}` : `${name}=`,
+    );
+    expect(new Set(read('.env.example').match(/^(?:# )?[A-Z_]+=.*$/gmu))).toEqual(new Set(used));
   });
 
   test('each build has its file, and each file copies what there is', () => {

@@ -24,6 +24,7 @@ interface Probe {
 }
 interface Container {
   readonly name: string;
+  readonly image: string;
   readonly args: readonly string[];
   readonly ports?: readonly { readonly name: string; readonly containerPort: number }[];
   readonly livenessProbe?: Probe;
@@ -78,11 +79,28 @@ for manifest in json.loads(sys.argv[2]):
     expect(await check([{ ...named('Deployment', 'beat'), sepc: {} }])).toContain('sepc');
   });
 
-  test('kustomization.yaml has every file', () => {
-    const { resources } = parse(readFileSync(join(kubernetes, 'kustomization.yaml'), 'utf8')) as {
-      resources: string[];
-    };
-    expect(resources.map((name) => name.replace('secret.yaml', 'secret.example.yaml')).sort()).toEqual(files.sort());
+  const { namespace, resources, images } = parse(readFileSync(join(kubernetes, 'kustomization.yaml'), 'utf8')) as {
+    namespace: string;
+    resources: string[];
+    images: { name: string }[];
+  };
+
+  test('kustomization.yaml has every file but the one that needs KEDA', () => {
+    expect(resources.map((name) => name.replace('secret.yaml', 'secret.example.yaml')).sort()).toEqual(
+      files.filter((name) => name !== 'scaling.yaml').sort(),
+    );
+  });
+
+  test('an empty cluster gets the namespace, every image, and the Redis that the secret names', () => {
+    expect(named('Namespace', namespace)).toBeDefined();
+    const used = manifests.flatMap(({ spec }) => spec?.template?.spec.containers.map(({ image }) => image) ?? []);
+    expect(new Set(used)).toEqual(new Set(images.map(({ name }) => name)));
+    const secret = named('Secret', 'celeriac').stringData ?? {};
+    for (const name of ['CELERY_BROKER_URL', 'CELERY_RESULT_BACKEND']) {
+      const { hostname, password } = new URL(secret[name] ?? '');
+      expect(named('Service', hostname)).toBeDefined();
+      expect(password).toBe(secret['REDIS_PASSWORD']);
+    }
   });
 
   test('a worker has longer to end than its tasks have', () => {
