@@ -1,0 +1,70 @@
+/**
+ * Detects a command that is too large for the server. Servers and proxies close the connection if a command exceeds
+ * their limit, and resending such a command forever would block all commands behind it.
+ *
+ * A large command becomes a suspect if it is next in line for a reply when the connection is lost. Before its final
+ * resend, a new connection is on probation: it must outlive the previous one without the command. If it does not, the
+ * network is at fault and the command is cleared of suspicion.
+ */
+
+import { type Redis } from 'ioredis';
+import { RedisReplyError } from '../../errors.ts';
+import { commandBytes } from './command-bytes.ts';
+
+/** Minimum size of a suspect. client-query-buffer-limit and proto-max-bulk-len are at least 1 MB. */
+const LARGE_BYTES = 512 * 1024;
+/**
+ * Number of disconnects after which a large command is rejected. It does not exceed a client's default number of
+ * attempts, so the caller gets the real reason before it gives up.
+ */
+const MAX_LOSSES = 4;
+const MIN_PROBATION_MS = 500;
+const MAX_PROBATION_MS = 5_000;
+
+export class Probation {
+  /** The suspected command, the number of consecutive disconnects, and the lifetime of the last connection. */
+  #suspect: { readonly command: unknown; readonly losses: number; readonly livedMs: number } | null = null;
+  #isRunning = false;
+
+  /**
+   * Records the loss of a connection that was ready for `livedMs`. If the first unanswered command has caused too many
+   * disconnects, removes it from the queue, rejects it and returns true.
+   */
+  recordLoss(unanswered: Redis['commandQueue'], livedMs: number): boolean {
+    const command = unanswered.peekFront()?.command;
+    const bytes = commandBytes(command);
+    if (command === undefined || bytes < LARGE_BYTES) {
+      this.#suspect = null;
+      return false;
+    }
+    const losses = (this.#suspect?.command === command ? this.#suspect.losses : 0) + 1;
+    this.#suspect = { command, losses, livedMs };
+    if (losses < MAX_LOSSES) return false;
+    unanswered.shift();
+    const size = (bytes / 1_000_000).toFixed(1);
+    command.reject(
+      new RedisReplyError(
+        'CLOSED',
+        `the server closed the connection each time it got this command of ${size} MB: it is probably larger than the server or a proxy allows (client-query-buffer-limit)`,
+      ),
+    );
+    return true;
+  }
+
+  /** Starts the probation of a new connection if one is due. Returns its length in milliseconds, or 0 for none. */
+  start(): number {
+    if (this.#suspect?.losses !== MAX_LOSSES - 1) return 0;
+    this.#isRunning = true;
+    return Math.min(Math.max(2 * this.#suspect.livedMs, MIN_PROBATION_MS), MAX_PROBATION_MS);
+  }
+
+  onReady(): void {
+    this.#isRunning = false;
+  }
+
+  /** Clears the suspect if the socket closed during a probation. */
+  onSocketClosed(): void {
+    if (this.#isRunning) this.#suspect = null;
+    this.#isRunning = false;
+  }
+}

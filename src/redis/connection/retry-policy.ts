@@ -1,0 +1,117 @@
+/**
+ * Decides which server a connection tries next, after what delay, and when it gives up. Counterpart: kombu's
+ * Connection.ensure_connection, 5.6.2.
+ */
+
+import { backoffMs } from '../../util/async/backoff.ts';
+import { type RedisServer } from '../address/url.ts';
+import { explain, isBusy } from '../base/errors.ts';
+import { type CompleteOptions } from '../base/options.ts';
+import { RECHECK_MS } from '../dialing/client.ts';
+import { SlotNotServedError } from '../dialing/cluster.ts';
+
+/**
+ * The backoff is reset only after a connection has lasted this long. Otherwise, a server that drops every connection
+ * immediately would be flooded with reconnects.
+ */
+const STABLE_AFTER_MS = 2_000;
+
+export interface Retry {
+  readonly delayMs: number;
+  /** False if the server is reachable but not ready, which does not count as a failed attempt. */
+  readonly isCounted: boolean;
+}
+
+export class RetryPolicy {
+  readonly #servers: readonly RedisServer[];
+  readonly #options: CompleteOptions;
+  #serverIndex = 0;
+  #attempt = 0;
+  /** Time since which the server has been reachable but busy or loading. */
+  #busySince: number | null = null;
+  #wasEverReady = false;
+
+  constructor(servers: readonly RedisServer[], options: CompleteOptions) {
+    this.#servers = options.failover === 'shuffle' ? shuffled(servers) : servers;
+    this.#options = options;
+  }
+
+  /** The server that is in use, or that the next attempt goes to. */
+  get server(): RedisServer {
+    return this.#servers[this.#serverIndex] as RedisServer;
+  }
+
+  /** Number of failed attempts since the connection was last stable. */
+  get attempt(): number {
+    return this.#attempt;
+  }
+
+  get wasEverReady(): boolean {
+    return this.#wasEverReady;
+  }
+
+  /** Starts a new series of attempts. */
+  reset(): void {
+    this.#attempt = 0;
+    this.#busySince = null;
+  }
+
+  onReady(): void {
+    this.#wasEverReady = true;
+    this.#busySince = null;
+  }
+
+  /** Records the loss of a connection that was ready for `livedMs`. */
+  recordLoss(livedMs: number, isCommandAtFault: boolean): void {
+    if (isCommandAtFault || livedMs >= STABLE_AFTER_MS) this.#attempt = 0;
+  }
+
+  /** Records that the server is busy or loading. Returns true if that has lasted longer than `busyLimitMs`. */
+  isBusyForTooLong(): boolean {
+    this.#busySince ??= performance.now();
+    return performance.now() - this.#busySince >= (this.#options.busyLimitMs ?? Infinity);
+  }
+
+  /**
+   * Returns the retry that follows a closed socket, and selects its server. Returns null to give up.
+   *
+   * @param isRedirect - true if `error` is a cluster's redirect, which is followed even without `retryOnLoss`
+   */
+  next(error: Error | null, isRedirect: boolean): Retry | null {
+    if ((isBusy(error) || error instanceof SlotNotServedError) && !this.isBusyForTooLong()) {
+      // Try the next seed URL, which may be in a healthy part of the cluster.
+      if (error instanceof SlotNotServedError) this.#failOver();
+      return { delayMs: RECHECK_MS, isCounted: false };
+    }
+    this.#attempt += 1;
+    if (this.#shouldGiveUp(error, isRedirect)) return null;
+    this.#failOver();
+    // As in Celery, fail over to the next server immediately, and back off only after all servers have been tried.
+    const round = Math.ceil(this.#attempt / this.#servers.length);
+    const isRoundDone = this.#attempt % this.#servers.length === 0;
+    return { delayMs: isRoundDone ? backoffMs(this.#options.backoff, round) : 0, isCounted: true };
+  }
+
+  #shouldGiveUp(error: Error | null, isRedirect: boolean): boolean {
+    const { maxRetries, retryOnConnect, retryOnLoss, retryRefusals } = this.#options;
+    if (maxRetries && this.#attempt > maxRetries) return true;
+    if (this.#wasEverReady) return !retryOnLoss && !isRedirect;
+    const { final, ofServer } = explain(error);
+    const isRefused = final && !(retryRefusals && ofServer === true);
+    // With several servers, try each of them once before treating an error as permanent.
+    return (isRefused || !retryOnConnect) && this.#attempt >= this.#servers.length;
+  }
+
+  #failOver(): void {
+    this.#serverIndex = (this.#serverIndex + 1) % this.#servers.length;
+  }
+}
+
+function shuffled<T>(items: readonly T[]): T[] {
+  const mixed = [...items];
+  for (let last = mixed.length - 1; last > 0; last--) {
+    const other = Math.floor(Math.random() * (last + 1));
+    [mixed[last], mixed[other]] = [mixed[other] as T, mixed[last] as T];
+  }
+  return mixed;
+}
