@@ -15,6 +15,7 @@ export function hashTagOf(key: string): string | null {
 
 /**
  * Returns the hash slot of a key: the CRC-16/XMODEM of its hash tag, or of the whole key if it has none, modulo 16384.
+ * The package cluster-key-slot is not used: it is archived, and disagrees with Redis about keys such as `{}{b}`.
  */
 export function hashSlotOf(key: string): number {
   let crc = 0;

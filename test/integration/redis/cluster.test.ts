@@ -49,7 +49,7 @@ async function portFor(prefix: string): Promise<RedisPort> {
   return closing(openRedis(parseRedisTarget(url, { transportOptions: { global_keyprefix: prefix } })));
 }
 
-test.each(['plain', '{celery}:', 'a{b}c{d}', '{}{b}', '{{b}}', '{ü}', '}{b'])(
+test.each(['plain', '{celery}:', 'a{b}c{d}', '{}{b}', '{{b}}', '{ü}', '{注文😀}', 'größe', '}{b'])(
   'the slot of %s is that of Redis',
   async (key) => {
     expect(hashSlotOf(key)).toBe(await cluster.nodes[0]?.call('CLUSTER', 'KEYSLOT', key));
