@@ -9,11 +9,12 @@
 import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { BroadcastChannel, getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
+import { BroadcastChannel, getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import type { CredentialProvider } from '../../config/kinds.ts';
 import { BrokerConnectionError, ConfigError } from '../../errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
+import { reportBackgroundError } from '../base/background-errors.ts';
 import { asError } from '../base/errors.ts';
 
 export interface CredentialSource {
@@ -48,11 +49,16 @@ const FUNCTION_TIMEOUT_MS = 30_000;
  */
 const THREAD_TIMEOUT_MS = 1_000;
 
+/** An expiry time below this is before 1974 in milliseconds, so it is probably in seconds. */
+const MAX_SECONDS = 1e11;
+
 const REQUEST = 'ask';
 
 const channelOf = new WeakMap<CredentialProvider, string>();
 /** The provider functions that were registered in this thread, by channel name. */
 const functions = new Map<string, () => Promise<Credentials>>();
+/** For each source whose latest credentials were expired on arrival, the time of the first such arrival in a row. */
+const expiredSince = new WeakMap<CredentialSource, number>();
 
 export function credentialSource(
   given: CredentialProvider | string,
@@ -75,16 +81,42 @@ export function credentialSource(
  *
  * @throws ConfigError if the file cannot be read; BrokerConnectionError for failures that may be temporary.
  */
-export async function currentCredentials({ setting, from, username }: CredentialSource): Promise<Credentials> {
+export async function currentCredentials(source: CredentialSource): Promise<Credentials> {
+  const { setting, from, username } = source;
   try {
     const found = await ('file' in from
       ? fromFile(from.file)
       : (functions.get(from.channel)?.() ?? fromThread(from.channel)));
+    checkExpiry(source, found);
     return { ...found, username: found.username ?? username };
   } catch (cause) {
     const Failure = cause instanceof ConfigError ? ConfigError : BrokerConnectionError;
     throw new Failure(`${setting} gave no credentials: ${asError(cause).message}`, { cause });
   }
+}
+
+/** Returns for how long a source has provided only expired credentials, or null if its latest ones were valid. */
+export function expiredForMs(source: CredentialSource): number | null {
+  const since = expiredSince.get(source);
+  return since === undefined ? null : performance.now() - since;
+}
+
+/** Warns about credentials that are expired on arrival. They are still used, because only Redis knows if they work. */
+function checkExpiry(source: CredentialSource, { expiresAtMs }: Credentials): void {
+  if (expiresAtMs === null || expiresAtMs > Date.now()) {
+    expiredSince.delete(source);
+    return;
+  }
+  const advice =
+    expiresAtMs < MAX_SECONDS
+      ? 'expiresAt looks like seconds, but must be a Date or Unix milliseconds'
+      : "expiresAt is in the past. Renew them earlier, and check this machine's clock";
+  const text = `${source.setting} gave credentials that have already expired: ${advice}`;
+  const isLogged = reportBackgroundError(text);
+  if (expiredSince.has(source)) return;
+  expiredSince.set(source, performance.now());
+  // Only workers log background errors. The lease thread leaves the warning to the main thread.
+  if (!isLogged && isMainThread) process.emitWarning(text, 'CeleriacWarning');
 }
 
 export function authArguments({ username, password }: Pick<Credentials, 'username' | 'password'>): string[] {

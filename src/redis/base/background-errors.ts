@@ -16,10 +16,13 @@ export function onBackgroundError(listener: (text: string) => void): () => void 
   return () => void listeners.delete(listener);
 }
 
-export function reportBackgroundError(text: string): void {
+/** Passes an error to the listeners, unless they got it recently. Returns false if there is no listener. */
+export function reportBackgroundError(text: string): boolean {
+  if (listeners.size === 0) return false;
   const now = performance.now();
   for (const [reported, at] of reportedAt) if (now - at >= QUIET_MS) reportedAt.delete(reported);
-  if (listeners.size === 0 || reportedAt.has(text)) return;
+  if (reportedAt.has(text)) return true;
   reportedAt.set(text, now);
   for (const listener of listeners) listener(text);
+  return true;
 }

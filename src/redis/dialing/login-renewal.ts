@@ -1,6 +1,12 @@
 /** Reauthenticates an open connection when its credentials change, before the old credentials expire. */
 import { setTimeout } from '../../util/async/timers.ts';
-import { authArguments, currentCredentials, type Credentials, type CredentialSource } from '../address/credentials.ts';
+import {
+  authArguments,
+  currentCredentials,
+  expiredForMs,
+  type Credentials,
+  type CredentialSource,
+} from '../address/credentials.ts';
 import { asError, explain } from '../base/errors.ts';
 import { reportBackgroundError } from '../base/background-errors.ts';
 
@@ -28,8 +34,11 @@ export function renewLogin(
   const ended = new AbortController();
   const schedule = (maxMs: number): void => {
     if (ended.signal.aborted) return;
-    const halfLeftMs = ((used.expiresAtMs ?? Infinity) - Date.now()) / 2;
-    timer = setTimeout(() => void renew(), Math.min(maxMs, Math.max(halfLeftMs, MIN_DELAY_MS))).unref();
+    const leftMs = (used.expiresAtMs ?? Infinity) - Date.now();
+    // After the expiry, wait as long as the problem has lasted, which doubles the delay each time. The source keeps
+    // that time, because a subscriber starts a new renewal with each new password.
+    const delayMs = leftMs > 0 ? leftMs / 2 : (expiredForMs(source) ?? -leftMs);
+    timer = setTimeout(() => void renew(), Math.min(maxMs, Math.max(delayMs, MIN_DELAY_MS))).unref();
   };
   const renew = async (): Promise<void> => {
     try {
