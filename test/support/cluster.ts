@@ -34,12 +34,12 @@ export class TestCluster {
     this.#directory = directory;
   }
 
-  /** Settles when every node serves, and every replica has its primary's data. */
-  static async start(shards: number, replicasEach: number): Promise<TestCluster> {
+  /** Settles when every node serves, and every replica has its primary's data. The first nodes get the given ports. */
+  static async start(shards: number, replicasEach: number, ports: readonly number[] = []): Promise<TestCluster> {
     const cluster = new TestCluster(await mkdtemp(join(tmpdir(), 'celeriac-cluster-')));
     const { nodes } = cluster;
     for (let index = 0; index < shards * (1 + replicasEach); index += 1) {
-      const port = await cluster.#startNode(index);
+      const port = await cluster.#startNode(index, ports[index]);
       const call: ClusterNode['call'] = async (name, ...args) => cluster.#running.get(port)?.client.call(name, ...args);
       nodes.push({ id: String(await call('CLUSTER', 'MYID')), port, url: `redis://127.0.0.1:${port}/0`, call });
     }

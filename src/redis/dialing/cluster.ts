@@ -4,6 +4,9 @@
  * reconnects when that node redirects a command. While no node serves the whole hash slot (during an election or a
  * key-by-key migration), the connection is down, as in an outage. ASKING is never sent.
  *
+ * An address can pass to another server, for example in Kubernetes. So only the URLs decide which cluster is the app's.
+ * An address that was remembered, or named in a redirect, is used only if its server shares a node id with that cluster.
+ *
  * A standalone server with such a prefix passes the same checks and is treated as the owner.
  */
 import { type Socket } from 'node:net';
@@ -12,15 +15,7 @@ import { BrokerConnectionError } from '../../errors.ts';
 import { asError, explain, isReplyError, replyCode, withoutScript } from '../base/errors.ts';
 import { hashTagOf, hashSlotOf } from '../base/hash-tag.ts';
 import { type RedisAddress, type RedisTarget } from '../address/url.ts';
-
-/**
- * Opens a socket to a node and sends the commands. Resolves to the socket and to each command's error, or null if it
- * succeeded.
- */
-export type Visit = (
-  node: RedisAddress,
-  commands: readonly (readonly string[])[],
-) => Promise<{ readonly socket: Socket; readonly replies: readonly (Error | null)[] }>;
+import { inspectNode, REDIRECTS, type NodeReport, type Visit } from './cluster-node.ts';
 
 /**
  * The cluster is reachable, but no node currently serves the hash slot. This is temporary, so the connection keeps
@@ -28,7 +23,25 @@ export type Visit = (
  */
 export class SlotNotServedError extends BrokerConnectionError {}
 
-const REDIRECTS = new Set(['MOVED', 'ASK', 'TRYAGAIN', 'CLUSTERDOWN']);
+/** The server at an address is not known to be a node of the app's cluster. */
+class ForeignNodeError extends BrokerConnectionError {
+  constructor() {
+    super('the server at that address is not a node of this cluster');
+  }
+}
+
+/** What is known about the cluster. Threads that start later inherit it. */
+interface KnownCluster {
+  /** Addresses to try if the owner and the seed fail. */
+  readonly addresses: readonly RedisAddress[];
+  /** The ids of the nodes, as the last owner listed them. */
+  readonly nodeIds: readonly string[];
+}
+
+/** An address to try, and the reason to try it. */
+type Candidate =
+  | { readonly node: RedisAddress; readonly from: 'url' | 'memory' }
+  | { readonly node: RedisAddress; readonly from: 'redirect'; readonly nodeIds: NodeReport['nodeIds'] };
 
 const slots = new Map<string, HashSlot>();
 
@@ -36,10 +49,16 @@ const slots = new Map<string, HashSlot>();
  * Returns the hash slot object that all connections of this thread to the target share, or null if the key prefix has
  * no hash tag.
  */
-export function hashSlotFor({ displayUrl, keyPrefix = '' }: RedisTarget): HashSlot | null {
+export function hashSlotFor({ displayUrl, servers, keyPrefix = '' }: RedisTarget): HashSlot | null {
   if (hashTagOf(keyPrefix) === null) return null;
   const name = `celeriac:slot:${keyPrefix} ${displayUrl}`;
-  const slot = slots.get(name) ?? new HashSlot(name, keyPrefix);
+  const slot =
+    slots.get(name) ??
+    new HashSlot(
+      name,
+      keyPrefix,
+      servers.map(({ address }) => address),
+    );
   slots.set(name, slot);
   return slot;
 }
@@ -56,10 +75,12 @@ export class HashSlot {
   /** Whether the server is a Redis Cluster. Null until a server has replied. */
   isCluster: boolean | null = null;
   readonly #name: string;
+  readonly #seeds: readonly RedisAddress[];
   #owner: RedisAddress | null = null;
 
-  constructor(name: string, prefix: string) {
+  constructor(name: string, prefix: string, seeds: readonly RedisAddress[]) {
     this.#name = name;
+    this.#seeds = seeds;
     this.prefix = prefix;
     this.number = hashSlotOf(prefix);
     this.absentKey = `${prefix}celeriac:absent`;
@@ -80,14 +101,11 @@ export class HashSlot {
     return slot === undefined || Number(slot) === this.number;
   }
 
-  /**
-   * Stores the nodes from a CLUSTER SLOTS reply as fallbacks in case the owner fails. Threads that start later inherit
-   * the list.
-   */
+  /** Stores the addresses from a CLUSTER SLOTS reply as fallbacks in case the owner fails. */
   learnNodes(reply: unknown, from: RedisAddress): void {
     const ranges = reply as readonly (readonly [first: number, last: number, ...[string | null, number][]])[];
     const nodes = ranges.flatMap(([, , ...servers]) => servers.map(([host, port]) => announced(host, port, from)));
-    setEnvironmentData(this.#name, [...new Map(nodes.map((node) => [nameOf(node), node])).values()]);
+    this.#remember({ addresses: [...new Map(nodes.map((node) => [nameOf(node), node])).values()] });
   }
 
   /**
@@ -97,55 +115,99 @@ export class HashSlot {
    * @throws SlotNotServedError, or the seed's error if no cluster node replied.
    */
   async reachOwner(seed: RedisAddress, visit: Visit, signal: AbortSignal): Promise<Socket> {
-    const known = getEnvironmentData(this.#name) as readonly RedisAddress[] | undefined;
-    const candidates = [this.#owner ?? seed, seed, ...(known ?? [])];
+    const candidates = [this.#owner ?? seed, seed, ...this.#known.addresses].map((node): Candidate => ({
+      node,
+      from: nameOf(node) === nameOf(seed) ? 'url' : 'memory',
+    }));
     const failures = new Map<string, Error>();
+    /** Addresses that failed only as remembered ones. A redirect may still lead there, as in a rebuilt cluster. */
+    const unconfirmed = new Set<string>();
+    let namedOwner: string | undefined;
     let reason: string | undefined;
-    for (let node = candidates.shift(); node !== undefined; node = candidates.shift()) {
-      if (failures.has(nameOf(node))) continue;
+    for (let next = candidates.shift(); next !== undefined; next = candidates.shift()) {
+      const { node, from } = next;
+      const name = nameOf(node);
+      if (failures.has(name) && !(from === 'redirect' && unconfirmed.delete(name))) continue;
       signal.throwIfAborted();
-      const result = await this.#checkNode(node, nameOf(node) === nameOf(seed), visit).catch(asError);
-      if ('destroy' in result) return result;
-      failures.set(nameOf(node), result);
-      if (!this.isRedirect(result)) continue;
+      const report = await this.#checkNode(next, visit).catch(asError);
+      if (!('socket' in report)) {
+        failures.set(name, report);
+        if (from === 'memory' && report instanceof ForeignNodeError) unconfirmed.add(name);
+        continue;
+      }
+      const { slotError } = report;
+      if (slotError === null || !this.isRedirect(slotError)) return this.#adopt(node, report);
+      report.socket.destroy();
+      failures.set(name, slotError);
       this.isCluster = true;
-      const [word, , endpoint = ''] = result.message.split(' ');
+      const [word, , endpoint = ''] = slotError.message.split(' ');
       if (word === 'ASK') throw new SlotNotServedError(`slot ${this.number} is being migrated key by key`);
       if (word !== 'MOVED') {
-        reason = `${nameOf(node)} says ${result.message}`;
+        reason = `${name} says ${slotError.message}`;
         continue;
       }
       const colon = endpoint.lastIndexOf(':');
-      this.#owner = announced(endpoint.slice(0, colon), Number(endpoint.slice(colon + 1)), node);
-      candidates.unshift(this.#owner);
+      const owner = announced(endpoint.slice(0, colon), Number(endpoint.slice(colon + 1)), node);
+      namedOwner = nameOf(owner);
+      candidates.unshift({ node: owner, from: 'redirect', nodeIds: report.nodeIds });
     }
-    const ownerError = this.#owner && failures.get(nameOf(this.#owner));
-    if (reason === undefined && ![...failures.values()].some((error) => this.isRedirect(error)))
-      throw failures.get(nameOf(seed)) as Error;
-    // Throw permanent errors such as a wrong password or an invalid certificate directly, because waiting does not fix
-    // them.
-    if (ownerError && explain(ownerError).final && !this.isRedirect(ownerError)) throw ownerError;
-    reason ??= `its owner ${nameOf(this.#owner as RedisAddress)} fails: ${explain(ownerError ?? null).message}`;
+    if (reason === undefined && namedOwner === undefined) throw failures.get(nameOf(seed)) as Error;
+    const ownerError = failures.get(namedOwner ?? '') ?? null;
+    // At the start, waiting does not fix a permanent error such as a wrong password or an invalid certificate. Later,
+    // such an error probably comes from another server that has the address of a dead owner, until the election ends.
+    if (this.#owner === null && ownerError && explain(ownerError).final && !this.isRedirect(ownerError))
+      throw ownerError;
+    reason ??= `its owner ${String(namedOwner)} fails: ${explain(ownerError).message}`;
     throw new SlotNotServedError(`the cluster does not serve slot ${this.number}: ${reason}`);
   }
 
-  async #checkNode(node: RedisAddress, isSeed: boolean, visit: Visit): Promise<Socket> {
-    // Detect a cluster with a command whose keys are in two hash slots. A cluster rejects it, even behind a proxy whose
-    // INFO reports a standalone server.
-    const otherKey = hashSlotOf('celeriac:absent') === this.number ? 'celeriac:absent:2' : 'celeriac:absent';
-    const twoSlots = this.isCluster === false ? [] : [['SINTER', this.absentKey, otherKey]];
-    const { socket, replies } = await visit(node, [['EXISTS', this.absentKey], ...twoSlots]);
-    const [slotError = null, crossSlotError = null] = replies;
-    // The address of a removed node may now belong to an unrelated server that is not part of a cluster.
-    const isForeignServer = !isSeed && crossSlotError === null;
-    if (isForeignServer || this.isRedirect(slotError)) {
-      socket.destroy();
-      throw slotError ?? new BrokerConnectionError('it is not a cluster node');
-    }
-    if (crossSlotError?.message.includes('CROSSSLOT') === true) this.isCluster = true;
+  get #known(): KnownCluster {
+    return (getEnvironmentData(this.#name) as KnownCluster | undefined) ?? { addresses: [], nodeIds: [] };
+  }
+
+  #remember(change: Partial<KnownCluster>): void {
+    setEnvironmentData(this.#name, { ...this.#known, ...change });
+  }
+
+  #adopt(node: RedisAddress, { socket, slotError, isCrossSlot, nodeIds }: NodeReport): Socket {
+    if (isCrossSlot || (nodeIds?.length ?? 0) > 0) this.isCluster = true;
+    if (slotError !== null) return socket;
     if (this.isCluster === true) this.#owner = node;
+    if (nodeIds !== null) this.#remember({ nodeIds });
     return socket;
   }
+
+  /** Inspects a candidate. Rejects if it is not a usable node of the app's cluster. */
+  async #checkNode(candidate: Candidate, visit: Visit): Promise<NodeReport> {
+    const report = await inspectNode(candidate.node, this.absentKey, this.isCluster === false, visit);
+    // The refusals of a seed are left to the connection, which waits for a server that is loading or busy.
+    const refusal = candidate.from === 'url' || this.isRedirect(report.slotError) ? null : report.slotError;
+    if (refusal === null && (await this.#isMember(candidate, report.nodeIds, visit))) return report;
+    report.socket.destroy();
+    throw refusal ?? new ForeignNodeError();
+  }
+
+  async #isMember(candidate: Candidate, nodeIds: NodeReport['nodeIds'], visit: Visit): Promise<boolean> {
+    // If the redirecting node lists no ids, only a standalone server can be told from the cluster.
+    if (candidate.from === 'redirect')
+      return candidate.nodeIds === null ? nodeIds?.length !== 0 : overlap(candidate.nodeIds, nodeIds);
+    const known = this.#known.nodeIds;
+    if (overlap(known, nodeIds)) return true;
+    if (candidate.from === 'memory') return false;
+    if (known.length === 0 || nodeIds === null) return true;
+    // A seed leads to a different cluster. That is a rebuilt cluster, unless another seed still leads to the known one.
+    for (const other of this.#seeds.filter((seed) => nameOf(seed) !== nameOf(candidate.node))) {
+      const report = await inspectNode(other, this.absentKey, false, visit).catch(() => null);
+      report?.socket.destroy();
+      if (overlap(known, report?.nodeIds ?? null)) return false;
+    }
+    return true;
+  }
+}
+
+/** Returns true if two lists of node ids are of the same cluster. They differ while nodes are added or removed. */
+function overlap(nodeIds: readonly string[], others: NodeReport['nodeIds']): boolean {
+  return others?.some((id) => nodeIds.includes(id)) === true;
 }
 
 /**

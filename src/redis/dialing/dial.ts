@@ -4,7 +4,9 @@
  */
 
 import { type Socket } from 'node:net';
-import { type HashSlot, type Visit } from './cluster.ts';
+import { type Visit } from './cluster-node.ts';
+import { type HashSlot } from './cluster.ts';
+import { isReplyError, replyCode } from '../base/errors.ts';
 import { authArguments, currentCredentials } from '../address/credentials.ts';
 import { handshake } from './handshake.ts';
 import { type Login } from './login-renewal.ts';
@@ -37,9 +39,14 @@ export async function dial(
     const seedHost = slot === null ? undefined : server.address.host;
     const socket = await openSocket({ address, socketPath, tls, seedHost }, timeoutMs, signal);
     const replies = await handshake(socket, [...auth, ...commands], timeoutMs, signal);
-    if (login === null || !replies[0]) return { socket, replies: replies.slice(auth.length) };
-    socket.destroy();
-    throw replies[0];
+    const [authReply] = replies.splice(0, auth.length);
+    // A server without a password rejects AUTH but runs the commands. ioredis tolerates that for a password in the URL.
+    const isLockedOut = isReplyError(replies[0]) && replyCode(replies[0]) === 'NOAUTH';
+    if (isReplyError(authReply) && (login !== null || isLockedOut)) {
+      socket.destroy();
+      throw authReply;
+    }
+    return { socket, replies, send: (more) => handshake(socket, more, timeoutMs, signal) };
   };
   if (slot !== null && server.sentinel === null)
     return { socket: await slot.reachOwner(server.address, visit, signal), login };

@@ -5,6 +5,7 @@
  */
 import { type Socket } from 'node:net';
 import { BrokerConnectionError } from '../../errors.ts';
+import { isReplyError } from '../base/errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
 /** An error reply with the same `name` as those of ioredis, so that `isReplyError` recognizes it. */
@@ -12,25 +13,23 @@ class ReplyError extends Error {
   override readonly name = 'ReplyError';
 }
 
+/** An error reply, or the text of any other reply. */
+export type HandshakeReply = Error | string;
+
 /**
- * Sends commands that have single-line replies. Resolves to each command's error, or null if it succeeded. If the
- * replies do not arrive, destroys the socket and rejects.
+ * Sends commands whose replies are single lines or bulk strings, and resolves to these replies. If they do not arrive,
+ * destroys the socket and rejects.
  */
 export function handshake(
   socket: Socket,
   commands: readonly (readonly string[])[],
   timeoutMs: number,
   signal: AbortSignal,
-): Promise<(Error | null)[]> {
+): Promise<HandshakeReply[]> {
   if (commands.length === 0) return Promise.resolve([]);
   return new Promise((resolve, reject) => {
     let text = '';
     let isSettled = false;
-    const replies = (): (Error | null)[] =>
-      text
-        .split('\r\n')
-        .slice(0, -1)
-        .map((line) => (line.startsWith('-') ? new ReplyError(line.slice(1)) : null));
     const settle = (): void => {
       isSettled = true;
       clearTimeout(timer);
@@ -43,13 +42,16 @@ export function handshake(
       socket.destroy();
       // Prefer the server's error reply, if any. A server that has reached `maxclients` sends one before it closes the
       // socket.
-      reject(replies()[0] ?? error);
+      const [first] = decode(text);
+      reject(isReplyError(first) ? first : error);
     };
     const read = (chunk: Buffer): void => {
-      text += chunk.toString();
-      if (replies().length < commands.length) return;
+      // Latin-1 has one character per byte, and the length of a bulk string is in bytes.
+      text += chunk.toString('latin1');
+      const replies = decode(text);
+      if (replies.length < commands.length) return;
       settle();
-      resolve(replies());
+      resolve(replies);
     };
     const closed = (): void =>
       fail(new BrokerConnectionError('the server closed the connection (if the port speaks TLS, use rediss://)'));
@@ -61,8 +63,25 @@ export function handshake(
     signal.addEventListener('abort', abort, { once: true });
     socket.on('data', read).on('error', fail).on('close', closed);
     if (signal.aborted) abort();
+    else if (socket.destroyed) closed();
     else socket.write(commands.map(encode).join(''));
   });
+}
+
+/** Returns the complete replies at the start of `bytes`. */
+function decode(bytes: string): HandshakeReply[] {
+  const replies: HandshakeReply[] = [];
+  for (let at = 0; ;) {
+    const lineEnd = bytes.indexOf('\r\n', at);
+    if (lineEnd === -1) return replies;
+    const [, length] = /^\$(\d+)$/u.exec(bytes.slice(at, lineEnd)) ?? [];
+    const start = length === undefined ? at + 1 : lineEnd + 2;
+    const end = length === undefined ? lineEnd : start + Number(length);
+    if (end + 2 > bytes.length) return replies;
+    const text = Buffer.from(bytes.slice(start, end), 'latin1').toString();
+    replies.push(bytes[at] === '-' ? new ReplyError(text) : text);
+    at = end + 2;
+  }
 }
 
 function encode(words: readonly string[]): string {

@@ -12,6 +12,7 @@ import { Celeriac } from '../../../src/index.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
 import { type RedisOptions } from '../../../src/redis/base/options.ts';
 import { type RedisPort } from '../../../src/redis/base/port.ts';
+import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { openSocket } from '../../../src/redis/dialing/socket.ts';
 import { parseRedisTarget, type TargetOptions } from '../../../src/redis/address/url.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';
@@ -401,6 +402,30 @@ describe('Sentinel', () => {
       retryOnConnect: false,
     });
     await expect(port.connect()).rejects.toThrow(/min_other_sentinels is 7/);
+  });
+
+  test('the address of the last master is not used again once Sentinel names another', async () => {
+    const [sentinel, first, second] = await Promise.all([sentinelServer(), server([]), server([])]);
+    const admin = open(`redis://:watch@127.0.0.1:${sentinel.port}`);
+    await admin.command('SENTINEL', 'MONITOR', 'mymaster', '127.0.0.1', first.port, 1);
+    const own = `sentinel://127.0.0.1:${sentinel.port}/0`;
+    const port = open(own, { transportOptions });
+    const subscriber = openSubscriber(parseRedisTarget(own, { transportOptions }), QUICK);
+    try {
+      await Promise.all([port.connect(), subscriber.subscribe('news')]);
+      await admin.command('SENTINEL', 'REMOVE', 'mymaster');
+      await admin.command('SENTINEL', 'MONITOR', 'mymaster', '127.0.0.1', second.port, 1);
+      // The first server stays a master at its address, as an unrelated server there would be.
+      const stranger = open(first.url);
+      for (const type of ['normal', 'pubsub']) await stranger.command('CLIENT', 'KILL', 'TYPE', type);
+      await port.command('SET', 'k', 'v');
+      const current = open(second.url);
+      expect(await current.command('GET', 'k')).toBe('v');
+      await until('the subscriber', async () => (await current.command('PUBLISH', 'news', '')) === 1);
+    } finally {
+      subscriber.destroy();
+      await Promise.all([sentinel, first, second].map((started) => started.stop()));
+    }
   });
 
   test('follows a failover: commands wait and go to the new master', async () => {

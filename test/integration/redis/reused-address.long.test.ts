@@ -1,0 +1,159 @@
+/** The address of a cluster's node passes to another server, as in Kubernetes. */
+import { afterEach, expect, test } from '@jest/globals';
+import { join } from 'node:path';
+import { Celeriac } from '../../../src/index.ts';
+import { parseRedisTarget, type RedisTarget } from '../../../src/redis/address/url.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { openRedis } from '../../../src/redis/connection/connection.ts';
+import { TestCluster, type ClusterNode } from '../../support/cluster.ts';
+import { killLeftovers, startWorker } from '../../support/processes.ts';
+import { ask, startServer } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const PREFIX = '{celery}:';
+const KEY = `${PREFIX}key`;
+const transportOptions = { global_keyprefix: PREFIX };
+const cleanups: (() => unknown)[] = [];
+
+afterEach(async () => {
+  await killLeftovers();
+  for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp();
+});
+
+async function startCluster(shards: number, ports: readonly number[] = []): Promise<TestCluster> {
+  const cluster = await TestCluster.start(shards, 0, ports);
+  cleanups.push(() => cluster.stop());
+  return cluster;
+}
+
+/** A cluster of two shards: the owner of the hash slot, and the other node. */
+async function twoNodes(): Promise<{ cluster: TestCluster; owner: ClusterNode; other: ClusterNode }> {
+  const cluster = await startCluster(2);
+  // The other node goes on redirecting to a dead owner, until the test lets it take over.
+  for (const node of cluster.nodes) await node.call('CONFIG', 'SET', 'cluster-node-timeout', 600_000);
+  return { cluster, owner: await cluster.owner(KEY), other: await cluster.otherPrimary(KEY) };
+}
+
+/** Stands in for an election, at a moment that the test chooses. */
+async function takeOver(node: ClusterNode): Promise<void> {
+  await node.call('CLUSTER', 'SETSLOT', Number(await node.call('CLUSTER', 'KEYSLOT', KEY)), 'NODE', node.id);
+}
+
+const targetOf = (url: string): RedisTarget => parseRedisTarget(url, { transportOptions });
+
+/** Opens a connection that stays down after a loss, until the next command. */
+function open(url: string): RedisPort {
+  const port = openRedis(targetOf(url), { holdsProcess: false });
+  cleanups.push(() => port.destroy());
+  return port;
+}
+
+async function startStandalone(port: number, args: readonly string[]): Promise<void> {
+  const server = await startServer(args, { port });
+  cleanups.push(() => server.stop());
+}
+
+test.each<[string, (port: number) => Promise<unknown>]>([
+  ['another cluster', (port) => startCluster(1, [port])],
+  ['a standalone server', (port) => startStandalone(port, [])],
+  ['a server with a password', (port) => startStandalone(port, ['--requirepass', 'theirs'])],
+])('if %s has the address of the dead owner, a command waits for the new owner', async (_name, startStranger) => {
+  const { cluster, owner, other } = await twoNodes();
+  const port = open(other.url);
+  await port.command('SET', KEY, 'before');
+  await cluster.kill(owner);
+  await startStranger(owner.port);
+  const errors: string[] = [];
+  port.on('retrying', (_delayMs, _attempt, error) => errors.push(String(error)));
+  const set = port.command('SET', KEY, 'after');
+  expect(await Promise.race([set, until('a retry', () => errors.length > 0).then(() => 'waits')])).toBe('waits');
+  expect(errors[0]).toContain('the cluster does not serve slot');
+  await takeOver(other);
+  await set;
+  expect(await other.call('GET', KEY)).toBe('after');
+});
+
+test('a redirect to an address that another cluster has is not followed, even by a new process', async () => {
+  const { owner, other } = await twoNodes();
+  // The node announces an address at which another cluster listens, but stays connected to its own.
+  const stranger = await (await startCluster(1)).owner(KEY);
+  // Nodes exchange their addresses at least twice in this time.
+  await other.call('CONFIG', 'SET', 'cluster-node-timeout', 4_000);
+  await owner.call('CONFIG', 'SET', 'cluster-announce-bus-port', owner.port + 10_000);
+  await owner.call('CONFIG', 'SET', 'cluster-announce-port', stranger.port);
+  await until('the redirect', async () =>
+    String(await other.call('GET', KEY).catch(String)).endsWith(`:${stranger.port}`),
+  );
+  const port = openRedis(targetOf(other.url), { busyLimitMs: 0, retryOnConnect: false });
+  cleanups.push(() => port.destroy());
+  await expect(port.command('SET', KEY, 1)).rejects.toThrow('is not a node of this cluster');
+  expect(await stranger.call('DBSIZE')).toBe(0);
+});
+
+test('a seed that leads to another cluster is skipped while another seed leads to the known one', async () => {
+  const { cluster, owner, other } = await twoNodes();
+  const port = open(`${owner.url};${other.url}`);
+  await port.command('SET', KEY, 'before');
+  await cluster.kill(owner);
+  await startCluster(1, [owner.port]);
+  await takeOver(other);
+  await port.command('SET', KEY, 'after');
+  expect(await other.call('GET', KEY)).toBe('after');
+});
+
+test('a cluster that was rebuilt at the same addresses is used', async () => {
+  const { cluster, other } = await twoNodes();
+  const port = open(other.url);
+  await port.command('SET', KEY, 'before');
+  await Promise.all(cluster.nodes.map((node) => cluster.kill(node)));
+  const rebuilt = await startCluster(
+    2,
+    cluster.nodes.map((node) => node.port),
+  );
+  await port.command('SET', KEY, 'after');
+  expect(await (await rebuilt.owner(KEY)).call('GET', KEY)).toBe('after');
+});
+
+test('a remembered node leads to the owner while the seed is down', async () => {
+  const { cluster, owner, other } = await twoNodes();
+  await open(other.url).command('SET', KEY, 'before');
+  await cluster.kill(other);
+  expect(await open(other.url).command('SET', KEY, 'after')).toBe('OK');
+  expect(await owner.call('GET', KEY)).toBe('after');
+});
+
+test('a user who may not list the nodes reaches the new owner through the seed', async () => {
+  const { cluster, owner, other } = await twoNodes();
+  const allow = ({ port }: ClusterNode): Promise<unknown> =>
+    ask(port, '127.0.0.1', [['ACL', 'SETUSER', 'narrow', 'on', '>secret', '~*', '+@all', '-cluster']]);
+  await Promise.all([allow(owner), allow(other)]);
+  const port = open(`redis://narrow:secret@127.0.0.1:${other.port}/0`);
+  await port.command('SET', KEY, 'before');
+  await cluster.kill(owner);
+  await allow(await (await startCluster(1, [owner.port])).owner(KEY));
+  await takeOver(other);
+  await port.command('SET', KEY, 'after');
+  expect(await other.call('GET', KEY)).toBe('after');
+});
+
+test('no connection of a worker stays with the other cluster', async () => {
+  const { cluster, owner, other } = await twoNodes();
+  const settings = { broker_transport_options: transportOptions, result_backend_transport_options: transportOptions };
+  const module = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'production.mjs');
+  const worker = await startWorker({ broker: other.url }, { app: module, settings });
+  const app = new Celeriac('production', { brokerUrl: other.url, resultBackend: other.url, ...settings });
+  cleanups.push(() => app.close());
+  const add = async (): Promise<unknown> => (await app.sendTask('tasks.add', { args: [2, 3] })).get({ timeout: 60 });
+  // The first message starts the lease thread.
+  expect(await add()).toBe(5);
+  await cluster.kill(owner);
+  const stranger = await (await startCluster(1, [owner.port])).owner(KEY);
+  await takeOver(other);
+  expect(await add()).toBe(5);
+  await until('the subscriber', async () =>
+    String(await other.call('PUBSUB', 'NUMSUB', `${PREFIX}/0.celery.pidbox`)).endsWith(',1'),
+  );
+  await until('a lease', async () => (await other.call('EXISTS', `${PREFIX}celeriac:members`)) === 1);
+  expect(await worker.stop()).toBe(0);
+  expect(await stranger.call('INFO', 'commandstats')).not.toMatch(/cmdstat_(?:eval|p?subscribe|lpush|blmove|publish)/);
+});
