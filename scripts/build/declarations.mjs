@@ -1,11 +1,12 @@
 /*
- * The declarations that the compiler has left in the cache, as files of dist.
+ * The declarations that the compiler has left in the cache, as files of dist. Only those that the entries of package.json
+ * import, directly or indirectly, are shipped: its `exports` hide all others from programs.
  *
  * Members that only the package needs are marked `@internal` in the source. Programs that use them must still compile, so
  * the declarations keep them, as deprecated: editors strike them through and offer them last.
  */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readFileSync } from 'node:fs';
+import { join, posix } from 'node:path';
 import { inCache, inRoot } from '../bootstrap/paths.mjs';
 
 export const DECLARATIONS = inCache('declarations');
@@ -16,13 +17,36 @@ const NOTE = '@deprecated An inner part of celeriac, not meant for programs.';
 export const isCurrentDeclaration = (fileName) =>
   fileName.endsWith('.d.ts') && existsSync(inRoot('src', fileName.replace(/\.d\.ts$/u, '.ts')));
 
+/** The path in `from './a.ts'` or `import("../b.ts")`, without its extension. */
+const RELATIVE_IMPORT = /\b(?:from |import ?\(?)["'](\.\.?\/[^"']+)\.ts["']/gu;
+
 /** @returns {import('./bundle.mjs').Output[]} none if the compiler has not run */
 export function declarations() {
   if (!existsSync(DECLARATIONS)) return [];
-  return readdirSync(DECLARATIONS, { recursive: true, encoding: 'utf8' })
-    .filter(isCurrentDeclaration)
-    .map((fileName) => ({
-      fileName,
-      code: readFileSync(join(DECLARATIONS, fileName), 'utf8').replaceAll('@internal', NOTE),
-    }));
+  const { exports } = JSON.parse(readFileSync(inRoot('package.json'), 'utf8'));
+  const entries = Object.values(exports).flatMap(({ default: module }) =>
+    module === undefined ? [] : posix.relative('dist', module).replace(/\.js$/u, '.d.ts'),
+  );
+  return reachableDeclarations(DECLARATIONS, entries);
+}
+
+/**
+ * @param {string} folder
+ * @param {readonly string[]} entries - declarations, relative to the folder
+ * @returns {import('./bundle.mjs').Output[]}
+ */
+export function reachableDeclarations(folder, entries) {
+  const outputs = [];
+  // The loop also visits the names that it adds to the set.
+  const fileNames = new Set(entries);
+  for (const fileName of fileNames) {
+    const code = readFileSync(join(folder, fileName), 'utf8');
+    outputs.push({ fileName, code: code.replaceAll('@internal', NOTE) });
+    for (const [, path] of code.matchAll(RELATIVE_IMPORT)) {
+      const imported = posix.join(posix.dirname(fileName), `${path}.d.ts`);
+      // An example in a doc comment can name a file that does not exist.
+      if (existsSync(join(folder, imported))) fileNames.add(imported);
+    }
+  }
+  return outputs;
 }

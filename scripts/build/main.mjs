@@ -15,5 +15,8 @@ import { writeFolder } from './write.mjs';
 
 const [modules, forJest, page] = await Promise.all([bundle(), bundleForJest(), bundleConsole()]);
 const code = [...modules, ...forJest, ...commonJsEntries(modules), ...page, ...swaggerUi()];
-const outputs = [...code, ...billOfMaterials(code), ...declarations()];
-await withLock(inCache('dist.lock'), async () => writeFolder(inRoot('dist'), outputs, isCurrentDeclaration));
+const types = declarations();
+const outputs = [...code, ...billOfMaterials(code), ...types];
+// Without the compiler's output, dist keeps the declarations that it has.
+const isKept = (/** @type {string} */ fileName) => types.length === 0 && isCurrentDeclaration(fileName);
+await withLock(inCache('dist.lock'), async () => writeFolder(inRoot('dist'), outputs, isKept));

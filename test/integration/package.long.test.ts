@@ -224,5 +224,7 @@ test('a package made of it holds what runs and what explains it, and no tests', 
   );
   // Entries that other files start by path, which no import leads to.
   expect(paths).toEqual(expect.arrayContaining(['dist/cli/main.js', 'dist/broker/leases/lease-thread.js']));
+  // No entry imports the declarations of the command.
+  expect(paths.filter((path) => /^dist\/cli\/.*\.d\.ts$/.test(path))).toEqual([]);
   expect(paths.filter((path) => /^(src|test|scripts|examples|\.)/.test(path))).toEqual([]);
 });

@@ -91,6 +91,9 @@ interface Modules {
     run: (command: string, args: readonly string[], options?: { limitMs?: number }) => Promise<{ stdout: string }>;
     which: (...names: string[]) => string | undefined;
   };
+  'build/declarations': {
+    reachableDeclarations: (folder: string, entries: readonly string[]) => { fileName: string }[];
+  };
   'build/write': {
     writeFolder: (
       folder: string,

@@ -1,4 +1,4 @@
-/** How the build updates a folder from which programs may be starting. */
+/** Which declarations the build ships, and how it updates a folder from which programs may be starting. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { script } from '../../support/scripts.ts';
 
 const { writeFolder } = await script('build/write');
+const { reachableDeclarations } = await script('build/declarations');
 
 let folder: string;
 beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'celeriac-dist-'))));
@@ -32,4 +33,20 @@ test('an unchanged file is left alone, files of earlier builds go, and a command
   expect(readdirSync(folder).toSorted()).toEqual(['kept.d.ts', 'main.js', 'same.js']);
   expect(statSync(join(folder, 'same.js')).ino).toBe(ino);
   expect(statSync(join(folder, 'main.js')).mode & 0o100).toBe(0o100);
+});
+
+test('only the declarations that an entry imports, directly or indirectly, are shipped', () => {
+  build({
+    'index.d.ts': "export { App } from './client/app.ts';\n/** @example import { add } from './tasks.ts'; */",
+    'client/app.d.ts': 'import type { Name } from "../index.ts";\nexport type App = import("./options.ts").Options;',
+    'client/options.d.ts': "import './globals.ts';\nimport type { z } from 'zod';",
+    'client/globals.d.ts': '',
+    'worker.d.ts': "import type { App } from './client/app.ts';",
+  });
+  expect(reachableDeclarations(folder, ['index.d.ts']).map(({ fileName }) => fileName)).toEqual([
+    'index.d.ts',
+    'client/app.d.ts',
+    'client/options.d.ts',
+    'client/globals.d.ts',
+  ]);
 });
