@@ -4,8 +4,8 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import type { Config } from '../config/config.ts';
-import { BackendError } from '../errors.ts';
 import { forgetOldJobs } from '../jobs/forget.ts';
+import { jobsRedis } from '../jobs/jobs-redis.ts';
 import { jobKeysAt } from '../jobs/keys.ts';
 import { pruneIndex } from '../jobs/pruning.ts';
 import { FINAL_STATUSES, readStatus, type JobStatus } from '../jobs/status.ts';
@@ -34,8 +34,8 @@ export async function cleanupCompletedJobs(
     throw new TypeError(`statuses must be one or more of ${[...FINAL_STATUSES].join(', ')}`);
   }
   const backend = await app.backend();
-  if (backend.redis === null) throw new BackendError('jobs are kept in the result backend, and none is configured');
-  const store = new JobStore(backend.redis, await jobKeysAt(backend.redis, app.config));
+  const redis = jobsRedis(backend);
+  const store = new JobStore(redis, await jobKeysAt(redis, app.config));
   const cleaned = await forgetOldJobs(store, backend, { statuses: wanted, endedBeforeMs: Date.now() - days * DAY_MS });
   await pruneIndex(store, backend);
   return { cleaned };

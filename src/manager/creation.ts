@@ -13,6 +13,7 @@ import { nowIso, type JobStore } from '../jobs/store.ts';
 import { parseIso8601 } from '../protocol/values/iso8601.ts';
 import type { JobSender } from './job-sender.ts';
 import { isJobId } from './job.ts';
+import type { JobReader } from './reader.ts';
 import { checkArguments, messageOf, optionsOfTask } from './sending.ts';
 
 export interface CreateJobOptions extends Omit<SendOptions, 'taskId'> {
@@ -30,13 +31,14 @@ export interface CreationPorts {
   readonly app: Celeriac;
   readonly store: JobStore;
   readonly sender: JobSender;
+  readonly reader: JobReader;
 }
 
 /**
  * Stores a new job, sends its task and returns the job id. See `JobManager.createJob` for the errors that it throws.
  */
 export async function createJob(
-  { app, store, sender }: CreationPorts,
+  { app, store, sender, reader }: CreationPorts,
   taskName: string,
   options: CreateJobOptions,
 ): Promise<string> {
@@ -71,7 +73,8 @@ export async function createJob(
     user_id: userOf(userId ?? metadata['user_id']),
   };
   if (!(await store.create(id, meta, messageOf(taskName, sendOptions), etaMs))) {
-    throw new JobConflictError(`job ${id} already exists`, 'pending');
+    // The id can be in use without a job to read, for example if the job was deleted.
+    throw new JobConflictError(`job ${id} already exists`, (await reader.one(id))?.status ?? 'unknown');
   }
   const entry = indexEntry(id, meta, status);
   await store.index.put([entry]);

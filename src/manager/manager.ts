@@ -9,9 +9,10 @@
 import type { Backend } from '../backend/backend.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
 import type { Celeriac } from '../client/app.ts';
-import { BackendError, JobConflictError, JobNotFoundError } from '../errors.ts';
+import { JobConflictError, JobNotFoundError } from '../errors.ts';
 import { readCheckpoint, savedAtOf } from '../jobs/checkpoint.ts';
 import { CANCELLED, closeJob } from '../jobs/ending.ts';
+import { jobsRedis } from '../jobs/jobs-redis.ts';
 import { jobKeysAt } from '../jobs/keys.ts';
 import { forgetJob } from '../jobs/forget.ts';
 import { FINAL_STATUSES, PAUSED, readStatus } from '../jobs/status.ts';
@@ -90,8 +91,8 @@ export class JobManager {
    * @throws JobConflictError if a job with this id already exists.
    */
   async createJob(taskName: string, options: CreateJobOptions = {}): Promise<string> {
-    const { store, sender } = await this.#open();
-    return createJob({ app: this.app, store, sender }, taskName, options);
+    const { store, sender, reader } = await this.#open();
+    return createJob({ app: this.app, store, sender, reader }, taskName, options);
   }
 
   /**
@@ -310,10 +311,9 @@ export class JobManager {
   async #openNow(): Promise<Components> {
     const { app } = this;
     const backend = await app.backend();
-    if (backend.redis === null)
-      throw new BackendError('jobs are kept in the result backend, and none is configured: set result_backend');
+    const redis = jobsRedis(backend);
     const { keys } = brokerSettings(app.config, 'write');
-    const store = new JobStore(backend.redis, await jobKeysAt(backend.redis, app.config));
+    const store = new JobStore(redis, await jobKeysAt(redis, app.config));
     const reader = new JobReader({
       store,
       backend,

@@ -52,3 +52,11 @@ test.each(IDS.map((id) => [id.slice(0, 20), id]))(
 test('a job without an id is none', async () => {
   await expect(api.manager.createJob('t.nobody', { jobId: '' })).rejects.toMatchObject({ code: 'CELERIAC_INPUT' });
 });
+
+test('an id that is in use is rejected with the status of its job', async () => {
+  const create = () => api.manager.createJob('t.nobody', { jobId: 'taken' });
+  await create();
+  await expect(create()).rejects.toMatchObject({ code: 'CELERIAC_JOB_CONFLICT', status: 'pending' });
+  await api.manager.cancelJob('taken');
+  await expect(create()).rejects.toMatchObject({ code: 'CELERIAC_JOB_CONFLICT', status: 'cancelled' });
+});

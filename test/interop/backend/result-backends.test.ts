@@ -77,12 +77,14 @@ test("without SQLAlchemy's tables tasks are pending, and a worker's results wait
 
 test('the manager starts, and its routes for jobs say that they need results in Redis', async () => {
   const site = new Site({ redis, kind: 'django-db' });
-  const server = await serve(new JobManager(site.app({ celeriac_manager_open_access: true })), { port: 0 });
+  const manager = new JobManager(site.app({ celeriac_manager_open_access: true }));
+  const server = await serve(manager, { port: 0 });
   const ask = (path: string): Promise<Response> => fetch(`${server.url}/api/v1/${path}`);
   for (const path of ['health-check/redis', 'queues', 'metrics']) expect((await ask(path)).status).toBe(200);
   for (const path of ['jobs', 'jobs/1/status']) {
     expect(await (await ask(path)).json()).toMatchObject({ status: 501, detail: expect.stringContaining('Redis') });
   }
   await server.stop();
+  await expect(manager.getJob('1')).rejects.toThrow('jobs require a Redis result backend');
   await site.close();
 });
