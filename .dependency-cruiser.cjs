@@ -70,6 +70,8 @@ const onlyIn = (name, module, places) => ({
   to: { path: `node_modules/${module}/`, dependencyTypesNot: ['type-only'] },
 });
 
+const API_DOCUMENTS = '^src/manager/api/documents\\.ts$';
+
 module.exports = {
   forbidden: [
     { name: 'no-circular', severity: 'error', from: {}, to: { circular: true } },
@@ -81,7 +83,13 @@ module.exports = {
       name: 'the-console-knows-only-http',
       severity: 'error',
       from: { path: '^src/console/' },
-      to: { path: '^src/(?!console/)' },
+      to: { path: '^src/(?!console/)', pathNot: API_DOCUMENTS },
+    },
+    {
+      name: 'the-console-imports-only-types-of-the-api',
+      severity: 'error',
+      from: { path: '^src/console/' },
+      to: { path: `${API_DOCUMENTS}|node_modules/zod/`, dependencyTypesNot: ['type-only'] },
     },
     {
       name: 'nothing-imports-the-console',

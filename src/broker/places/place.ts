@@ -1,22 +1,10 @@
-/** Defines the places where a message can be in Redis, and the details that a search returns for each place. */
+/** Defines the details that a search returns for each place where a message can be in Redis. */
 import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import type { PLACES } from './place-names.ts';
 
-/**
- * All places where a message can be in Redis.
- *
- * | place       | keys                                         | owner                                           |
- * | ----------- | -------------------------------------------- | ----------------------------------------------- |
- * | queued      | the queue's lists, one for each priority     | none                                            |
- * | arriving    | an inbox or aside list                       | an instance, for one round trip                 |
- * | held        | `unacked` and `held:<instance>`              | an instance, or a Python worker (no `held` key) |
- * | parked      | `unacked` and `parked:<queue>`               | none; waits for its ETA                         |
- * | limited     | `unacked`, `waiting:<queue>` and a wait list | none; waits for a limit or for fair scheduling  |
- * | dead-letter | the dead letter stream                       | none; waits for an operator to requeue it       |
- */
-export const PLACES = ['queued', 'arriving', 'held', 'parked', 'limited', 'dead-letter'] as const;
 export type Place = (typeof PLACES)[number];
 
 /** The broker settings needed to build the Redis keys that contain messages. */

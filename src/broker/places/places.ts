@@ -1,5 +1,5 @@
 /**
- * Counts, finds, requeues and deletes messages wherever they are in Redis (see place.ts). All code that locates
+ * Counts, finds, requeues and deletes messages wherever they are in Redis (see place-names.ts). All code that locates
  * messages uses this class.
  *
  * A held or arriving message belongs to its instance, so it can only be counted and found. Recovery requeues it if that

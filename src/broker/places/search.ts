@@ -11,7 +11,8 @@ import { matchBindings, parseBinding } from '../routing/bindings.ts';
 import { countQueues, sizes } from './count.ts';
 import { readDeadLetterEntry } from './dead-letter-entry.ts';
 import { readMembers } from './members.ts';
-import { isDeferred, PLACES, readMessage, type Found, type Message, type Place, type PlaceSettings } from './place.ts';
+import { PLACES } from './place-names.ts';
+import { isDeferred, readMessage, type Found, type Message, type Place, type PlaceSettings } from './place.ts';
 import {
   LOCATE,
   SEARCH_DEAD_LETTERS,

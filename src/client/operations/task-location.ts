@@ -1,17 +1,6 @@
 /** Types for the result of `app.why(id)`, which reports where a task is and what it is waiting for. */
 import type { SearchProgress } from '../../broker/places/search.ts';
-
-export const TASK_PLACES = [
-  'queued',
-  'scheduled',
-  'limited',
-  'reserved',
-  'running',
-  'paused',
-  'dead-letter',
-  'ended',
-  'unknown',
-] as const;
+import type { TASK_PLACES } from './task-places.ts';
 
 export type TaskPlace = (typeof TASK_PLACES)[number];
 

@@ -9,7 +9,9 @@ import { shortId } from '../format.ts';
 import { link } from '../route.ts';
 import { toneOf } from './basics.tsx';
 
-export interface CanvasTask extends RelatedTask {
+export interface CanvasTask extends Omit<RelatedTask, 'state'> {
+  /** The task's state, or its place if the history has no record of it. */
+  readonly state: string;
   /** Ids of the tasks that must finish before this task is sent. */
   readonly waitsFor?: readonly string[];
 }

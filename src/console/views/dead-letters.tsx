@@ -1,15 +1,12 @@
 import { post, query, useApi } from '../api.ts';
-import type { DeadLetter } from '../documents.ts';
+import type { Api, DeadLetter } from '../documents.ts';
 import { count } from '../format.ts';
 import { Action } from '../parts/action.tsx';
 import { Card, Empty, DetailList, TextFilter, Loaded, Page, Pager, RelativeTime } from '../parts/basics.tsx';
 import { link, type Route } from '../route.ts';
 
 export function DeadLetters({ params: { queue, cursor } }: Route) {
-  const page = useApi<{ dead_letters: DeadLetter[]; next_cursor: string | null }>(
-    `dead-letters${query({ queue, cursor, limit: '20' })}`,
-    10_000,
-  );
+  const page = useApi<Api<'DeadLetterList'>>(`dead-letters${query({ queue, cursor, limit: '20' })}`, 10_000);
   return (
     <Page title="Dead letters">
       <div class="filters" role="search">

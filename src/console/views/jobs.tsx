@@ -1,5 +1,5 @@
 import { path, post, query, useApi } from '../api.ts';
-import type { ActionResult, Job } from '../documents.ts';
+import type { ActionResult, Api, Job } from '../documents.ts';
 import { absolute, formatValue, shortId } from '../format.ts';
 import { Action } from '../parts/action.tsx';
 import {
@@ -23,10 +23,7 @@ const STATUS_OPTIONS = [['', 'any'] as const, ...STATUSES.map((status) => [statu
 const LIVE_MS = 1000;
 
 export function Jobs({ params: { status, task_name, cursor } }: Route) {
-  const page = useApi<{ jobs: Job[]; next_cursor: string | null }>(
-    `jobs${query({ status, task_name, cursor, limit: '50' })}`,
-    2 * LIVE_MS,
-  );
+  const page = useApi<Api<'JobListDocument'>>(`jobs${query({ status, task_name, cursor, limit: '50' })}`, 2 * LIVE_MS);
   return (
     <Page title="Jobs">
       <div class="filters" role="search">
@@ -79,11 +76,8 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
 
 export function JobView({ id }: Route) {
   const jobResource = useApi<Job>(path`jobs/${id}`, LIVE_MS);
-  const checkpoint = useApi<{ saved_at: string | null; data: unknown }>(path`jobs/${id}/checkpoint`);
-  const log = useApi<{ logs: { timestamp: string | null; level: string | null; message: string }[] }>(
-    path`jobs/${id}/logs?tail=200`,
-    2 * LIVE_MS,
-  );
+  const checkpoint = useApi<Api<'CheckpointDocument'>>(path`jobs/${id}/checkpoint`);
+  const log = useApi<Api<'LogDocument'>>(path`jobs/${id}/logs?tail=200`, 2 * LIVE_MS);
   return (
     <Page
       title={jobResource.data?.task_name ?? 'Job'}

@@ -1,5 +1,5 @@
 import { useApi } from '../api.ts';
-import type { Counts, Queue, Worker } from '../documents.ts';
+import type { Api, Counts, Queue } from '../documents.ts';
 import { absolute, count, pluralize, duration } from '../format.ts';
 import { Card, SelectFilter, Empty, Loaded, Page, State, Table } from '../parts/basics.tsx';
 import { Chart } from '../parts/chart.tsx';
@@ -20,9 +20,9 @@ const GAPS = {
 export function Overview({ params }: Route) {
   const minutes = params['minutes'] ?? '60';
   const counts = useApi<Counts>(`history/counts?minutes=${encodeURIComponent(minutes)}`, 5000);
-  const queues = useApi<{ queues: Queue[] }>('cluster/queues', 5000);
-  const workers = useApi<{ workers: Worker[] }>('cluster/workers', 10_000);
-  const warnings = useApi<{ warnings: { cost: string; text: string }[] }>('cluster/warnings', 300_000);
+  const queues = useApi<Api<'QueueList'>>('cluster/queues', 5000);
+  const workers = useApi<Api<'WorkerList'>>('cluster/workers', 10_000);
+  const warnings = useApi<Api<'WarningList'>>('cluster/warnings', 300_000);
   return (
     <Page
       title="Overview"

@@ -1,5 +1,5 @@
 import { path, post, useApi } from '../api.ts';
-import type { Limit, Queue } from '../documents.ts';
+import type { ActionResult, Api, Limit, Queue } from '../documents.ts';
 import { count, pluralize, duration } from '../format.ts';
 import { Action, type Values } from '../parts/action.tsx';
 import { Card, Empty, Loaded, Page, State, Table } from '../parts/basics.tsx';
@@ -8,8 +8,8 @@ import { link } from '../route.ts';
 const amount = (value: number) => (value === 0 ? <span class="quiet">0</span> : count(value));
 
 export function Queues() {
-  const queues = useApi<{ queues: Queue[] }>('cluster/queues');
-  const limits = useApi<{ limits: Limit[] }>('cluster/limits', 5000);
+  const queues = useApi<Api<'QueueList'>>('cluster/queues');
+  const limits = useApi<Api<'LimitList'>>('cluster/limits', 5000);
   return (
     <Page title="Queues and limits">
       <Card title="Queues">
@@ -74,7 +74,7 @@ export function Queues() {
 }
 
 function QueueActions({ queue: { name, paused_since, queued, limited } }: { queue: Queue }) {
-  const run = (verb: string) => () => post<{ message: string }>(path`cluster/queues/${name}/${verb}`);
+  const run = (verb: string) => () => post<ActionResult>(path`cluster/queues/${name}/${verb}`);
   const asks = `This deletes the messages that are queued or limited, now ${pluralize(queued + limited, 'message')}. It cannot be undone.`;
   return (
     <>
@@ -90,7 +90,7 @@ function QueueActions({ queue: { name, paused_since, queued, limited } }: { queu
 
 function LimitCard({ limit: { name, concurrency, rate, keys } }: { limit: Limit }) {
   const change = ({ what, value = '' }: Values) =>
-    post<{ message: string }>(path`cluster/limits/${name}`, { what, value: value.trim() || null });
+    post<ActionResult>(path`cluster/limits/${name}`, { what, value: value.trim() || null });
   const aside = (
     <>
       <span class="quiet">{[concurrency !== null && `${concurrency} at once`, rate].filter(Boolean).join(' · ')}</span>

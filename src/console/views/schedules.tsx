@@ -1,11 +1,11 @@
 import { path, post, useApi } from '../api.ts';
-import type { ActionResult, Schedule } from '../documents.ts';
+import type { ActionResult, Api, Schedule } from '../documents.ts';
 import { Action } from '../parts/action.tsx';
 import { Loaded, Page, State, Table, RelativeTime } from '../parts/basics.tsx';
 import { link } from '../route.ts';
 
 export function Schedules() {
-  const entries = useApi<{ schedules: Schedule[] }>('schedules', 5000);
+  const entries = useApi<Api<'ScheduleList'>>('schedules', 5000);
   return (
     <Page title="Schedules">
       <div class="card">

@@ -1,5 +1,5 @@
 import { path, useApi } from '../api.ts';
-import type { RelatedTask, Step, Task, Whereabouts } from '../documents.ts';
+import type { Api, RelatedTask, Step, Whereabouts } from '../documents.ts';
 import { absolute, duration } from '../format.ts';
 import { Card, Code, DetailList, Loaded, Page, State, toneOf } from '../parts/basics.tsx';
 import { Canvas, type CanvasTask } from '../parts/canvas.tsx';
@@ -7,7 +7,7 @@ import { isFinalState, Rerun, Revoke } from '../parts/task-actions.tsx';
 import { link, type Route } from '../route.ts';
 
 export function TaskView({ id }: Route) {
-  const taskHistory = useApi<{ task: Task; relatives: RelatedTask[] }>(path`history/tasks/${id}`);
+  const taskHistory = useApi<Api<'PastTaskDocument'>>(path`history/tasks/${id}`);
   // Poll less often, because the `why` route searches Redis for the task and is the most expensive request.
   const why = useApi<Whereabouts>(path`tasks/${id}/why`, 15_000);
   const task = taskHistory.data?.task;
@@ -15,7 +15,7 @@ export function TaskView({ id }: Route) {
   const state = task?.state ?? why.data?.state ?? 'PENDING';
   const awaited = awaitedIn(why.data);
   // A task that has not been sent yet has no history, so load its canvas from the history of a task that it waits for.
-  const awaitedHistory = useApi<{ relatives: RelatedTask[] }>(
+  const awaitedHistory = useApi<Api<'PastTaskDocument'>>(
     task === undefined && awaited[0] ? path`history/tasks/${awaited[0].task_id}` : null,
   );
   const canvas = canvasOf(id, name, (taskHistory.data ?? awaitedHistory.data)?.relatives ?? [], awaited);
@@ -100,8 +100,9 @@ function Timeline({ steps }: { steps: readonly Step[] }) {
 }
 
 function awaitedIn(why: Whereabouts | undefined): { task_id: string; place: string }[] {
-  const { task_id, missing = [] } = why?.waits_for ?? {};
-  return task_id === undefined ? missing : [{ task_id, place: 'pending' }];
+  const waitsFor = why?.waits_for;
+  if (waitsFor?.kind === 'task') return [{ task_id: waitsFor.task_id, place: 'pending' }];
+  return waitsFor?.kind === 'chord' ? waitsFor.missing : [];
 }
 
 /**

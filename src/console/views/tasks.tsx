@@ -1,5 +1,5 @@
 import { post, query, useApi } from '../api.ts';
-import type { ErrorGroup, Task } from '../documents.ts';
+import type { Api, Task } from '../documents.ts';
 import { count, pluralize, duration, shortId } from '../format.ts';
 import { Action } from '../parts/action.tsx';
 import { Card, SelectFilter, TextFilter, Loaded, Page, Pager, State, Table, RelativeTime } from '../parts/basics.tsx';
@@ -20,9 +20,7 @@ export function Tasks({ params }: Route) {
   const { cursor, search, name, queue, worker, since, error } = params;
   const state = params['state']?.toUpperCase();
   const filter = { search, state, name, queue, worker, since, error };
-  const page = useApi<{ tasks: Task[]; total: number; next_cursor: string | null }>(
-    `history/tasks${query({ ...filter, cursor, limit: '50' })}`,
-  );
+  const page = useApi<Api<'PastTaskList'>>(`history/tasks${query({ ...filter, cursor, limit: '50' })}`);
   const isFiltered = Object.values(filter).some(Boolean);
   return (
     <Page title="Tasks">
@@ -129,7 +127,7 @@ function TaskTable({ tasks, isFiltered }: { tasks: readonly Task[]; isFiltered: 
 }
 
 function Errors({ filter }: { filter: Route['params'] }) {
-  const { errors = [] } = useApi<{ errors: ErrorGroup[] }>(`history/errors${query(filter)}`, 5000).data ?? {};
+  const { errors = [] } = useApi<Api<'ErrorList'>>(`history/errors${query(filter)}`, 5000).data ?? {};
   if (errors.length === 0) return null;
   return (
     <Card title="Failures by error">

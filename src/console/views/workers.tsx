@@ -1,5 +1,5 @@
 import { path, post, useApi } from '../api.ts';
-import type { Worker } from '../documents.ts';
+import type { Api, Worker } from '../documents.ts';
 import { count, duration, shortId } from '../format.ts';
 import { Action } from '../parts/action.tsx';
 import { Card, Empty, DetailList, Loaded, Page } from '../parts/basics.tsx';
@@ -8,7 +8,7 @@ import { link } from '../route.ts';
 const MAX_ACTIVE_SHOWN = 10;
 
 export function Workers() {
-  const response = useApi<{ workers: Worker[] }>('cluster/workers');
+  const response = useApi<Api<'WorkerList'>>('cluster/workers');
   return (
     <Page title="Workers">
       <Loaded from={response}>

@@ -13,14 +13,14 @@ import { Authenticator } from './auth.ts';
 import { jsonBody } from './body.ts';
 import { setPrincipal, type ApiContext } from './context.ts';
 import { cors } from './cors.ts';
-import { ApiMetrics, healthRoutes, systemRoutes } from './health.ts';
-import { jobRoutes, notAllowed } from './jobs.ts';
 import { createRateLimiters } from './limits.ts';
 import { isLocalRequest } from './loopback.ts';
+import { ApiMetrics } from './metrics.ts';
 import { coalesce } from './coalesced-inspect.ts';
 import { openApiDocument } from './openapi.ts';
 import { consoleRoutes } from './operations/console-page.ts';
-import { operationRoutes } from './operations/routes.ts';
+import { OPERATIONS } from './operations/operations.ts';
+import { notAllowed, operationRoutes } from './operations/routes.ts';
 import { pageRoutes } from './page.ts';
 import { taskRule } from './principal.ts';
 import { problem, problemHandler, sendProblem } from './problem.ts';
@@ -49,6 +49,8 @@ export interface ApiOptions {
 
 /** Matches the health check and documentation paths, which need no authentication. */
 const PUBLIC_PATHS = /^\/(?:api\/v1\/)?(?:health-check|docs|openapi\.json)(?:\/|$)/iu;
+const PUBLIC_OPERATIONS = OPERATIONS.filter(({ access }) => access === 'public');
+const AUTHENTICATED_OPERATIONS = OPERATIONS.filter(({ access }) => access !== 'public');
 
 /**
  * Creates the HTTP API for a job manager.
@@ -61,24 +63,25 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
   const { broker } = manager.app;
   const hasJobs = await supportsJobs(manager);
   const redis = hasJobs ? (await manager.parts()).store.redis : broker;
+  const system = new System(manager.app, broker);
   const context: ApiContext = {
     manager,
     hasJobs,
     audit: new Audit(manager, logger),
-    system: new System(manager.app, broker),
+    system,
+    metrics: new ApiMetrics(manager, hasJobs, system),
     redisHealth: new RedisHealth([redis, broker]),
     sockets: new JobSockets(manager),
     streams: new JobStreams(manager),
     mayRun: taskRule(config.celeriacManagerTasks),
     examine: coalesce(examine),
   };
-  const metrics = new ApiMetrics(context);
   const app = express();
   app.disable('x-powered-by');
   app.set('json replacer', jsonReplacer);
   app.set('query parser', 'simple');
   trustProxies(app, config.celeriacManagerTrustedProxies);
-  app.use(measure(metrics), closeOnUnreadBody);
+  app.use(measure(context.metrics), closeOnUnreadBody);
   app.use(
     helmet({
       contentSecurityPolicy: { directives: { 'upgrade-insecure-requests': null, 'img-src': ["'self'", 'data:'] } },
@@ -97,7 +100,7 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
   const { perCaller, perAddress } = createRateLimiters(config.celeriacManagerRateLimit);
   const document = openApiDocument();
   const publicRouter = Router();
-  const health = healthRoutes(context);
+  const health = operationRoutes(context, PUBLIC_OPERATIONS);
   // Mount the health checks before the rate limiter, because a probe would treat a 429 response as unhealthy.
   publicRouter.use('/', health).use('/api/v1', health);
   // Limit public routes by IP address in this router only, so that they do not use up the quota of authenticated
@@ -128,11 +131,7 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
     }
     next();
   };
-  const routes = [
-    hasJobs ? jobRoutes(context) : noJobRoutes(),
-    systemRoutes(context, metrics),
-    operationRoutes(context),
-  ];
+  const routes = [...(hasJobs ? [] : [noJobRoutes()]), operationRoutes(context, AUTHENTICATED_OPERATIONS)];
   app.use('/api/v1', authenticate, perCaller, jsonBody(config.celeriacManagerMaxBodyBytes), ...routes);
   app.use('/metrics', authenticate, perCaller, (request: Request, response: Response) =>
     response.redirect(308, request.baseUrl.replace(/metrics$/iu, 'api/v1/metrics')),

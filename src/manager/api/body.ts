@@ -10,6 +10,7 @@ import { decodeText } from '../../config/read-text.ts';
 import { jsonHint } from '../../config/env-values.ts';
 import { DecodeError, InputError } from '../../errors.ts';
 import { loads } from '../../protocol/serializers/json.ts';
+import { httpError } from './problem.ts';
 
 const DECODERS = { gzip: createGunzip, deflate: createInflate, br: createBrotliDecompress } as const;
 
@@ -31,10 +32,6 @@ export function jsonBody(limit: number): RequestHandler {
     if (bytes.length > 0) request.body = parse(bytes);
     next();
   };
-}
-
-function httpError(status: number, message: string): Error {
-  return Object.assign(new Error(message), { status });
 }
 
 function tooLarge(limit: number): Error {

@@ -2,12 +2,17 @@
 import type { Request } from 'express';
 import type { JobManager } from '../manager.ts';
 import type { Audit } from './audit.ts';
-import type { Finding } from './operations/operation.ts';
+import type { ApiMetrics } from './metrics.ts';
 import type { Principal, TaskRule } from './principal.ts';
 import type { RedisHealth } from './redis-health.ts';
 import type { JobStreams } from './stream.ts';
 import type { System } from './system.ts';
 import type { JobSockets } from './websocket.ts';
+
+export interface Finding {
+  readonly cost: 'loses' | 'delays' | 'surprises';
+  readonly text: string;
+}
 
 export interface ApiContext {
   readonly manager: JobManager;
@@ -17,10 +22,12 @@ export interface ApiContext {
   readonly hasJobs: boolean;
   readonly audit: Audit;
   readonly system: System;
+  readonly metrics: ApiMetrics;
   readonly redisHealth: RedisHealth;
   readonly sockets: JobSockets;
   readonly streams: JobStreams;
   readonly mayRun: TaskRule;
+  /** Runs the checks of `celeriac doctor`. It is injected because the manager must not import the CLI. */
   readonly examine: () => Promise<readonly Finding[]>;
 }
 
@@ -52,8 +59,4 @@ export function pathId(request: Request): string {
  */
 export function locationOf(jobId: string): string {
   return `/jobs/${encodeURIComponent(jobId)}`;
-}
-
-export function queryOf(request: Request): Record<string, unknown> {
-  return { ...request.query };
 }

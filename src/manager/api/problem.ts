@@ -55,6 +55,11 @@ export function problem(status: number, detail?: string, more: Omit<Partial<Prob
   };
 }
 
+/** Returns an error that the error handler sends as a problem document with this status. */
+export function httpError(status: number, message: string): Error {
+  return Object.assign(new Error(message), { status });
+}
+
 export function sendProblem(response: Response, document: Problem): void {
   if (document.status === 401) response.setHeader('WWW-Authenticate', 'Bearer');
   if (document.status === 503) response.setHeader('Retry-After', '5');

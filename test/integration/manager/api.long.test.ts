@@ -9,7 +9,7 @@ import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts'
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { WhereaboutsDocument } from '../../../src/manager/api/schemas.ts';
+import { WhereaboutsDocument } from '../../../src/manager/api/documents.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { makeDue } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
@@ -436,27 +436,36 @@ test('the document describes each path, and is OpenAPI 3.1', async () => {
     paths: Record<string, unknown>;
   };
   expect(document.openapi).toBe('3.1.0');
-  expect(Object.keys(document.paths).toSorted()).toEqual(
-    [
-      '',
-      '/{id}',
-      '/{id}/status',
-      '/{id}/pause',
-      '/{id}/resume',
-      '/{id}/restart',
-      '/{id}/cancel',
-      '/{id}/checkpoint',
-      '/{id}/logs',
-      '/{id}/events',
-    ]
-      .map((path) => `/api/v1/jobs${path}`)
-      .concat(
-        ['tasks', 'tasks/{id}/why', 'queues', 'workers', 'metrics', 'health-check/celery', 'health-check/redis'].map(
-          (path) => `/api/v1/${path}`,
+  const paths = Object.keys(document.paths);
+  expect(new Set(paths)).toEqual(new Set(OPERATIONS.map(({ path }) => `/api/v1${path}`)));
+  expect(paths).toEqual(
+    expect.arrayContaining(
+      [
+        '',
+        '/{id}',
+        '/{id}/status',
+        '/{id}/pause',
+        '/{id}/resume',
+        '/{id}/restart',
+        '/{id}/cancel',
+        '/{id}/checkpoint',
+        '/{id}/logs',
+        '/{id}/events',
+      ]
+        .map((path) => `/api/v1/jobs${path}`)
+        .concat(
+          [
+            'me',
+            'tasks',
+            'tasks/{id}/why',
+            'queues',
+            'workers',
+            'metrics',
+            'health-check/celery',
+            'health-check/redis',
+          ].map((path) => `/api/v1/${path}`),
         ),
-      )
-      .concat(['/me', ...OPERATIONS.map(({ path }) => path)].map((path) => `/api/v1${path}`))
-      .toSorted(),
+    ),
   );
 });
 

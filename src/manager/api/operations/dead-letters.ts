@@ -4,20 +4,10 @@ import type { DeadLetter } from '../../../broker/admin/dead-letters.ts';
 import { readMessage } from '../../../broker/places/place.ts';
 import type { Config } from '../../../config/config.ts';
 import { maskedText } from '../../../history/masking.ts';
-import { pluralize, ActionResult, operation, nullableString } from './operation.ts';
+import * as documents from '../documents.ts';
+import { operation, pluralize } from './operation.ts';
 
 const MAX_PREVIEW_LENGTH = 2000;
-
-const Letter = z.object({
-  id: z.string(),
-  time: z.string(),
-  queue: z.string(),
-  reason: z.string(),
-  task: nullableString,
-  task_id: nullableString,
-  size: z.int(),
-  message: nullableString.describe('Its arguments with secrets hidden, or its beginning if it cannot be read'),
-});
 
 const Ids = z.strictObject({
   ids: z.array(z.string().min(1)).min(1).max(1000).describe('Ids of dead letters or of their tasks'),
@@ -34,9 +24,9 @@ export const DEAD_LETTER_OPERATIONS = [
       limit: z.coerce.number().int().min(1).max(1000).default(100),
       cursor: z.string().min(1).optional(),
     }),
-    output: z.object({ dead_letters: z.array(Letter), next_cursor: nullableString }),
+    output: documents.DeadLetterList,
     async handle({ app, input }) {
-      const letters: z.output<typeof Letter>[] = [];
+      const letters: z.output<typeof documents.Letter>[] = [];
       // Load the messages one at a time to limit memory use, since many were dead-lettered for being too large.
       for await (const letter of app.deadLetters.each({ ...input, limit: input.limit + 1 }))
         letters.push(documentOf(letter, app.config));
@@ -50,7 +40,7 @@ export const DEAD_LETTER_OPERATIONS = [
     path: '/dead-letters/requeue',
     summary: 'Send dead letters back to their queues',
     input: Ids,
-    output: ActionResult,
+    output: documents.ActionResult,
     async handle({ app: { deadLetters }, input, maySend }) {
       const ids: string[] = [];
       for (const id of input.ids) {
@@ -70,7 +60,7 @@ export const DEAD_LETTER_OPERATIONS = [
     path: '/dead-letters/discard',
     summary: 'Delete dead letters',
     input: Ids,
-    output: ActionResult,
+    output: documents.ActionResult,
     handle: async ({ app, input }) => ({
       message: `${pluralize((await app.deadLetters.discard(input.ids)).length, 'message')} discarded.`,
     }),
@@ -80,7 +70,7 @@ export const DEAD_LETTER_OPERATIONS = [
 function documentOf(
   { id, time, queue, reason, taskName, taskId, message }: DeadLetter,
   config: Config,
-): z.output<typeof Letter> {
+): z.output<typeof documents.Letter> {
   return {
     ...{
       id,

@@ -8,7 +8,8 @@ import type { TaskFilter } from '../../../history/query.ts';
 import { HISTORY_STATES } from '../../../history/record.ts';
 import { READY_STATES } from '../../../protocol/states.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
-import { pluralize, ActionResult, isoTime, NoInput, operation, nullableString } from './operation.ts';
+import * as documents from '../documents.ts';
+import { isoTime, NoInput, operation, pluralize } from './operation.ts';
 
 /** Maximum number of tasks that one request can rerun or revoke, so that it finishes before a proxy times out. */
 const MAX_BULK_TASKS = 5000;
@@ -29,29 +30,6 @@ const TaskSelection = z.strictObject({
   filter: Filter.optional().describe(`Instead of ids: the tasks that match, at most ${MAX_BULK_TASKS}`),
 });
 
-const state = z.enum(HISTORY_STATES);
-const Task = z
-  .object({
-    id: z.string(),
-    name: nullableString,
-    state,
-    time: z.string(),
-    queue: nullableString,
-    worker: nullableString,
-    args: nullableString.describe("Python's repr, with secrets hidden"),
-    kwargs: nullableString,
-    result: nullableString,
-    exception: nullableString,
-    traceback: nullableString.describe('Null in lists'),
-    runtime: z.number().nullable(),
-    retries: z.number(),
-    eta: nullableString,
-    root_id: z.string(),
-    parent_id: nullableString,
-    steps: z.array(z.object({ state, time: z.string(), worker: z.string(), exception: nullableString })),
-  })
-  .meta({ id: 'PastTask' });
-
 export const HISTORY_OPERATIONS = [
   operation({
     id: 'listPastTasks',
@@ -59,7 +37,7 @@ export const HISTORY_OPERATIONS = [
     path: '/history/tasks',
     summary: 'List past tasks, the latest first',
     input: Filter.extend({ limit: z.coerce.number().int().min(1).max(1000).default(100), cursor: text }),
-    output: z.object({ tasks: z.array(Task), total: z.int(), next_cursor: nullableString }),
+    output: documents.PastTaskList,
     async handle({ app, input: { limit, cursor, ...filter } }) {
       const { tasks, total, nextCursor } = await app.history.list({ ...filterOf(filter), limit, cursor });
       return {
@@ -75,10 +53,7 @@ export const HISTORY_OPERATIONS = [
     path: '/history/tasks/{id}',
     summary: 'Get a past task, with the other tasks of its canvas',
     input: NoInput,
-    output: z.object({
-      task: Task,
-      relatives: z.array(Task.pick({ id: true, name: true, state: true, parent_id: true })),
-    }),
+    output: documents.PastTaskDocument,
     async handle({ app, id }) {
       const task = await app.history.get(id);
       if (task === null) return null;
@@ -95,9 +70,7 @@ export const HISTORY_OPERATIONS = [
     path: '/history/errors',
     summary: 'Group failed tasks by their error; the 100 largest groups',
     input: Filter,
-    output: z.object({
-      errors: z.array(z.object({ error: z.string(), count: z.int(), names: z.array(z.string()), last: z.string() })),
-    }),
+    output: documents.ErrorList,
     async handle({ app, input }) {
       const groups = await app.history.errors(filterOf(input));
       return { errors: groups.slice(0, 100).map(({ lastAtMs, ...group }) => ({ ...group, last: isoTime(lastAtMs) })) };
@@ -109,23 +82,7 @@ export const HISTORY_OPERATIONS = [
     path: '/history/counts',
     summary: 'Count tasks by the minute, and list the gaps in the recording',
     input: z.strictObject({ minutes: z.coerce.number().int().min(1).max(1440).default(60) }),
-    output: z.object({
-      minutes: z.array(
-        z.object({
-          time: z.string(),
-          succeeded: z.int(),
-          failed: z.int(),
-          retried: z.int(),
-          wait: z.number().nullable().describe('Mean seconds until the start'),
-          runtime: z.number().nullable().describe('Mean seconds of successful runs'),
-        }),
-      ),
-      is_recording: z.boolean(),
-      since: nullableString.describe('The time of the oldest event that is kept'),
-      gaps: z.array(
-        z.object({ from: z.string(), to: z.string(), reason: z.enum(['no-recorder', 'disconnected', 'fell-behind']) }),
-      ),
-    }),
+    output: documents.CountsDocument,
     async handle({ app: { history }, input }) {
       const [counts, { isRecording, sinceMs, gaps }] = await Promise.all([
         history.counts(input.minutes),
@@ -155,10 +112,7 @@ export const HISTORY_OPERATIONS = [
       args: z.array(z.unknown()).optional().describe('With one id: other positional arguments'),
       kwargs: z.record(z.string(), z.unknown()).optional().describe('With one id: keyword arguments to change'),
     }),
-    output: ActionResult.extend({
-      sent: z.array(z.object({ id: z.string(), notes: z.array(z.string()) })),
-      refused: z.array(z.object({ id: z.string(), reason: z.string() })),
-    }),
+    output: documents.RerunResult,
     async handle({ app, input: { args, kwargs, ...selection }, maySend }) {
       if ((args ?? kwargs) !== undefined && selection.ids?.length !== 1)
         throw new InputError('args and kwargs require exactly one id');
@@ -185,7 +139,7 @@ export const HISTORY_OPERATIONS = [
     path: '/history/revoke',
     summary: 'Revoke tasks that have not finished',
     input: TaskSelection.extend({ terminate: z.boolean().default(false).describe('Also terminate running tasks') }),
-    output: ActionResult,
+    output: documents.ActionResult,
     async handle({ app, input: { terminate, ...selection } }) {
       const ids = await selectTaskIds(app, selection, (taskState) => !READY_STATES.has(taskState));
       if (ids.length > 0) await app.control.revoke(ids, { terminate });

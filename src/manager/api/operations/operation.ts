@@ -1,50 +1,94 @@
 /**
- * Declarative definition of an operator route. The router, the permission check, the audit entry and the OpenAPI
- * document are all derived from it. GET routes are for admins and viewers, and POST routes are for admins only.
+ * Declarative definition of a route. The router, the validation, the permission check, the audit entry and the OpenAPI
+ * document are all derived from it.
  */
+import type { Request } from 'express';
 import { z } from 'zod';
 import type { Celeriac } from '../../../client/app.ts';
+import type { Job } from '../../job.ts';
+import type { ApiContext } from '../context.ts';
+import type { Reply, Stream } from './reply.ts';
 
-export interface Finding {
-  readonly cost: 'loses' | 'delays' | 'surprises';
-  readonly text: string;
-}
+/**
+ * The callers that may use a route. Admins are always included, and viewers can never use a method other than GET.
+ * - `public`: anyone, without authentication
+ * - `users`: all authenticated callers
+ * - `owner`: viewers, and the owner of the job that `{id}` names
+ */
+export type Access = 'public' | 'users' | 'owner' | 'viewers' | 'admins';
 
-export interface Call<Input> {
+export interface Call<Input = unknown> extends ApiContext {
   readonly app: Celeriac;
+  readonly request: Request;
   /** The `{id}` path parameter, or an empty string if the path has none. */
   readonly id: string;
-  /** The validated query of a GET request, or the validated body of a POST request. */
   readonly input: Input;
   /** Throws unless the setting `celeriac_manager_tasks` allows the caller to send this task. */
   readonly maySend: (taskName: string) => void;
-  /** Runs the checks of `celeriac doctor`. It is injected because the manager must not import the CLI. */
-  readonly examine: () => Promise<readonly Finding[]>;
 }
 
-export interface Operation<Input extends z.ZodObject = z.ZodObject, Output extends z.ZodType = z.ZodType> {
+/** The call of a route with `owner` access, which includes the job that the permission check has read. */
+export interface JobCall<Input = unknown> extends Call<Input> {
+  readonly job: Job;
+}
+
+export interface Operation<
+  Input extends z.ZodObject = z.ZodObject,
+  Output extends z.ZodType = z.ZodType,
+  Callers extends Access = Access,
+> {
   readonly id: string;
-  readonly method: 'get' | 'post';
+  readonly method: 'get' | 'post' | 'delete';
   /** Path relative to /api/v1, in OpenAPI syntax, such as `/history/tasks/{id}`. */
   readonly path: string;
   readonly summary: string;
-  readonly input: Input;
+  /** @defaultValue `viewers` for GET, otherwise `admins` */
+  readonly access?: Callers;
+  /** Names the operation in the error for a caller without the role. @defaultValue "this view" or "this change" */
+  readonly subject?: string;
+  /** If false, a GET route also runs while Redis is unavailable. @defaultValue true */
+  readonly needsRedis?: boolean;
+  /** Returns the audit log's name for a change to a job. Other changes are logged under `id`, with their input. */
+  readonly jobAction?: (request: Request) => string;
+  /** Schema of the body of a POST request, or of the query of another request. If omitted, the input is ignored. */
+  readonly input?: Input;
+  /** Replaces the standard validation of `input`. */
+  readonly parse?: (request: Request) => z.output<Input>;
   readonly output: Output;
-  /** Returns the response body, or null to respond with 404 because the id was not found. */
-  handle(call: Call<z.output<Input>>): Promise<Immutable<z.output<Output>> | null>;
+  /** Status of a successful response. @defaultValue 200 */
+  readonly status?: number;
+  readonly docs?: OperationDocs;
+  /** Returns the response or just its body, or null to respond with 404 because the id was not found. */
+  handle(
+    call: Callers extends 'owner' ? JobCall<z.output<Input>> : Call<z.output<Input>>,
+  ): Promise<Result<Immutable<z.output<Output>>>>;
 }
 
+/** Additions to the OpenAPI document. They do not affect how a request is handled. */
+interface OperationDocs {
+  /** Description of the `{id}` path parameter. */
+  readonly id?: string;
+  readonly headers?: z.ZodObject;
+  /** Media type of a successful response. @defaultValue application/json */
+  readonly contentType?: string;
+  /** Descriptions by status, which extend or replace the derived ones. Null removes a status. */
+  readonly responses?: Readonly<Record<number, string | null>>;
+}
+
+type Result<Body> = Body | Reply<Body> | Stream | null;
 type Immutable<T> = T extends object ? { readonly [Key in keyof T]: Immutable<T[Key]> } : T;
 
-export function operation<Input extends z.ZodObject, Output extends z.ZodType>(
-  declared: Operation<Input, Output>,
+export function operation<Input extends z.ZodObject, Output extends z.ZodType, Callers extends Access = 'admins'>(
+  declared: Operation<Input, Output, Callers>,
 ): Operation {
   return declared;
 }
 
+export function accessOf({ access, method }: Operation): Access {
+  return access ?? (method === 'get' ? 'viewers' : 'admins');
+}
+
 export const NoInput = z.strictObject({});
-export const ActionResult = z.object({ message: z.string().describe('Human-readable description of the outcome') });
-export const nullableString = z.string().nullable();
 
 export const isoTime = (atMs: number): string => new Date(atMs).toISOString();
 export const pluralize = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;

@@ -10,42 +10,12 @@ import { InputError } from '../../../errors.ts';
 import type { LimitStats } from '../../../limits/limit-config.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
-import { pluralize, ActionResult, NoInput, operation, nullableString } from './operation.ts';
+import * as documents from '../documents.ts';
+import { NoInput, operation, pluralize } from './operation.ts';
 
 /** Timeouts in seconds for workers to reply to an inspect command and, below, to confirm a change. */
 const INSPECT_TIMEOUT = 1;
 const CONFIRM_TIMEOUT = 5;
-
-const Queue = z.object({
-  name: z.string(),
-  queued: z.int(),
-  scheduled: z.int(),
-  limited: z.int(),
-  reserved: z.int(),
-  dead_letters: z.int(),
-  oldest_seconds: z.number().nullable(),
-  consumers: z.array(z.string()),
-  paused_since: nullableString,
-});
-
-const Limit = z.object({
-  name: z.string(),
-  concurrency: z.number().nullable(),
-  rate: nullableString,
-  keys: z.array(z.object({ key: z.string(), running: z.int(), waiting: z.int() })),
-});
-
-const Worker = z.object({
-  name: z.string(),
-  pool: nullableString,
-  concurrency: z.number().nullable(),
-  uptime: z.number().nullable(),
-  accepted: z.number().describe('Tasks accepted since the worker started'),
-  queues: z.array(z.string()),
-  active: z.array(
-    z.object({ id: z.string(), name: z.string(), started: z.number().nullable().describe('Unix seconds') }),
-  ),
-});
 
 export const QUEUE_AND_WORKER_OPERATIONS = [
   operation({
@@ -54,7 +24,7 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     path: '/cluster/queues',
     summary: 'List queues, with their message counts by state',
     input: NoInput,
-    output: z.object({ queues: z.array(Queue) }),
+    output: documents.QueueList,
     async handle({ app }) {
       const queues = await app.control.listQueues({ timeout: INSPECT_TIMEOUT });
       return {
@@ -73,7 +43,7 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     path: '/cluster/queues/{id}/pause',
     summary: 'Pause a queue',
     input: NoInput,
-    output: ActionResult,
+    output: documents.ActionResult,
     handle: async ({ app, id }) => outcomeOf('paused', await app.control.pauseQueue(id, { timeout: CONFIRM_TIMEOUT })),
   }),
   operation({
@@ -82,7 +52,7 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     path: '/cluster/queues/{id}/resume',
     summary: 'Resume a paused queue',
     input: NoInput,
-    output: ActionResult,
+    output: documents.ActionResult,
     handle: async ({ app, id }) =>
       outcomeOf('resumed', await app.control.resumeQueue(id, { timeout: CONFIRM_TIMEOUT })),
   }),
@@ -92,7 +62,7 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     path: '/cluster/queues/{id}/purge',
     summary: 'Delete the messages of a queue that are queued or wait for a limit',
     input: NoInput,
-    output: ActionResult,
+    output: documents.ActionResult,
     async handle({ app, id }) {
       // The name is used as a Redis key, so check that it is a known queue before deleting anything.
       if (!(await app.control.listQueues({ timeout: INSPECT_TIMEOUT })).some(({ name }) => name === id)) return null;
@@ -106,7 +76,7 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     path: '/cluster/limits',
     summary: 'List the limits across all workers, with the running and waiting tasks per key',
     input: NoInput,
-    output: z.object({ limits: z.array(Limit) }),
+    output: documents.LimitList,
     async handle({ app }) {
       const limitReplies = [...(await broadcast(app, 'limits')).values()].filter(isObjectNotArray);
       const reports = limitReplies.flatMap((limitReply) => Object.entries(limitReply)).filter(isLimit);
@@ -133,7 +103,7 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
         .default(null)
         .describe('5, "10/m", or null for no limit'),
     }),
-    output: ActionResult,
+    output: documents.ActionResult,
     async handle({ app, id, input }) {
       const limitReplies = [...(await broadcast(app, 'limit', { name: id, ...input })).values()].filter(
         isObjectNotArray,
@@ -151,7 +121,7 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     path: '/cluster/workers',
     summary: 'List the workers that reply, with their pools, queues and running tasks',
     input: NoInput,
-    output: z.object({ workers: z.array(Worker) }),
+    output: documents.WorkerList,
     async handle({ app }) {
       const [stats, queues, active] = await Promise.all([
         broadcast(app, 'stats'),
@@ -168,7 +138,7 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     path: '/cluster/workers/{id}/cancel-queue',
     summary: 'Make a worker stop consuming a queue',
     input: z.strictObject({ queue: z.string().min(1).max(255) }),
-    output: ActionResult,
+    output: documents.ActionResult,
     async handle({ app, id, input: { queue } }) {
       const replies = await app.control.cancelConsumer(queue, {
         destination: [id],
@@ -184,7 +154,7 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     path: '/cluster/workers/{id}/shutdown',
     summary: 'Shut a worker down, after its running tasks',
     input: NoInput,
-    output: ActionResult,
+    output: documents.ActionResult,
     async handle({ app, id }) {
       await app.control.shutdown({ destination: [id] });
       return { message: `${id} was told to shut down.` };
@@ -196,9 +166,7 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     path: '/cluster/warnings',
     summary: 'Run the checks of celeriac doctor',
     input: NoInput,
-    output: z.object({
-      warnings: z.array(z.object({ cost: z.enum(['loses', 'delays', 'surprises']), text: z.string() })),
-    }),
+    output: documents.WarningList,
     handle: async ({ examine }) => ({ warnings: await examine() }),
   }),
 ];
@@ -216,7 +184,10 @@ async function broadcast(
   return new Map(replies.flatMap((reply) => Object.entries(reply)));
 }
 
-function outcomeOf(verb: string, { queue, told, unconfirmed, silent }: PauseReport): z.output<typeof ActionResult> {
+function outcomeOf(
+  verb: string,
+  { queue, told, unconfirmed, silent }: PauseReport,
+): z.output<typeof documents.ActionResult> {
   const missing = [...unconfirmed, ...silent];
   const sentences = [`Queue ${queue} is ${verb}.`];
   if (verb === 'paused' && told.length > 0)
@@ -234,7 +205,7 @@ function isLimit(entry: [string, unknown]): entry is [string, LimitStats] {
  * Merges the workers' reports about one limit. Workers on the same queues report the same waiting tasks, so this takes
  * the maximum for each key instead of the sum.
  */
-function limitOf(name: string, reports: readonly LimitStats[]): z.output<typeof Limit> {
+function limitOf(name: string, reports: readonly LimitStats[]): z.output<typeof documents.Limit> {
   const keys = [
     ...new Set(reports.flatMap(({ running, waiting }) => [...Object.keys(running), ...Object.keys(waiting)])),
   ];
@@ -250,7 +221,7 @@ function limitOf(name: string, reports: readonly LimitStats[]): z.output<typeof 
   };
 }
 
-function workerOf(name: string, stats: unknown, queues: unknown, active: unknown): z.output<typeof Worker> {
+function workerOf(name: string, stats: unknown, queues: unknown, active: unknown): z.output<typeof documents.Worker> {
   const { pool, uptime, total } = fieldsOf(stats);
   return {
     name,

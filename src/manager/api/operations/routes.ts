@@ -1,64 +1,79 @@
-/** Builds the Express router for `/me` and for the routes declared in `OPERATIONS`. */
-import { Router, type Request } from 'express';
-import { cutText } from '../../../util/values/cut-text.ts';
-import { pathId, principalOf, queryOf, type ApiContext } from '../context.ts';
+/**
+ * Builds an Express router from operations. The checks of a request run in this order: the availability of Redis, the
+ * caller's role, the input, and the owner of the job.
+ */
+import { Router, type Request, type RequestHandler } from 'express';
+import { pathId, principalOf, type ApiContext } from '../context.ts';
 import { read } from '../input.ts';
-import { audited } from '../audited.ts';
-import { notAllowed } from '../jobs.ts';
-import { mustBeAdmin, mustSeeAll } from '../principal.ts';
-import { toMiddleware, toReadMiddleware } from '../reply.ts';
-import type { Operation } from './operation.ts';
-import { OPERATIONS } from './operations.ts';
+import { assertJobAccess, mustBeAdmin, mustSeeAll } from '../principal.ts';
+import { httpError } from '../problem.ts';
+import { audited, type Handled } from './audited.ts';
+import { accessOf, type Operation } from './operation.ts';
+import { Reply, type Stream } from './reply.ts';
 
-export function operationRoutes(context: ApiContext): Router {
+export function operationRoutes(context: ApiContext, operations: readonly Operation[]): Router {
   const router = Router();
-  router
-    .route('/me')
-    .get((request, response) => {
-      const { user, role } = principalOf(request);
-      response.json({ user, role });
-    })
-    .all(notAllowed('GET'));
-  for (const operation of OPERATIONS) {
-    const route = router.route(operation.path.replace('{id}', ':id'));
-    if (operation.method === 'get')
-      route.get(toReadMiddleware(context.redisHealth, (request) => handleRead(context, operation, request)));
-    else
-      route.post(
-        toMiddleware(
-          context.redisHealth,
-          audited(context, operation.id, (request) => handleChange(context, operation, request), false),
-        ),
-      );
-    route.all(notAllowed(operation.method.toUpperCase()));
+  for (const path of new Set(operations.map((operation) => operation.path))) {
+    const route = router.route(path.replace('{id}', ':id'));
+    const atPath = operations.filter((operation) => operation.path === path);
+    for (const operation of atPath) route[operation.method](middlewareOf(context, operation));
+    const methods = ['get', 'post', 'delete'].filter((name) => atPath.some(({ method }) => method === name));
+    route.all(notAllowed(methods.join(', ').toUpperCase()));
   }
   return router;
 }
 
-async function handleRead(context: ApiContext, operation: Operation, request: Request) {
-  mustSeeAll(principalOf(request), 'this view');
-  return { body: await perform(context, operation, request, read(operation.input, queryOf(request), 'the query')) };
+export function notAllowed(allow: string): RequestHandler {
+  return (_request, response): void => {
+    response.setHeader('Allow', allow);
+    throw httpError(405, 'this method is not allowed for this path');
+  };
 }
 
-async function handleChange(context: ApiContext, operation: Operation, request: Request) {
-  mustBeAdmin(principalOf(request), 'this change');
-  const input = read(operation.input, request.body ?? {}, 'the body');
-  const body = await perform(context, operation, request, input);
-  // Keep task arguments out of the audit log.
-  const { args: _args, kwargs: _kwargs, ...auditedInput } = input;
-  const detail = `${pathId(request)} ${JSON.stringify(auditedInput)} ${String((body as { message?: unknown }).message)}`;
-  return { jobId: null, detail: cutText(detail.trim(), 2000), reply: { body } };
+function middlewareOf(context: ApiContext, operation: Operation): RequestHandler {
+  const { redisHealth } = context;
+  const { method, needsRedis = true, status } = operation;
+  const handle = (request: Request): Promise<Handled> => {
+    const work = () => perform(context, operation, request);
+    if (method !== 'get') return redisHealth.failOnOutage(audited(context, operation, request, work));
+    return needsRedis ? redisHealth.failOnOutage(redisHealth.assertAvailable().then(work)) : work();
+  };
+  return async (request, response) => {
+    const { reply } = await handle(request);
+    if (reply instanceof Reply) reply.send(response, status);
+    else await reply(response);
+  };
 }
 
-async function perform(
-  { manager, mayRun, examine }: ApiContext,
-  operation: Operation,
-  request: Request,
-  input: Record<string, unknown>,
-) {
+async function perform(context: ApiContext, operation: Operation, request: Request): Promise<Handled> {
+  const { manager, mayRun } = context;
+  const { method, subject = method === 'get' ? 'this view' : 'this change' } = operation;
+  const access = accessOf(operation);
+  if (access === 'admins') mustBeAdmin(principalOf(request), subject);
+  if (access === 'viewers') mustSeeAll(principalOf(request), subject);
+  const input = inputOf(operation, request);
   const id = pathId(request);
+  const job = access === 'owner' ? await manager.getJob(id) : undefined;
+  if (job !== undefined) assertJobAccess(principalOf(request), job);
   const maySend = (taskName: string): void => mayRun(principalOf(request), taskName);
-  const body = await operation.handle({ app: manager.app, id, input, maySend, examine });
-  if (body === null) throw Object.assign(new Error(`${JSON.stringify(id)} was not found`), { status: 404 });
-  return body;
+  const result = await operation.handle({
+    ...context,
+    app: manager.app,
+    request,
+    id,
+    input,
+    maySend,
+    ...(job && { job }),
+  });
+  if (result === null) throw httpError(404, `${JSON.stringify(id)} was not found`);
+  if (typeof result === 'function') return { input, reply: result as Stream };
+  return { input, reply: result instanceof Reply ? result : new Reply(result) };
+}
+
+function inputOf({ method, input, parse }: Operation, request: Request): Record<string, unknown> {
+  if (parse !== undefined) return parse(request);
+  if (input === undefined) return {};
+  return method === 'post'
+    ? read(input, request.body ?? {}, 'the body')
+    : read(input, { ...request.query }, 'the query');
 }

@@ -4,17 +4,8 @@
  */
 import { z } from 'zod';
 import { listEntries, runEntryNow, setEntryEnabled } from '../../../beat/overview.ts';
-import { ActionResult, isoTime, NoInput, operation, nullableString } from './operation.ts';
-
-const Entry = z.object({
-  name: z.string(),
-  task: nullableString,
-  schedule: z.string(),
-  enabled: z.boolean(),
-  can_disable: z.boolean().describe('Only entries of redbeat can be disabled'),
-  last_run: nullableString.describe("Null if it has not run, or if the manager cannot read the beat's file"),
-  next_run: nullableString,
-});
+import * as documents from '../documents.ts';
+import { isoTime, NoInput, operation } from './operation.ts';
 
 export const SCHEDULE_OPERATIONS = [
   operation({
@@ -23,7 +14,7 @@ export const SCHEDULE_OPERATIONS = [
     path: '/schedules',
     summary: 'List periodic tasks, with their last and next run',
     input: NoInput,
-    output: z.object({ schedules: z.array(Entry) }),
+    output: documents.ScheduleList,
     async handle({ app }) {
       return {
         schedules: (await listEntries(app)).map(
@@ -42,7 +33,7 @@ export const SCHEDULE_OPERATIONS = [
     path: '/schedules/{id}/run',
     summary: "Send an entry's task now. Its schedule stays as it is",
     input: NoInput,
-    output: ActionResult.extend({ task_id: z.string() }),
+    output: documents.ActionResult.extend({ task_id: z.string() }),
     async handle({ app, id, maySend }) {
       const taskId = await runEntryNow(app, id, maySend);
       return taskId === null ? null : { message: `Sent ${id} as task ${taskId}.`, task_id: taskId };
@@ -55,7 +46,7 @@ export const SCHEDULE_OPERATIONS = [
       path: `/schedules/{id}/${verb}`,
       summary: verb === 'enable' ? 'Enable an entry of redbeat' : 'Disable an entry of redbeat',
       input: NoInput,
-      output: ActionResult,
+      output: documents.ActionResult,
       handle: async ({ app, id, maySend }) =>
         (await setEntryEnabled(app, id, verb === 'enable', maySend)) ? { message: `${id} is ${verb}d.` } : null,
     }),

@@ -2,30 +2,30 @@
  * Handles `POST /jobs`: checks that the caller may create the job and determines its owner. A job that could never run
  * is rejected before anything is stored.
  */
-import type { Request } from 'express';
 import type { z } from 'zod';
-import { ForbiddenError, InputError, JobConflictError } from '../../errors.ts';
-import { METADATA_HEADER } from '../../jobs/message.ts';
-import { dumps } from '../../protocol/serializers/json.ts';
-import { assertRestorable } from '../../protocol/redelivery.ts';
-import type { CreateJobOptions } from '../manager.ts';
-import { locationOf, principalOf, type ApiContext } from './context.ts';
-import { claimKey, findClaim, releaseKey, REPLAYED } from './idempotency.ts';
-import { read } from './input.ts';
-import type { Principal } from './principal.ts';
-import { problemOf } from './problem.ts';
-import type { Change } from './reply.ts';
-import { rejectReservedFields } from './reserved.ts';
-import { CreateJob, toJson } from './schemas.ts';
+import { ForbiddenError, InputError, JobConflictError } from '../../../errors.ts';
+import { METADATA_HEADER } from '../../../jobs/message.ts';
+import { dumps } from '../../../protocol/serializers/json.ts';
+import { assertRestorable } from '../../../protocol/redelivery.ts';
+import type { CreateJobOptions } from '../../manager.ts';
+import { locationOf, principalOf, type ApiContext } from '../context.ts';
+import type { JobDocument } from '../documents.ts';
+import { claimKey, findClaim, releaseKey, REPLAYED } from '../idempotency.ts';
+import type { Principal } from '../principal.ts';
+import { problemOf } from '../problem.ts';
+import { rejectReservedFields } from '../reserved.ts';
+import { toJson, type CreateJob } from '../schemas.ts';
+import type { Call } from './operation.ts';
+import { Reply } from './reply.ts';
 
 type RawBody = z.output<typeof CreateJob>;
 /** The request body with its null fields removed. */
 type Body = { readonly [Name in keyof RawBody]: Exclude<RawBody[Name], null> };
+type JobReply = Reply<z.output<typeof JobDocument>>;
 
-export async function create(context: ApiContext, request: Request): Promise<Change> {
-  const { manager, system, mayRun } = context;
+export async function create(context: Call<RawBody>): Promise<JobReply> {
+  const { manager, system, request, input: rawBody, maySend } = context;
   const principal = principalOf(request);
-  const rawBody = read(CreateJob, request.body === undefined ? {} : request.body, 'the job');
   const body = Object.fromEntries(Object.entries(rawBody).filter(([, value]) => value !== null)) as Body;
   const key = request.get('idempotency-key');
   const { store } = await manager.parts();
@@ -46,7 +46,7 @@ export async function create(context: ApiContext, request: Request): Promise<Cha
   if (principal.role !== 'admin' && body.queue !== undefined && !(await system.isQueue(body.queue))) {
     throw new ForbiddenError(`no worker consumes the queue ${body.queue}`);
   }
-  mayRun(principal, body.task_name);
+  maySend(body.task_name);
   const warnings = await warningsFor(context, body);
   const [warning] = warnings;
   if (body.strict === true && warning !== undefined)
@@ -69,24 +69,19 @@ export async function create(context: ApiContext, request: Request): Promise<Cha
  * Responds to a repeated request with the job that the first request created. Also sends the job's message if the
  * manager that handled the first request crashed before sending it.
  */
-async function replayCreation(context: ApiContext, jobId: string, body: Body): Promise<Change> {
+async function replayCreation(context: ApiContext, jobId: string, body: Body): Promise<JobReply> {
   await context.manager.ensureSent(jobId);
   return created(context, jobId, await warningsFor(context, body), REPLAYED);
 }
 
-async function warningsFor({ system }: ApiContext, { task_name: name }: Body): Promise<readonly string[]> {
+async function warningsFor({ system }: ApiContext, { task_name: name }: Body): Promise<string[]> {
   const warning = await system.workers.warningFor(name).catch(() => null);
   return warning === null ? [] : [warning];
 }
 
-async function created(
-  { manager }: ApiContext,
-  jobId: string,
-  warnings: readonly string[],
-  headers = {},
-): Promise<Change> {
+async function created({ manager }: ApiContext, jobId: string, warnings: string[], headers = {}): Promise<JobReply> {
   const body = { ...toJson(await manager.getJob(jobId)), warnings };
-  return { jobId, reply: { status: 201, headers, location: locationOf(jobId), body } };
+  return new Reply(body, { headers, location: locationOf(jobId) });
 }
 
 /**

@@ -1,0 +1,256 @@
+/**
+ * Schemas of the API's responses. They type the handlers, appear in the OpenAPI document, and give the web console its
+ * types. The console is compiled without the types of Node.js, so import only modules that do not need them.
+ */
+import { z } from 'zod';
+import { PLACES } from '../../broker/places/place-names.ts';
+import { TASK_PLACES } from '../../client/operations/task-places.ts';
+import { HISTORY_STATES } from '../../history/record.ts';
+import { JOB_STATUSES } from '../../jobs/status.ts';
+
+export const anyObject = z.record(z.string(), z.unknown());
+const nullableString = z.string().nullable();
+
+export const JobDocument = z
+  .object({
+    job_id: z.string(),
+    task_name: nullableString,
+    status: z.enum(JOB_STATUSES),
+    state: z.string().describe("Celery's state of the task"),
+    job_type: nullableString,
+    user_id: nullableString,
+    created_at: nullableString,
+    started_at: nullableString,
+    completed_at: nullableString,
+    eta: nullableString,
+    progress: anyObject.nullable().describe('current, total, percentage, message, and fields of the task'),
+    result: z.unknown(),
+    result_omitted: z
+      .boolean()
+      .describe('In lists: the result or error is larger than 64 KiB and left out. GET /jobs/{id} has it'),
+    error: z.object({ type: z.string(), message: z.string(), traceback: nullableString }).nullable(),
+    metadata: anyObject,
+    original_job_id: nullableString,
+    resumed_from: nullableString,
+    resumed_at: nullableString,
+    resumed_as: nullableString,
+    restarted_as: nullableString.describe('The last job that ran this one again, after it had finished'),
+    new_job_id: z.string().optional().describe('After resume and restart: the id of this new job'),
+    warnings: z.array(z.string()).optional().describe('After creating a job: why it may never run'),
+    pause_requested: z.boolean(),
+    worker: nullableString,
+    problems: z.array(z.object({ key: z.string(), message: z.string() })),
+  })
+  .meta({ id: 'Job' });
+
+export const JobListDocument = z
+  .object({
+    jobs: z.array(JobDocument),
+    count: z.int().describe('How many jobs this page has'),
+    total: z.int().describe('Same as count; use count instead').meta({ deprecated: true }),
+    next_cursor: nullableString,
+  })
+  .meta({ id: 'JobList' });
+
+export const CheckpointDocument = z
+  .object({
+    job_id: z.string(),
+    saved_at: nullableString,
+    data: z.unknown().describe('What the task saved; null if there is nothing'),
+  })
+  .meta({ id: 'JobCheckpoint' });
+
+export const LogDocument = z
+  .object({
+    job_id: z.string(),
+    logs: z.array(z.looseObject({ timestamp: nullableString, level: nullableString, message: z.string() })),
+  })
+  .meta({ id: 'JobLogs' });
+
+export const ProblemDocument = z
+  .looseObject({
+    type: z.string(),
+    title: z.string(),
+    status: z.int(),
+    detail: z.string().optional(),
+    code: z.string().optional(),
+    errors: z.array(z.object({ path: z.string(), message: z.string() })).optional(),
+    job_status: z.string().optional(),
+  })
+  .meta({ id: 'Problem', description: 'RFC 9457' });
+
+const WaitsFor = z.discriminatedUnion('kind', [
+  z.object({ kind: z.enum(['consumer', 'slot', 'queue-resume', 'job-resume', 'recovery']) }),
+  z.object({ kind: z.literal('time'), until: z.string() }),
+  z.object({ kind: z.literal('turn'), key: nullableString }),
+  z.object({
+    kind: z.literal('limit'),
+    name: z.string(),
+    key: nullableString,
+    concurrency: z.int().nullable(),
+    running: z.int(),
+    rate: nullableString,
+  }),
+  z.object({ kind: z.literal('unique'), key: z.string(), holder: nullableString }),
+  z.object({ kind: z.literal('task'), task_id: z.string() }),
+  z.object({
+    kind: z.literal('chord'),
+    group_id: z.string(),
+    size: z.int().nullable(),
+    ended: z.int(),
+    missing: z.array(z.object({ task_id: z.string(), place: z.enum(TASK_PLACES) })),
+  }),
+]);
+
+export const WhereaboutsDocument = z
+  .object({
+    task_id: z.string(),
+    task_name: nullableString,
+    place: z.enum(TASK_PLACES),
+    summary: z.string().describe('Where the task is and what it waits for, in a sentence'),
+    advice: nullableString.describe('What you can do'),
+    state: nullableString.describe("Celery's state of the task"),
+    queue: nullableString,
+    ahead: z.int().nullable().describe('Messages before it in its queue, or in the wait list of its limit'),
+    consumers: z.array(z.string()).nullable().describe('The workers that consume its queue'),
+    worker: z.object({ name: z.string(), is_alive: z.boolean().nullable() }).nullable(),
+    waits_for: WaitsFor.nullable(),
+    will_be_discarded: z.enum(['revoked', 'expired']).nullable(),
+    dead_letter: z.object({ id: z.string(), reason: z.string() }).nullable(),
+    resumed_as: nullableString,
+    gave_up: z
+      .array(z.object({ place: z.enum(PLACES), queue: nullableString, looked: z.int() }))
+      .describe('Where the search stopped before the end'),
+  })
+  .meta({ id: 'Whereabouts' });
+
+export const TasksDocument = z.object({ tasks: z.array(z.string()) });
+export const QueuesDocument = z.object({
+  queues: z.array(z.object({ name: z.string(), waiting: z.int(), scheduled: z.int() })),
+});
+export const WorkersDocument = z.object({ workers: z.array(z.string()) });
+export const HealthDocument = z.looseObject({ status: z.string(), timestamp: z.string() });
+
+export const CallerDocument = z.object({ user: z.string(), role: z.enum(['admin', 'viewer', 'user']) });
+
+export const ActionResult = z.object({ message: z.string().describe('Human-readable description of the outcome') });
+
+const state = z.enum(HISTORY_STATES);
+const PastTask = z
+  .object({
+    id: z.string(),
+    name: nullableString,
+    state,
+    time: z.string(),
+    queue: nullableString,
+    worker: nullableString,
+    args: nullableString.describe("Python's repr, with secrets hidden"),
+    kwargs: nullableString,
+    result: nullableString,
+    exception: nullableString,
+    traceback: nullableString.describe('Null in lists'),
+    runtime: z.number().nullable(),
+    retries: z.number(),
+    eta: nullableString,
+    root_id: z.string(),
+    parent_id: nullableString,
+    steps: z.array(z.object({ state, time: z.string(), worker: z.string(), exception: nullableString })),
+  })
+  .meta({ id: 'PastTask' });
+
+export const PastTaskList = z.object({ tasks: z.array(PastTask), total: z.int(), next_cursor: nullableString });
+
+export const PastTaskDocument = z.object({
+  task: PastTask,
+  relatives: z.array(PastTask.pick({ id: true, name: true, state: true, parent_id: true })),
+});
+
+export const ErrorList = z.object({
+  errors: z.array(z.object({ error: z.string(), count: z.int(), names: z.array(z.string()), last: z.string() })),
+});
+
+export const CountsDocument = z.object({
+  minutes: z.array(
+    z.object({
+      time: z.string(),
+      succeeded: z.int(),
+      failed: z.int(),
+      retried: z.int(),
+      wait: z.number().nullable().describe('Mean seconds until the start'),
+      runtime: z.number().nullable().describe('Mean seconds of successful runs'),
+    }),
+  ),
+  is_recording: z.boolean(),
+  since: nullableString.describe('The time of the oldest event that is kept'),
+  gaps: z.array(
+    z.object({ from: z.string(), to: z.string(), reason: z.enum(['no-recorder', 'disconnected', 'fell-behind']) }),
+  ),
+});
+
+export const RerunResult = ActionResult.extend({
+  sent: z.array(z.object({ id: z.string(), notes: z.array(z.string()) })),
+  refused: z.array(z.object({ id: z.string(), reason: z.string() })),
+});
+
+const Queue = z.object({
+  name: z.string(),
+  queued: z.int(),
+  scheduled: z.int(),
+  limited: z.int(),
+  reserved: z.int(),
+  dead_letters: z.int(),
+  oldest_seconds: z.number().nullable(),
+  consumers: z.array(z.string()),
+  paused_since: nullableString,
+});
+
+export const Limit = z.object({
+  name: z.string(),
+  concurrency: z.number().nullable(),
+  rate: nullableString,
+  keys: z.array(z.object({ key: z.string(), running: z.int(), waiting: z.int() })),
+});
+
+export const Worker = z.object({
+  name: z.string(),
+  pool: nullableString,
+  concurrency: z.number().nullable(),
+  uptime: z.number().nullable(),
+  accepted: z.number().describe('Tasks accepted since the worker started'),
+  queues: z.array(z.string()),
+  active: z.array(
+    z.object({ id: z.string(), name: z.string(), started: z.number().nullable().describe('Unix seconds') }),
+  ),
+});
+
+export const QueueList = z.object({ queues: z.array(Queue) });
+export const LimitList = z.object({ limits: z.array(Limit) });
+export const WorkerList = z.object({ workers: z.array(Worker) });
+export const WarningList = z.object({
+  warnings: z.array(z.object({ cost: z.enum(['loses', 'delays', 'surprises']), text: z.string() })),
+});
+
+export const Letter = z.object({
+  id: z.string(),
+  time: z.string(),
+  queue: z.string(),
+  reason: z.string(),
+  task: nullableString,
+  task_id: nullableString,
+  size: z.int(),
+  message: nullableString.describe('Its arguments with secrets hidden, or its beginning if it cannot be read'),
+});
+
+export const DeadLetterList = z.object({ dead_letters: z.array(Letter), next_cursor: nullableString });
+
+const Schedule = z.object({
+  name: z.string(),
+  task: nullableString,
+  schedule: z.string(),
+  enabled: z.boolean(),
+  can_disable: z.boolean().describe('Only entries of redbeat can be disabled'),
+  last_run: nullableString.describe("Null if it has not run, or if the manager cannot read the beat's file"),
+  next_run: nullableString,
+});
+
+export const ScheduleList = z.object({ schedules: z.array(Schedule) });

@@ -1,0 +1,66 @@
+/**
+ * Auditing for mutating routes. Requests from viewers are rejected, and every request is audited, whatever its outcome.
+ */
+import type { Request } from 'express';
+import { isObjectNotArray } from '../../../util/values/objects.ts';
+import { cutText } from '../../../util/values/cut-text.ts';
+import { pathId, principalOf, type ApiContext } from '../context.ts';
+import { mustNotBeViewer } from '../principal.ts';
+import { problemOf } from '../problem.ts';
+import type { Operation } from './operation.ts';
+import { Reply, type Stream } from './reply.ts';
+
+/** A request that has been handled: its validated input, and the response that is yet to be sent. */
+export interface Handled {
+  readonly input: Readonly<Record<string, unknown>>;
+  readonly reply: Reply | Stream;
+}
+
+/** Runs `work` if Redis is available and the caller is not a viewer, and writes the audit entry. */
+export async function audited(
+  { audit, redisHealth }: ApiContext,
+  { id: operationId, jobAction }: Operation,
+  request: Request,
+  work: () => Promise<Handled>,
+): Promise<Handled> {
+  const base = {
+    principal: principalOf(request),
+    action: jobAction?.(request) ?? operationId,
+    address: request.ip ?? '',
+  };
+  const isJobRoute = jobAction !== undefined;
+  let hasStarted = false;
+  try {
+    await redisHealth.assertAvailable();
+    hasStarted = true;
+    mustNotBeViewer(base.principal);
+    const handled = await work();
+    await audit.record({ ...base, ...describeChange(isJobRoute, pathId(request), handled), outcome: 'done' });
+    return handled;
+  } catch (error) {
+    const problemDocument = problemOf(error);
+    const id = pathId(request).slice(0, 255);
+    const detail = `${isJobRoute ? '' : id} ${problemDocument?.code ?? ''}`.trim();
+    const entry = {
+      ...base,
+      jobId: (isJobRoute && id) || null,
+      outcome: String(problemDocument?.status ?? 500),
+      detail,
+    };
+    // If Redis was unavailable from the start, only log the entry. Otherwise stream writes would pile up until Redis
+    // is back.
+    if (hasStarted) await audit.record(entry);
+    else audit.log(entry);
+    throw error;
+  }
+}
+
+function describeChange(isJobRoute: boolean, id: string, { input, reply }: Handled) {
+  const body = reply instanceof Reply && isObjectNotArray(reply.body) ? reply.body : {};
+  // The id of a new job is only in the response.
+  if (isJobRoute) return { jobId: id || String(body['job_id']) };
+  // Keep task arguments out of the audit log.
+  const { args: _args, kwargs: _kwargs, ...auditedInput } = input;
+  const detail = `${id} ${JSON.stringify(auditedInput)} ${String(body['message'])}`;
+  return { jobId: null, detail: cutText(detail.trim(), 2000) };
+}

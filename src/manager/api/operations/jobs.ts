@@ -1,0 +1,201 @@
+/** The `/jobs` routes. Each calls one `JobManager` method and formats the result. The business rules are in the manager. */
+import { createHash } from 'node:crypto';
+import { z } from 'zod';
+import { ForbiddenError } from '../../../errors.ts';
+import { locationOf, principalOf } from '../context.ts';
+import { CheckpointDocument, JobDocument, JobListDocument, LogDocument } from '../documents.ts';
+import { findClaim, storeKey, REPLAYED } from '../idempotency.ts';
+import { read } from '../input.ts';
+import { seesAll } from '../principal.ts';
+import { CreateJob, DeleteQuery, IdempotencyHeader, jsonReplacer, ListQuery, LogQuery, toJson } from '../schemas.ts';
+import { takeOver } from '../upgrade.ts';
+import { create } from './create-job.ts';
+import { operation, type Call, type JobCall } from './operation.ts';
+import { Reply, type Stream } from './reply.ts';
+
+const ACTIONS = {
+  pause: 'Pause a job. A running job stops at its next pause point',
+  resume: 'Continue a job from its checkpoint, as a new job',
+  restart: 'Run a job again from the start, as a new job',
+  cancel: 'Cancel a job',
+};
+
+export const JOB_OPERATIONS = [
+  operation({
+    id: 'createJob',
+    method: 'post',
+    path: '/jobs',
+    summary: 'Create a job',
+    access: 'users',
+    jobAction: () => 'create',
+    input: CreateJob,
+    parse: ({ body = {} }) => read(CreateJob, body, 'the job'),
+    output: JobDocument,
+    status: 201,
+    docs: {
+      headers: IdempotencyHeader,
+      responses: { 201: 'The job', 403: 'You may not create this job', 409: 'A job with this id exists' },
+    },
+    handle: create,
+  }),
+  operation({
+    id: 'listJobs',
+    method: 'get',
+    path: '/jobs',
+    summary: 'List jobs, the latest first',
+    access: 'users',
+    input: ListQuery,
+    output: JobListDocument,
+    docs: { responses: { 200: 'One page of jobs', 403: 'You may see only your own jobs' } },
+    handle: list,
+  }),
+  ...Object.entries({ getJob: '/jobs/{id}', getJobStatus: '/jobs/{id}/status' }).map(([id, path]) =>
+    operation({
+      id,
+      method: 'get',
+      path,
+      summary: 'Get a job. With If-None-Match: 304 if it has not changed',
+      access: 'owner',
+      output: JobDocument,
+      docs: { responses: { 200: 'The job', 304: 'The job has not changed' } },
+      handle: show,
+    }),
+  ),
+  ...(['pause', 'resume', 'restart', 'cancel'] as const).map((verb) =>
+    operation({
+      id: `${verb}Job`,
+      method: 'post',
+      path: `/jobs/{id}/${verb}`,
+      summary: ACTIONS[verb],
+      access: 'owner',
+      jobAction: () => verb,
+      output: JobDocument,
+      docs: {
+        ...((verb === 'resume' || verb === 'restart') && { headers: IdempotencyHeader }),
+        responses: { 200: 'The job', 409: 'The status of the job does not allow this' },
+      },
+      handle: async (call) =>
+        verb === 'resume' || verb === 'restart'
+          ? runAgain(call, verb)
+          : toJson(await call.manager[`${verb}Job`](call.id)),
+    }),
+  ),
+  operation({
+    id: 'deleteJob',
+    method: 'delete',
+    path: '/jobs/{id}',
+    summary: `${ACTIONS.cancel}. With forget=true: delete everything that is stored about a finished job`,
+    access: 'owner',
+    // An invalid query names neither action, so it is rejected before all other checks and is not audited.
+    jobAction: ({ query }) => (read(DeleteQuery, { ...query }, 'the query').forget === 'true' ? 'forget' : 'cancel'),
+    input: DeleteQuery,
+    output: JobDocument,
+    docs: { responses: { 200: 'The job', 409: 'The job has not finished, so it cannot be deleted' } },
+    async handle({ manager, id, input, job }) {
+      if (input.forget !== 'true') return toJson(await manager.cancelJob(id));
+      await manager.forgetJob(id);
+      return toJson(job);
+    },
+  }),
+  operation({
+    id: 'getJobCheckpoint',
+    method: 'get',
+    path: '/jobs/{id}/checkpoint',
+    summary: 'Get the checkpoint from which a resume continues',
+    access: 'owner',
+    output: CheckpointDocument,
+    docs: { responses: { 200: 'The checkpoint', 409: 'The checkpoint cannot be read' } },
+    async handle({ manager, id }) {
+      const { savedAt, data } = await manager.getJobCheckpoint(id);
+      return { job_id: id, saved_at: savedAt, data };
+    },
+  }),
+  operation({
+    id: 'getJobLogs',
+    method: 'get',
+    path: '/jobs/{id}/logs',
+    summary: 'Get the log of a job',
+    access: 'owner',
+    input: LogQuery,
+    output: LogDocument,
+    docs: { responses: { 200: 'The last lines, the oldest first' } },
+    handle: async ({ manager, id, input }) => ({ job_id: id, logs: await manager.getJobLogs(id, input) }),
+  }),
+  operation({
+    id: 'streamJob',
+    method: 'get',
+    path: '/jobs/{id}/events',
+    summary: 'Follow a job until it finishes, as server-sent events, or over a WebSocket at the same path',
+    access: 'owner',
+    output: z.string(),
+    docs: {
+      contentType: 'text/event-stream',
+      responses: {
+        200: 'Events named job',
+        204: 'The job has finished, and the client already has its final state. An EventSource does not reconnect',
+      },
+    },
+    async handle({ streams, sockets, request, job }): Promise<Stream> {
+      return async (response) => {
+        const upgrade = takeOver(request, response);
+        if (upgrade === undefined) await streams.stream(job, request, response);
+        else sockets.accept(job.jobId, request, upgrade);
+      };
+    },
+  }),
+];
+
+async function show({ request, job }: JobCall) {
+  const text = JSON.stringify(toJson(job), jsonReplacer);
+  const tag = `"${createHash('sha256').update(text).digest('base64url').slice(0, 27)}"`;
+  const headers = { ETag: tag };
+  // Check `If-None-Match` manually, because Express never responds with 304 to clients that send `Cache-Control:
+  // no-cache`, as Node's `fetch` does.
+  const ifNoneMatch = request.get('if-none-match') ?? '';
+  const isNotModified =
+    ifNoneMatch === '*' || ifNoneMatch.split(',').some((item) => item.trim().replace(/^W\//u, '') === tag);
+  return new Reply<never>(isNotModified ? undefined : text, { status: isNotModified ? 304 : 200, headers });
+}
+
+async function list({ manager, request, input }: Call<z.output<typeof ListQuery>>) {
+  const principal = principalOf(request);
+  const { status, job_type: jobType, task_name: taskName, restarted, since, until, limit, cursor } = input;
+  if (input.user_id !== undefined && input.user_id !== principal.user && !seesAll(principal)) {
+    throw new ForbiddenError('you can only list your own jobs');
+  }
+  const userId = seesAll(principal) ? input.user_id : principal.user;
+  const page = await manager.listJobs({
+    limit,
+    ...(status === undefined ? {} : { status }),
+    ...(jobType === undefined ? {} : { jobType }),
+    ...(taskName === undefined ? {} : { taskName }),
+    ...(restarted === undefined ? {} : { isRestarted: restarted === 'true' }),
+    ...(userId === undefined ? {} : { userId }),
+    ...(since === undefined ? {} : { since: new Date(since) }),
+    ...(until === undefined ? {} : { until: new Date(until) }),
+    ...(cursor === undefined ? {} : { cursor }),
+  });
+  const { length: count } = page.jobs;
+  return { jobs: page.jobs.map(toJson), count, total: count, next_cursor: page.nextCursor };
+}
+
+/** Resumes or restarts a job, and responds with the new job. A repeated idempotency key returns the earlier new job. */
+async function runAgain({ manager, request, id, job, maySend }: JobCall, verb: 'resume' | 'restart') {
+  const { store } = await manager.parts();
+  // Restarting a job or resuming a failed one starts new work, so check the task permission again. A paused job only
+  // continues work that was already allowed.
+  if (verb === 'restart' || job.status === 'failed') {
+    const taskName = (await store.messageIfValid(id))?.task ?? job.taskName;
+    if (taskName !== null) maySend(taskName);
+  }
+  const replyWith = async (newId: string, headers = {}) =>
+    new Reply({ ...toJson(await manager.getJob(newId)), new_job_id: newId }, { headers, location: locationOf(newId) });
+  const key = request.get('idempotency-key');
+  if (key === undefined) return replyWith(await manager[`${verb}Job`](id));
+  const keyed = { principal: principalOf(request), key, scope: `${verb} ${id} `, body: null };
+  const earlier = await findClaim(store, keyed);
+  if (earlier !== null && (await manager.findJob(earlier.jobId)) !== null) return replyWith(earlier.jobId, REPLAYED);
+  const newId = await manager[`${verb}Job`](id);
+  await storeKey(store, keyed, newId);
+  return replyWith(newId);
+}

@@ -1,0 +1,63 @@
+/** Routes that describe the system and the caller: registered tasks, queues, workers, and where a task is. */
+import type { z } from 'zod';
+import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
+import { principalOf } from '../context.ts';
+import * as documents from '../documents.ts';
+import { operation } from './operation.ts';
+
+export const SYSTEM_OPERATIONS = [
+  operation({
+    id: 'listTasks',
+    method: 'get',
+    path: '/tasks',
+    summary: 'List the tasks that workers run',
+    access: 'users',
+    output: documents.TasksDocument,
+    handle: async ({ system }) => ({ tasks: await system.tasks() }),
+  }),
+  operation({
+    id: 'listQueues',
+    method: 'get',
+    path: '/queues',
+    summary: 'List queues, with the number of waiting messages',
+    access: 'users',
+    output: documents.QueuesDocument,
+    handle: async ({ system }) => ({ queues: await system.queues() }),
+  }),
+  operation({
+    id: 'listWorkers',
+    method: 'get',
+    path: '/workers',
+    summary: 'List the workers that are online',
+    access: 'users',
+    output: documents.WorkersDocument,
+    handle: async ({ system }) => ({ workers: await system.workers.names() }),
+  }),
+  operation({
+    id: 'explainTask',
+    method: 'get',
+    path: '/tasks/{id}/why',
+    summary: 'Explain where a task is and what it waits for',
+    subject: 'searching for a task',
+    output: documents.WhereaboutsDocument,
+    docs: {
+      id: 'The id of a task or job',
+      responses: { 200: 'The explanation, even if the task was not found', 404: null },
+    },
+    handle: async ({ app, id }) => snakeCaseKeys(await app.why(id)) as z.output<typeof documents.WhereaboutsDocument>,
+  }),
+  operation({
+    id: 'getCaller',
+    method: 'get',
+    path: '/me',
+    summary: "Get the caller's user and role",
+    access: 'users',
+    needsRedis: false,
+    output: documents.CallerDocument,
+    docs: { responses: { 200: 'The caller' } },
+    async handle({ request }) {
+      const { user, role } = principalOf(request);
+      return { user, role };
+    },
+  }),
+];
