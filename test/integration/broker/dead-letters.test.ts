@@ -103,7 +103,7 @@ test('what was an entry of unacked goes where its exchange leads by now; without
   const id = await condemn('', entry, 'entry');
   const garbage = await condemn('', 'garbage');
   expect(await app.deadLetters.requeue('all')).toEqual([]);
-  expect(log.filter((line) => line.includes('stays'))).toEqual([
+  expect(log.filter((line) => line.includes('was not requeued'))).toEqual([
     expect.stringContaining('no queue is bound to exchange "shop" for the routing key "orders"'),
     expect.stringContaining('its source queue is unknown'),
   ]);

@@ -29,6 +29,8 @@ beforeAll(async () => {
   app.task('t.add', (x: number, y: number) => x + y);
   manager = new JobManager(app);
   ({ store, backend } = await manager.parts());
+  // Without a lease, the instance that the tests start jobs on would count as dead once Redis has been up for a while.
+  await port.command('ZADD', new BrokerKeys().members, Date.now() / 1000 + 86_400, 'worker');
 });
 
 /** It looks after nothing until a test starts it. */

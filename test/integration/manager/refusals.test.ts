@@ -41,7 +41,7 @@ test('full for a while: the job waits, and runs when there is room', async () =>
   const id = randomUUID();
   await port.command('CONFIG', 'SET', 'maxmemory', '1');
   await sendJob(id);
-  await until('the worker to say so', () => worker.output().includes(`Job tasks.add[${id}] waits`));
+  await until('the worker to say so', () => worker.output().includes(`Job tasks.add[${id}] is delayed`));
   await port.command('CONFIG', 'SET', 'maxmemory', '0');
   expect(await app.asyncResult(id).get({ timeout: 60 })).toBe(42);
   expect(await new JobManager(app).getJob(id)).toMatchObject({ status: 'completed' });

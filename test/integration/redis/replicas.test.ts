@@ -90,7 +90,7 @@ test('a worker keeps the message until its result, or its next task, is confirme
       .pipe(next)
       .applyAsync();
     await until('both to be logged', () =>
-      [/results .*only 0 of 1 replica/, /sends wait: only 0 of 1 replica/].every((line) => line.test(worker.output())),
+      [/results .*only 0 of 1 replica/, /are delayed: only 0 of 1 replica/].every((line) => line.test(worker.output())),
     );
     expect(await primary.command('HLEN', 'unacked')).toBe(2);
     await connectReplica();
