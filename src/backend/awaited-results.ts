@@ -27,8 +27,8 @@ interface Waiter<Meta> {
 }
 
 /**
- * A task id and the callers that wait for it. Dropped with the last waiter; a later wait for the same id gets a new
- * object.
+ * A task id and the pending `wait` or `watch` calls for it. Removed when the last of them ends; a later wait for the
+ * same id gets a new object.
  */
 export interface Awaited<Meta> {
   readonly id: string;
@@ -101,10 +101,10 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
     };
   }
 
-  /** Called when a task gets its first waiter. */
+  /** Called when the first caller starts waiting for a task. */
   protected abstract onAwaited(awaited: Awaited<Meta>): void;
 
-  /** Called when a task has finished or no longer has any waiters. */
+  /** Called when a task has finished, or the last caller has stopped waiting for it. */
   protected abstract onDropped(awaited: Awaited<Meta>): void;
 
   protected find(id: string): Awaited<Meta> | undefined {
@@ -116,8 +116,8 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
   }
 
   /**
-   * This is a method because TypeScript would keep a field's narrowed type across an `await`, although the value can
-   * change.
+   * True once the backend is closed. A method rather than a field, because after `if (this.closed) return` TypeScript
+   * would assume that a field is still false, even after an `await`.
    */
   protected isClosed(): boolean {
     return this.#closed;

@@ -14,7 +14,10 @@ import type { WaitOptions } from './awaited-results.ts';
 export interface OpenOptions {
   /** Retries writes forever, however long the backend is unreachable. Workers set this. @defaultValue false */
   readonly retryForever?: boolean;
-  /** Returns the app's broker connection. Called only by backends that do not use Celery's Redis result backend. */
+  /**
+   * Returns the app's broker connection. The SQL and Django cache backends keep checkpoints and locks there; the Redis
+   * backend never calls this.
+   */
   readonly broker: () => RedisPort;
 }
 
@@ -45,13 +48,13 @@ export interface Backend {
   /** Counts the finished header tasks of chords. */
   readonly chords: Chords;
   /**
-   * The backend's Redis connection, or null if results are not in Redis. Jobs use it because they are stored in the
-   * same database.
+   * The backend's Redis connection, or null if results are not in Redis. Jobs (long-running tasks that can be paused
+   * and resumed) keep their state in the same database, and use this connection.
    */
   readonly redis: RedisPort | null;
   /**
-   * Exposes result keys and their decoding, so that the job code can read results and its own keys in a single Redis
-   * call.
+   * Exposes the Redis key of a task's result and the decoder for its value. The code in src/jobs uses them to read a
+   * result together with its own keys in one Redis call.
    */
   readonly metas: StoredMetas;
   /** Saves and restores group results. */

@@ -32,15 +32,18 @@ export interface ChordPart {
   readonly isRedelivered?: boolean;
 }
 
-/** Reply of `Chords.add`. On `complete`, the caller must send the chord's body and then call `end`. */
+/**
+ * Reply of `Chords.add`. `counted`: other header tasks are unfinished. `complete`: this was the last one, so the caller
+ * must send the chord's body and then call `end`. `done`: the body was already sent, or the chord has failed.
+ */
 export type AddPartReply = 'counted' | 'complete' | 'done';
 
 export type ChordEnd = 'sent' | 'failed' | 'released';
 
 export interface Chords {
   /**
-   * True if the backend has no chord counters. The chord's sender then sends `celery.chord_unlock` and does not call
-   * `begin`.
+   * True if the backend cannot count finished header tasks. The client that starts a chord then does not call `begin`,
+   * and sends a `celery.chord_unlock` task, which polls the header.
    * @defaultValue false
    */
   readonly needsUnlockTask?: boolean;
@@ -50,8 +53,8 @@ export interface Chords {
    */
   begin?(groupId: string, header: ResultTuple): Promise<void>;
   /**
-   * Sets the number of header tasks. Called before the first task is sent. If a chord is run again, counting starts
-   * over.
+   * Sets the number of header tasks. Called before the first task is sent. If a finished chord is run again with the
+   * same group id, counting starts over.
    */
   setSize(groupId: string, size: number): Promise<void>;
   /** Increases the header's size by one, for `addToChord`. */
@@ -67,16 +70,17 @@ export interface Chords {
   /** Returns the header's size, including tasks added with `addToSize`, or null if no size is stored. */
   size(groupId: string): Promise<number | null>;
   /**
-   * Renews the completion lock before the body is sent. Returns false if another caller has taken the lock and will
-   * send the body.
+   * Renews the lock that lets the caller send the chord's body. Returns false if the lock expired and another caller
+   * has taken it, and will send the body instead.
    */
   hold(groupId: string, token: string): Promise<boolean>;
   end(groupId: string, token: string, how: ChordEnd): Promise<void>;
 }
 
 /**
- * Returns the TTL of a completion lock. It equals the worker's lease, so a dead worker's lock expires when its messages
- * are recovered.
+ * Returns the TTL of the lock that a worker takes to send a chord's body. It equals `celeriac_lease_seconds`, the time
+ * after which an unresponsive worker counts as dead. A dead worker's lock thus expires by the time its messages are
+ * redelivered.
  */
 export function completionLockMs(config: Config): number {
   return Math.ceil((config.celeriacLeaseSeconds || SETTINGS.celeriac_lease_seconds.default) * 1000);

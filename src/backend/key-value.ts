@@ -29,8 +29,8 @@ export interface KeyValue {
   /** Appends strings to a list, trims it to the last `keep` items and resets its TTL. */
   append(key: string, texts: readonly string[], keep: number, expiresSeconds: number): Promise<void>;
   /**
-   * Takes a permit from a rate limit of `limit` per `perSeconds`. Returns 0 on success, or else the milliseconds until
-   * a permit is available.
+   * Counts one call against a rate limit of `limit` calls per `perSeconds`. Returns 0 if the call is allowed now, or
+   * else the milliseconds to wait before trying again.
    */
   takeTurn(key: string, limit: number, perSeconds: number): Promise<number>;
 }
@@ -80,7 +80,7 @@ export class MemoryKeyValue implements KeyValue {
     this.#lists.set(key, [...(this.#lists.get(key) ?? []), ...texts].slice(-keep));
   }
 
-  /** Always grants the permit, because there are no other processes to share the rate limit with. */
+  /** Always returns 0 (no wait), because there are no other processes to share the rate limit with. */
   async takeTurn(): Promise<number> {
     return 0;
   }

@@ -77,8 +77,8 @@ export class MetaCodec {
 
   /**
    * Decodes a stored result meta. Rejects with DecodeError if it is invalid, or with ContentDisallowedError if its
-   * serializer is not accepted. Intermediate states may contain unregistered types, because a caller that waits for the
-   * final result does not need to decode them.
+   * serializer is not accepted. A custom JSON type (`__type__`) that is not registered in this process is an error only
+   * in a ready state, so that an unreadable progress update does not fail a wait for the final result.
    */
   decode(payload: Buffer): Promise<TaskMeta> {
     return this.#decode(payload, ({ status }) => !READY_STATES.has(status));
@@ -93,8 +93,8 @@ export class MetaCodec {
   }
 
   /**
-   * @param mayBeUntyped - returns true if values of unregistered types in this meta may be left in their serialized
-   * form.
+   * @param mayBeUntyped - called if the meta contains a custom JSON type (`__type__`) that cannot be decoded here. If
+   * it returns true, such values stay in their serialized form; otherwise the call rejects.
    */
   async #decode(payload: Buffer, mayBeUntyped: (meta: TaskMeta) => boolean): Promise<TaskMeta> {
     const plain = await this.#decompress(payload);
@@ -110,8 +110,8 @@ export class MetaCodec {
   }
 
   /**
-   * Number of leading bytes of an encoded chord part that hold its array length. Prefix comparisons must skip these
-   * bytes.
+   * Number of leading bytes that hold the array length in the output of `encodePart` (only msgpack has one). The
+   * prefixes that detect duplicates are encoded as shorter arrays, so comparisons must skip these bytes.
    */
   get partHeadBytes(): number {
     return this.#serializer === 'msgpack' ? 1 : 0;
@@ -155,7 +155,9 @@ export class MetaCodec {
     };
   }
 
-  /** Decodes a stored chord part. Rejects with DecodeError if it is invalid. */
+  /**
+   * Decodes the stored outcome of a chord header task (see `encodePart`). Rejects with DecodeError if it is invalid.
+   */
   async decodePart(payload: Buffer): Promise<{ taskId: string; state: string; result: unknown }> {
     const part = await this.decodeValue(payload);
     const [, taskId, state, result] = Array.isArray(part) ? (part as unknown[]) : [];
@@ -204,7 +206,7 @@ export class MetaCodec {
       const { extended: _, ...rest } = record;
       complete = rest;
     }
-    // For UTC, encodeMeta sets `date_done` itself.
+    // For UTC, `#timeZone` is undefined and `encodeMeta` fills in `date_done`. Only other zones need it set here.
     if (this.#timeZone === undefined || record.dateDone !== undefined || !READY_STATES.has(record.state))
       return complete;
     const now = this.#now();
@@ -220,8 +222,7 @@ export interface EncodedPart {
 
 /**
  * Checks that the serializer can encode results. `what` names the setting for the error message.
- * @throws ConfigError if
- * the serializer is unknown or cannot encode structured data
+ * @throws ConfigError if the serializer is unknown or cannot encode structured data
  */
 export function assertResultSerializer(serializer: string, what: string): void {
   const contentType = contentTypeOf(serializer);

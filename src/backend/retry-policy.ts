@@ -16,7 +16,10 @@ import { backoffMs, type BackoffPolicy } from '../util/async/backoff.ts';
 const CELERY_MAX_RETRIES = 20;
 const CELERY_PAUSES: BackoffPolicy = { startMs: 0, stepMs: 1000, maxMs: 1000, jitter: 0 };
 
-/** Policies beyond these limits are treated as unlimited, because summing their delays would slow down startup. */
+/**
+ * A policy with over a day of total delay, or over 100,000 retries, gets no limit on outage time (`maxOutageMs`). That
+ * limit is the sum of all delays, and adding up so many would slow down startup.
+ */
 const DAY_MS = 86_400_000;
 const MAX_FINITE_RETRIES = 100_000;
 

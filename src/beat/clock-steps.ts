@@ -43,9 +43,9 @@ export class ClockSteps {
 /**
  * Returns the time from which a schedule calculates its next run. This is normally `lastRunAt`.
  *
- * If `lastRunAt` is in the future (the clock was set back), there are two choices. Keeping `lastRunAt` avoids repeating
- * a run, and using `now` avoids waiting for the clock to catch up. The function picks the one that keeps the gap to the
- * next run closer to its usual length.
+ * If the clock was set back, `lastRunAt` can be in the future. Counting from `lastRunAt` then delays the next run until
+ * the clock has caught up, whereas counting from `now` may repeat a run. The function picks whichever keeps the real
+ * time between the two runs closer to the usual gap.
  *
  * Differs from Celery, whose beat always waits for the clock to catch up.
  */

@@ -19,8 +19,8 @@ import { EntrySender, RETRY_SECONDS } from './send.ts';
 /** Default for the maximum sleep between ticks. Same as Celery's DEFAULT_MAX_INTERVAL. */
 const MAX_INTERVAL_SECONDS = 300;
 /**
- * Maximum delay before a run is written to the file when entries are constantly due. This limits how many runs a crash
- * can repeat.
+ * The schedule file is normally written when no entry is due. If entries are constantly due, a run is written after at
+ * most this delay, which limits how many runs a crash can repeat.
  */
 const MAX_WRITE_DELAY_MS = 1000;
 interface PlannedEntry {
@@ -152,8 +152,8 @@ export class FileScheduler implements Scheduler {
 
   /**
    * Combines the current definitions with the run history in the file. An entry keeps its history even if its
-   * definition has changed. History of entries that are no longer defined is dropped. Counterpart: Celery's
-   * merge_inplace.
+   * definition has changed. History of entries that are no longer defined is dropped. Counterpart:
+   * Scheduler.merge_inplace of celery/beat.py.
    */
   #merge(definitions: readonly EntryDefinition[]): Entry[] {
     const stored = this.#file.read();

@@ -17,8 +17,9 @@ import type { RedisPort, SubscriberPort } from '../redis/base/port.ts';
 import { openSubscriber } from '../redis/connection/subscriber.ts';
 
 /**
- * Minimum time without a tick before beat counts as stuck, so that a short pause of a fast-ticking scheduler does not
- * fail the health check. Counterpart: Celery's BeatPidbox.min_tick_age.
+ * By default, beat counts as stuck after twice its maximum sleep without a tick, but never sooner than this. A short
+ * pause thus does not fail the health check of a scheduler that ticks often. Counterpart: BeatPidbox.min_tick_age of
+ * celery/beat.py, 5.7.0.
  */
 const MIN_TICK_AGE_SECONDS = 60;
 

@@ -65,8 +65,8 @@ export class RunsFile {
     const text = decodeText(bytes);
     const stored = typeof text === 'string' ? parse(text) : null;
     if (stored !== null) return stored;
-    // A file that contains only zero bytes can result from a power failure, so it counts as damaged rather than
-    // foreign.
+    // A file without our format name belongs to another program and must not be touched. The exception is a file of
+    // only NUL bytes, which a power failure can leave behind: it counts as damaged.
     if (!bytes.includes(FORMAT) && bytes.some((byte) => byte !== 0)) {
       throw new ConfigError(
         `beat: ${this.#path} is not a beat schedule file and was left unchanged: choose another file for the last runs` +

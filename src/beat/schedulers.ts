@@ -28,8 +28,8 @@ const SCHEDULERS: Readonly<Record<string, Factory>> = {
 };
 
 /**
- * Creates the scheduler named by `beat_scheduler`. The scheduler reads its own settings. @throws ConfigError if the
- * name is unknown.
+ * Creates the scheduler named by `beat_scheduler`. The scheduler reads its own settings.
+ * @throws ConfigError if the name is unknown.
  */
 export async function createScheduler(app: Celeriac): Promise<Scheduler> {
   const given = app.config.beatScheduler;

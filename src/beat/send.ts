@@ -71,8 +71,8 @@ export async function publishEntry(
 }
 
 /**
- * Calls an argument that is a function, so that it produces a fresh value for each message. Counterpart: Celery's
- * BeatLazyFunc.
+ * If a task argument is a function, calls it, so that each message gets a fresh value. Counterpart: BeatLazyFunc of
+ * celery/beat.py.
  */
 function evaluated(value: unknown): unknown {
   return typeof value === 'function' ? (value as () => unknown)() : value;

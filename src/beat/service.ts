@@ -43,8 +43,7 @@ export class Beat {
 
   /**
    * Runs beat, and resolves once it has been asked to stop.
-   * @throws the scheduler's error if it cannot be opened or
-   * cannot continue.
+   * @throws the scheduler's error if it cannot be opened or cannot continue.
    */
   run(): Promise<void> {
     this.#running ??= this.#run();
@@ -76,7 +75,8 @@ export class Beat {
     logger.info(sentences.beatStarting());
     logger.debug(sentences.beatTicking(this.#scheduler.maxIntervalSeconds));
     await this.#emitInitSignals();
-    // Start the tick timer now, so that the health check also detects a beat that hangs before its first tick.
+    // Count startup as a tick, so that the `inspect ping` health check also detects a beat that hangs before its first
+    // real one.
     this.#tickedAt = performance.now();
     this.#openRemoteControl();
     await this.#scheduler.open();

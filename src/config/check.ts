@@ -47,8 +47,8 @@ export function checkSetting(name: SettingName, value: unknown, origin: string, 
 }
 
 /**
- * Normalizes a dict of options, converting camelCase keys to snake_case. An invalid value only produces a warning here.
- * The component that reads the option rejects it, and not every program uses that component.
+ * Normalizes a dict of options, such as `broker_transport_options`, converting camelCase keys to snake_case. An invalid
+ * value only produces a warning here, because this program may never use the option. The code that does use it throws.
  */
 function readOptions(
   given: Readonly<Record<string, unknown>>,
@@ -69,7 +69,7 @@ function readOptions(
     const kind = known[name];
     if (isNone(value)) return [name, null];
     if (!kind || value === undefined) return [name, value];
-    // Every option of kind `amount` is a duration in seconds.
+    // `amount` is the type for non-negative numbers. Every option of that type is a duration in seconds.
     const unit = kind === amount ? 'seconds' : undefined;
     const checked = readLenient(kind, value, unit);
     if (checked === undefined) warnings.push(invalidValueMessage(name, kind, value, `${origin}: ${key}`, unit));

@@ -132,8 +132,9 @@ export function settingWithOrigin(config: object, name: SettingName): string {
 }
 
 /**
- * Validates the settings from one source. @param isShared - true if the source may also be used by Python, which
- * ignores unknown names.
+ * Validates the settings from one source.
+ * @param isShared - true for a settings module or file. Python may read it too, and ignores names that it does not
+ * know.
  */
 function readSettings(source: unknown, origin: string, warnings: string[], isShared = false): Values {
   const values: Values = new Map();
@@ -204,7 +205,7 @@ function versionMismatchWarnings(
   return [`${origin}: with Django's namespace, ${differences.join('; ')}. ${advice}`];
 }
 
-/** Masks secrets in a value. Like Celery, this also shows asterisks for a secret Celery setting that is null. */
+/** Masks secrets in a value. As in Celery's output, a secret Celery setting shows asterisks even if it is null. */
 function censored(value: unknown, name: string): unknown {
   return value === null && (isSecretName(name) || name.startsWith('database_')) && !name.startsWith('celeriac_')
     ? '********'

@@ -96,8 +96,8 @@ export interface BeatEntry {
   /** Options for sending the task, such as `queue`, `expires` or `priority`. */
   readonly options?: object;
   /**
-   * If true, an interval in seconds is aligned to the clock. For example, 60 runs at every full minute. @defaultValue
-   * false
+   * If true, an interval in seconds is aligned to the clock. For example, 60 runs at every full minute.
+   * @defaultValue false
    */
   readonly relative?: boolean;
 }

@@ -10,16 +10,17 @@ import { readText } from './read-text.ts';
 const CELERIAC_VARIABLE = /^(?:CELERY_|CELERIAC_|REDIS_(?:URL|BACKEND_URL|HOST)$|BROKER_URL$|RESULT_BACKEND$)/u;
 
 /**
- * Copies the file's variables into `env`. As in Node.js, variables that are already set take precedence. @throws
- * ConfigError if the file cannot be read.
+ * Copies the file's variables into `env`. As in Node.js, variables that are already set take precedence.
+ * @throws ConfigError if the file cannot be read.
  */
 export function loadEnvFile(file: string, env: Record<string, string | undefined>): void {
   for (const [name, value] of readEnvFile(file)) env[name] ??= value;
 }
 
 /**
- * Returns a function that reads the file again, and returns the changes to apply to `env`. A variable that the file no
- * longer has is undefined. Variables that were set with another value than the file's keep their precedence.
+ * Returns a function that rereads the env file and returns the new values for `env`, with undefined for a variable that
+ * was removed from the file. Variables that the real environment had overridden are left out, so they keep their
+ * precedence.
  *
  * @param env - the environment into which the file has been loaded.
  */

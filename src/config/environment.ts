@@ -33,9 +33,9 @@ const OTHER_VARIABLES = new Set(
   ].map((name) => `CELERY_${name}`),
 );
 /**
- * Matches variables that set command-line options. Celery's commands, and ours, read every option from a variable such
- * as CELERY_WORKER_LOGLEVEL. If a command shares its prefix with settings, its options are listed one by one instead of
- * by wildcard, so that a mistyped setting still produces a warning.
+ * Matches variables that set command-line options, such as CELERY_WORKER_LOGLEVEL for `worker --loglevel`. They are not
+ * settings and need no warning. Prefixes such as CELERY_WORKER_ are also used by settings, so those options are listed
+ * one by one: a wildcard would hide the warning about a mistyped setting.
  */
 const OPTION_VARIABLES = new RegExp(
   `^CELERY_(?:${[
@@ -76,8 +76,8 @@ function mayHaveHash(name: SettingName): boolean {
 }
 
 /**
- * Returns the settings given in environment variables. @throws ConfigError that names the variable with an invalid
- * value.
+ * Returns the settings given in environment variables.
+ * @throws ConfigError that names the variable with an invalid value.
  */
 export function readEnvironment(env: Environment, warnings: string[]): Values {
   const values: Values = new Map();

@@ -11,8 +11,8 @@ type Env = Readonly<Record<string, string | undefined>>;
 export const DEFAULT_BROKER = 'redis://localhost:6379/0';
 
 /**
- * Returns the broker URL to use if none is configured. @throws ConfigError if REDIS_HOST, REDIS_PORT or REDIS_DB is
- * invalid.
+ * Returns the broker URL to use if none is configured.
+ * @throws ConfigError if REDIS_HOST, REDIS_PORT or REDIS_DB is invalid.
  */
 export function fallbackBroker(env: Env): string {
   return read(env, 'REDIS_URL') || redisFromParts(env) || DEFAULT_BROKER;

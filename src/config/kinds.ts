@@ -26,7 +26,10 @@ type Check<T> = (value: unknown) => T | undefined;
 
 const checks = new WeakMap<object, Check<unknown>>();
 
-/** Validates and normalizes a value. Returns undefined if the value is not of this kind. */
+/**
+ * Validates and normalizes a value of a setting. Returns undefined if it is not valid for `kind`, the setting's value
+ * type.
+ */
 export function readAs<T>(kind: Kind<T>, value: unknown): T | undefined {
   return (checks.get(kind) as Check<T>)(value);
 }
@@ -259,7 +262,7 @@ export const anything = kindOf<unknown>({
   fromText: parsed,
 });
 
-/** The kind of `task_routes`: like `anything`, but whitespace around names is trimmed. */
+/** The value type of `task_routes`: any value, with whitespace trimmed from the strings and keys inside it. */
 export const routes = kindOf<unknown>({
   check: (value) => {
     const checked = readAs(anything, value);
@@ -269,7 +272,7 @@ export const routes = kindOf<unknown>({
   fromText: parsed,
 });
 
-/** The kind of `task_queues`: like `routes`, but also accepts a comma-separated string of names. */
+/** The value type of `task_queues`: like `routes` above, but also accepts a comma-separated string of names. */
 export const queues = kindOf<unknown>({
   check: (value) => {
     const items = typeof value === 'string' ? itemsOf(value) : value;
@@ -334,8 +337,8 @@ export const serializer = kindOf<string>({
 });
 
 /**
- * Extends a kind to allow null (Python's None). In an environment variable, null is written as an empty string, `none`
- * or `null`.
+ * Extends a value type to allow null (Python's None). In an environment variable, null is written as an empty string,
+ * `none` or `null`.
  */
 export function nullable<T>(kind: Kind<T>): Kind<T | null> {
   return kindOf({

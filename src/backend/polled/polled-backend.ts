@@ -23,7 +23,10 @@ export type ResultStore = Pick<
   'displayUrl' | 'groups' | 'store' | 'fetchMany' | 'forget' | 'cleanup' | 'close'
 >;
 
-/** The backend features that are stored in the broker's Redis. */
+/**
+ * The parts of a SQL or Django cache backend that need Redis, and so use the broker's: the key-value store
+ * (checkpoints, throttles) and the locks that decide which worker sends a chord's body.
+ */
 export interface BrokerStorage {
   readonly values: KeyValue;
   readonly locks: CompletionLocks;

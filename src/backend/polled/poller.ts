@@ -69,8 +69,8 @@ export class Poller extends AwaitedResults<TaskMeta> {
       const metas = await this.#fetchMany(due.map(({ awaited }) => awaited.id));
       due.forEach((poll, at) => this.#handleRead(poll, metas[at] as TaskMeta | Error));
     } catch (error) {
-      // Only a failed first read rejects the wait. After that, polling continues through any outage, like a wait on the
-      // Redis backend.
+      // A failed read rejects a wait only if the task has never been read (`poll.last` is null). Otherwise the last
+      // state is reused and polling continues through the outage, as a wait on the Redis backend would.
       for (const poll of due) this.#handleRead(poll, poll.last ?? (error as Error));
     }
     this.#isReading = false;

@@ -70,8 +70,9 @@ export class ResultKeys {
   }
 
   /**
-   * Returns the 8 keys that the chord scripts expect, in order (see scripts.ts): the four keys above, the completion
-   * lock (`.c`), the saved header, and two celeriac-only keys that older workers read.
+   * Returns the 8 keys that the chord's Lua scripts expect, in order: header results (`.j`), added tasks (`.t`), size
+   * (`.s`), counted tasks (`.d`), the lock for sending the body (`.c`), the saved header, and two keys that older
+   * celeriac workers read: a copy of the lock, and a set of task ids.
    */
   chord(groupId: string): string[] {
     const group = this.group(groupId);

@@ -22,8 +22,8 @@ import { RedisBackend } from './redis-backend.ts';
 /**
  * Opens the Redis result backend. A client connects on first use. A worker connects immediately, so that a
  * misconfiguration fails startup with BrokerConnectionError. If Redis is unreachable or rejects the login, the worker
- * still starts and buffers its results. The exception is a key prefix with a hash tag: startup then waits for Redis,
- * because the names of job keys depend on whether the server is a cluster.
+ * still starts and buffers its results. Only if the key prefix has a hash tag (`{...}`) does startup wait for Redis,
+ * because some key names then depend on whether the server is a Redis Cluster.
  *
  * @throws ConfigError if the backend settings are invalid
  */
@@ -54,7 +54,8 @@ export async function openRedisBackend(
       timeoutMs: config.celeriacWaitForReplicasTimeout * 1000,
     }),
     openSubscriber: () => {
-      // A read follows the subscription, so open both connections in parallel. The read reports any connection error.
+      // Waiting for a result needs both connections (SUBSCRIBE, then GET), so open them in parallel. A connection error
+      // can be ignored here, because the GET reports it.
       redis.connect().catch(() => undefined);
       return openSubscriber(target, connection);
     },

@@ -30,7 +30,7 @@ import { retryPolicy } from '../retry-policy.ts';
 const CHUNK = 200;
 
 export interface RedisBackendOptions {
-  /** The caller connects it, and the backend closes it in `close`. */
+  /** The Redis connection. The caller opens it, and `RedisBackend.close` closes it. */
   readonly redis: RedisPort;
   /** A wrapper of `redis` that waits for replicas, used to write results, groups and chords. @defaultValue `redis` */
   readonly resultWrites?: RedisPort;
@@ -166,7 +166,8 @@ export class RedisBackend implements Backend {
   }
 
   async fetch(taskId: string): Promise<TaskMeta> {
-    // Validate the id first, so that an invalid one does not fail the other reads in its batch.
+    // `keys.task` throws for an invalid id. Check before batching, so that a bad id does not fail the other reads in
+    // its batch.
     this.#options.keys.task(taskId);
     return this.#cache.get(taskId) ?? this.#decode(taskId, await this.#reader.add(taskId));
   }

@@ -26,13 +26,13 @@ export interface RedisChordsOptions {
   readonly headerExpiresSeconds: number;
   /** The transport option `result_chord_ordered`. All workers must use the same value. */
   readonly isOrdered: boolean;
-  /** TTL of the completion lock in milliseconds. */
+  /** TTL in milliseconds of the lock that a worker takes to send the chord's body. */
   readonly lockMs: number;
 }
 
 /**
- * Minimum TTL of a finished chord's `done` marker, which distinguishes late header results from those of a new run.
- * Celery: done_expires.
+ * Minimum TTL of the value `done` that a finished chord leaves in its lock key, so that a header task that arrives late
+ * can tell that the chord has finished. Celery 5.7: `done_expires` in backends/redis.py.
  */
 const DONE_SECONDS = 300;
 /** Maximum number of header results per read, because Redis blocks other clients during a command. */
@@ -76,7 +76,8 @@ export class RedisChords implements Chords {
     for (;;) {
       const status = await this.#adder.add(toAdd);
       if (status !== 'busy') return status as AddPartReply;
-      // The lock's owner is either sending the body or has died. Poll until it finishes or the lock expires.
+      // Another worker has the lock for sending the chord's body, and is sending it or has died. Poll until it finishes
+      // or the lock expires.
       const { signal } = this.#options.retryContext;
       await sleep(BUSY_PAUSE_MS, signal);
       if (signal.aborted) throw new BackendError(`chord ${groupId} not completed: the result backend is closed`);
@@ -96,8 +97,8 @@ export class RedisChords implements Chords {
       )) as Buffer[];
       for (let i = 0; i < reply.length; i += step) {
         const { taskId, state, result } = await codec.decodePart(reply[i] as Buffer);
-        // A task id can appear at two indexes of a header if a frozen signature is used twice, so the index is part of
-        // the key.
+        // The same task id can appear twice in a header (a frozen signature used twice), and both count. So duplicates
+        // are detected by task id and header index (the score in the sorted set).
         const partKey = partKeys === null ? `${taskId}:${String(reply[i + 1])}` : partKeys(taskId);
         const known = parts.get(partKey);
         // Workers before Celery 5.7 store a redelivered task twice if its outcomes differ. Prefer the successful one.
@@ -133,9 +134,10 @@ export class RedisChords implements Chords {
   }
 
   /**
-   * Returns a function that assigns an `<id>:<index>` key to each entry of an unordered chord's list, which stores no
-   * indexes. The keys come from the set of counted parts. Extra entries of a task reuse its last key, and so are
-   * treated as duplicates.
+   * For `result_chord_ordered = false`, where header results are stored in a list without their header index. Returns a
+   * function that, given the task id of each list item in turn, returns that task's next `<id>:<index>` from the set of
+   * counted tasks (`.d`). Once a task has none left, its last one is repeated, so that surplus items are dropped as
+   * duplicates.
    */
   async #partKeysOf(groupId: string): Promise<(taskId: string) => string> {
     const { redis, keys, retryContext } = this.#options;

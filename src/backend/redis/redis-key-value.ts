@@ -61,12 +61,15 @@ export class RedisKeyValue implements KeyValue {
     const marker = `${key}:${randomUUID()}`;
     await this.#run(`${key} not written`, async (fullKey) => {
       await APPEND_ONCE.run(this.#redis, fullKey(key), fullKey(marker), texts, keep, expiresSeconds);
-      // If this fails, the marker expires.
+      // The marker only keeps a retry from appending twice. If deleting it fails, it expires after an hour.
       this.#redis.command('DEL', fullKey(marker)).catch(() => undefined);
     });
   }
 
-  /** A call that is repeated after a lost reply wastes a permit. That delays callers, but never exceeds the rate. */
+  /**
+   * If the reply is lost, the retry counts against the rate limit a second time. That delays callers, but never exceeds
+   * the rate.
+   */
   async takeTurn(key: string, limit: number, perSeconds: number): Promise<number> {
     return this.#run(`${key} not written`, (fullKey) => RESERVE_RATE.run(this.#redis, fullKey(key), limit, perSeconds));
   }

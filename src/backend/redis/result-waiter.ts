@@ -38,8 +38,8 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
   /** Tasks for which an invalid message was already logged. Only the first one per task is logged. */
   readonly #loggedBadMessage = new WeakSet<Awaited<Meta>>();
   /**
-   * Tasks to subscribe to, and (below) channels to unsubscribe from. Both are flushed at the end of the event loop
-   * iteration.
+   * `#fresh` lists the tasks to subscribe to, and `#stale` the channels to unsubscribe from. The commands are sent at
+   * the end of the event loop iteration.
    */
   #fresh: Awaited<Meta>[] = [];
   #stale = new Set<string>();
@@ -94,7 +94,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
 
   async #unsubscribeStale(): Promise<void> {
     const { keys, logger } = this.#options;
-    // Keep the subscription if the task is being awaited again since it was dropped.
+    // Keep the subscription if a new wait for the same task began after its channel was queued for unsubscribing.
     const channels = [...this.#stale].filter((channel) => this.find(keys.taskOf(channel) ?? '') === undefined);
     this.#stale.clear();
     if (this.#subscriber === null) return;
@@ -172,8 +172,8 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
     try {
       meta = await this.#options.decode(payload);
     } catch (error) {
-      // If the stored value cannot be decoded either (for example, its type is not registered here), fail the wait
-      // instead of hanging.
+      // The published message cannot be decoded. If the value stored under the key cannot be either (for example, it
+      // has a custom type that is not registered here), fail the wait instead of hanging.
       const stored = await this.#storedError(awaited.id);
       if (!this.isAwaited(awaited)) return;
       if (stored !== undefined) {
@@ -188,7 +188,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
       }
       return;
     }
-    // The wait may have finished during decoding, if a later state was faster to decompress.
+    // Decoding is asynchronous, so a later message for this task may have been decoded first and ended the wait.
     if (this.isAwaited(awaited)) this.report(awaited, meta);
   }
 

@@ -38,7 +38,10 @@ import { STORE, type MetaToStore, type StoreReply } from './scripts.ts';
 const MAX_VALUE_BYTES = 512 * 1024 * 1024;
 
 export interface Write extends Omit<MetaToStore, 'seenSha1'> {
-  /** True for a final state. During an outage, only other states can be replaced by a newer write or rejected. */
+  /**
+   * True for a final state (SUCCESS, FAILURE, REVOKED). During an outage, final states always stay queued, whereas an
+   * intermediate one is replaced by a newer one, or rejected if the buffer is full.
+   */
   readonly isReady: boolean;
   readonly isSuccess: boolean;
   /** `taskId` and `state` are used only in error and log messages. */
@@ -96,8 +99,8 @@ export class ResultWriter {
   #isAbandoned = false;
   #hasStored = false;
   /**
-   * True if a result was stored before the current batch. A permission error is then retried, because the permission
-   * was revoked and may be restored.
+   * True if this writer had already stored a result when the current batch was sent. A permission error from Redis then
+   * means that access was revoked and may come back, so the write is retried.
    */
   #hadPermission = false;
   /** True once a failed PUBLISH was logged. It is logged only once, because every record would fail the same way. */
@@ -188,7 +191,7 @@ export class ResultWriter {
     for (const waiting of left) this.#reject(waiting, 'Redis was unreachable at shutdown');
   }
 
-  /** Rejects all pending writes. A call that is in flight may still succeed, which is harmless. */
+  /** Rejects all pending writes. A Redis call that is in flight may still store some of them, which is harmless. */
   #giveUp(reason: string): void {
     for (const waiting of this.#takeAll()) this.#reject(waiting, reason);
   }
@@ -243,7 +246,10 @@ export class ResultWriter {
     return this.#queue.splice(0, count);
   }
 
-  /** Sends a batch once. Settles the records that have a final outcome and returns those to retry. Never rejects. */
+  /**
+   * Sends a batch once. Resolves or rejects the writes that have a final outcome, and returns those to retry. Never
+   * rejects.
+   */
   async #send(batch: readonly PendingWrite[]): Promise<Attempt> {
     let replies: StoreReply[];
     try {
@@ -363,8 +369,8 @@ export class ResultWriter {
   }
 
   /**
-   * Marks a write as settled. Returns false if it already was, which happens if it was given up while its call was in
-   * flight.
+   * Removes a write from the pending counts, just before its promise is resolved or rejected. Returns false if that was
+   * already done, which happens if the writer gave up on it while its Redis call was in flight.
    */
   #markSettled(waiting: PendingWrite): boolean {
     if (waiting.isSettled) return false;

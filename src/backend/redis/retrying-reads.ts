@@ -29,8 +29,8 @@ const classify: RetryOptions['classify'] = (error) => ({
 });
 
 /**
- * Settles like `operation`, but rejects if the connection stays down for `timeoutMs`. Without this, the client would
- * keep the command queued and reconnect indefinitely.
+ * Resolves or rejects like `operation`, but also rejects if the connection stays down for `timeoutMs`. Without this,
+ * the Redis client would keep the command queued and reconnect indefinitely.
  */
 function withOutageTimeout<T>(redis: RedisPort, timeoutMs: number, operation: Promise<T>): Promise<T> {
   if (timeoutMs === Infinity) return operation;

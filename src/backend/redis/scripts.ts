@@ -11,9 +11,15 @@ export interface MetaToStore {
   readonly value: string | Buffer;
   /** TTL in seconds. 0 means no expiry. */
   readonly expiresSeconds: number;
-  /** If true, an existing state is overwritten only if it is one of `WAITING_STATES`. */
+  /**
+   * If true, a stored state is overwritten only if it shows that the task is not running or finished
+   * (`WAITING_STATES`).
+   */
   readonly onlyIfWaiting: boolean;
-  /** SHA1 of a stored value that the caller has decoded and found safe to overwrite, or ''. */
+  /**
+   * Usually ''. If the script could not parse the stored value, it returns it for the caller to decode. If it is safe
+   * to overwrite, the caller retries with the value's SHA1 here.
+   */
   readonly seenSha1: string;
 }
 
@@ -81,7 +87,10 @@ export interface AddPartsOptions {
   readonly expiresSeconds: number;
   readonly headerExpiresSeconds: number;
   readonly lockMs: number;
-  /** Number of leading bytes to skip when comparing encoded parts. See `MetaCodec.partHeadBytes`. */
+  /**
+   * Number of leading bytes (msgpack's array length) to skip when the script compares encoded header results to find
+   * duplicates.
+   */
   readonly headBytes: number;
 }
 

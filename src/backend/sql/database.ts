@@ -44,7 +44,10 @@ export interface DatabaseOptions {
   readonly displayUrl: string;
   readonly logger: Logger;
   readonly retry: RetryPolicy;
-  /** True in a worker. Missing tables and permissions are then retried too, and outages are logged. */
+  /**
+   * True in a worker. Errors that an operator can fix (a missing table, denied access) are then retried too, and
+   * outages are logged.
+   */
   readonly retryForever: boolean;
   /** Hint that is appended to the error message when a table is missing. */
   readonly noTableAdvice: string;
@@ -165,7 +168,8 @@ export class Database {
       });
     } catch (error) {
       const kind = this.#options.driver.classifyError(error);
-      // Reconnect, because after a failover the host name may point to a different server.
+      // Drop the connection so that the retry opens a new one: after a failover, the host name may point to a different
+      // server.
       if (kind === 'transient') this.#disconnect();
       throw new DriverError(kind, error);
     } finally {

@@ -41,7 +41,8 @@ export interface Dialect extends SqlSyntax {
   given(column: Name): Statement;
   /**
    * Suffix that makes an INSERT an upsert: an existing row is updated with `values` if `when` is true. If `when` reads
-   * one of the updated columns, that column must come last in `values`.
+   * one of the updated columns, that column must come last in `values`, because MySQL evaluates `when` again for each
+   * assignment.
    */
   onDuplicate(key: Name, values: readonly (readonly [Name, Statement])[], when: Statement): Statement;
   /** Returns a SELECT that yields a row if the sequence exists. */

@@ -50,7 +50,8 @@ const BYTES_PER_VALUE = 32;
  */
 export function mysqlDriver(target: ServerTarget): Driver {
   const { tls, host = '', displayUrl } = target;
-  // For an IP address, mysql2 would verify the certificate against "localhost".
+  // `verify-full` cannot work if the host is an IP address: mysql2 would then check the certificate against the name
+  // "localhost".
   if (tls !== null && tls.checkServerIdentity === undefined && isIP(host) !== 0) {
     throw new ConfigError(`${displayUrl}: on MySQL, verify-full needs a host name; with an address, write verify-ca`);
   }

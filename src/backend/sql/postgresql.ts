@@ -117,8 +117,8 @@ class PostgresqlConnection implements Connection {
 function classifyError(error: unknown): DatabaseErrorKind {
   const state = fieldOf(error, 'severity') === undefined ? '' : String(fieldOf(error, 'code'));
   if (state === '42P01' || state === '3F000') return 'no table';
-  // Invalid data, constraint violations, exceeded limits and trigger exceptions are permanent. A duplicate id (23505)
-  // is retried, because the retry gets the next sequence value.
+  // Invalid data, constraint violations, exceeded limits and trigger exceptions are permanent. The exception is a
+  // unique violation (23505): the generated row id was already in use, and a retry gets the next one from the sequence.
   if (/^(?:22|23|54|P0)/u.test(state)) return state === '23505' ? 'transient' : 'refused';
   return /^(?:28|3D|42)/u.test(state) ? 'denied' : 'transient';
 }

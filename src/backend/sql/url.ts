@@ -65,7 +65,9 @@ const URL_PARTS = /^([a-z][a-z\d-]*)(?:\+\w+)?:\/\/([^?]*)(?:\?(.*))?$/isu;
 const SERVER_PARTS = /^(?:([^:/]*)(?::(.*))?@)?(?:\[([^\]]*)\]|([^:/@]*))(?::(\d*))?(?:\/([^@]*))?$/su;
 
 /**
- * Parses a database URL. @param setting - the setting that provided the URL, for error messages. @throws ConfigError
+ * Parses a database URL.
+ * @param setting - the setting that provided the URL, for error messages
+ * @throws ConfigError
  */
 export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
   const displayUrl = maskUrl(url);

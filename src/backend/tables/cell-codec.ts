@@ -45,8 +45,8 @@ export class CellCodec {
 
   /**
    * Decodes a column value. Rejects with DecodeError or ContentDisallowedError.
-   * @param state - the task's state, if the value is its result. Intermediate states may contain types that are not
-   * registered in this process.
+   * @param state - the task's state, if the value is its result. Unless it is a ready state, custom JSON types that are
+   * not registered in this process stay in their serialized form instead of causing an error.
    */
   async decode(stored: Buffer, contentType: string, state?: string): Promise<unknown> {
     const data = isCompressed(stored) ? await decompressResult(stored, this.#maxBytes) : stored;

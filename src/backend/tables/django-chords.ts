@@ -78,7 +78,8 @@ export class DjangoChords implements Chords {
     for (;;) {
       const reply = await this.#adder.add(part);
       if (reply !== 'complete' || (await this.#options.locks.acquire(part.groupId, token))) return reply;
-      // The lock's owner is either sending the body or has died. Poll until it finishes or the lock expires.
+      // Another worker has the lock for sending the chord's body, and is sending it or has died. Poll until it finishes
+      // or the lock expires.
       await pause(BUSY_PAUSE_MS);
     }
   }
@@ -97,8 +98,8 @@ export class DjangoChords implements Chords {
   }
 
   /**
-   * Renews the completion lock. Returns false if another worker owns it, or has completed the chord and deleted the
-   * counter row.
+   * Renews the lock that lets the caller send the chord's body. Returns false if another worker owns it, or has
+   * completed the chord and deleted the counter row.
    */
   async hold(groupId: string, token: string): Promise<boolean> {
     const { database, locks } = this.#options;
@@ -106,7 +107,8 @@ export class DjangoChords implements Chords {
       const find = sql`SELECT id FROM ${COUNTERS} WHERE group_id = ${groupId}`;
       return (await database.read(`chord ${groupId} not read`, (query) => query(find))).rows.length > 0;
     };
-    // Check the row first and renew the lock last, because a database outage can outlast the lock.
+    // Renew the lock after the database read. In the other order, the lock could expire while the read waits out a
+    // database outage.
     return (await exists()) && (await locks.acquire(groupId, token));
   }
 
@@ -147,16 +149,17 @@ export class DjangoChords implements Chords {
   }
 
   /**
-   * Updates one chord's counter for these finished header tasks. Returns those that complete the chord (deliveries of
-   * its last task), or null if the chord has already finished.
+   * Updates one chord's counter for these finished header tasks. Returns the ones that complete the chord (its last
+   * task, possibly delivered more than once), or null if the chord has already finished.
    */
   async #count(query: Query, groupId: string, parts: readonly ChordPart[]): Promise<Set<ChordPart> | null> {
     const counter = await findCounter(query, groupId, this.#options.database.dialect.forUpdate);
     if (counter === null) return null;
     let unready: Promise<string[]> | undefined;
     const unreadyIds = (): Promise<string[]> => (unready ??= this.#unready(query, counter.taskIds));
-    // Python does not mark the tasks it counts, so it may already have counted a redelivered or unknown task. Process
-    // those last, when the remaining count best shows whether it did.
+    // A Python worker decrements the counter without recording for which task. So a task that was redelivered, or is
+    // not listed in the counter row, may already have been counted. Handle those last: comparing the counter with the
+    // number of unfinished tasks then shows whether they were.
     const mayBeCounted = (part: ChordPart): boolean => part.isRedelivered === true || !counter.has(part.taskId);
     const last = new Set<ChordPart>();
     let isRecounted = false;
@@ -169,7 +172,8 @@ export class DjangoChords implements Chords {
       counter.markCounted(part);
       if (isRecounted) continue;
       if (counter.count <= 1) {
-        // The count is too low. Python either counted a task twice or counted a nested group as one task.
+        // The counter is about to run out although some header tasks are unfinished. Python either counted a task twice
+        // or counted a nested group as one task. Reset the counter to the number of unfinished tasks.
         this.#recount(counter, part, await unreadyIds());
         isRecounted = true;
       } else if (!mayBeCounted(part) || counter.count > counter.uncountedOf(await unreadyIds())) {

@@ -16,8 +16,8 @@ export class DjangoRows implements RowFormat {
     name: new Name('django_celery_results_taskresult'),
     key: 'task_id',
     setOnce: ['date_created'],
-    // Differs from Celery: storing a state without the task's message (a revoke, for example) does not clear these
-    // columns.
+    // An update leaves these columns unchanged if it has no value for them, as when a revoke is stored without the
+    // task's message. Differs from Celery, which clears them.
     keptIfNull: ['date_started', 'task_name', 'task_args', 'task_kwargs', 'worker', 'periodic_task_name'],
   };
   readonly groups: TableLayout = {
@@ -45,7 +45,8 @@ export class DjangoRows implements RowFormat {
       status: record.state,
       ...contentOf(this.#codec.encodeResult(record, serializer), now),
       date_started: record.state === STARTED ? now : null,
-      // Differs from Celery: django-celery-results 2.6 drops the traceback unless results are extended.
+      // Always stored. Differs from django-celery-results 2.6, which drops the traceback unless `result_extended` is
+      // set.
       traceback: fitToColumn(record.traceback),
       meta: encode({ children: record.children ?? [] }),
       task_name: fitToColumn(extended?.name, 255),

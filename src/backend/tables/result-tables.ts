@@ -134,7 +134,8 @@ export class ResultTables implements ResultStore {
   async #store(record: ResultRecord, options: StoreOptions = {}): Promise<void> {
     const { taskId, state } = record;
     checkedId(taskId, 'task');
-    // All calls await the same cached promise, so their order is preserved.
+    // `shape()` returns the same cached promise to every call, so concurrent `store` calls resume here in the order
+    // they were made.
     const { columns } = await this.tasks.shape();
     const cells = this.#options.format.taskRow(record, columns, options.serializer);
     await this.#writer.add({ taskId, state, cells, onlyIfWaiting: options.onlyIfWaiting ?? false });

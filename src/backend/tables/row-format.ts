@@ -13,13 +13,18 @@ export interface RowFormat {
   /** Hint that is appended to the error message when a table is missing. */
   readonly noTableAdvice: string;
   /**
-   * Converts a task state to a row. The set of columns is the same for every record. @param columns - the columns that
-   * the table has. @throws EncodeError
+   * Converts a task state to a row. The set of columns is the same for every record.
+   * @param columns - the columns that the table has
+   * @throws EncodeError
    */
   taskRow(record: ResultRecord, columns: ReadonlySet<string>, serializer: string | undefined): Cells;
   /** Converts a row to a result meta. Rejects with DecodeError or ContentDisallowedError. */
   readTask(row: Row): Promise<TaskMeta>;
-  /** Converts a group to a row. @param taskColumns - the columns of the task table, which reveal the Celery version. */
+  /**
+   * Converts a group to a row.
+   * @param taskColumns - the columns of the task table. Only Celery 5.7's has `children`, which shows the format that
+   * Python expects.
+   */
   groupRow(groupId: string, tuple: ResultTuple, taskColumns: ReadonlySet<string>): Cells;
   readGroup(row: Row): Promise<unknown>;
 }

@@ -78,7 +78,8 @@ export class SqlalchemyRows implements RowFormat {
   }
 
   groupRow(groupId: string, tuple: ResultTuple, taskColumns: ReadonlySet<string>): Cells {
-    // Celery 5.6 returns the unpickled value as is, so the pickle must contain a GroupResult.
+    // A task table without a `children` column belongs to Celery 5.6. That version returns the unpickled value as is,
+    // so the pickle must contain a GroupResult object instead of the plain tuple.
     const result = taskColumns.has('children') ? this.#encode(tuple) : dumpPickle(new PickledResult(tuple));
     return { taskset_id: groupId, result, date_done: new Date() };
   }

@@ -105,8 +105,8 @@ export class Table {
       });
       await query(sql`INSERT INTO ${name} (${list(names)}) VALUES ${list(tuples)} ${onDuplicate}`);
     };
-    // An upsert consumes a sequence value even if it updates, and `id` has only 31 bits. Pass the ids of existing rows
-    // explicitly to avoid that.
+    // An upsert that lets the database generate `id` uses up a sequence value even if it only updates, and the 32-bit
+    // column could run out. So look up the existing rows first, and pass their ids explicitly.
     const keyOf = (row: Cells): string => row[key] as string;
     const known = await this.find(query, rows.map(keyOf), list([ID, this.#key]));
     const { nextId } = shape;

@@ -11,8 +11,8 @@ export class RedBeatKeys {
   readonly #redis: Pick<RedisPort, 'clusterPrefix'>;
 
   /**
-   * @param redis - the connection. Key names depend on whether it is a cluster, so they are only final once
-   * `clusterPrefixOf(redis)` has resolved.
+   * @param redis - the connection. Keys get an extra prefix on Redis Cluster, so await `clusterPrefixOf(redis)`, which
+   * detects a cluster, before reading any key name.
    */
   constructor(prefix: string, lockKey: string | null, redis: Pick<RedisPort, 'clusterPrefix'> = { clusterPrefix: '' }) {
     this.#prefix = prefix;

@@ -13,10 +13,10 @@ import type { RedBeatKeys } from './keys.ts';
 import { READ_DUE, type Lock } from './scripts.ts';
 import type { RawEntry } from './store.ts';
 
-/** An entry read from the schedule: either it is due according to its score, or it is the next to become due. */
+/** A periodic task that `poll` read from redbeat's sorted set. It is either due, or the next one to become due. */
 export interface PolledEntry {
   readonly key: string;
-  /** The entry's score in the schedule, converted to Unix milliseconds. */
+  /** The due time in Unix milliseconds, from the entry's score in redbeat's sorted set. */
   readonly dueAt: number;
   /**
    * The stored JSON of the entry. `'no-hash'` if its key has the wrong Redis type. Null if the key has no definition,
@@ -27,8 +27,8 @@ export interface PolledEntry {
 
 export type PollResult =
   /**
-   * This beat owns the lock. `isScheduleLost` is true if Redis has lost the stored schedule (see `READ_DUE` in
-   * scripts.ts).
+   * This beat owns the lock. `isScheduleLost` is true if Redis seems to have lost its data, so that the entries of
+   * `beat_schedule` must be stored again.
    */
   | { readonly isLeader: true; readonly found: readonly PolledEntry[]; readonly isScheduleLost: boolean }
   | { readonly isLeader: false; readonly lockEndsInSeconds: number };

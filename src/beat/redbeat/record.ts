@@ -101,8 +101,9 @@ export function isEntryDue(entry: RedBeatEntry, score: number, now: number, cont
   const { enabled, schedule, lastRunAt } = entry;
   if (!enabled) return { isDue: false, nextSeconds: DISABLED_RECHECK_SECONDS };
   if (lastRunAt === null || lastRunAt <= now) return isScheduleDue(schedule, entry, now, context);
-  // The last run is in the future, so it was recorded by a clock that was ahead of ours. Use the score as the due time
-  // instead. See `RedBeatStore.rescoreFutureRuns`.
+  // The last run is in the future, so it was recorded by a clock that was ahead of ours, and the due time cannot be
+  // calculated from it. Use the entry's sorted-set score, which `RedBeatStore.rescoreFutureRuns` has corrected. A score
+  // is the last whole second before the due time.
   const dueAt = score + 1000;
   return dueAt > now
     ? { isDue: false, nextSeconds: (dueAt - now) / 1000 }
@@ -123,8 +124,8 @@ function isScheduleDue(
  * Returns an entry's score in the schedule's sorted set: the last whole second before it is due, or -1 if it is never
  * due.
  *
- * Right after a run, this equals the score that redbeat calculates. If the last run was long ago, redbeat's score is
- * earlier, which makes every tick read the entry unnecessarily.
+ * Right after a run, Python's redbeat calculates the same score. If the last run was long ago, Python's score is
+ * earlier than this one, and would make every tick read the entry before it is due.
  */
 export function scoreOf(
   schedule: Schedule,

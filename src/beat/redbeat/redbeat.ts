@@ -42,8 +42,7 @@ export class RedBeat {
 
   /**
    * The connection to Redis is opened on first use.
-   * @throws ConfigError if the settings do not contain a valid Redis
-   * URL.
+   * @throws ConfigError if the settings do not contain a valid Redis URL.
    */
   constructor(app: Celeriac) {
     const { config } = app;
@@ -149,8 +148,7 @@ export class RedBeat {
 
 /**
  * Sets one top-level property in a JSON string and leaves the rest untouched.
- * @throws DecodeError if `text` is not a
- * JSON object.
+ * @throws DecodeError if `text` is not a JSON object.
  */
 function withMember(text: string, name: string, value: string): string {
   const { members, end } = scanMembers(text, 0);

@@ -31,7 +31,10 @@ const MAX_INTERVAL_SECONDS = 5;
 /** The default lock timeout is this multiple of the maximum sleep between ticks, as in redbeat. */
 const LOCK_TIMEOUT_FACTOR = 5;
 
-/** A run that has been recorded in Redis, but whose task has not been sent yet. */
+/**
+ * A run of a periodic task whose time has already been written to Redis as the last run, but whose message has not been
+ * sent yet.
+ */
 interface RecordedRun {
   readonly entry: RedBeatEntry;
   readonly key: string;
@@ -54,13 +57,25 @@ export class RedBeatScheduler implements Scheduler {
   readonly #outageLog: OutageLog;
   /** The entries defined in `beat_schedule`. */
   #statics: readonly RedBeatDefinition[] = [];
-  /** The `beat_schedule` entries that were new to Redis when they were stored. Null until they have been stored. */
+  /**
+   * The `beat_schedule` entries that did not exist in Redis until this beat stored them. Their start time is corrected
+   * if the system clock jumps. Null until `beat_schedule` has been stored.
+   */
   #created: CreatedEntries | null = null;
-  /** How far the system clock has jumped since the new entries were stored or last corrected, in milliseconds. */
+  /**
+   * Milliseconds by which the system clock has jumped, and by which the entries in `#created` have yet to be corrected.
+   */
   #clockStep = 0;
-  /** Local time of the last poll. Infinity if another beat may have sent tasks since then. */
+  /**
+   * When this beat last read the due entries as the lock's owner, in Unix milliseconds. A tick at an earlier time
+   * checks for last runs that lie in the future. Infinity forces that check, at startup and while another beat, with
+   * another clock, owns the lock.
+   */
   #polledAt = Infinity;
-  /** Recorded runs that could not be sent because the broker was unavailable. They are retried on the next tick. */
+  /**
+   * Runs that are marked as done in Redis, but whose message could not be sent because the broker was unavailable. They
+   * are retried on the next tick.
+   */
   #unsent: readonly RecordedRun[] = [];
   /** Runs that are being sent and are waiting for the broker's reply. */
   readonly #inFlight = new Set<RecordedRun>();
@@ -133,7 +148,8 @@ export class RedBeatScheduler implements Scheduler {
     const poll = await this.#leaderLock.poll(this.#now(), this.maxIntervalSeconds);
     if (!poll.isLeader) {
       this.#polledAt = Infinity;
-      // Keep polling before the lock expires, because its owner releases it early on shutdown.
+      // Another beat owns the lock. Try again within a few seconds even if the lock lasts longer, because that beat
+      // releases it when it shuts down.
       return this.#timeAfter(Math.min(poll.lockEndsInSeconds, this.maxIntervalSeconds, MAX_INTERVAL_SECONDS));
     }
     if (poll.isScheduleLost && this.#statics.length > 0) {
@@ -145,8 +161,9 @@ export class RedBeatScheduler implements Scheduler {
     const isSetBack = now < this.#polledAt && (await this.#store.rescoreFutureRuns(now));
     this.#polledAt = now;
     if (isSetBack) return now;
-    // Send the first entry alone to find out whether the broker is available, because runs that are recorded but not
-    // sent are lost if this process dies. Send the others concurrently, because each needs two Redis round trips.
+    // A run is marked as done in Redis before its message is sent, so it is lost if the broker is down and this process
+    // then dies. To risk only one run, send the first entry alone. If that works, send the others concurrently, because
+    // each needs two Redis round trips.
     const [first, ...others] = poll.found;
     const wakeAts = [this.#timeAfter(this.maxIntervalSeconds)];
     if (first !== undefined) wakeAts.push(await this.#sendIfDue(first));
@@ -200,7 +217,10 @@ export class RedBeatScheduler implements Scheduler {
     return this.#unsent.length === 0;
   }
 
-  /** Sends a recorded run. If the broker is unavailable, saves the run for a retry and returns false. */
+  /**
+   * Sends the message for a run that is already marked as done in Redis. If the broker is unavailable, keeps the run in
+   * `#unsent` for the next tick and returns false.
+   */
   async #send(run: RecordedRun): Promise<boolean> {
     this.#inFlight.add(run);
     const isSent = await this.#sender.send(run.entry);
@@ -244,19 +264,22 @@ export class RedBeatScheduler implements Scheduler {
 
   async #close(): Promise<void> {
     for (const { entry } of this.#inFlight) {
-      // Do not roll back an in-flight run: the broker may have received it, so it could be sent twice.
+      // Unlike the unsent runs below, this one stays marked as done in Redis. The broker may have received its message,
+      // and the next beat would send it again.
       this.#app.logger.error(
         `beat: the broker has not replied; it is unknown whether this run of ${entry.name} was sent`,
       );
     }
-    // Issue these commands before `close()`, which waits for their replies. If Redis is unreachable, `close()` does not
-    // wait.
+    // Start these commands before `redis.close()`, which waits for pending replies unless Redis is unreachable.
     const last = [...this.#unsent.map((run) => this.#rollBack(run)), this.#leaderLock.release()];
     await this.#store.redis.close();
     await Promise.all(last);
   }
 
-  /** Rolls back the record of a run that could not be sent, so that the entry is due again for the next beat. */
+  /**
+   * Restores the previous last run time of an entry whose message could not be sent, so that the next beat finds it due
+   * again.
+   */
   async #rollBack({ entry, key, before, meta }: RecordedRun): Promise<void> {
     const change = {
       field: 'meta',

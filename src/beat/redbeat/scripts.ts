@@ -29,8 +29,8 @@ export const READ_DUE = defineScript({
       }),
     ),
     /**
-     * True if Redis appears to have lost its data: the lock was free and no `beat_schedule` entries are stored. With
-     * locking disabled, true if there are no entries at all.
+     * True if Redis appears to have lost its data: no beat owned the leader lock, and no `beat_schedule` entries are
+     * stored. With locking disabled, true if there are no entries at all.
      */
     isScheduleLost: reply.flag,
     /** Remaining time of the lock, set only if another beat owns it. Negative if that lock never expires. */

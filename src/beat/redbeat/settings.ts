@@ -23,7 +23,8 @@ export function redbeatSettings(config: Config): RedBeatSettings {
   const { redbeatRedisUrl: url, redbeatKeyPrefix: prefix, redbeatLockKey: lockKey, redbeatLockTimeout } = config;
   const server = url === null ? target : ownTarget(url, config);
   return {
-    // If redbeat's prefix contains a hash tag, its keys get their own hash slot on Redis Cluster.
+    // If redbeat's prefix contains a hash tag (`{...}`), use it instead of the broker's prefix to choose the hash slot
+    // on Redis Cluster.
     target: hashTagOf(prefix) === null ? server : { ...server, keyPrefix: prefix },
     connection,
     keys: new RedBeatKeys(prefix, lockKey === '' ? null : lockKey),

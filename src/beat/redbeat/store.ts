@@ -21,8 +21,8 @@ import {
 import { CHANGE, type Lock } from './scripts.ts';
 
 /**
- * The two JSON fields of an entry as stored in Redis. They are kept as bytes so that our SHA-1 matches the one that
- * Redis computes.
+ * The two JSON fields of an entry as stored in Redis. An update detects concurrent edits by comparing their SHA-1 with
+ * one computed in Redis, so they are kept as the exact bytes.
  */
 export interface RawEntry {
   readonly definition: Buffer;
@@ -38,7 +38,10 @@ export interface EntryChange {
 
 export type ChangeResult = 'changed' | 'outdated' | 'lock-lost';
 
-/** The names of newly created entries, and the time that was stored as their initial last run. */
+/**
+ * The names of the entries that `save` newly created, and the time (Unix milliseconds) that it stored as their last
+ * run, from which their first run is calculated.
+ */
 export interface CreatedEntries {
   readonly names: readonly string[];
   readonly at: number;
@@ -109,8 +112,8 @@ export class RedBeatStore {
   }
 
   /**
-   * Stores the entries of `beat_schedule`, and removes those that it no longer contains. Counterpart: redbeat's
-   * setup_schedule.
+   * Stores the entries of `beat_schedule`, and removes those that it no longer contains. Counterpart:
+   * RedBeatScheduler.setup_schedule of redbeat/schedulers.py.
    */
   async install(definitions: readonly RedBeatDefinition[], now: number): Promise<CreatedEntries> {
     const { statics } = this.keys;
@@ -202,8 +205,8 @@ export class RedBeatStore {
   }
 
   /**
-   * Applies an update if the entry still matches `texts`. @param lock - if given, the caller must own this lock, and it
-   * is also renewed.
+   * Applies an update, unless the entry has changed in Redis since `texts` was read.
+   * @param lock - the leader lock. If given, the update also requires that this beat still owns it, and renews it.
    */
   async write(key: string, texts: RawEntry, change: EntryChange, lock: Lock | null = null): Promise<ChangeResult> {
     const { definition, meta } = texts;

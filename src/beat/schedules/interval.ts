@@ -44,8 +44,8 @@ class Interval implements Schedule {
   isDue(lastRunAt: number, now: number, { zone }: ScheduleContext): Due {
     const dueAt = this.#next(lastRunAt, zone);
     if (dueAt > now) return { isDue: false, nextSeconds: (dueAt - now) / 1000 };
-    // Calculate the next run from now. Even after a late run, a relative schedule is due again at the next whole unit
-    // of time.
+    // The entry is due, so count the next interval from now. A relative schedule rounds that time down, so a late run
+    // does not shift the following ones off the full minute, hour or day.
     return { isDue: true, nextSeconds: (this.#next(now, zone) - now) / 1000 };
   }
 

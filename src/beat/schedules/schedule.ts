@@ -26,8 +26,8 @@ export interface Schedule {
   /** Returns whether the task is due, and when to check again. `lastRunAt` and `now` are in Unix milliseconds. */
   isDue(lastRunAt: number, now: number, context: ScheduleContext): Due;
   /**
-   * Returns the schedule in redbeat's JSON format, such as `{ "__type__": "interval", "every": 10, "relative": false
-   * }`.
+   * Returns the schedule in redbeat's JSON format, such as
+   * `{ "__type__": "interval", "every": 10, "relative": false }`.
    */
   toJSON(): Readonly<Record<string, unknown>>;
   /**

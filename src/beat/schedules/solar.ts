@@ -32,9 +32,9 @@ export function solar(event: SolarEvent, latitude: number, longitude: number): S
 }
 
 /**
- * Maximum latitude at which every solar event is certain to occur each year. The sun drifts up to 0.4 degrees north or
- * south per day, and its daily change in elevation is twice the distance to the pole. Closer to the pole, the drift
- * would exceed that change.
+ * Maximum latitude at which every solar event is certain to occur each year. At 0.2 degrees from the pole, the sun
+ * rises and sinks by only 0.4 degrees in a day, which is also how far it can drift north or south in a day. Any closer,
+ * the drift could carry it past an event's elevation without a daily rise or set.
  */
 const MAX_LATITUDE = 89.8;
 const DAYS_PER_YEAR = 366;

@@ -35,8 +35,9 @@ local function add(i)
   local owner = other_owner(c, legacy, token)
   if owner == 'failed' then return 'done' end
   if owner == 'done' then
-    -- The chord already finished. This part is either late or the first of a new run (a Python client sets the size
-    -- only with its last task). Clear the leftovers of the previous run so that they are not counted.
+    -- A chord with this id has already finished. This header task is either a late duplicate, or the first of a new run
+    -- whose size is not stored yet (a Python client sets it only with its last task). Delete the previous run's results
+    -- so that they are not counted.
     if redis.call('EXISTS', d) == 0 then redis.call('DEL', j, ids) end
     if size then redis.call('DEL', c) end
     owner = size and other_owner(c, legacy, token)
@@ -85,7 +86,7 @@ for i = 1, #KEYS / 8 do
     for _, word in ipairs({ 'READONLY', 'OOM', 'MISCONF', 'LOADING', 'NOREPLICAS' }) do
       if string.find(reason, word, 1, true) then return redis.error_reply(reason) end
     end
-    -- Take the lock so that exactly one caller marks the chord as failed.
+    -- The chord's counters are corrupt. Take the completion lock, so that exactly one caller marks the chord as failed.
     local c, legacy, token = KEYS[8 * i - 3], KEYS[8 * i - 1], ARGV[5 + 7 * (i - 1) + 3]
     local lock_read, owner = pcall(other_owner, c, legacy, token)
     if lock_read and owner then

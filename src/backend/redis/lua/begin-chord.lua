@@ -3,9 +3,9 @@
 -- KEYS  the 8 keys of the chord (ResultKeys.chord)
 -- ARGV  size, TTL in seconds (0: no expiry)
 --
--- A chord with a lock key but no size has finished. Its remaining parts arrived late or were kept after a failure, and
--- are deleted. If a size exists, the same header is being resent (its sender died before the ack), so its parts are
--- kept.
+-- If the lock key exists but the size does not, an earlier run has finished. Any header results that remain (late
+-- arrivals, or kept after a failure) are deleted. If the size exists, the same header is being sent again because the
+-- worker that sent it died before its ack, so the results so far are kept.
 
 local j, t, s, d, c, _, legacy, ids = unpack(KEYS)
 if redis.call('DEL', c, legacy) > 0 and redis.call('EXISTS', s) == 0 then redis.call('DEL', j, t, d, ids) end

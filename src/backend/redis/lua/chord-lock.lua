@@ -1,5 +1,5 @@
--- The completion lock of a chord. Celery 5.7 reads only the key `.c`, and older celeriac workers read only their own
--- key, so both keys are written.
+-- Helpers for a chord's completion lock, whose owner sends the chord's body. The lock is written to two keys: `c`
+-- (`<group key>.c`), which Celery 5.7 reads, and `legacy`, which older celeriac workers read.
 
 -- Returns the lock's value ('done' or another caller's token), or nil if the lock is free or belongs to `token`.
 local function other_owner(c, legacy, token)

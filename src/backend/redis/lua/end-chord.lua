@@ -1,13 +1,14 @@
--- Releases a chord's completion lock if the caller still owns it, and cleans up. Counterpart: CHORD_CLEANUP_LUA.
+-- Releases a chord's completion lock if the caller still owns it, and deletes the chord's counters.
+-- Counterpart: CHORD_CLEANUP_LUA of celery/backends/redis.py, 5.7.0.
 --
 -- KEYS  the 8 keys of the chord (ResultKeys.chord)
 -- ARGV  1 the caller's token
---       2 'sent', 'failed', or 'released' (the chord turned out to be incomplete)
---       3 TTL in seconds of the 'done' marker, which distinguishes late parts from those of a running chord (0: no
---       expiry)
+--       2 'sent', 'failed', or 'released' (the chord turned out to be incomplete, so only the lock is deleted)
+--       3 TTL in seconds (0: no expiry) of the value 'done', which replaces the lock so that a header task that
+--         arrives late can tell that the chord has finished
 -- Returns 1, or 0 if the caller does not own the lock.
 --
--- As in Celery, the parts of a failed chord are kept. The marker is kept with them.
+-- As in Celery, the header results of a failed chord are kept. 'done' is kept as long as they are.
 
 local j, t, s, d, c, _, legacy, ids = unpack(KEYS)
 if redis.call('GET', c) ~= ARGV[1] then return 0 end

@@ -1,5 +1,5 @@
--- Renews a chord's completion lock. An expired lock is reacquired if no other caller took it. Counterpart:
--- CHORD_CLAIM_EXTEND_LUA.
+-- Renews the lock that lets the caller send a chord's body. An expired lock is reacquired if no other caller took it.
+-- Counterpart: CHORD_CLAIM_EXTEND_LUA of celery/backends/redis.py, 5.7.0.
 --
 -- KEYS  the 8 keys of the chord (ResultKeys.chord)
 -- ARGV  the caller's token, the lock's TTL in milliseconds

@@ -1,10 +1,9 @@
--- Rate limiter (GCRA) shared by all callers that use the same key. Permits are spaced evenly, and after an idle period
--- a
+-- Rate limiter (GCRA) shared by all callers that use the same key. Calls are spaced evenly, and after an idle period a
 -- burst of up to the limit is allowed. It uses the Redis clock, so client clock skew has no effect.
 --
--- KEYS  1 the theoretical arrival time of the next permit, in microseconds
--- ARGV  1 number of permits, 2 the period in seconds
--- Returns 0 if a permit was taken, or else the milliseconds until one is available.
+-- KEYS  1 the theoretical arrival time of the next call, in microseconds
+-- ARGV  1 number of calls allowed per period, 2 the period in seconds
+-- Returns 0 if the call is allowed (and counts it), or else the milliseconds to wait.
 
 local t = redis.call('TIME')
 local now = tonumber(t[1]) * 1000000 + tonumber(t[2])
