@@ -190,7 +190,7 @@ function stripCodeFence(text: string): string {
 }
 
 /**
- * Parses a JSON settings file. As with YAML, errors give the line number but not the content, which may contain a
+ * Parses a JSON settings file. A syntax error names the line number but does not quote the line, which may contain a
  * password.
  */
 function parseJson(text: string, warnings: string[]): unknown {
@@ -258,8 +258,8 @@ function parseYaml(given: string): unknown {
     const { message, linePos } = cause as YAMLParseError;
     const [first = ''] = message.split(/:?\n/u);
     const line = text.split('\n')[(linePos?.[0].line ?? 0) - 1] ?? '';
-    // These characters have a special meaning at the start of a YAML value or key, as in `*.mail: mails` or `format:
-    // %(message)s`.
+    // If the failing line has a key or value that starts with a character that is special in YAML, suggest quoting it.
+    // Examples: `*.mail: mails`, `format: %(message)s`.
     const [, special] = /(?:^|[\s:[{,-])([*&%@`!|>])/u.exec(line.replace(/"[^"]*"|'[^']*'/gu, '""')) ?? [];
     const advice = special === undefined ? '' : `; put what begins with ${special} in quotes`;
     throw new SyntaxError(`${first}${advice}`, { cause });

@@ -43,7 +43,7 @@ export function rejectUtf16(file: string): void {
   try {
     bytes = readFileSync(file);
   } catch {
-    // The caller reports its own error.
+    // The file is unreadable, so its encoding is not the problem. The caller reports its own error.
     return;
   }
   if (encodingOf(bytes) !== 'utf-8' || bytes.subarray(0, 2).includes(0)) {

@@ -3,8 +3,8 @@
 import { type Kind, type Options } from './kinds.ts';
 
 /**
- * The kind of each option in a dict, by option name. Null if celeriac does not read the option, or if it can have
- * several types.
+ * The value type of each option in a dict setting, by option name. Null means that the option is not validated, because
+ * celeriac does not read it or it can have several types.
  */
 export type OptionKinds = Readonly<Record<string, Kind<unknown> | null>>;
 

@@ -23,7 +23,10 @@ import { WORKER } from './settings/worker.ts';
 
 export type { Row } from './row.ts';
 
-/** Redeclares the structured settings with more precise TypeScript types than their kinds provide. */
+/**
+ * Redeclares `task_routes`, `task_queues` and `beat_schedule` with precise TypeScript types. Their rows would otherwise
+ * be typed as `unknown` or as an arbitrary dict.
+ */
 const ENTRIES: { readonly [N in keyof EntrySettings]: Row<EntrySettings[N]> } = {
   task_routes: TASKS.task_routes,
   task_queues: TASKS.task_queues,

@@ -37,8 +37,9 @@ export function nearestSetting(name: string): SettingName | undefined {
 const MAX_LISTED_NAMES = 10;
 
 /**
- * Reports unknown names. Like Celery, this ignores uppercase names, and lists them in a single warning. If the source
- * is shared with Python, other names are ignored too, unless they look like a mistyped setting.
+ * Reports unknown setting names. Uppercase names are ignored, as in Celery, and listed in a single warning. With
+ * `isShared` (a settings file or module that Python may also read), other names are ignored too, unless they look like
+ * a mistyped setting.
  *
  * @throws ConfigError that lists the remaining unknown names.
  */

@@ -1,7 +1,7 @@
 /**
- * Records in a message how often a process died while holding it, so that a task that crashes workers can be
- * identified. The record is stored in `properties.delivery_info`, because a redelivery preserves that field and a retry
- * does not copy it. Celery and kombu ignore the record.
+ * Records in a message how often a process died after receiving it and before finishing it, so that a task that crashes
+ * workers can be identified. The counts are stored in `properties.delivery_info`, because a redelivery preserves that
+ * field and a retry does not copy it. Celery and kombu ignore them.
  *
  *   "celeriac_crashes": {"among": 1, "suspects": 40, "alone": ["0190..."]}
  */
@@ -11,22 +11,28 @@ import { isObjectAt, lastMember, scanMembers } from './serializers/json-scan.ts'
 import { markRedelivered } from './redelivery.ts';
 
 export interface Crashes {
-  /** Number of processes that died while holding this message together with other messages. */
+  /**
+   * Number of crashes in which the process had other unfinished messages besides this one, so that any of them may have
+   * been the cause.
+   */
   readonly among: number;
   /** Number of messages that could have caused the most recent crash. */
   readonly suspects: number;
   /**
-   * The processes that died while running only this task. Each is a worker's instance id or the pid of a pool process.
+   * The processes that died while running only this task. Each is the unique id of a worker process or the pid of a
+   * pool process.
    */
   readonly alone: readonly string[];
 }
 
-/** Computes a message's new crash record from its current one. Null means that the message has no crash record. */
+/** Computes a message's new crash counts from its current ones. Null means that the message has none. */
 export type ChangeCrashes = (before: Crashes | null) => Crashes | null;
 
 const FIELD = 'celeriac_crashes';
 
-/** Returns the crash record in a message's `properties`, or null if it is missing or malformed. */
+/**
+ * Returns the crash counts in `properties.delivery_info.celeriac_crashes`, or null if they are missing or malformed.
+ */
 export function readCrashes(properties: Readonly<Record<string, unknown>>): Crashes | null {
   const info = properties['delivery_info'] as Readonly<Record<string, unknown>> | null | undefined;
   const recorded = info?.[FIELD];
@@ -34,8 +40,9 @@ export function readCrashes(properties: Readonly<Record<string, unknown>>): Cras
 }
 
 /**
- * Updates the crash record in a serialized message and leaves all other characters unchanged.
- * @param raw the envelope's JSON (or its bytes read as latin1). It must have `delivery_info`, which `markRedelivered`
+ * Updates the crash counts (`delivery_info.celeriac_crashes`) in a serialized message and leaves all other characters
+ * unchanged.
+ * @param raw the message's JSON (or its bytes read as latin1). It must have `delivery_info`, which `markRedelivered`
  * ensures.
  */
 export function changeCrashes(raw: string, change: ChangeCrashes): string {
@@ -52,7 +59,8 @@ export function changeCrashes(raw: string, change: ChangeCrashes): string {
 }
 
 /**
- * Returns the crash record with one more crash added. `suspects` is the number of messages that could have caused it.
+ * Returns a message's crash counts with one more crash added. `process` identifies the process that died, and
+ * `suspects` is the number of its messages that could have caused the crash, including this one.
  */
 export function addCrash(before: Crashes | null, process: string, suspects: number): Crashes {
   const { among, alone } = before ?? { among: 0, alone: [] };

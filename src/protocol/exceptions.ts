@@ -49,8 +49,8 @@ export class PythonError extends Error {
 const IS_TASK_ERROR = Symbol.for('celeriac.taskError');
 
 /**
- * Task errors that were restored as a registered class. They are tracked so that `instanceof TaskError` is true for
- * them too.
+ * Errors that `ErrorRegistry.restore` created from a stored exception, using a class that the app registered. They do
+ * not extend TaskError, so this set is what makes `instanceof TaskError` true for them.
  */
 const restored = globalSingleton('restoredErrors', () => new WeakSet<object>());
 

@@ -61,8 +61,8 @@ export function assertRestorable(raw: string | Uint8Array): void {
   expectTag(text, lastMember(text, properties, 'delivery_tag'));
   expectPriority(text, lastMember(text, properties, 'priority'));
 
-  // A key could spell `__type__` with Unicode escapes, so any escaped ASCII character also triggers the slow, full
-  // decode.
+  // The slow, full decode is needed only if the message has a `__type__` key. That key could be written with Unicode
+  // escapes, so check for those too.
   if (text.includes('__type__') || text.includes('\\u00')) expectExtendedTypesDecode(text);
 }
 
@@ -123,9 +123,9 @@ export function entryText(raw: string, queue: string): string {
 }
 
 /**
- * Extracts the envelope from an `unacked` entry. If the entry has the format that `entryText` writes for this queue,
- * the envelope is sliced out without parsing.
- * @throws DecodeError if the entry is malformed.
+ * Extracts the message's JSON from a value of kombu's `unacked` hash, which is `[message, exchange, routing key]`. If
+ * the value ends as `entryText` writes it for this queue, the message is sliced out without parsing.
+ * @throws DecodeError if the value is malformed.
  */
 export function envelopeIn(entry: string, queue: string): string {
   const end = `, "", ${asciiString(queue)}]`;

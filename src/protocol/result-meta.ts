@@ -31,18 +31,21 @@ export interface ExtendedMeta {
   /** Routing key with which the message was delivered. */
   queue: string | null;
   /**
-   * Fields for Django's result table: the reprs that it stores instead of the arguments, and the name of the
-   * django-celery-beat task.
+   * These three fields are only for django-celery-results' table: the reprs that it stores instead of the arguments,
+   * and the name of the django-celery-beat entry that sent the task.
    */
   argsrepr?: string | null;
   kwargsrepr?: string | null;
   periodicTaskName?: string | null;
-  /** Names of the stamps, whose values are in `stamps`. Both are written only if there is at least one stamp. */
+  /**
+   * Names of the task's stamps (Celery's `stamped_headers`), whose values are in `stamps`. Both are written only if
+   * there is at least one stamp.
+   */
   stampedHeaders?: readonly string[] | null;
   stamps?: Readonly<Record<string, unknown>>;
   /**
-   * True if these fields were read from the backend. They are then written back even if `result_extended` is disabled
-   * here.
+   * True if these fields were copied from a result that is already stored. They are then written again even if
+   * `result_extended` is disabled in this process, so that the update does not erase them.
    */
   wasStored?: boolean;
 }
@@ -158,8 +161,7 @@ function addExtended(meta: Record<string, unknown>, extended: ExtendedMeta): voi
 
 export interface DecodeMetaOptions {
   /**
-   * The `result_serializer` that the result was written with. It cannot be detected from the stored
-   * value.
+   * The `result_serializer` that the result was written with. The stored value does not name it.
    * @defaultValue json
    */
   serializer?: string;

@@ -18,8 +18,8 @@ export const READY_STATES: ReadonlySet<string> = new Set([SUCCESS, FAILURE, REVO
 /** States in which the stored `result` is an exception. For RETRY it can also be null. */
 export const EXCEPTION_STATES: ReadonlySet<string> = new Set([RETRY, FAILURE, REVOKED]);
 /**
- * States in which no worker is running the task, so a revoke can still prevent it. Celery: _revoke of
- * worker/control.py, 5.7.0.
+ * States in which no worker is running the task, so a revoke can still prevent it. Counterpart: _revoke of
+ * celery/worker/control.py, 5.7.0.
  */
 export const WAITING_STATES: ReadonlySet<string> = new Set([PENDING, RECEIVED, RETRY, REJECTED]);
 /** States for which `get()` throws the task's error. */

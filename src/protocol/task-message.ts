@@ -33,8 +33,8 @@ export interface TaskHeaders {
   rootId: string | null;
   parentId: string | null;
   /**
-   * Display form of the arguments. It is `''` if the header is missing and null if it is null, because events preserve
-   * that difference.
+   * Display form of the arguments. It is `''` if the header is missing and null if the header is null, because task
+   * events report the two cases differently.
    */
   argsrepr: string | null;
   kwargsrepr: string | null;
@@ -133,8 +133,8 @@ export function isTaskMessage(envelope: Envelope): boolean {
 }
 
 /**
- * True if the decoded body has the protocol 1 format. This includes hybrid messages, which combine it with protocol 2
- * headers.
+ * True if the decoded body has the protocol 1 format: an object instead of `[args, kwargs, embed]`. This includes what
+ * Celery calls hybrid messages, which have such a body and protocol 2 headers.
  */
 export function isProtocol1Body(decoded: unknown, envelope?: Envelope): decoded is Record<string, unknown> {
   if (!isPlainObject(decoded)) return false;
@@ -228,10 +228,10 @@ export function customHeaders(headers: Record<string, unknown>): Record<string, 
 }
 
 /**
- * Flattens a nested `headers` header into the other custom headers. Some senders (Sentry, Datadog) put their headers
- * there, and sometimes the application's too. Celery then exposes only the nested ones as `request.headers`, and the
- * rest as attributes of the request. On a conflict the top-level header wins, because OpenTelemetry and retries write
- * newer values there.
+ * Merges the contents of a message header that is itself named `headers` into the other custom headers. Some senders
+ * (Sentry, Datadog) nest their headers there, and sometimes the application's too. Celery would expose only the nested
+ * ones as `request.headers`, and the rest as attributes of the request. On a conflict the top-level header wins,
+ * because OpenTelemetry and retries write newer values there.
  *
  * @param custom - the result of `customHeaders`.
  */

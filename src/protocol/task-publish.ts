@@ -16,8 +16,8 @@ export interface TaskMessageInput {
   task: string;
   args?: readonly unknown[];
   /**
-   * If true, `argsrepr` shows the arguments as a Python list instead of a tuple. The body is the same. @defaultValue
-   * false
+   * If true, `argsrepr` shows the arguments as a Python list instead of a tuple. The message body is unaffected.
+   * @defaultValue false
    */
   argsAsList?: boolean;
   kwargs?: Readonly<Record<string, unknown>>;

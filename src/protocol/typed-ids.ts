@@ -6,8 +6,9 @@
 import { Uuid } from './values/typed-values.ts';
 
 /**
- * Maximum number of UUID ids to remember, somewhat more than a process has running or waiting. The oldest are evicted
- * first, which only affects a Python client that is still waiting for that result.
+ * Maximum number of UUID ids to remember, somewhat more than the tasks that one process has running or waiting. The
+ * oldest are evicted first. An evicted id is written back as a string, which only affects a Python client that is still
+ * waiting for that result.
  */
 const MAX_TRACKED_IDS = 100_000;
 

@@ -11,8 +11,8 @@ import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../values/typed-v
 import { instantsOf } from '../values/wall-clock.ts';
 
 /**
- * Lazy accessors for the parts of a pickled object. A part is decoded only on access, so unused parts may contain any
- * class.
+ * Accessors for the parts of a pickled object: its constructor arguments, state, list items and dict entries. A part is
+ * decoded only on access, so an unsupported class in an unused part causes no error.
  */
 export interface Parts {
   /** Returns the constructor argument at `index`, or undefined if there is none. */

@@ -10,10 +10,16 @@ import { setOwn } from '../values/own-property.ts';
 import { CLASSES, type Parts } from './classes.ts';
 import { Call, Dict, SetNode, Name, parsePickle, type Node } from './parse.ts';
 
-/** Size budget against pickle bombs. A pickle may expand to this many values, plus one for each byte of input. */
+/**
+ * A pickle may expand to at most this many values, plus one for each byte of input. Shared references are copied, so a
+ * small malicious pickle could otherwise exhaust the memory.
+ */
 const BASE_BUDGET = 1_000_000;
 
-/** Strings, bytes and big integers cost one additional value from the budget for every 64 bytes. */
+/**
+ * For the limit on the number of values (`BASE_BUDGET`), a string, byte string or big integer counts as one additional
+ * value for every 64 bytes.
+ */
 const BYTES_PER_VALUE = 64;
 
 /** Task states whose result is an exception. */
@@ -44,7 +50,7 @@ export function loadPickle(data: Uint8Array, options: LoadPickleOptions = {}): u
 
 /**
  * Returns the node that holds a task's exception, if any. Celery stores exceptions in the `result` field of a task
- * result, and in the chord entry `[1, id, state, result]`.
+ * result, and in the list `[1, id, state, result]` that it stores for each finished task of a chord's header.
  */
 function exceptionIn(root: Node): Node | undefined {
   if (Array.isArray(root))

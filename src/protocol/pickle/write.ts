@@ -17,8 +17,8 @@ import { encodeLong, encodeText } from './scalars.ts';
 const PROTOCOL = 4;
 
 /**
- * Size of the APPENDS and STOP opcodes that end a pickled array. Without them, the pickle is a prefix of the pickle of
- * any longer array that starts with the same items.
+ * Size of the APPENDS and STOP opcodes that end a pickled array. With these bytes cut off, the pickle of `[a, b]` is a
+ * prefix of the pickle of `[a, b, c]`. Chords use such prefixes to detect duplicate results.
  */
 export const ARRAY_END_BYTES = 2;
 

@@ -56,9 +56,9 @@ function hasMinusZero(text: string): boolean {
 const isDigit = (code: number): boolean => code >= 0x30 && code <= 0x39;
 
 /**
- * Returns true if the JSON contains 16 consecutive digits outside the fraction of a float. Any such run includes one of
- * every 16th character, so only those positions are probed. This takes a quarter of the time of a regular expression
- * (0.1 us per message, 0.1 ms per megabyte).
+ * Returns true if the JSON contains 16 consecutive digits outside the fraction of a float, which may be an integer too
+ * large for a JavaScript number. Checking every 16th character is enough to hit any such run. This takes a quarter of
+ * the time of a regular expression (0.1 us per message, 0.1 ms per megabyte).
  */
 function hasLongInteger(text: string): boolean {
   for (let at = 15; at < text.length; at += 16) {

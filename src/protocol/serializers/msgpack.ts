@@ -72,7 +72,7 @@ function toPlainNonArray(value: object, ancestors: object[]): unknown {
   const plain: Record<string, unknown> = {};
   for (const [key, item] of isMap ? (value as ReadonlyMap<unknown, unknown>) : Object.entries(value)) {
     if (item === undefined) continue;
-    // Python's `unpackb` rejects other key types by default, so the message would be unreadable.
+    // Python's `unpackb` rejects non-string keys by default, so the message would be unreadable.
     if (typeof key !== 'string') throw new Refusal('a msgpack key must be a string', key);
     setOwn(plain, toPlain(key, ancestors) as string, toPlain(item, ancestors));
   }

@@ -12,8 +12,7 @@ export interface SerializerOptions {
   /** The MIME type to set on messages, such as `application/x-orjson`. */
   readonly contentType: string;
   /**
-   * With `binary`, `encode` must return bytes and `decode` receives a Buffer. With `utf-8`, both use
-   * strings.
+   * With `binary`, `encode` must return bytes and `decode` receives a Buffer. With `utf-8`, both use strings.
    * @defaultValue 'utf-8'
    */
   readonly contentEncoding?: 'utf-8' | 'binary';

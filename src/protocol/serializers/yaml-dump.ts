@@ -14,7 +14,8 @@ import { dateIsoformat, PlainDate } from '../values/typed-values.ts';
 import { resolvePlain } from './yaml-scalar.ts';
 
 /**
- * Maximum length of a plain `key:`. PyYAML writes longer keys as `? key`, and includes the `!!str` tag in the length.
+ * Maximum length of a key that is written as `key: value`. Longer ones use YAML's explicit `? key` form. PyYAML's limit
+ * is 127, but it counts the implicit `!!str` tag as part of the key.
  */
 const MAX_SIMPLE_KEY_LENGTH = 127 - '!!str'.length;
 const BASE64_LINE = 76;

@@ -143,8 +143,8 @@ class YamlConstructor {
       if (isMerge) {
         const { pairs, count } = this.#mergedPairs(item.value);
         size += count;
-        // The pairs are already in assignment order. If `<<` lists several mappings, the first mapping takes
-        // precedence.
+        // `#mergedPairs` lists the mappings of `<<: [a, b]` in reverse. Later pairs override earlier ones, so `a` takes
+        // precedence, as YAML requires.
         for (const pair of pairs) merged.push(pair);
       } else {
         own.push([keyText(this.#constructKey(key)), item.value]);

@@ -99,8 +99,9 @@ const PYTHON_BUILTINS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Further Python built-in exceptions, which map to `builtins` only if a PythonError names them explicitly. Exceptions
- * that would exit the receiving process are excluded.
+ * Python built-in exceptions beyond PYTHON_BUILTINS. They get the module `builtins` only if the user names them in a
+ * PythonError, not if a JavaScript error happens to have the same name. Exceptions that would exit the receiving
+ * process are excluded.
  */
 const OTHER_PYTHON_BUILTINS: ReadonlySet<string> = new Set([
   'BytesWarning',
@@ -140,8 +141,8 @@ export function defaultModule(excType: string): string {
 }
 
 /**
- * Like `defaultModule`, but for a name that the user explicitly gave as a Python class name, so more built-ins are
- * recognized.
+ * Returns the Python module for the class name given to a PythonError. Unlike `defaultModule`, it also maps built-ins
+ * such as StopIteration to `builtins`, because the user asked for that Python class by name.
  */
 export function moduleOfPythonClass(excType: string): string {
   return OTHER_PYTHON_BUILTINS.has(excType) ? BUILTINS : defaultModule(excType);
@@ -175,8 +176,8 @@ export function identifyError(thrown: unknown): ErrorIdentity {
 }
 
 /**
- * Reads a declared property from the error or its class. Returns undefined if it is not declared. An explicit null is
- * returned as is, and means "no module".
+ * Reads `excType` or `excModule` from the error, or else from its class. Returns undefined if neither sets it. An
+ * explicit null is returned as is, and means "no module".
  */
 function declared(thrown: object, ctor: unknown, property: 'excType' | 'excModule'): string | null | undefined {
   for (const holder of [thrown, ctor]) {

@@ -37,8 +37,8 @@ export const PYTHON_VIEW: unique symbol = Symbol('celeriac.pythonView');
 const MAX_DEPTH = 64;
 
 /**
- * Returns Python's repr of a value. Never throws. An object without a Python equivalent is printed as `<ClassName
- * object>`.
+ * Returns Python's repr of a value. Never throws. An object without a Python equivalent is printed as
+ * `<ClassName object>`.
  */
 export function pyRepr(value: unknown): string {
   return repr(value, []);
@@ -102,8 +102,8 @@ export function wireView(value: object): unknown {
 }
 
 /**
- * Placeholder for an object that throws when it is inspected. It is printed by its class name, as `<unrepresentable
- * object>`.
+ * Placeholder for an object that throws when it is inspected. It is printed by its class name, as
+ * `<unrepresentable object>`.
  */
 const UNREPRESENTABLE: object = new (class unrepresentable {
   readonly why = 'it throws at every question';

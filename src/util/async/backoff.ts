@@ -15,7 +15,7 @@ export interface BackoffPolicy {
   readonly jitter: number;
 }
 
-/** Base for the jitter when the delay is 0. */
+/** If the delay is 0, a fraction of it would be 0 too, so the random jitter is a fraction of this value instead. */
 const ZERO_SPREAD_MS = 200;
 /** Caps the exponent, so that the exponential term does not overflow to Infinity. */
 const MAX_EXPONENT = 64;

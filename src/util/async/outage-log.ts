@@ -41,8 +41,8 @@ export class OutageLog {
   }
 
   /**
-   * Logs the recovery, if an outage was in progress. @param line - builds the message from the outage's duration in
-   * seconds
+   * Logs the recovery, if an outage was in progress.
+   * @param line - builds the message from the outage's duration in seconds
    */
   recovered(line: (seconds: string) => string): void {
     if (!this.isActive) return;

@@ -39,8 +39,8 @@ export function minLimit(limits: readonly (number | null)[]): number | null {
 }
 
 /**
- * Returns the path of a group and of all its ancestors. Inside a container, the path often refers to the host's
- * hierarchy, and only `/` exists.
+ * Returns the path of a cgroup and of all its ancestors, up to `/`. Inside a container, /proc/self/cgroup often shows
+ * the host's path, and the container's own limits are found only at `/`.
  */
 function withAncestors(path: string): string[] {
   const whole = join('/', path);

@@ -7,8 +7,8 @@ import { setInterval } from '../async/timers.ts';
 
 const INTERVAL_MS = 10_000;
 /**
- * The process counts as idle if it uses less CPU time than this in one interval. Heartbeats and lease renewals stay
- * below this threshold.
+ * The process counts as idle if it uses less CPU time than this in one interval. An idle worker's heartbeats and other
+ * periodic Redis calls stay below this threshold.
  */
 const IDLE_CPU_MS = 250;
 /**

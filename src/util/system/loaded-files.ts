@@ -1,7 +1,7 @@
 /**
- * Records the files that an app loads, for `--reload`. The reloading process names a journal file in an environment
- * variable, so the worker, its pool's processes and threads, and every copy of celeriac append to the same journal.
- * Without the variable nothing is recorded.
+ * Records the files that an app loads, so that `--reload` knows which ones to watch. The parent process that restarts
+ * the worker passes the path of a journal file in an environment variable. The worker, its pool's processes and
+ * threads, and every copy of celeriac append to that file. Without the variable nothing is recorded.
  */
 import { appendFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -9,10 +9,16 @@ import { isAbsolute } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setInterval } from '../async/timers.ts';
 
-/** Does not begin with `CELERIAC_`, because such variables are settings. */
+/**
+ * The environment variable with the path of the file that lists the loaded files for `--reload`. It starts with an
+ * underscore, because variables that start with `CELERIAC_` are read as settings.
+ */
 export const JOURNAL_VARIABLE = '_CELERIAC_RELOAD_JOURNAL';
 
-/** One line of the journal: a file with its version when it was loaded, or a folder with the modules found in it. */
+/**
+ * One line of the list of files that `--reload` watches: a file with its modification time and size (`version`) when it
+ * was loaded, or a folder with the task modules found in it.
+ */
 export type JournalEntry =
   | { readonly file: string; readonly version: string }
   | { readonly folder: string; readonly modules: readonly string[] };
@@ -32,7 +38,10 @@ export function versionOf(file: string): string {
   }
 }
 
-/** Records a file that is about to be loaded. After the first call, all modules of this thread are recorded too. */
+/**
+ * Adds a file that is about to be loaded to those that `--reload` watches. The first call also starts recording all
+ * modules that this thread loads.
+ */
 export function recordFile(file: string): void {
   if (journal === undefined || recorded.has(file)) return;
   recorded.add(file);
@@ -40,7 +49,7 @@ export function recordFile(file: string): void {
   if (recorded.size === 1) recordModules(file);
 }
 
-/** Records a folder that was searched for task modules. */
+/** Adds a folder that was searched for task modules to those that `--reload` watches. */
 export function recordFolder(folder: string, modules: readonly string[]): void {
   append({ folder, modules });
 }
@@ -49,13 +58,17 @@ function append(entry: JournalEntry): void {
   try {
     if (journal !== undefined) appendFileSync(journal, `${JSON.stringify(entry)}\n`);
   } catch {
-    // The reloading process has exited and removed the journal's folder.
+    // The parent process that runs `--reload` has exited and deleted the journal's folder, so there is nothing to
+    // record for.
   }
 }
 
-/** Uses the inspector, which unlike loader hooks sees both `import` and `require` in every supported Node.js version. */
+/**
+ * Starts recording every module that this thread loads. Uses the inspector, which unlike loader hooks sees both
+ * `import` and `require` in every supported Node.js version.
+ */
 function recordModules(from: string): void {
-  // The inspector does not report JSON modules. Both `import` and `require` put them in this cache.
+  // The inspector does not report JSON modules, so poll `require.cache`, where both `import` and `require` put them.
   const { cache } = createRequire(from);
   const scanCache = (): void => {
     for (const file of Object.keys(cache)) recordModule(file);
@@ -69,7 +82,8 @@ function recordModules(from: string): void {
     session.post('Debugger.enable');
     session.post('Debugger.setSkipAllPauses', { skip: true });
   } catch {
-    // This runtime has no inspector. The cache and the files that celeriac loads itself are still recorded.
+    // This runtime has no inspector. Modules in `require.cache`, and files that celeriac loads itself, are still
+    // recorded.
   }
 }
 

@@ -12,18 +12,23 @@ import { signalNumber } from './process-signals.ts';
 
 type Listener = ((...args: unknown[]) => unknown) & { listener?: unknown };
 
-/** Maximum time for the deferred handlers. */
+/** Maximum time to wait for the app's own signal handlers, which run after celeriac has shut down. */
 const HANDLERS_TIMEOUT_MS = 5_000;
-/** Minimum time for a handler that returns no promise, because it may still be using a connection that is open. */
+/**
+ * Minimum time to wait after calling a signal handler that returns no promise. It may still be working on an already
+ * open connection, which cannot be detected.
+ */
 const HANDLER_GRACE_MS = 1_000;
 const POLL_MS = 20;
 
 const emitter: NodeJS.EventEmitter = process;
 /** celeriac's own listeners, which are never deferred. */
 const own = new Map<Listener, NodeJS.Signals>();
-/** Maps each placeholder to the listener that it replaces. */
+/**
+ * Maps each placeholder, a listener that only notes that the signal arrived, to the app's listener that it replaces.
+ */
 const replaced = new WeakMap<Listener, Listener>();
-/** The signals that have arrived while their handlers were deferred. */
+/** The signals that have arrived while the app's handlers for them were being postponed until after shutdown. */
 const received = new Set<NodeJS.Signals>();
 let deferredSignals: readonly NodeJS.Signals[] = [];
 let onDeferred: (signal: NodeJS.Signals) => void = () => undefined;
@@ -32,7 +37,8 @@ let running: Promise<void> | undefined;
 
 /** Adds one of celeriac's own signal listeners. Returns a function that removes it. */
 export function onSignal(signal: NodeJS.Signals, handle: () => void): () => void {
-  // A deferred handler may raise its signal again, which is not a request for a more forceful shutdown.
+  // Ignore signals once the app's postponed handlers are running. They may raise their signal again, which must not
+  // count as the user asking for a more forceful shutdown.
   const listener = (): void => (running === undefined ? handle() : undefined);
   own.set(listener, signal);
   emitter.on(signal, listener);
@@ -43,7 +49,8 @@ export function onSignal(signal: NodeJS.Signals, handle: () => void): () => void
 }
 
 /**
- * Defers the present and future foreign handlers of these signals.
+ * Postpones the handlers that the app and its libraries have added, or will add, for these signals until
+ * `runDeferredHandlers` is called.
  *
  * @param report - called once for each signal that arrives and has such handlers.
  */
@@ -54,7 +61,10 @@ export function deferSignalHandlers(signals: readonly NodeJS.Signals[], report: 
   for (const signal of signals) scheduleUpdate(signal);
 }
 
-/** Stops deferring, so that the next signal reaches the foreign handlers. Returns the signals that they have missed. */
+/**
+ * Reinstalls the app's own signal handlers, so that the next signal reaches them directly. Returns the signals that
+ * arrived while they were postponed.
+ */
 export function restoreSignalHandlers(): NodeJS.Signals[] {
   emitter.off('newListener', scheduleUpdate).off('removeListener', scheduleUpdate);
   for (const signal of deferredSignals) setListeners(signal, listenersOf(signal).map(originalOf));
@@ -67,13 +77,14 @@ export interface RunOptions {
   readonly exitCode: number;
   /** Reports a handler that fails or hangs. */
   readonly warn: (message: string) => void;
-  /** A signal to handle although it has not reached this process. */
+  /** A signal whose handlers run even if this process has not received it. */
   readonly signal?: NodeJS.Signals | undefined;
 }
 
 /**
- * Runs the deferred handlers of the signals that have arrived, once. Never rejects, and resolves within
- * HANDLERS_TIMEOUT_MS. Flush all output first, because a handler may exit the process.
+ * Runs the app's signal handlers that were postponed until after shutdown, for the signals that have arrived. Repeated
+ * calls share one run. Never rejects, and resolves within HANDLERS_TIMEOUT_MS. Flush all output first, because a
+ * handler may exit the process.
  */
 export function runDeferredHandlers(options: RunOptions): Promise<void> {
   if (options.signal !== undefined) received.add(options.signal);
@@ -118,7 +129,10 @@ async function run(signals: readonly NodeJS.Signals[], { exitCode, warn }: RunOp
   }
 }
 
-/** Updates the listeners in a microtask: after the listener has been added, and before any signal can be delivered. */
+/**
+ * Called when a listener is added to or removed from `process`. Runs `update` in a microtask, because `newListener`
+ * fires before the listener is added. No signal can be delivered in between.
+ */
 function scheduleUpdate(event: unknown): void {
   if (isUpdateScheduled || !deferredSignals.includes(event as NodeJS.Signals)) return;
   isUpdateScheduled = true;
@@ -128,7 +142,10 @@ function scheduleUpdate(event: unknown): void {
   });
 }
 
-/** Replaces the signal's new foreign listeners, and adds celeriac's own again after a `removeAllListeners`. */
+/**
+ * Replaces the listeners that the app has newly added for the signal with placeholders that only note its arrival. Also
+ * adds celeriac's own listeners again if the app called `removeAllListeners`.
+ */
 function update(signal: NodeJS.Signals): void {
   const listeners = listenersOf(signal);
   const missing = [...own.keys()].filter((listener) => own.get(listener) === signal && !listeners.includes(listener));
@@ -137,8 +154,9 @@ function update(signal: NodeJS.Signals): void {
 }
 
 /**
- * Returns true for a listener of the app that is not deferred yet. A listener that `process.listeners` hides belongs to
- * a launcher: the `tsx` command kills the process unless its hidden listener confirms the signal immediately.
+ * Returns true for a signal listener of the app that has not been replaced with a placeholder yet. A listener that is
+ * missing from `process.listeners()` is left alone: the `tsx` command installs such a hidden one, and kills the process
+ * unless it confirms the signal immediately.
  */
 function isForeign(signal: NodeJS.Signals, listener: Listener): boolean {
   if (own.has(listener) || replaced.has(listener)) return false;

@@ -16,8 +16,8 @@ export function nearestName(name: string, known: Iterable<string>): string | nul
 }
 
 /**
- * Like {@link nearestName}, but also finds an option of which the name has a word too many or too few, such as
- * `cacheResult` for `cache`, or `retries` for `maxRetries`. Returns null if several options fit equally well.
+ * Like {@link nearestName}, but also matches a name that has extra or missing words: `cacheResult` suggests `cache`,
+ * and `retries` suggests `maxRetries`. Such a match is used only if exactly one option fits best.
  */
 export function nearestOption(name: string, known: readonly string[]): string | null {
   const given = wordsOf(name);

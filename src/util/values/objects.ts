@@ -18,8 +18,8 @@ export function isObjectNotArray(value: unknown): value is Record<string, unknow
 }
 
 /**
- * Converts a single value or an array to a new array. Null and undefined become an empty array. Counterpart: Celery's
- * maybe_list.
+ * Converts a single value or an array to a new array. Null and undefined become an empty array. Counterpart: maybe_list
+ * of kombu/utils/functional.py.
  */
 export function listOf(value: unknown): unknown[] {
   if (value === undefined || value === null) return [];
