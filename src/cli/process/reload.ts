@@ -11,13 +11,15 @@ import { envFileReloader } from '../../config/env-file.ts';
 import { ConfigError } from '../../errors.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { JOURNAL_VARIABLE } from '../../util/system/loaded-files.ts';
+import { STOP_SIGNALS } from '../../util/system/process-signals.ts';
+import { deferSignalHandlers, onSignal } from '../../util/system/signal-handlers.ts';
 import { EX_FAILURE, EX_OK } from '../base/exit-codes.ts';
 import { print, warn } from '../base/printing.ts';
 import { removeEarlyStop } from './early-stop.ts';
 import { FollowedFiles } from './followed-files.ts';
 import { READY } from './reload-child.ts';
 import { respawn } from './respawn.ts';
-import { REPEATED_WITHIN_MS } from './signalled.ts';
+import { REPEATED_WITHIN_MS, runAppHandlers } from './signalled.ts';
 
 export interface Service {
   readonly name: string;
@@ -48,7 +50,9 @@ const POLL_INTERVAL_MS = 200;
 export async function runReloading(options: ReloadOptions): Promise<number> {
   const folder = mkdtempSync(join(tmpdir(), 'celeriac-reload-'));
   process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
-  return new Reloader(options, join(folder, 'journal')).run();
+  const exitCode = await new Reloader(options, join(folder, 'journal')).run();
+  await runAppHandlers(exitCode);
+  return exitCode;
 }
 
 class Reloader {
@@ -69,9 +73,11 @@ class Reloader {
   }
 
   async run(): Promise<number> {
-    for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT'] as const) process.on(signal, () => this.#exit(signal));
-    process.on('SIGHUP', () => (this.#hasHangup = true));
+    for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT'] as const) onSignal(signal, () => this.#exit(signal));
+    onSignal('SIGHUP', () => (this.#hasHangup = true));
     removeEarlyStop();
+    // This process does not load the app, but `node --import` may have loaded libraries. The services log the deferral.
+    deferSignalHandlers(STOP_SIGNALS, () => undefined);
     // `.env` is followed even without `--env-file`, because many apps read it themselves.
     const settingsFiles = ['package.json', this.#options.envFile ?? '.env'].map((file) => resolve(file));
     while (!this.#isExiting) {

@@ -50,12 +50,13 @@ interface Setup {
   readonly early?: string;
   readonly late?: readonly string[];
   readonly flags?: readonly string[];
+  readonly nodeFlags?: readonly string[];
 }
 
 /** Starts a worker with one running task. `pid` is the process in which the task runs. */
-async function busyWorker({ pool = 'async', early = '', late = [], flags = [] }: Setup = {}) {
+async function busyWorker({ pool = 'async', early = '', late = [], flags = [], nodeFlags = [] }: Setup = {}) {
   const args = ['worker', '-l', 'info', '--without-mingle', '-P', pool, '-c', pool === 'async' ? '2' : '1', ...flags];
-  const worker = await start([...command, ...args], early, / ready\./u);
+  const worker = await start([...nodeFlags, ...command, ...args], early, / ready\./u);
   const gate = closedGate();
   const result = await app.sendTask('gated', { args: [gate.path, late] });
   const pidOfTask = (): number => Number(readFileSync(`${gate.path}.begun`, 'utf8'));
@@ -87,6 +88,17 @@ test("handlers that a task adds wait too, even if it removes all others, includi
   gate.open();
   expect(await worker.ended).toBe(0);
   expect(notesOf(worker.pid)).toEqual(['shutting down', 'finished', 'exits SIGTERM']);
+});
+
+test('with --reload, a preloaded handler does not end the supervising process before the worker', async () => {
+  const preload = ['--import', 'data:text/javascript,process.on("SIGTERM", () => process.exit(0))'];
+  const { worker, gate, result, logged } = await busyWorker({ nodeFlags: preload, flags: ['--reload'] });
+  await worker.kill('SIGTERM');
+  await logged('Warm shutdown');
+  expect(worker.child.exitCode).toBeNull();
+  gate.open();
+  expect(await worker.ended).toBe(0);
+  expect(await result.state()).toBe('SUCCESS');
 });
 
 test('handlers that hang or throw are reported, and stop neither the others nor the exit', async () => {
