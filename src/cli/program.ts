@@ -16,9 +16,8 @@ import { packageVersion } from '../util/system/package-version.ts';
 import { workerCommand } from './commands/worker.ts';
 
 /**
- * @param args - the command-line arguments, which determine the subcommands to load.
- * @defaultValue none, which loads
- * all subcommands
+ * @param args - the command-line arguments, which determine the subcommands to load. Default: none, which loads all
+ * subcommands.
  */
 export async function createProgram(args: readonly string[] = []): Promise<Command> {
   const program = new Command('celeriac')

@@ -69,8 +69,7 @@ export function addCrash(before: Crashes | null, process: string, suspects: numb
 
 /**
  * Marks a message as redelivered, like `markRedelivered`, and optionally updates its crash record.
- * @param crashes - the new crash record.
- * @defaultValue the existing record
+ * @param crashes - the new crash record. Default: the existing record.
  */
 export function markReturned(raw: string, crashes?: Crashes): string {
   const marked = markRedelivered(raw);

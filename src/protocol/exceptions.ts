@@ -29,9 +29,8 @@ export class PythonError extends Error {
   readonly excModule: string | null;
 
   /**
-   * @param options.module the Python module that defines the class.
-   * @defaultValue `builtins` for Python's built-in
-   * exceptions
+   * @param options.module the Python module that defines the class. Default: `builtins` for Python's built-in
+   * exceptions.
    */
   constructor(
     excType: string,
@@ -160,8 +159,7 @@ export class ErrorRegistry {
 /**
  * Converts any value that a task threw to Celery's exception format. Each argument that is an error or cannot be
  * serialized is replaced by its Python repr.
- * @param encode serializes one argument, and throws if it cannot.
- * @defaultValue kombu's JSON
+ * @param encode serializes one argument, and throws if it cannot. Default: kombu's JSON.
  */
 export function toWireException(thrown: unknown, encode: (value: unknown) => unknown = dumps): WireException {
   const { excType, excModule, excArgs } = identifyError(thrown);

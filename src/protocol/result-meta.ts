@@ -96,10 +96,8 @@ const META_KEYS: ReadonlySet<string> = new Set([
 
 /**
  * Serializes a task state to the string or bytes that the backend stores and publishes.
- * @param serializer the setting `result_serializer`.
- * @defaultValue json
- * @param nowMs the current time in Unix milliseconds, used for `date_done`.
- * @defaultValue now
+ * @param serializer the setting `result_serializer`. Default: json.
+ * @param nowMs the current time in Unix milliseconds, used for `date_done`. Default: now.
  * @throws EncodeError if the result cannot be serialized.
  */
 export function encodeMeta(record: ResultRecord, serializer = 'json', nowMs = Date.now()): string | Buffer {

@@ -66,9 +66,8 @@ export function pythonObjectsIn(value: unknown): string[] {
 /**
  * Runs describe_app.py and returns its description of the Celery app.
  *
- * @param python - the Python interpreter.
- * @defaultValue the interpreter of the active virtual environment, of `.venv`,
- * or on the PATH
+ * @param python - the Python interpreter. Default: the interpreter of the active virtual environment, of `.venv`, or on
+ * the PATH.
  * @throws CommandError with Python's error output if the app cannot be imported.
  */
 export function inspectPythonApp(app: string, python = defaultPython()): PythonApp {

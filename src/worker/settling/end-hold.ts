@@ -7,8 +7,7 @@ import type { SettlementPorts } from './ports.ts';
  * Acknowledges, drops or requeues a late-ack message. Does nothing if the message is already acknowledged. `drop`
  * rejects it without a requeue, which on Redis is the same as an ack.
  *
- * @param crashes - the updated crash record for a requeued message.
- * @defaultValue the record is unchanged
+ * @param crashes - the updated crash record for a requeued message. Default: the record is unchanged.
  */
 export async function endHold(
   request: Request,
