@@ -20,7 +20,8 @@ const NO_SECRET = /key_?prefix|routing_?key|unacked_|keyfile|keepalive|pass(?:es
  */
 export function maskUrl(text: string): string {
   if (!text.includes('://')) return text;
-  return text.split(';').map(maskOne).join(';');
+  // Split only before a scheme, because a password may contain an unencoded `;`.
+  return text.split(/;(?=\s*[\w+.-]+:\/\/)/u).map(maskOne).join(';');
 }
 
 function maskOne(url: string): string {

@@ -7,6 +7,7 @@ test.each([
   ['redis://u:p/w@h', 'redis://u:**@h'],
   ['redis://u:p@w@h', 'redis://u:**@h'],
   ['redis://u:p?w@h/1', 'redis://**@h/1'],
+  ['postgres://u:pa;ss@h/db', 'postgres://u:**@h/db'],
   ['redis://u@h/1', 'redis://u@h/1'],
   ['redis://h:6379/1', 'redis://h:6379/1'],
   ['redis://h?password=x&db=1', 'redis://h?password=**&db=1'],
