@@ -54,13 +54,13 @@ function expectLoaded(name: string, wanted: string[]): void {
   expect([...loaded].filter((found) => !allowed.has(found))).toEqual([]);
 }
 
-test("import 'celeriac' loads only ioredis", () => {
+test("import 'celeriac' loads only ioredis and uuid", () => {
   const program = `const { Celeriac } = await import(${index});
     new Celeriac('shop', { brokerUrl: 'redis://localhost' }).task('add', (first, second) => first + second).s(1, 2);`;
   execFileSync(process.execPath, ['--input-type=module', '--eval', program], {
     env: { ...process.env, ...environment('client') },
   });
-  expectLoaded('client', ['ioredis']);
+  expectLoaded('client', ['ioredis', 'uuid']);
 });
 
 test('a plain worker loads only commander, ioredis, uuid and winston', async () => {

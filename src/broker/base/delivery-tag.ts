@@ -2,24 +2,9 @@
  * Celery's messages do not record when they were sent. celeriac therefore uses version 7 UUIDs, which start with a
  * timestamp, as delivery tags. kombu accepts any unique string as a tag.
  */
-import { randomUUID } from 'node:crypto';
+import { v7 as uuidv7 } from 'uuid';
 
-let prefixMs = 0;
-let prefix = '';
-
-/**
- * Returns a version 7 UUID. Node 20 cannot generate one, so this overwrites the first 48 bits of a version 4 UUID with
- * the time.
- */
-export function newDeliveryTag(): string {
-  const now = Date.now();
-  if (now !== prefixMs) {
-    const hex = now.toString(16).padStart(12, '0');
-    prefix = `${hex.slice(0, 8)}-${hex.slice(8)}-7`;
-    prefixMs = now;
-  }
-  return prefix + randomUUID().slice(prefix.length);
-}
+export const newDeliveryTag = (): string => uuidv7();
 
 /**
  * Returns the send time in a delivery tag, in Unix milliseconds by the sender's clock. Returns null if the tag has no
