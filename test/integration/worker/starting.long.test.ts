@@ -71,9 +71,9 @@ async function start(
 
 const isAboutJob = (command: readonly string[]): boolean => command.some((word) => word.includes('celeriac:job'));
 
-async function expectPutBack(): Promise<void> {
+async function expectPutBack(warnings: readonly string[] = []): Promise<void> {
   expect([await redis.command('LLEN', 'celery'), await redis.command('HLEN', 'unacked')]).toEqual([1, 0]);
-  expect(lines.filter((line) => /^(WARNING|ERROR|CRITICAL)/u.test(line))).toEqual([]);
+  expect(lines.filter((line) => /^(WARNING|ERROR|CRITICAL)/u.test(line))).toEqual(warnings);
 }
 
 test.each(['warm', 'cold'] as const)('a %s stop puts a job back whose result backend does not answer', async (mode) => {
@@ -183,5 +183,7 @@ test('of two with one id each is listed, told to end and put back', async () => 
   expect(active).toMatchObject({ 'test@h': [{ id: 'same', args: ['long'] }] });
   await worker.stop('cold');
   await until('the first to hear of it', () => ran.includes('told to end'));
-  await expectPutBack();
+  await expectPutBack([
+    'WARNING Task tasks.named[same] is still running as the worker exits; it is not acknowledged yet',
+  ]);
 });
