@@ -13,11 +13,6 @@ import { generate, sourcePlugins } from './bundle.mjs';
 /** Dependencies that are published only as ES modules. jest cannot require them, so its file has a copy. */
 const ESM_ONLY = ['uuid'];
 const FOR_JEST = 'jest.cjs';
-/**
- * Entries that import an optional peer have a file of their own, so that the others load without the peer.
- * @type {Readonly<Record<string, string>>}
- */
-const FOR_JEST_ALONE = { './sentry': 'sentry/jest.cjs' };
 const ALL_ENTRIES = '\0entries';
 
 /** The entries that can be required, with their files relative to dist. */
@@ -33,7 +28,6 @@ function requirableEntries() {
             module: inDist(module),
             wrapper: inDist(require.default),
             types: inDist(require.types),
-            forJest: FOR_JEST_ALONE[name] ?? FOR_JEST,
           },
         ],
   );
@@ -44,7 +38,7 @@ function requirableEntries() {
  * @returns {import('./bundle.mjs').Output[]}
  */
 export function commonJsEntries(modules) {
-  return requirableEntries().flatMap(({ name, module, wrapper, types, forJest }) => {
+  return requirableEntries().flatMap(({ name, module, wrapper, types }) => {
     const pathTo = (/** @type {string} */ file) =>
       posix.relative(posix.dirname(module), file).replace(/^(?!\.)/u, './');
     const names = modules.find(({ fileName }) => fileName === module)?.exports?.filter((key) => key !== 'default');
@@ -52,20 +46,13 @@ export function commonJsEntries(modules) {
     const declaration = `// @ts-ignore -- an ES module, which Node.js requires like any other\nexport * from '${pathTo(module)}';\n`;
     return [
       { fileName: types, code: declaration },
-      { fileName: wrapper, code: wrapperOf(pathTo(module), pathTo(forJest), name, names) },
+      { fileName: wrapper, code: wrapperOf(pathTo(module), pathTo(FOR_JEST), name, names) },
     ];
   });
 }
 
-export async function bundleForJest() {
-  const files = [FOR_JEST, ...Object.values(FOR_JEST_ALONE)];
-  return (await Promise.all(files.map(fileForJest))).flat();
-}
-
-/** @param {string} file */
-function fileForJest(file) {
+export function bundleForJest() {
   const code = requirableEntries()
-    .filter(({ forJest }) => forJest === file)
     .map(
       ({ name, module }) =>
         `export * as '${name}' from ${JSON.stringify(inRoot('src', module.replace(/js$/u, 'ts')))};`,
@@ -81,10 +68,10 @@ function fileForJest(file) {
     { input: ALL_ENTRIES, plugins: [entries, ...sourcePlugins(ESM_ONLY)] },
     {
       format: 'cjs',
-      entryFileNames: file,
+      entryFileNames: FOR_JEST,
       codeSplitting: false,
       minify: { compress: false, mangle: false, codegen: true },
-      postBanner: file === FOR_JEST ? `/*! Contains ${ESM_ONLY.join(' and ')}: see LICENSES.txt */` : '',
+      postBanner: `/*! Contains ${ESM_ONLY.join(' and ')}: see LICENSES.txt */`,
     },
   );
 }

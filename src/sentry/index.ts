@@ -1,6 +1,8 @@
 /** `celeriac/sentry` is the equivalent of the CeleryIntegration in Sentry's Python SDK. See docs/run/tracing.md. */
 import { registeredInstruments } from '../tasks/tracing/instrument.ts';
-import { SentryInstrument, type CeleryIntegrationOptions } from './instrument.ts';
+import { findSentry } from '../tasks/tracing/sentry-sdk.ts';
+import { DeferredInstrument } from './deferred.ts';
+import { SentryInstrument, TRACE, type CeleryIntegrationOptions } from './instrument.ts';
 
 export type { CeleryIntegrationOptions };
 
@@ -9,8 +11,16 @@ export function celeryIntegration(options: CeleryIntegrationOptions = {}): { nam
   return {
     name: 'Celery',
     setup: () => {
-      const instrument = new SentryInstrument(options);
-      registeredInstruments.set(instrument.header, instrument);
+      registeredInstruments.set(TRACE, new DeferredInstrument(TRACE, () => createInstrument(options)));
     },
   };
+}
+
+async function createInstrument(options: CeleryIntegrationOptions): Promise<SentryInstrument | undefined> {
+  const sdk = await findSentry();
+  if (sdk !== undefined) return new SentryInstrument(sdk, options);
+  process.emitWarning(
+    'celeriac/sentry found no initialized @sentry/node, so tasks are not reported to Sentry. Install the version that calls Sentry.init in the project of your app, and keep it out of bundles.',
+  );
+  return undefined;
 }

@@ -2,11 +2,12 @@
  * Reports the scopes, spans and errors of tasks to Sentry. Headers, tags and span attributes use the same names as
  * Python's SDK, so that tasks in both languages look the same. Counterpart: sentry_sdk/integrations/celery, 3.1.0.
  */
-import * as Sentry from '@sentry/node';
 import type { Config } from '../config/config.ts';
 import { describeError } from '../tasks/outcome/failure.ts';
 import type { TaskContext } from '../tasks/context/context.ts';
 import type { DueEntry, Headers, Instrument, RunEnd, Settled } from '../tasks/tracing/instrument.ts';
+import type { SentrySdk } from '../tasks/tracing/sentry-sdk.ts';
+import { markAsDistinct, unreported } from './duplicates.ts';
 import { Monitors, type MonitorOptions } from './monitors.ts';
 
 export interface CeleryIntegrationOptions extends MonitorOptions {
@@ -14,7 +15,7 @@ export interface CeleryIntegrationOptions extends MonitorOptions {
   readonly propagateTraces?: boolean;
 }
 
-const TRACE = 'sentry-trace';
+export const TRACE = 'sentry-trace';
 /** Header with the time when the task was sent, in Unix seconds. */
 const ENQUEUED = 'sentry-task-enqueued-time';
 /** Header that overrides `propagateTraces` for one call. It is removed before the message is sent. */
@@ -30,30 +31,32 @@ const GROUPED_BY_TASK = new Set(['SoftTimeLimitExceeded', 'TimeLimitExceeded', '
 
 export class SentryInstrument implements Instrument {
   readonly header = TRACE;
+  readonly #sdk: SentrySdk;
   readonly #propagates: boolean;
   readonly #monitors: Monitors;
 
-  constructor(options: CeleryIntegrationOptions) {
+  constructor(sdk: SentrySdk, options: CeleryIntegrationOptions) {
+    this.#sdk = sdk;
     this.#propagates = options.propagateTraces ?? true;
-    this.#monitors = new Monitors(options);
+    this.#monitors = new Monitors(sdk, options);
   }
 
   run(task: TaskContext, run: () => Promise<RunEnd>): Promise<RunEnd> {
     const { headers, isEager } = task.request;
     const options = { name: task.name, op: 'queue.process', attributes: attributesOf(task) };
     const inSpan = (): Promise<RunEnd> =>
-      Sentry.startSpan(options, async (span) => {
+      this.#sdk.startSpan(options, async (span) => {
         const end = await run();
         const { outcome, error } = end;
         const hasFailed = outcome.kind === 'failure' || outcome.kind === 'timeout';
         span.setStatus({ code: hasFailed ? STATUS.error : STATUS.ok });
-        if (hasFailed && !(outcome.kind === 'failure' && outcome.isExpected)) capture(task, error);
+        if (hasFailed && !(outcome.kind === 'failure' && outcome.isExpected)) this.#capture(task, error);
         // `settled` is never called for an eager run, so close the monitor's check-in here.
         if (isEager && (hasFailed || outcome.kind === 'success')) this.#monitors.finish(headers, !hasFailed);
         return end;
       });
     // An eager run stays in its caller's trace.
-    return inScopeOf(task, () => (isEager ? inSpan() : continueTrace(headers, inSpan)));
+    return this.#inScopeOf(task, () => (isEager ? inSpan() : this.#continueTrace(headers, inSpan)));
   }
 
   send<Result>(headers: Headers, queue: string, publish: () => Promise<Result>): Promise<Result> {
@@ -65,7 +68,7 @@ export class SentryInstrument implements Instrument {
       headers[ENQUEUED] = Date.now() / 1000;
       return publish();
     };
-    if (Sentry.getActiveSpan() === undefined) return injectAndPublish();
+    if (this.#sdk.getActiveSpan() === undefined) return injectAndPublish();
     const attributes = {
       'sentry.origin': ORIGIN,
       'messaging.system': 'redis',
@@ -73,11 +76,11 @@ export class SentryInstrument implements Instrument {
       'messaging.message.id': String(headers['id']),
       'messaging.message.retry.count': Number(headers['retries'] ?? 0),
     };
-    return Sentry.startSpan({ name: String(headers['task']), op: 'queue.publish', attributes }, injectAndPublish);
+    return this.#sdk.startSpan({ name: String(headers['task']), op: 'queue.publish', attributes }, injectAndPublish);
   }
 
   inject(headers: Headers): void {
-    const { [TRACE]: trace, baggage = '' } = Sentry.getTraceData();
+    const { [TRACE]: trace, baggage = '' } = this.#sdk.getTraceData();
     if (trace === undefined) return;
     headers[TRACE] = trace;
     const otherBaggage = (stringHeader(headers['baggage']) ?? '')
@@ -88,10 +91,10 @@ export class SentryInstrument implements Instrument {
   }
 
   resume<Result>(headers: Readonly<Headers>, work: () => Promise<Result>): Promise<Result> {
-    return Sentry.withIsolationScope(() =>
-      continueTrace(headers, () => {
+    return this.#sdk.withIsolationScope(() =>
+      this.#continueTrace(headers, () => {
         // Without an active span, Sentry would invent the id of a parent for the messages that `work` sends.
-        const scope = Sentry.getCurrentScope();
+        const scope = this.#sdk.getCurrentScope();
         const context = scope.getPropagationContext();
         if (context.parentSpanId !== undefined)
           scope.setPropagationContext({ ...context, propagationSpanId: context.parentSpanId });
@@ -101,45 +104,49 @@ export class SentryInstrument implements Instrument {
   }
 
   settled(task: TaskContext, { status, error }: Settled): void {
-    if (error !== undefined) inScopeOf(task, () => capture(task, error));
+    if (error !== undefined) this.#inScopeOf(task, () => this.#capture(task, error));
     if (status !== 'other') this.#monitors.finish(task.request.headers, status === 'succeeded');
   }
 
   due<Result>(entry: DueEntry, send: (headers: Headers) => Promise<Result>): Promise<Result> {
-    return Sentry.startNewTrace(() => this.#monitors.start(entry, send));
+    return this.#sdk.startNewTrace(() => this.#monitors.start(entry, send));
   }
-}
 
-/** Calls `work` in a new Sentry isolation scope that is tagged with the task's name and id. */
-function inScopeOf<Result>(task: TaskContext, work: () => Result): Result {
-  return Sentry.withIsolationScope((scope) => {
-    const { id, args, kwargs, isEager } = task.request;
-    if (!isEager) scope.clearBreadcrumbs();
-    scope.setTransactionName(task.name);
-    scope.setTag('celery_task_id', id);
-    scope.setExtra('celery-job', { task_name: task.name, ...(showsArguments(task) ? { args, kwargs } : {}) });
-    return work();
-  });
-}
+  /** Calls `work` in a new Sentry isolation scope that is tagged with the task's name and id. */
+  #inScopeOf<Result>(task: TaskContext, work: () => Result): Result {
+    return this.#sdk.withIsolationScope((scope) => {
+      const { id, args, kwargs, isEager } = task.request;
+      if (!isEager) scope.clearBreadcrumbs();
+      markAsDistinct(scope);
+      scope.setTransactionName(task.name);
+      scope.setTag('celery_task_id', id);
+      scope.setExtra('celery-job', { task_name: task.name, ...(this.#showsArguments(task) ? { args, kwargs } : {}) });
+      return work();
+    });
+  }
 
-function showsArguments(task: TaskContext): boolean {
-  if ((task.app as { readonly config: Config }).config.celeriacHideArguments) return false;
-  return Sentry.getClient()?.getOptions().dataCollection?.queues !== false;
-}
+  #showsArguments(task: TaskContext): boolean {
+    if ((task.app as { readonly config: Config }).config.celeriacHideArguments) return false;
+    return this.#sdk.getClient()?.getOptions().dataCollection?.queues !== false;
+  }
 
-function continueTrace<Result>(headers: Readonly<Headers>, work: () => Result): Result {
-  return Sentry.continueTrace(
-    { sentryTrace: stringHeader(headers[TRACE]), baggage: stringHeader(headers['baggage']) },
-    work,
-  );
-}
+  #continueTrace<Result>(headers: Readonly<Headers>, work: () => Result): Result {
+    return this.#sdk.continueTrace(
+      { sentryTrace: stringHeader(headers[TRACE]), baggage: stringHeader(headers['baggage']) },
+      work,
+    );
+  }
 
-function capture(task: TaskContext, error: unknown): void {
-  const { excType } = describeError(error);
-  Sentry.captureException(error, {
-    mechanism: { type: 'celery', handled: false },
-    captureContext: GROUPED_BY_TASK.has(excType) ? { fingerprint: ['celery', excType, task.name] } : {},
-  });
+  #capture(task: TaskContext, error: unknown): void {
+    const { excType } = describeError(error);
+    // The handler may have replaced the scope's fingerprint, and the first mark with it.
+    markAsDistinct(this.#sdk.getIsolationScope());
+    // The error of an eager run also reaches its caller, which must not report it a second time.
+    this.#sdk.captureException(task.request.isEager ? error : unreported(error), {
+      mechanism: { type: 'celery', handled: false },
+      captureContext: GROUPED_BY_TASK.has(excType) ? { fingerprint: ['celery', excType, task.name] } : {},
+    });
+  }
 }
 
 function attributesOf({ request }: TaskContext): Record<string, string | number> {

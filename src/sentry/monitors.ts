@@ -3,8 +3,8 @@
  * closes it. Either side may be a Python process, so the headers use Python's format. Counterpart:
  * sentry_sdk/integrations/celery/beat.py, 3.1.0.
  */
-import * as Sentry from '@sentry/node';
 import type { DueEntry, Headers } from '../tasks/tracing/instrument.ts';
+import type { SentrySdk } from '../tasks/tracing/sentry-sdk.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
 export interface MonitorOptions {
@@ -17,7 +17,7 @@ export interface MonitorOptions {
   readonly excludeBeatTasks?: readonly (string | RegExp)[];
 }
 
-type MonitorConfig = NonNullable<Parameters<typeof Sentry.captureCheckIn>[1]>;
+type MonitorConfig = NonNullable<Parameters<SentrySdk['captureCheckIn']>[1]>;
 
 const SLUG = 'sentry-monitor-slug';
 const CONFIG = 'sentry-monitor-config';
@@ -33,6 +33,7 @@ const UNITS = [
 ] as const;
 
 export class Monitors {
+  readonly #sdk: SentrySdk;
   readonly #options: MonitorOptions;
   /**
    * Open check-in ids by entry name, for messages that are not sent yet. Beat retries every second and reuses the
@@ -40,7 +41,8 @@ export class Monitors {
    */
   readonly #unsent = new Map<string, string>();
 
-  constructor(options: MonitorOptions) {
+  constructor(sdk: SentrySdk, options: MonitorOptions) {
+    this.#sdk = sdk;
     this.#options = options;
   }
 
@@ -50,7 +52,7 @@ export class Monitors {
     const schedule = this.#isMonitored(name) ? scheduleOf(entry) : undefined;
     if (schedule === undefined) return send({});
     const config = { schedule, timezone: entry.timezone };
-    const id = this.#unsent.get(name) ?? Sentry.captureCheckIn({ monitorSlug: name, status: 'in_progress' }, config);
+    const id = this.#unsent.get(name) ?? this.#sdk.captureCheckIn({ monitorSlug: name, status: 'in_progress' }, config);
     this.#unsent.set(name, id);
     const sent = await send({ [SLUG]: name, [CONFIG]: config, [CHECK_IN]: id, [STARTED]: String(Date.now() / 1000) });
     this.#unsent.delete(name);
@@ -62,7 +64,7 @@ export class Monitors {
     const { [SLUG]: monitorSlug, [CHECK_IN]: checkInId, [CONFIG]: config, [STARTED]: started } = headers;
     if (typeof monitorSlug !== 'string' || typeof checkInId !== 'string') return;
     const duration = Date.now() / 1000 - Number(started ?? NaN);
-    Sentry.captureCheckIn(
+    this.#sdk.captureCheckIn(
       { monitorSlug, checkInId, status: hasSucceeded ? 'ok' : 'error', ...(duration >= 0 ? { duration } : {}) },
       isObjectNotArray(config) && 'schedule' in config ? (config as unknown as MonitorConfig) : undefined,
     );

@@ -10,6 +10,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { rejectUtf16 } from '../config/read-text.ts';
 import { ConfigError } from '../errors.ts';
 import { recordFile, recordFolder } from '../util/system/loaded-files.ts';
+import { addAppModule, importTarget } from '../util/system/shared-packages.ts';
 import { canImport, isTypeScript, prepareImport, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
 
 /** Identifies app objects (`[appMark] = true`), including those created by another copy of celeriac. */
@@ -242,21 +243,10 @@ async function resolveWith(name: string, cwd: string): Promise<string | null> {
     const text = await readFile(join(packageDir, 'package.json'), 'utf8').catch(() => null);
     if (text === null) continue;
     const exports = property(JSON.parse(text), 'exports');
-    const target = forImport(subPath === '' ? (property(exports, '.') ?? exports) : property(exports, `.${subPath}`));
+    const target = importTarget(
+      subPath === '' ? (property(exports, '.') ?? exports) : property(exports, `.${subPath}`),
+    );
     return target === null ? null : join(packageDir, target);
-  }
-  return null;
-}
-
-/** Returns the file that a conditional export selects for `import` in Node.js. */
-function forImport(target: unknown): string | null {
-  if (typeof target === 'string') return target;
-  if (typeof target !== 'object' || target === null) return null;
-  for (const [condition, value] of Object.entries(target)) {
-    if (['import', 'node', 'module-sync', 'default'].includes(condition)) {
-      const found = forImport(value);
-      if (found !== null) return found;
-    }
   }
   return null;
 }
@@ -281,6 +271,7 @@ async function importFile(file: string): Promise<Record<string, unknown>> {
   let namespace: Record<string, unknown>;
   recordFile(file);
   try {
+    addAppModule(file);
     await prepareImport(file);
     namespace = (await import(pathToFileURL(file).href)) as Record<string, unknown>;
   } catch (cause) {

@@ -8,6 +8,7 @@ import { brotliDecompressSync, gunzipSync } from 'node:zlib';
 export interface SentryError {
   readonly exception: { readonly values: readonly { readonly type: string; readonly value: string }[] };
   readonly contexts: { readonly trace: { readonly trace_id: string } };
+  readonly fingerprint?: readonly string[];
   readonly user?: { readonly id?: string };
   readonly tags?: Readonly<Record<string, string>>;
   readonly extra?: Readonly<Record<string, unknown>>;

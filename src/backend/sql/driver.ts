@@ -1,6 +1,6 @@
 /** The interface that celeriac needs from a database driver, and a loader for the optional driver packages. */
-import { join } from 'node:path';
 import { ConfigError } from '../../errors.ts';
+import { requireShared } from '../../util/system/shared-packages.ts';
 import type { Name, SqlSyntax, Statement, Value } from './statement.ts';
 
 /** A result row. Timestamps are strings, and binary columns are Buffers. */
@@ -64,23 +64,13 @@ export function fieldOf(error: unknown, name: string): unknown {
 }
 
 /**
- * Loads a driver package. It is resolved relative to celeriac first, and then relative to the working directory in case
- * celeriac is installed elsewhere. The name is not a literal, so bundlers do not try to resolve the optional package.
+ * Loads a driver package, preferably the project's own copy.
  *
  * @throws ConfigError with the install command if the package is missing
  */
 export function loadPackage(name: string, database: string): unknown {
-  const { createRequire } = process.getBuiltinModule('module');
-  // Each base path is evaluated inside the `try`, because a CommonJS bundle has no `import.meta`.
-  for (const basePath of [() => import.meta.url, () => join(process.cwd(), 'package.json')]) {
-    let path: string;
-    try {
-      path = createRequire(basePath()).resolve(name);
-    } catch {
-      continue;
-    }
-    return createRequire(path)(path);
-  }
+  const driver = requireShared(name);
+  if (driver !== undefined) return driver;
   throw new ConfigError(`results in ${database} need the package ${name}: run "npm install ${name}"`);
 }
 

@@ -7,6 +7,7 @@
  * overhead per task is checking that symbol.
  */
 import type * as Api from '@opentelemetry/api';
+import { importShared } from '../../util/system/shared-packages.ts';
 import type { TaskContext } from '../context/context.ts';
 import type { Headers, Instrument, RunEnd } from './instrument.ts';
 
@@ -15,19 +16,38 @@ const NAME = 'celeriac';
 
 let loading: Promise<OpenTelemetry | undefined> | undefined;
 
+function globalTracerProvider(): unknown {
+  return (Reflect.get(globalThis, API_SYMBOL) as { readonly trace?: unknown } | undefined)?.trace;
+}
+
 export function hasOpenTelemetry(): boolean {
-  return (Reflect.get(globalThis, API_SYMBOL) as { readonly trace?: unknown } | undefined)?.trace !== undefined;
+  return globalTracerProvider() !== undefined;
 }
 
 /** Returns the OpenTelemetry instrument, or undefined if the app has not set up OpenTelemetry. */
 export function openTelemetry(): Promise<OpenTelemetry | undefined> | undefined {
-  if (!hasOpenTelemetry()) return undefined;
-  // Import only the API package. It must be installed, because it registered the global symbol.
-  loading ??= import('@opentelemetry/api').then(
-    (api) => new OpenTelemetry(api),
-    () => undefined,
+  return hasOpenTelemetry() ? (loading ??= createInstrument()) : undefined;
+}
+
+async function createInstrument(): Promise<OpenTelemetry | undefined> {
+  const api = await importShared<typeof Api>({
+    name: '@opentelemetry/api',
+    // A copy that is newer than the one that registered the provider ignores it, and records nothing.
+    isInUse: ({ trace }) => trace.getTracerProvider() === globalTracerProvider(),
+    async bundled() {
+      // Bundlers accept a missing package only inside a `try`.
+      try {
+        return await import('@opentelemetry/api');
+      } catch {
+        return undefined;
+      }
+    },
+  });
+  if (api !== undefined) return new OpenTelemetry(api);
+  process.emitWarning(
+    'OpenTelemetry is set up, but celeriac found no @opentelemetry/api that works with it, so tasks have no spans. Install the version that your SDK uses in the project of your app.',
   );
-  return loading;
+  return undefined;
 }
 
 /** Methods that the SDK's providers have in addition to the API's interfaces. */

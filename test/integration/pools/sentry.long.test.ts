@@ -82,6 +82,34 @@ test('a process that is replaced after each task sends its error and its span fi
   expect(spans.map(({ name, status }) => `${name} ${status}`)).toEqual(Array(3).fill('fail error'));
 });
 
+test('equal errors of different runs are all reported, and grouped as they would be', async () => {
+  const worker = await start([]);
+  const calls = [['decline'], ['decline', 'cards'], ['rethrow'], ['complain']] as const;
+  for (const [task, ...args] of calls) for (const user of ['ann', 'bob']) await run(task, user, ...args);
+  expect(await worker.stop()).toBe(0);
+  const seen = sink.errors.map(({ exception, user, fingerprint }) => [
+    exception.values.map(({ type, value }) => `${type}: ${value}`).join(', '),
+    user?.id,
+    fingerprint,
+  ]);
+  const expected = ['ann', 'bob'].flatMap((user) => [
+    ['Error: declined', user, undefined],
+    ['Error: declined', user, ['cards']],
+    ['Error: refused, RangeError: no connection', user, undefined],
+    // The repetition within the run is dropped.
+    ['Error: slow', user, undefined],
+  ]);
+  expect(seen.sort()).toEqual(expected.sort());
+});
+
+test('without an initialized SDK, tasks run and the log has one warning', async () => {
+  const app = join(APP, '..', 'sentry-without-sdk.mjs');
+  const worker = await startWorker({ broker: url }, { app });
+  for (const value of [1, 2]) expect(await (await client.sendTask('echo', { args: [value] })).get()).toBe(value);
+  expect(await worker.stop()).toBe(0);
+  expect(worker.output().match(/WARNING.*found no initialized @sentry\/node/g)).toHaveLength(1);
+});
+
 test('a Sentry that does not answer keeps no worker from ending', async () => {
   const worker = await start(['-P', 'prefork', '-c', '1']);
   sink.stall();

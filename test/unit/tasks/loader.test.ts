@@ -119,7 +119,13 @@ beforeAll(async () => {
     await mkdir(dirname(file), { recursive: true });
     await writeFile(file, text);
   };
-  for (const source of ['errors', 'util/system/typescript', 'tasks/loader']) {
+  for (const source of [
+    'errors',
+    'util/values/global-singleton',
+    'util/system/shared-packages',
+    'util/system/typescript',
+    'tasks/loader',
+  ]) {
     const text = await readFile(join(import.meta.dirname, `../../../src/${source}.ts`), 'utf8');
     const compilerOptions = {
       target: ts.ScriptTarget.ES2023,

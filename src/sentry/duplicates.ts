@@ -1,0 +1,50 @@
+/**
+ * Keeps Sentry from dropping the error of one run as a duplicate of another run's. The JavaScript SDK drops an event
+ * that has the text, stack and fingerprint of the one before it, and an error object that it has seen before. Python's
+ * SDK reports each run.
+ */
+import type { Event, Scope } from '@sentry/node';
+
+const MARK = 'celeriac-run:';
+let markCount = 0;
+
+/**
+ * Gives the events of a scope a fingerprint of their own while the `Dedupe` integration compares them. A scope's event
+ * processors run after those of integrations, so the mark is removed before `beforeSend` and does not affect grouping.
+ */
+export function markAsDistinct(scope: Scope): void {
+  markCount += 1;
+  scope.setFingerprint([...scope.getScopeData().fingerprint, `${MARK}${markCount}`]);
+  scope.addEventProcessor(withoutMarks);
+}
+
+function withoutMarks({ fingerprint = [], ...event }: Event): Event {
+  const kept = fingerprint.filter((part: unknown) => !String(part).startsWith(MARK));
+  return kept.length === 0 ? event : { ...event, fingerprint: kept };
+}
+
+const reported = new WeakSet<Error>();
+
+/**
+ * Returns the error, or a copy if it was passed here before. Runs throw the same object if, for example, they await
+ * one cached promise.
+ */
+export function unreported(error: unknown): unknown {
+  if (!(error instanceof Error)) return error;
+  if (!reported.has(error)) {
+    reported.add(error);
+    return error;
+  }
+  const copy = Object.create(Object.getPrototypeOf(error) as object) as Error;
+  for (const key of ['name', 'message', 'stack', 'cause', 'errors', ...Object.keys(error)]) {
+    if (!(key in error)) continue;
+    const enumerable = Object.prototype.propertyIsEnumerable.call(error, key);
+    Object.defineProperty(copy, key, {
+      value: Reflect.get(error, key),
+      enumerable,
+      writable: true,
+      configurable: true,
+    });
+  }
+  return copy;
+}
