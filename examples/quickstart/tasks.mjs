@@ -1,6 +1,6 @@
 /*
  * The quickstart's task module: what a worker runs when anybody, in Python or in TypeScript, sends these names.
- * Start a worker on it with `npx celeriac -A examples/quickstart/tasks.mjs worker -l info`.
+ * Start a worker on it with `npm run worker -- -A examples/quickstart/tasks.mjs -l info`.
  */
 import { Celeriac } from 'celeriac';
 

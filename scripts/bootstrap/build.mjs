@@ -22,12 +22,17 @@ export async function build({ log }) {
   const startedAt = performance.now();
   await withLock(inCache('build.lock'), async () => {
     const fingerprint = fingerprintOfSources();
-    if (existsSync(FINGERPRINT) && readFileSync(FINGERPRINT, 'utf8') === fingerprint) return;
+    if (isBuildCurrent(fingerprint)) return;
     await compile(log);
     await run(process.execPath, [inRoot('scripts', 'build', 'main.mjs')]);
     writeFileSync(FINGERPRINT, fingerprint);
   });
   log.step('build', `dist/ is built (${secondsSince(startedAt)})`);
+}
+
+/** Returns true if dist was built from the present sources. Writes nothing, so it works in a read-only checkout. */
+export function isBuildCurrent(fingerprint = fingerprintOfSources()) {
+  return existsSync(FINGERPRINT) && readFileSync(FINGERPRINT, 'utf8') === fingerprint;
 }
 
 function fingerprintOfSources() {

@@ -46,6 +46,9 @@ export const npmProblem = (stderr) =>
     .slice(0, 20)
     .join('\n');
 
+/** Overrides what an outer npm passes on, as in `npm install --global ../celeriac` or `npm pack --dry-run`. */
+const IN_FOLDER = ['--global=false', '--location=project', '--dry-run=false', '--package-lock'];
+
 /** @param {{ log: import('./log.mjs').Log, folder?: string }} options folder: of an example; the checkout by default */
 export async function ensureNodeModules({ log, folder = inRoot() }) {
   if (isUpToDate(folder)) return;
@@ -60,7 +63,7 @@ export async function ensureNodeModules({ log, folder = inRoot() }) {
       log.step('npm', `installing packages (npm ci${example && ` in ${example}`})`);
       try {
         // prettier-ignore
-        await run('npm', ['ci', '--no-audit', '--no-fund', '--loglevel', 'error', ...flags], {
+        await run('npm', ['ci', '--no-audit', '--no-fund', '--loglevel', 'error', ...IN_FOLDER, ...flags], {
           cwd: folder,
           // A production setting on the machine would leave the compiler out.
           env: { ...process.env, NODE_ENV: 'development', npm_config_omit: '' },

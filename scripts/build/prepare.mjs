@@ -1,23 +1,67 @@
 /*
- * `npm run build`, and `prepare`, which npm runs before it packs the package or installs it from git or from a folder.
- * Without a compiler (`npm ci --omit=dev`), `prepare` keeps the earlier build.
+ * Installs the checkout's packages and builds it, as far as that is needed. It runs as `npm run build`, before
+ * `npm run worker`, `beat` and `manager`, and as `prepare`, which npm runs when it installs the checkout's packages,
+ * packs it, or installs it into a project from git or from a folder.
  */
-import { existsSync } from 'node:fs';
-import { build } from '../bootstrap/build.mjs';
-import { explain, log } from '../bootstrap/log.mjs';
+import '../bootstrap/node-version.mjs';
+import { existsSync, realpathSync } from 'node:fs';
+import { build, isBuildCurrent } from '../bootstrap/build.mjs';
+import { BootstrapError, explain, log } from '../bootstrap/log.mjs';
+import { ensureNodeModules } from '../bootstrap/node-modules.mjs';
 import { inRoot, TSC } from '../bootstrap/paths.mjs';
 
-const isAskedFor = process.env.npm_lifecycle_event === 'build';
-const isPacked = ['pack', 'publish'].includes(process.env.npm_command ?? '');
+const { env } = process;
+const script = env.npm_lifecycle_event ?? 'build';
 
-if (existsSync(TSC)) {
-  try {
-    await build({ log });
-  } catch (error) {
-    process.stderr.write(`${explain(error)}\n`);
-    process.exitCode = 1;
-  }
-} else if (isAskedFor || (isPacked && !existsSync(inRoot('dist', 'index.js')))) {
-  process.stderr.write('The package has to be built, and there is no compiler: run `npm ci` first.\n');
+try {
+  if (script === 'build') await installAndBuild();
+  else if (script === 'prepare') await prepare();
+  else await beforeStart();
+} catch (error) {
+  process.stderr.write(`${explain(error)}\n`);
   process.exitCode = 1;
+}
+
+async function installAndBuild() {
+  await ensureNodeModules({ log });
+  if (script === 'build' || !isBuildCurrent()) await build({ log });
+}
+
+async function prepare() {
+  const isPacked = ['pack', 'publish'].includes(env.npm_command ?? '');
+  const project = env.npm_config_local_prefix ?? env.INIT_CWD ?? inRoot();
+  const isOwnInstall =
+    !isPacked && env.npm_config_global !== 'true' && realpathSync(project) === realpathSync(inRoot());
+  // A package manager has just installed what the user asked for. With `--omit=dev` that is no compiler.
+  if (isOwnInstall) return existsSync(TSC) ? build({ log }) : undefined;
+  // npm installs no packages for a linked folder, and a project or a tarball has no use for celeriac without a build.
+  return isProduction() && hasBuild() ? undefined : installAndBuild();
+}
+
+async function beforeStart() {
+  if (!isProduction()) {
+    exitWithParent();
+    await installAndBuild();
+  } else if (!hasBuild()) {
+    throw new BootstrapError(
+      'celeriac is not built, and a production start never builds it: run `npm run build` first',
+    );
+  }
+}
+
+/** Returns true if development packages are unwanted: by npm's settings, or because they were left out or pruned. */
+function isProduction() {
+  if (env.NODE_ENV === 'production' || /\bdev\b/u.test(env.npm_config_omit ?? '')) return true;
+  // npm writes this file last, so an interrupted installation does not count.
+  return existsSync(inRoot('node_modules', '.package-lock.json')) && !existsSync(TSC);
+}
+
+function hasBuild() {
+  return existsSync(inRoot('dist', 'cli', 'main.js'));
+}
+
+/** npm passes TERM to the shell that runs the script, which ends without passing it on. */
+function exitWithParent() {
+  const parent = process.ppid;
+  setInterval(() => process.ppid !== parent && process.exit(1), 200).unref();
 }

@@ -10,7 +10,7 @@
  */
 import '../bootstrap/node-version.mjs';
 import { spawn } from 'node:child_process';
-import { existsSync, mkdirSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { explain, log } from '../bootstrap/log.mjs';
 import { inCache, inRoot } from '../bootstrap/paths.mjs';
@@ -43,9 +43,8 @@ try {
  * @param {string} file
  */
 async function writeStub(module, file) {
-  const main = inRoot('dist', 'cli', 'main.js');
-  if (!existsSync(main)) throw new Error('celeriac is not built: npm run build');
-  await run(process.execPath, [main, '-A', module, 'python-stub', '-o', file]);
+  await run(process.execPath, [inRoot('scripts', 'build', 'prepare.mjs')], { show: true, limitMs: 1_800_000 });
+  await run(process.execPath, [inRoot('dist', 'cli', 'main.js'), '-A', module, 'python-stub', '-o', file]);
 }
 
 /**

@@ -66,6 +66,14 @@ test('the README lists each page of the manual', () => {
   expect(pages.filter((page) => !read('README.md').includes(`](${page})`))).toEqual([]);
 });
 
+test('no page runs celeriac by npx before it says how to install it, because npx would ask the registry', () => {
+  const early = documents.filter((path) => {
+    const [before = '', after] = read(path).split('npx celeriac');
+    return after !== undefined && !/npm install \S*celeriac|install (?:celeriac|it)\b|#1-a-project/iu.test(before);
+  });
+  expect(early).toEqual([]);
+});
+
 const decisions = readdirSync(join(root, 'docs', 'contributing', 'adr')).toSorted();
 
 test('the documents that the code names are there', () => {
