@@ -1,66 +1,253 @@
-/** docs/start/getting-started.md, line by line in an empty folder: installation, task, worker, a call from real Python. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+/**
+ * The first day: celeriac is installed from a fresh clone into empty projects, in each documented way. The first test runs
+ * the commands of docs/start/getting-started.md, which build the clone. The others share that build, and need that test.
+ */
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { build } from 'esbuild';
+import { Redis } from 'ioredis';
+import { execFile } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { Celeriac } from '../../../src/index.ts';
+import { killLeftovers, launch, type RunningWorker } from '../../support/processes.ts';
+import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { startSentrySink } from '../../support/sentry-sink.ts';
 import { until } from '../../support/until.ts';
 
+/** The projects' versions. Each differs from the one in celeriac's lock file. */
+const OWN_VERSIONS = {
+  '@opentelemetry/api': '1.9.0',
+  '@sentry/node': '10.78.1',
+  libsql: '0.5.22',
+  'prom-client': '14.2.0',
+  zod: '4.1.12',
+};
+const OWN_PACKAGES = Object.entries(OWN_VERSIONS)
+  .map(([name, version]) => `${name}@${version}`)
+  .join(' ');
+const INSTALL_MS = 900_000;
+const APP = 'own-packages.mjs';
+
 const root = join(import.meta.dirname, '..', '..', '..');
-const page = readFileSync(join(root, 'docs', 'start', 'getting-started.md'), 'utf8');
+const folder = mkdtempSync(join(tmpdir(), 'celeriac-start-'));
+const [origin, clone, shop] = [join(folder, 'origin'), join(folder, 'celeriac'), join(folder, 'shop')];
+const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
+const tarball = join(clone, `celeriac-${version}.tgz`);
 let server: TestRedis;
-let folder: string;
-let worker: ChildProcess | undefined;
+let broker: string;
 
 beforeAll(async () => {
   server = await testRedis();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-start-'));
-  // The page takes a checkout beside the new project for granted.
-  symlinkSync(root, join(folder, 'celeriac'), 'dir');
-});
+  broker = server.freshDb();
+  // A repository of the work tree's files, so that changes are tested before they are committed.
+  const files = await shell(root, 'git ls-files -z --cached --others --exclude-standard');
+  for (const file of files.split('\0'))
+    if (file !== '' && existsSync(join(root, file))) cpSync(join(root, file), join(origin, file));
+  const commit = 'git -c user.name=test -c user.email=test@example.invalid commit --no-gpg-sign -qm files';
+  await shell(origin, `git init -q && git add --all --force && ${commit}`);
+  await shell(folder, 'git clone -q origin celeriac');
+}, INSTALL_MS);
+afterEach(killLeftovers);
 afterAll(async () => {
-  if (worker?.pid !== undefined && worker.exitCode === null) process.kill(-worker.pid, 'SIGKILL');
   await server.stop();
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('each line does what the page says', async () => {
-  const broker = server.freshDb();
-  // The page's Redis is at the usual port; these variables win over what the files say, in Python too.
-  const env = {
-    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(npm_|CELERIAC_|NODE_OPTIONS)/.test(name))),
+/** A user's environment, without what npm and jest pass on. The variables override the Redis in the page's files. */
+function environment(): NodeJS.ProcessEnv {
+  const inherited =
+    /^(npm_(?!config_(registry|cache|cafile|userconfig)$)|INIT_CWD|CELERIAC_|NODE_OPTIONS|NODE_ENV|JEST_)/;
+  return {
+    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !inherited.test(name))),
+    // Leaves out the commands of this checkout's packages.
+    PATH: process.env['PATH']?.replace(/[^:]*node_modules\/\.bin:/g, ''),
+    npm_config_prefer_offline: 'true',
+    npm_config_audit: 'false',
+    // If a command is missing, npx must not fetch a package of that name.
+    npm_config_yes: 'false',
     CELERY_BROKER_URL: broker,
     CELERY_RESULT_BACKEND: broker,
   };
-  let cwd = folder;
-  const answers = new Map<string, string>();
-  for (const [, language, code = ''] of page.matchAll(/^```(\w+)\n([^]*?)^```/gm)) {
-    const [, file] = /^# (\S+\.py)\n/.exec(code) ?? [];
-    if (language === 'python' && file !== undefined) writeFileSync(join(cwd, file), code);
-    if (language === 'ts') expect(readFileSync(join(cwd, 'tasks.ts'), 'utf8')).toContain(code);
-    if (language !== 'sh') continue;
-    for (const line of code.trim().split('\n')) {
-      if (line.startsWith('cd ')) cwd = resolve(cwd, line.slice(3));
-      else if (line === 'npm run worker') worker = await runningWorker(cwd, env);
-      else answers.set(line, (await promisify(execFile)('bash', ['-ec', line], { cwd, env })).stdout.trim());
-    }
-  }
-  expect(answers.get('npm test')).toMatch(/pass 2/);
-  expect(answers.get('venv/bin/python caller.py')).toBe('4');
-  expect(answers.get("npx celeriac call tasks.add -a '[2, 2]' --wait")).toBe('4');
-
-  // npm hands Ctrl+C on, and the script begins with `exec`.
-  process.kill(worker?.pid as number, 'SIGTERM');
-  expect((await once(worker as ChildProcess, 'exit'))[1]).toBeNull();
-}, 900_000);
-
-async function runningWorker(cwd: string, env: NodeJS.ProcessEnv): Promise<ChildProcess> {
-  const child = spawn('npm', ['run', 'worker'], { cwd, env, detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
-  let output = '';
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data: Buffer) => (output += data.toString()));
-  await until('the worker is ready', () => / ready\./.test(output));
-  return child;
 }
+
+async function shell(cwd: string, line: string): Promise<string> {
+  const options = { cwd, env: environment(), maxBuffer: 1 << 25 };
+  return (await promisify(execFile)('bash', ['-ec', line], options)).stdout.trim();
+}
+
+/** Starts a command that keeps running, and waits for its line. */
+function start(cwd: string, line: string, env: NodeJS.ProcessEnv = {}, ready = / ready\./): Promise<RunningWorker> {
+  return launch('bash', ['-ec', `cd "$0"; exec ${line}`, cwd], { ...environment(), ...env }, ready);
+}
+
+async function newProject(name: string, install: string): Promise<string> {
+  const project = join(folder, name);
+  mkdirSync(project);
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ name, type: 'module' }));
+  cpSync(join(root, 'test', 'fixtures', 'apps', APP), join(project, APP));
+  await shell(project, install);
+  return project;
+}
+
+/** Runs a worker from outside the project, and checks that it uses the project's packages. */
+async function expectOwnPackages(
+  project: string,
+  { command = join(project, 'node_modules', '.bin', 'celeriac'), app = APP, pool = 'async' } = {},
+): Promise<void> {
+  const [sink, port, url] = [await startSentrySink(), await freePort(), server.freshDb()];
+  const client = new Celeriac('client', { brokerUrl: url });
+  try {
+    const worker = await start(
+      folder,
+      `${command} -A ${join(project, app)} worker -l info -P ${pool} -c 1 --metrics-port ${port}`,
+      { SINK_DSN: sink.dsn, CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: `db+sqlite:///${project}/results.db` },
+    );
+    const users = ['ann', 'bob', 'cy'];
+    for (const user of users) await client.sendTask('pay', { kwargs: { user, price: '9.90' } });
+    await until('all tasks have failed', () => worker.output().match(/raised unexpected/g)?.length === users.length);
+    expect(await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()).toContain('\nshop_starts_total 1\n');
+    expect(await worker.stop()).toBe(0);
+
+    const errors = sink.errors.map(({ user, exception }) => `${user?.id}: ${exception.values[0]?.value}`);
+    expect(errors.sort()).toEqual(users.map((user) => `${user}: 9.90 declined`));
+    expect(worker.output()).not.toMatch(/found no/);
+    expect(new Set(worker.output().match(/(?<=loaded libsql@)\S+/g))).toEqual(new Set([OWN_VERSIONS.libsql]));
+  } finally {
+    await client.close();
+    sink.stop();
+  }
+}
+
+test(
+  'on a fresh clone, each line of "Getting started" does what the page says',
+  async () => {
+    const page = readFileSync(join(root, 'docs', 'start', 'getting-started.md'), 'utf8');
+    let cwd = folder;
+    let worker: RunningWorker | undefined;
+    const answers = new Map<string, string>();
+    for (const [, language, code = ''] of page.matchAll(/^```(\w+)\n([^]*?)^```/gm)) {
+      const [, file] = /^# (\S+\.py)\n/.exec(code) ?? [];
+      if (language === 'python' && file !== undefined) writeFileSync(join(cwd, file), code);
+      if (language === 'ts') expect(readFileSync(join(cwd, 'tasks.ts'), 'utf8')).toContain(code);
+      if (language !== 'sh') continue;
+      for (const line of code.trim().split('\n')) {
+        if (line.startsWith('cd ')) cwd = resolve(cwd, line.slice(3));
+        else if (line === 'npm run worker') worker = await start(cwd, line);
+        else answers.set(line, await shell(cwd, line));
+      }
+    }
+    expect(answers.get('npm test')).toMatch(/pass 2/);
+    expect(answers.get('venv/bin/python caller.py')).toBe('4');
+    expect(answers.get("npx celeriac call tasks.add -a '[2, 2]' --wait")).toBe('4');
+    // npm passes TERM on, and the script begins with `exec`.
+    expect(await worker?.stop()).toBe(0);
+  },
+  INSTALL_MS,
+);
+
+test(
+  "from a folder: each pool, and a bundled app, use the project's packages",
+  async () => {
+    const locked = readFileSync(join(clone, 'package-lock.json'), 'utf8');
+    const { packages } = JSON.parse(locked) as { packages: Record<string, { version: string }> };
+    for (const [name, own] of Object.entries(OWN_VERSIONS))
+      expect(packages[`node_modules/${name}`]?.version).not.toBe(own);
+
+    await shell(shop, `npm install --save-exact ${OWN_PACKAGES}`);
+    cpSync(join(root, 'test', 'fixtures', 'apps', APP), join(shop, APP));
+    for (const pool of ['prefork', 'threads']) await expectOwnPackages(shop, { pool });
+    const options = { bundle: true, platform: 'node', format: 'esm', packages: 'external' } as const;
+    await build({ ...options, entryPoints: [join(shop, APP)], outfile: join(shop, 'dist', APP) });
+    await expectOwnPackages(shop, { app: join('dist', APP) });
+  },
+  INSTALL_MS,
+);
+
+test(
+  'in the clone, npm run worker builds only if the build is missing, and TERM reaches the worker',
+  async () => {
+    const line = 'npm run worker -- -A examples/quickstart/tasks.mjs -l info';
+    rmSync(join(clone, 'dist'), { recursive: true });
+    for (const isBuilt of [false, true]) {
+      const worker = await start(clone, line);
+      expect(await worker.stop()).toBe(0);
+      expect(worker.output()).toContain('Warm shutdown');
+      expect(/\[(build|npm)\]/.test(worker.output())).toBe(!isBuilt);
+    }
+    for (const name of ['beat', 'manager'])
+      expect(await shell(clone, `npm run ${name} -- --help`)).toContain(`Usage: celeriac ${name}`);
+  },
+  INSTALL_MS,
+);
+
+test(
+  "from a tarball: the project's packages are used, also by a sender that is one bundle",
+  async () => {
+    await shell(clone, 'npm pack');
+    const project = await newProject('from-tarball', `npm install ${tarball} ${OWN_PACKAGES}`);
+    await expectOwnPackages(project);
+
+    const contents = `import * as Sentry from '@sentry/node';
+      import { Celeriac } from 'celeriac';
+      import { celeryIntegration } from 'celeriac/sentry';
+      Sentry.init({ dsn: process.argv[2], integrations: [celeryIntegration()] });
+      const app = new Celeriac('sender');
+      app.sendTask('pay', { queue: 'bundled' }).then(() => app.close());`;
+    // No node_modules is above this file.
+    const outfile = join(folder, 'sender.cjs');
+    await build({ stdin: { contents, resolveDir: project }, outfile, bundle: true, platform: 'node' });
+    const sink = await startSentrySink();
+    await shell(folder, `node sender.cjs ${sink.dsn}`).finally(() => sink.stop());
+    const redis = new Redis(broker);
+    expect(await redis.lindex('bundled', 0).finally(() => redis.disconnect())).toContain('sentry-trace');
+  },
+  INSTALL_MS,
+);
+
+test(
+  "with pnpm: the project's packages are used",
+  async () => {
+    const pnpm = join(await newProject('tools', 'npm install pnpm@10.34.9'), 'node_modules', '.bin', 'pnpm');
+    const add = `${pnpm} add --store-dir ${join(folder, 'store')} ${tarball} ${OWN_PACKAGES}`;
+    await expectOwnPackages(await newProject('with-pnpm', add));
+  },
+  INSTALL_MS,
+);
+
+test(
+  "from git: it is built on the way, and the project's packages are used",
+  async () => {
+    const project = await newProject('from-git', `npm install git+file://${origin} ${OWN_PACKAGES}`);
+    expect(existsSync(join(project, 'node_modules', 'typescript'))).toBe(false);
+    await expectOwnPackages(project);
+  },
+  INSTALL_MS,
+);
+
+test(
+  "in production nothing is built, and in the image's layout the project's packages are used",
+  async () => {
+    const production = join(folder, 'production');
+    await shell(folder, 'git clone -q origin production');
+    await expect(shell(production, 'NODE_ENV=production npm run worker')).rejects.toThrow('run `npm run build` first');
+    expect(existsSync(join(production, 'node_modules'))).toBe(false);
+    await shell(production, 'npm ci --omit=dev');
+    await expect(shell(production, 'npm run worker')).rejects.toThrow('run `npm run build` first');
+    expect(existsSync(join(production, 'dist'))).toBe(false);
+    // A build from elsewhere runs as it is, with the build scripts or without.
+    await shell(production, `tar -xf ${tarball} && cp -r package/dist .`);
+    expect(await shell(production, 'npm run worker -- --help')).toContain('Usage: celeriac worker');
+    expect(await shell(join(production, 'package'), 'npm run worker -- --help')).toContain('Usage: celeriac worker');
+
+    // The steps of celeriac's Dockerfile and of the one that `init` writes. The link to ../celeriac leads nowhere there.
+    const [image, app] = [join(folder, 'image'), join(folder, 'image', 'app')];
+    mkdirSync(app, { recursive: true });
+    renameSync(join(production, 'node_modules'), join(image, 'node_modules'));
+    renameSync(join(production, 'package'), join(image, 'node_modules', 'celeriac'));
+    await shell(app, `cp ${shop}/package*.json . && NODE_ENV=production npm ci && cp ${join(shop, APP)} .`);
+    await expectOwnPackages(app, { command: join(image, 'node_modules', 'celeriac', 'dist', 'cli', 'main.js') });
+  },
+  INSTALL_MS,
+);
