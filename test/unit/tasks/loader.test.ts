@@ -121,7 +121,10 @@ beforeAll(async () => {
   };
   for (const source of [
     'errors',
+    'config/read-text',
+    'util/async/timers',
     'util/values/global-singleton',
+    'util/system/loaded-files',
     'util/system/shared-packages',
     'util/system/typescript',
     'tasks/loader',
