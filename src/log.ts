@@ -83,8 +83,8 @@ export function createLogger(options: LogOptions = {}): RootLogger {
 }
 
 /**
- * Key of a log field that identifies the originating process when another process writes the line on its behalf. It is
- * not printed as a field.
+ * Key of a log field that names the process where a line originated. It is set when another process writes the line,
+ * such as the worker for a pool child. It supplies the line's process name and pid, and is not printed as a field.
  */
 export const PROCESS = Symbol('celeriac.process');
 
@@ -98,7 +98,7 @@ export interface LogProcess {
 /** The output shared by a logger and all its child loggers. */
 class Sink {
   threshold: number;
-  /** Log level of task loggers, or null to use `threshold`. */
+  /** Minimum numeric level of the lines that tasks log, or null to use `threshold` for them too. */
   readonly taskThreshold: number | null;
   readonly #processName: string;
   readonly #output: Output;

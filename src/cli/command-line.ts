@@ -55,6 +55,7 @@ function describe(error: unknown): string {
     return 'Error: the working folder was deleted, perhaps by a deployment: start this command in another one';
   }
   if (syscall === undefined) return error.stack ?? error.message;
-  // The system has refused something, such as a path or a port.
+  // A system call failed, for example on a missing file or a port in use. The user can fix that, so omit the stack
+  // trace.
   return path === undefined ? `Error: ${error.message}` : `Error: cannot use ${path}: ${fileErrorReason(error)}`;
 }

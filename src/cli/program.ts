@@ -16,6 +16,7 @@ import { packageVersion } from '../util/system/package-version.ts';
 import { workerCommand } from './commands/worker.ts';
 
 /**
+ * Creates the commander program.
  * @param args - the command-line arguments, which determine the subcommands to load. Default: none, which loads all
  * subcommands.
  */
@@ -47,7 +48,8 @@ export async function createProgram(args: readonly string[] = []): Promise<Comma
       stopWithParent();
       if (envFile) {
         loadEnvFile(envFile, process.env);
-        // Reloading reads the file again, after `--workdir` has been applied.
+        // Make the path absolute. `--reload` reads the file again later, when `--workdir` may have changed the
+        // directory.
         global.setOptionValueWithSource('envFile', resolve(envFile), 'cli');
       }
       readVariables(global);

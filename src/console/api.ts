@@ -1,5 +1,6 @@
 /**
- * HTTP client of the web console. Sends requests to the manager with the user's API key, and provides a polling hook.
+ * HTTP client of the web console. Sends requests with the user's API key to the manager (the `celeriac manager`
+ * server), and provides a polling hook.
  */
 import { useEffect, useState } from 'preact/hooks';
 import { Store } from './store.ts';

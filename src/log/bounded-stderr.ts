@@ -34,8 +34,8 @@ export class BoundedStderr extends Writable {
   }
 
   /**
-   * True if the buffer accepts more lines. A full buffer must drain to half first, so that dropped lines form one gap
-   * with one warning.
+   * True if the buffer accepts more lines. Once full, it accepts none until it has drained to half. The dropped lines
+   * then form one gap in the log with one warning, instead of many small gaps.
    */
   get hasRoom(): boolean {
     this.#isFull = this.writableLength >= (this.#isFull ? this.#maxBytes / 2 : this.#maxBytes);
@@ -43,8 +43,8 @@ export class BoundedStderr extends Writable {
   }
 
   /**
-   * Forwards one chunk at a time, so that the backlog stays in this stream, where it is measured. Write errors are
-   * ignored.
+   * Forwards one chunk to stderr at a time. Unwritten output therefore waits in this stream's buffer, whose size
+   * `hasRoom` checks, instead of in stderr's. Write errors are ignored.
    */
   override _write(chunk: string | Buffer, _encoding: BufferEncoding, done: () => void): void {
     let isDone = false;

@@ -14,7 +14,10 @@ const MAX_BODY_CHARS = 1_024;
 /** Placeholder logged instead of a message body or result when `celeriac_hide_arguments` is set. */
 export const HIDDEN = '...';
 
-/** Replaces the sentence in which Celery reports that it discarded the message. celeriac keeps such messages. */
+/**
+ * For a task message that cannot be run, Celery logs that it was discarded. celeriac keeps such messages, so it logs
+ * this sentence instead.
+ */
 const DEAD_LETTER_HINT = 'The message is kept as a dead letter: celeriac dead-letter list.';
 
 export const logLines = {
@@ -40,8 +43,8 @@ export const logLines = {
   /** Logged at warning level. `exception` is in Celery's format, such as `reject requeue=False: no`. */
   taskRejected: (name: string, id: string, exception: string) => `Task ${task(name, id)} ${exception}`,
   /**
-   * Celery logs the same message for revoked and expired tasks. `byHeader` is the stamped header that matched the
-   * revoke.
+   * Celery logs the same message for revoked and expired tasks. `byHeader` is the matching header if the task was
+   * revoked by `revoke_by_stamped_headers`, otherwise null.
    */
   taskRevoked: (name: string, id: string, byHeader: string | null = null) =>
     `Discarding revoked task: ${task(name, id)}${byHeader === null ? '' : ` (revoked by header: ${byHeader})`}`,

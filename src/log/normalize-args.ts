@@ -15,10 +15,16 @@ const MAX_FIELD_LENGTH = 8_192;
 /** Fields that are not appended to plain-text lines, because the template prints them elsewhere or omits them. */
 const RESERVED_FIELDS: ReadonlySet<string> = new Set(['error', 'task_id', 'task_name', 'correlation_id', 'trace_id']);
 
-/** Marks a fields object whose content is already in the message. Such fields are written only in JSON output. */
+/**
+ * Marks a fields object that repeats what the log message already says. Such fields appear only in JSON output, and are
+ * not appended to plain-text lines.
+ */
 export const JSON_ONLY = Symbol('celeriac.said');
 
-/** Key of a log field that contains an error the message already describes. Only pino receives it, as `err`. */
+/**
+ * Key of a log field for an error whose text is already in the log message, so it is not printed again. Only a pino
+ * logger receives it, as its `err` field.
+ */
 export const DESCRIBED_ERROR = Symbol('celeriac.described');
 
 /**

@@ -14,8 +14,8 @@ export interface WinstonLogger {
 }
 
 /**
- * Candidate names for each level, covering winston's `npm`, `syslog` and `cli` sets and common custom ones. The first
- * name that the logger defines is used.
+ * For each celeriac log level, the names that it may have in a winston logger. They cover winston's `npm`, `syslog` and
+ * `cli` level sets and common custom ones. The first name that the logger defines is used.
  */
 const NAMES: Readonly<Record<LogMethod, readonly string[]>> = {
   debug: ['debug'],

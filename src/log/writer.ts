@@ -36,8 +36,8 @@ export class LogWriter {
       // Load winston lazily, because most programs that only send tasks never log.
       this.#winston ??= this.#open();
     } catch {
-      // Loading winston fails if the process is out of file descriptors. Write the line directly, since it may explain
-      // the cause.
+      // Loading winston fails if the process is out of file descriptors. Write the line without winston, because the
+      // line may explain why they ran out.
       this.#output.write(`${this.#style.render(record)}\n`);
       return;
     }

@@ -54,8 +54,8 @@ export class AdoptedFolder {
   }
 
   /**
-   * Lists the changes in the Python app since the last `adopt`, and the generated files that are missing or not merged
-   * yet.
+   * Lists the changes in the Python app since the last `adopt`. Also lists the generated files that are missing, or
+   * that have a `<name>.new` version which the user has not merged yet.
    */
   differences(adoption: Adoption): string[] {
     if (this.#lock === null) return [`${join(this.#path, LOCK_FILE)} is missing: nothing was adopted into this folder`];
@@ -117,8 +117,9 @@ function fingerprint(text: string): string {
 }
 
 /**
- * Returns the fingerprints of the Python app's settings, tasks and findings. URLs and passwords are excluded, because
- * they differ between development, CI and production. Only the type of the result backend is included.
+ * Returns hashes of the Python app's settings, its tasks, and its findings (features that cannot be migrated). URLs and
+ * passwords are excluded, because they differ between development, CI and production. Of the result backend's URL, only
+ * the scheme is included.
  */
 function appFingerprints({ settings, variables, tasks, findings }: Adoption): Fingerprints {
   const given = Object.entries(settings).filter(

@@ -55,7 +55,7 @@ const DRIVERS: readonly (readonly [RegExp, string])[] = [
   [/^(?:db\+)?sqlite/u, 'libsql'],
 ];
 
-/** Maximum number of tasks or handlers listed per finding. */
+/** Maximum number of tasks or handlers named on one line of the report. The rest is summarized as "and N more". */
 const MAX_DETAILS = 5;
 
 export function report(adoption: Adoption): string {

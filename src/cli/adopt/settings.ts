@@ -1,6 +1,6 @@
 /**
  * Converts the settings and task decorator options of a Python app to settings.json. Settings that cannot be converted
- * are reported as findings.
+ * are collected in `findings`, for the report to the user.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Routes } from '../../client/routes.ts';

@@ -17,8 +17,8 @@ const RESERVED_NAMES: ReadonlySet<string> = new Set(
 );
 
 /**
- * Options that affect how a task runs. They are shared through settings.json, but a migrated task must also declare
- * them itself.
+ * Options that affect how a task runs. settings.json has them for each Python task, but a task that is rewritten in
+ * TypeScript must also declare them in its own code.
  */
 const EXECUTION_OPTIONS: ReadonlySet<string> = new Set(['timeLimit', 'softTimeLimit', 'ignoreResult']);
 
@@ -120,8 +120,8 @@ function argumentsType(parameters: readonly PythonParameter[]): string {
 }
 
 /**
- * Returns the type of the task's keyword arguments, or an empty array if the task has no named parameters or accepts
- * `**kwargs`.
+ * Returns the TypeScript type of the task's keyword arguments, as source code in a one-element array. The array is
+ * empty if the task has no named parameters or accepts `**kwargs`.
  */
 function keywordsType(parameters: readonly PythonParameter[]): string[] {
   const named = parameters.filter(({ kind }) => kind !== 'args');
@@ -130,8 +130,8 @@ function keywordsType(parameters: readonly PythonParameter[]): string[] {
 }
 
 /**
- * Returns the handler's parameter declarations, and the `params` task option. `params` is null if celeriac can derive
- * the Python parameter names from the declarations.
+ * Returns the parameter declarations of the generated TypeScript function, and the `params` task option, which lists
+ * the parameters' Python names. `params` is null if celeriac can derive those names from the declarations.
  */
 function handlerParameters(task: PythonTask): { parameters: string[]; params: string[] | null } {
   const used = new Set<string>();

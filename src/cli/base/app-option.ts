@@ -72,7 +72,8 @@ export async function loadCommandApp(
     },
   };
   const opened = await open(source);
-  // If no option or variable specifies the broker, fall back to the project's app, which may configure one.
+  // If no option or environment variable specifies the broker, search the working directory for an app module and use
+  // that app, because it may configure a broker.
   const isBrokerSpecified =
     spec !== undefined || options.broker !== undefined || opened.app.config.brokerUrl !== DEFAULT_BROKER;
   return (isBrokerSpecified ? undefined : await openProject(source)) ?? opened;

@@ -1,7 +1,4 @@
-/**
- * Prompts for confirmation before an irreversible operation. Counterpart: `click.confirm(abort=True)`, as Celery uses
- * it.
- */
+/** Prompts for confirmation before an irreversible operation, as Celery does with `click.confirm(abort=True)`. */
 import { createInterface } from 'node:readline/promises';
 import { CommandError, EX_FAILURE } from './exit-codes.ts';
 

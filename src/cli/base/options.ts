@@ -6,8 +6,8 @@ import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
 /**
- * Creates the `--json-object` option. It prints a list wrapped in an object, so that fields such as a cursor can be
- * added later.
+ * Creates the `--json-object` option. It prints the command's list wrapped in an object instead of as a bare array, so
+ * that later releases can add fields such as a cursor.
  */
 export function jsonObject(shape: string): Option {
   return new Option('--json-object', `print ${shape}`);
@@ -35,8 +35,8 @@ export function wholeNumber(min: number, unit?: string): (text: string) => numbe
 }
 
 /**
- * Parses a concurrency value. Both `0` and `auto` return 0, which selects the pool's default. (commander does not
- * support null as an option value.)
+ * Parses a concurrency value. Both `0` and `auto` return 0, which selects the pool's default. 0 is used instead of null
+ * because commander does not support null as an option value.
  */
 export function slots(text: string): number {
   return /^\s*auto\s*$/iu.test(text) ? 0 : wholeNumber(0)(text);
@@ -150,7 +150,7 @@ function json(text: string, expected: string): unknown {
 
 /**
  * Parses the `--autoscale` range, in either order: `10,3` or `3,10`. A single number is the maximum, with a minimum of
- * 1. Counterpart: Autoscale in celery/bin/worker.py.
+ * 1. Celery: Autoscale in celery/bin/worker.py.
  */
 export function range(text: string): { readonly max: number; readonly min: number } {
   const numbers = text.split(',').map((part) => part.trim());

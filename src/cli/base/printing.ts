@@ -44,7 +44,7 @@ export function printValue(value: unknown): void {
 }
 
 /**
- * Returns the noun in singular or plural form, as in `1 message` and `2 messages`. Counterpart: pluralize in
+ * Returns the noun in singular or plural form, as in `1 message` and `2 messages`. Celery: pluralize in
  * celery/utils/text.py.
  */
 export function pluralize(count: number, noun: string): string {

@@ -1,6 +1,6 @@
 /**
- * Prints the replies of workers to remote control commands. Counterpart: _say_remote_command_reply in
- * celery/bin/control.py, and CLIContext in celery/bin/base.py.
+ * Prints the replies of workers to remote control commands. Celery: _say_remote_command_reply in celery/bin/control.py,
+ * and CLIContext in celery/bin/base.py.
  */
 import { styleText } from 'node:util';
 import type { NodeReply } from '../../client/control/mailbox.ts';

@@ -36,7 +36,8 @@ function converterFor(start: Buffer, name: string): Converter {
   }
   const encoding = encodingOf(start);
   if (encoding === 'utf-8') {
-    // UTF-16 without a byte order mark has a zero byte in each ASCII character.
+    // A zero among the first two bytes indicates UTF-16 without a byte order mark, where each ASCII character has a
+    // zero byte. Reject such input.
     if (start.subarray(0, 2).includes(0)) throw notText;
     return (chunk) => chunk;
   }

@@ -9,8 +9,8 @@ import { isServiceLink } from '../../config/service-links.ts';
 import { cleanEnvValue } from '../../config/env-values.ts';
 
 /**
- * Global options whose variables do not follow the naming pattern. The first variable that is set wins.
- * CELERY_RESULT_BACKEND is not listed because it is read as a setting. Counterpart: celery/bin/celery.py.
+ * The environment variables of global options that do not follow the pattern `CELERY_<OPTION>`. The first variable that
+ * is set wins. CELERY_RESULT_BACKEND is not listed because it is read as a setting. Celery: celery/bin/celery.py.
  */
 const GLOBALS: Readonly<Record<string, readonly string[]>> = {
   broker: ['BROKER_URL', 'CELERY_BROKER'],
@@ -59,8 +59,8 @@ export function readVariables(command: Command, env: NodeJS.ProcessEnv = process
 }
 
 /**
- * Cleans up the value of a variable. A trailing comment is stripped only from values that are parsed further, such as
- * numbers. File, queue and host names are kept whole.
+ * Cleans up the value of an environment variable. A trailing `#` comment is stripped only from values that are parsed
+ * further, such as numbers. File, queue and host names are kept whole.
  */
 function cleanValue(option: Option, text: string): string {
   const isName = !option.isBoolean() && (option.parseArg === undefined || /queue/iu.test(option.attributeName()));

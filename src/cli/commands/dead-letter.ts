@@ -174,8 +174,8 @@ function parseSelection(ids: readonly string[], { all = false, queue }: Selectio
 }
 
 /**
- * Replaces task ids with the ids of their dead letters, in place. `requeue` and `discard` return dead letter ids, and
- * the caller compares the two lists.
+ * Replaces task ids with the ids of their dead letters, in place. The caller later checks `ids` against the result of
+ * `requeue` or `discard`, which contains only dead letter ids.
  */
 async function replaceTaskIds({ deadLetters }: Celeriac, ids: string[]): Promise<void> {
   for (const [at, id] of ids.entries()) ids[at] = (await deadLetters.get(id))?.id ?? id;

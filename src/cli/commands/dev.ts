@@ -1,4 +1,7 @@
-/** `celeriac dev`: runs a worker and the console, and reloads both. Celery has no such command. */
+/**
+ * `celeriac dev`: runs a worker and the web console, and restarts both when the app's files change. Celery has no such
+ * command.
+ */
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { Command } from 'commander';

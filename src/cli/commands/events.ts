@@ -150,7 +150,7 @@ function positive(text: string): number {
   return value;
 }
 
-/** Parses a rate such as `10/m` into snapshots per second. Counterpart: rate in celery/utils/time.py. */
+/** Parses a rate such as `10/m` into snapshots per second. Celery: rate in celery/utils/time.py. */
 function rate(text: string): number {
   const { count, seconds } = readRate(text) ?? { count: 0, seconds: 1 };
   if (count === 0) throw new InvalidArgumentError(`It ${invalidRateMessage(text)}.`);

@@ -83,7 +83,8 @@ function usesTypeScript(projectDir: string, manifest: Manifest | undefined): boo
 
 function writeFiles(projectDir: string, project: ProjectInfo): void {
   for (const [name, text] of projectFiles(project)) {
-    // A new compose.yaml would take precedence over the project's Compose file with another name.
+    // Skip compose.yaml if the project has a Compose file under any name, because Docker would prefer the new file to
+    // it.
     const names = name === 'compose.yaml' ? COMPOSE_FILES : [name];
     const existing = names.find((each) => existsSync(join(projectDir, each)));
     // The "wx" flag prevents overwriting a file that another process has created since the check above.

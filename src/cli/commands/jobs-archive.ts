@@ -94,7 +94,10 @@ async function openOutput(path: string): Promise<FileHandle> {
   }
 }
 
-/** Opens the file and waits for its first bytes, because opening succeeds for a folder too. */
+/**
+ * Opens the file and waits for its first bytes. If the path is a folder, opening succeeds and only the first read
+ * fails.
+ */
 async function openInput(path: string): Promise<ReadStream> {
   const stream = createReadStream(path);
   try {
@@ -105,7 +108,10 @@ async function openInput(path: string): Promise<ReadStream> {
   }
 }
 
-/** @param line - null if the line could not be decoded. */
+/**
+ * Imports one line of an export and updates `counts`. An invalid line causes a warning, not an error.
+ * @param line - null if the line is not valid UTF-8.
+ */
 async function addLine(
   archive: JobArchive,
   line: string | null,

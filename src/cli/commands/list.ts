@@ -1,6 +1,4 @@
-/**
- * `celeriac list bindings`: shows which queues are bound to which exchanges. Counterpart: celery/bin/list.py, 5.6.3.
- */
+/** `celeriac list bindings`: shows which queues are bound to which exchanges. Celery: celery/bin/list.py, 5.6.3. */
 import { Command } from 'commander';
 import { Bindings, parseBinding } from '../../broker/routing/bindings.ts';
 import { printable } from '../../log/celery-log-lines.ts';

@@ -93,8 +93,8 @@ export function migrateCommand(): Command {
 }
 
 /**
- * Parses the `old:new` entries of `--queues` into a map from source queue to destination queue. Counterpart:
- * prepare_queues in celery/contrib/migrate.py.
+ * Parses the `old:new` entries of `--queues` into a map from source queue to destination queue. Celery: prepare_queues
+ * in celery/contrib/migrate.py.
  */
 function parseQueueRenames(queues: readonly string[] = []): Map<string, string> {
   return new Map(

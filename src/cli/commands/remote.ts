@@ -127,8 +127,8 @@ export async function broadcastAndPrint(app: Celeriac, request: RemoteRequest, c
   if (replies.length === 0) throw new CommandError(EX_UNAVAILABLE, 'Error: No nodes replied within time constraint');
   const names = replies.flatMap((reply) => Object.keys(reply));
   const nodes = new Set(names);
-  // Warn about duplicate node names, which occur when containers share a host name. Counterpart: Celery's
-  // flatten_reply.
+  // Warn about duplicate node names, which occur when containers share a host name. Celery does the same in
+  // flatten_reply (app/control.py).
   if (showsCount && nodes.size < names.length) {
     const shared = [...nodes].filter((node) => names.indexOf(node) !== names.lastIndexOf(node));
     const text = `several workers share the name ${shared.map(printable).join(', ')}: give each a unique name with -n, or a unique host name`;
@@ -143,7 +143,8 @@ export async function broadcastAndPrint(app: Celeriac, request: RemoteRequest, c
 }
 
 /**
- * Wraps an error in a CommandError with exit code 69 and Celery's wording. Counterpart: handle_remote_command_error.
+ * Wraps an error in a CommandError with exit code 69 and Celery's wording. Celery: handle_remote_command_error in
+ * bin/base.py.
  */
 export function unavailableError(error: unknown, what: string): CommandError {
   const reason = error instanceof Error ? error.message : String(error);

@@ -11,7 +11,7 @@ import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';
  */
 export async function withJobs<T>(command: Command, use: (manager: JobManager) => Promise<T>): Promise<T> {
   const { app, file } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
-  // Load the tasks, because their options determine how a resumed or restarted job is sent.
+  // Load the task definitions. Resuming or restarting a job sends its task again, and that must use the task's options.
   if (file !== null) await app.loadTasks();
   const manager = new JobManager(app);
   try {

@@ -4,7 +4,10 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { RedisTarget } from '../../redis/address/url.ts';
 import { delays, surprises, type Finding } from './finding.ts';
 
-/** @param redis - an open connection to `target` */
+/**
+ * Returns warnings that apply only to Redis Cluster, or none if `target` is not a cluster.
+ * @param redis - an open connection to `target`
+ */
 export async function clusterFindings(target: RedisTarget, redis: RedisPort): Promise<Finding[]> {
   const slot = hashSlotFor(target);
   if (slot?.isCluster !== true) return [];

@@ -53,8 +53,8 @@ export async function examine(app: Celeriac, replyTimeoutSeconds: number): Promi
       ? await otherBackendFindings(app)
       : await withServer(results, async (redis) => {
           const facts = await serverFacts(redis, 'results');
-          // Skip the server checks if the result backend is on the broker's server. They apply to all databases of a
-          // server.
+          // Skip the server checks if the result backend is on the broker's server. They do not depend on the database
+          // number, so the broker's checks have covered them.
           const isSameServer =
             results.displayUrl === target.displayUrl || (facts.info.runId !== null && facts.info.runId === brokerRunId);
           const serverIssues = isSameServer ? [] : serverFindings(facts);

@@ -5,11 +5,11 @@ import { delays, type Finding } from './finding.ts';
 
 export interface UnackedFacts {
   /**
-   * The number of celeriac workers whose lease expired so long ago that other workers should have recovered their
-   * messages.
+   * The number of dead celeriac workers. They stopped renewing their registration in Redis so long ago that other
+   * workers should have requeued their messages by now.
    */
   readonly deadWorkers: number;
-  /** The number of messages that those dead workers still hold. */
+  /** The number of messages in `unacked` that still belong to those dead workers. */
   readonly heldByDead: number;
   /**
    * The number of messages, taken by any worker, that have exceeded the visibility timeout and have not been requeued.

@@ -62,8 +62,8 @@ function formatFields(fields: Readonly<Record<string, unknown>>, event: Received
  */
 function shown(key: string, value: unknown, event: ReceivedEvent): string {
   if (key === 'loadavg' && Array.isArray(value)) return `[${value.map((load) => float(load)).join(', ')}]`;
-  // The event sent in response to the `heartbeat` command has an integer `freq`. It is recognized by its missing
-  // `active` field.
+  // `freq` is an integer only in the event that a worker sends in response to the `heartbeat` control command. Unlike
+  // regular heartbeats, that event has no `active` field.
   if (key === 'freq' && event['active'] === undefined) return pythonStr(value);
   return ['freq', 'runtime', 'local_received', 'utcoffset'].includes(key) ? float(value) : pythonStr(value);
 }

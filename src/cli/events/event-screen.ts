@@ -157,7 +157,7 @@ function abbreviate(text: string, width: number): string {
   return text.length > width ? `${text.slice(0, Math.max(0, width - 3))}...` : text;
 }
 
-/** Shortens a task name while keeping its last component. Counterpart: abbrtask in celery/utils/text.py. */
+/** Shortens a task name while keeping its last component. Celery: abbrtask in celery/utils/text.py. */
 function abbreviateTask(name: string, width: number): string {
   if (name.length <= width) return name;
   const dot = name.lastIndexOf('.');

@@ -10,7 +10,10 @@ import { link } from '../route.ts';
 import { toneOf } from './basics.tsx';
 
 export interface CanvasTask extends Omit<RelatedTask, 'state'> {
-  /** The task's state, or its place if the history has no record of it. */
+  /**
+   * The task's Celery state. If the history has no events for the task, this is where its message is now, such as
+   * `queued`.
+   */
   readonly state: string;
   /** Ids of the tasks that must finish before this task is sent. */
   readonly waitsFor?: readonly string[];

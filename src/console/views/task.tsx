@@ -106,8 +106,8 @@ function awaitedIn(why: Whereabouts | undefined): { task_id: string; place: stri
 }
 
 /**
- * Returns the tasks for the canvas graph. It merges the tasks that were already sent (`relatives`, from the history)
- * with the tasks that this task is waiting for (`awaited`, from the `why` route).
+ * Returns the tasks for the canvas graph. It merges the tasks that were already sent (`relatives`, from the event
+ * history) with the tasks that this task is waiting for (`awaited`, from `GET /tasks/{id}/why`).
  */
 function canvasOf(
   id: string,

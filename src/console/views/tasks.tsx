@@ -41,7 +41,8 @@ export function Tasks({ params }: Route) {
       {state === 'FAILURE' && error === undefined && <Errors filter={filter} />}
       <Loaded from={page}>
         {({ tasks, total, next_cursor }) => {
-          // Set `until` so that bulk actions exclude tasks that changed after this page was loaded.
+          // On the first page, set `until` to the time of the newest task shown. Bulk actions then exclude tasks that
+          // changed after the page was loaded, which the user has not seen.
           const bulkFilter = { ...filter, until: cursor === undefined ? tasks[0]?.time : undefined };
           const all = pluralize(total, 'task');
           const aside =

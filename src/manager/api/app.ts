@@ -124,8 +124,8 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
       setPrincipal(request, await authenticator.authenticate(headers));
     } catch (error) {
       if (!(error instanceof UnauthenticatedError)) throw error;
-      // Only failed authentication counts against the IP address. A client that guesses keys therefore cannot lock out
-      // a valid user at the same address.
+      // Count only failed authentication against the IP address's rate limit. A client that guesses keys therefore
+      // cannot lock out a valid user at the same address.
       perAddress(request, response, () => next(error));
       return;
     }
@@ -162,8 +162,9 @@ function createLifecycle({ manager, hasJobs, system, sockets, streams }: ApiCont
 }
 
 /**
- * Returns false if the result backend is not Redis, because jobs are stored in the same Redis as results. Returns true
- * if there is no backend at all, so that `manager.parts()` throws an explanatory error and startup fails.
+ * Returns false if results are stored somewhere other than Redis, because job data is kept in the result backend's
+ * Redis. Returns true if no result backend is configured: the caller then calls `manager.parts()`, which stops the
+ * startup with an explanatory error.
  */
 async function supportsJobs(manager: JobManager): Promise<boolean> {
   const { isEnabled, redis } = await manager.app.backend();

@@ -30,8 +30,8 @@ const PUBLIC_ALGORITHMS = [
 /** Allowed clock skew, in seconds, when the time claims of a JWT are validated. */
 const CLOCK_TOLERANCE_SECONDS = 30;
 /**
- * Minimum interval between fetches of the JWKS. A token signed with an unknown key triggers a fetch, which allows key
- * rotation.
+ * Minimum interval between fetches of the JWKS. Every token signed with an unknown key triggers a fetch, so that
+ * rotated keys are picked up.
  */
 const JWKS_COOLDOWN_MS = 2000;
 /** Minimum length of an API key or JWT secret. Shorter ones are too easy to guess. */

@@ -1,6 +1,6 @@
 /**
- * Helpers for requests that are broadcast to all workers. Each broadcast causes work on every worker, so concurrent
- * requests are coalesced, and waiting for the replies has a timeout.
+ * Helpers for remote control requests that are broadcast to all workers. Each broadcast causes work on every worker, so
+ * concurrent callers share one broadcast. Waiting for the replies has a timeout.
  */
 import { setTimeout } from '../../util/async/timers.ts';
 

@@ -34,12 +34,12 @@ interface KeyLocation {
 export interface Claim {
   readonly redisKey: string;
   readonly jobId: string;
-  /** True if an earlier, identical request had already claimed the key. */
+  /** True if an earlier, identical request had already stored a job id under this idempotency key. */
   readonly isRepeated: boolean;
 }
 
 /**
- * Returns the claim of an earlier request with this idempotency key, or null if the key is unused.
+ * Returns the job id that an earlier request stored under this idempotency key, or null if the key is unused.
  * @throws InputError if the key was used with a different request body.
  */
 export async function findClaim(store: JobStore, keyed: KeyedRequest): Promise<Claim | null> {
@@ -59,7 +59,8 @@ export async function claimKey(store: JobStore, keyed: KeyedRequest): Promise<Cl
 }
 
 /**
- * Stores a job id under the idempotency key. Used for resume and restart, where the new id is known only afterwards.
+ * Stores a job id under the idempotency key. Used when a job is resumed or restarted. Both create a new job, whose id
+ * is known only after it has been created.
  */
 export async function storeKey(store: JobStore, keyed: KeyedRequest, jobId: string): Promise<void> {
   const { redisKey, request } = locateKey(store, keyed);

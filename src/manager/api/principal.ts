@@ -46,8 +46,8 @@ export function mustBeAdmin(principal: Principal, what: string): void {
 export type TaskRule = (principal: Principal, taskName: string) => void;
 
 /**
- * Name prefix of Celery's built-in tasks. They can run any task named in their arguments, so non-admins may use them
- * only through a pattern that starts with this prefix.
+ * Name prefix of Celery's built-in tasks, such as `celery.map`. They can run any task named in their arguments. For
+ * non-admins, `*` in `celeriac_manager_tasks` therefore does not allow them; only a pattern with this prefix does.
  */
 const BUILT_IN_PREFIX = 'celery.';
 

@@ -14,11 +14,11 @@ const DISCONNECTED_TIMEOUT_MS = 800;
  */
 const CONNECTED_TIMEOUT_MS = 3000;
 /**
- * Upper bound for the measured round-trip time. A slower link could not connect at all, so a higher measurement means
- * that the PING was waiting for a reconnect.
+ * Upper bound for the measured PING round-trip time. Connecting would time out on a slower network, so a higher
+ * measurement only means that the PING was waiting for a reconnect.
  */
 const MAX_ROUND_TRIP_MS = 4000;
-/** Interval at which Redis is pinged while a request is still in progress. */
+/** Interval at which Redis is pinged while an HTTP request is in progress, to fail the request if Redis goes down. */
 const CHECK_INTERVAL_MS = 200;
 
 /** Interval at which the waiting time of a pending PING is updated and checked. */

@@ -37,7 +37,8 @@ export class System {
    */
   async isQueue(name: string): Promise<boolean> {
     if (this.#configured.has(name) || (await this.workers.queues()).has(name)) return true;
-    // The cached replies do not include a worker that has just started, so also check the workers' records in Redis.
+    // The cached `inspect` replies miss a worker that has just started, so also check the queues that celeriac workers
+    // have registered in Redis.
     return (await this.#memberQueues()).includes(name);
   }
 
@@ -77,7 +78,7 @@ export class System {
     }));
   }
 
-  /** Returns the queues that celeriac workers currently consume, according to their records in Redis. */
+  /** Returns the queues that celeriac workers currently consume. Each worker registers its queues in Redis. */
   async #memberQueues(): Promise<readonly string[]> {
     return (await this.#places.members()).flatMap(({ queues }) => queues);
   }

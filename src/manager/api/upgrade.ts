@@ -24,7 +24,8 @@ export function serveUpgrades(server: Server, app: Express): void {
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
     response.assignSocket(socket);
-    // The response only finishes if the upgrade was rejected. Otherwise the WebSocket route has detached the socket.
+    // `finish` fires only if the app sent an ordinary HTTP response, which rejects the upgrade. If the upgrade is
+    // accepted, the WebSocket route detaches the socket from the response.
     response.on('finish', () => socket.end());
     app(request, response);
   });

@@ -21,7 +21,10 @@ const NO_SECRET = /key_?prefix|routing_?key|unacked_|keyfile|keepalive|pass(?:es
 export function maskUrl(text: string): string {
   if (!text.includes('://')) return text;
   // Split only before a scheme, because a password may contain an unencoded `;`.
-  return text.split(/;(?=\s*[\w+.-]+:\/\/)/u).map(maskOne).join(';');
+  return text
+    .split(/;(?=\s*[\w+.-]+:\/\/)/u)
+    .map(maskOne)
+    .join(';');
 }
 
 function maskOne(url: string): string {

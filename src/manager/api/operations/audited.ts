@@ -47,8 +47,8 @@ export async function audited(
       outcome: String(problemDocument?.status ?? 500),
       detail,
     };
-    // If Redis was unavailable from the start, only log the entry. Otherwise stream writes would pile up until Redis
-    // is back.
+    // If Redis was unavailable when the request arrived, only log the audit entry. Writes to the audit stream in Redis
+    // would pile up in memory until Redis is back.
     if (hasStarted) await audit.record(entry);
     else audit.log(entry);
     throw error;
@@ -57,7 +57,7 @@ export async function audited(
 
 function describeChange(isJobRoute: boolean, id: string, { input, reply }: Handled) {
   const body = reply instanceof Reply && isObjectNotArray(reply.body) ? reply.body : {};
-  // The id of a new job is only in the response.
+  // A request that creates a job has no id in its path, so take the id from the response.
   if (isJobRoute) return { jobId: id || String(body['job_id']) };
   // Keep task arguments out of the audit log.
   const { args: _args, kwargs: _kwargs, ...auditedInput } = input;

@@ -29,13 +29,13 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
   const body = Object.fromEntries(Object.entries(rawBody).filter(([, value]) => value !== null)) as Body;
   const key = request.get('idempotency-key');
   const { store } = await manager.parts();
-  // Check for a repeated request before validating, so that it returns the existing job even if that job has since
-  // expired or its workers have stopped.
+  // Look up the idempotency key before validating. A repeated request must return the job that it created, even if
+  // validation would fail now because the job's expiry has passed or its workers have stopped.
   const earlier = key === undefined ? null : await findClaim(store, { principal, key, body: rawBody });
   if (earlier !== null && (await manager.findJob(earlier.jobId)) !== null)
     return replayCreation(context, earlier.jobId, body);
-  // The earlier job was deleted, so release the key to get a new job id. The old job's message may still be queued and
-  // would be mistaken for the new job's.
+  // The job that this idempotency key created has been deleted. Delete the key too, so that the new job gets a new id.
+  // With the same id, the old job's message, which may still be queued, would be mistaken for the new job's.
   if (earlier !== null && (await store.readOne(earlier.jobId)).meta?.forgotten === true)
     await releaseKey(store, earlier);
   const options = optionsOf(body, principal);

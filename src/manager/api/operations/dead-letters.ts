@@ -46,8 +46,8 @@ export const DEAD_LETTER_OPERATIONS = [
       for (const id of input.ids) {
         const letter = await deadLetters.get(id);
         if (letter === null) continue;
-        // A message without a readable task name could be any task, so the empty name requires permission for all
-        // tasks.
+        // A message without a readable task name could be any task. Check it under the empty name, which passes only if
+        // the settings allow all tasks (`*`).
         maySend(letter.taskName ?? '');
         ids.push(letter.id);
       }

@@ -117,7 +117,8 @@ export const HISTORY_OPERATIONS = [
       if ((args ?? kwargs) !== undefined && selection.ids?.length !== 1)
         throw new InputError('args and kwargs require exactly one id');
       const ids = await selectTaskIds(app, selection, (taskState) => taskState === 'FAILURE');
-      // In a bulk rerun, a forbidden task is reported as rejected and does not fail the whole request.
+      // When several tasks are rerun, convert a permission error to an InputError. `rerunAll` then lists that task
+      // under `refused` instead of failing the whole request.
       const check = (name: string): void => {
         try {
           maySend(name);

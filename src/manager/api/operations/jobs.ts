@@ -86,7 +86,8 @@ export const JOB_OPERATIONS = [
     path: '/jobs/{id}',
     summary: `${ACTIONS.cancel}. With forget=true: delete everything that is stored about a finished job`,
     access: 'owner',
-    // An invalid query names neither action, so it is rejected before all other checks and is not audited.
+    // The query decides whether this request cancels or deletes the job. If the query is invalid, there is no action to
+    // audit, so the request is rejected here, before all other checks.
     jobAction: ({ query }) => (read(DeleteQuery, { ...query }, 'the query').forget === 'true' ? 'forget' : 'cancel'),
     input: DeleteQuery,
     output: JobDocument,
@@ -179,7 +180,10 @@ async function list({ manager, request, input }: Call<z.output<typeof ListQuery>
   return { jobs: page.jobs.map(toJson), count, total: count, next_cursor: page.nextCursor };
 }
 
-/** Resumes or restarts a job, and responds with the new job. A repeated idempotency key returns the earlier new job. */
+/**
+ * Resumes or restarts a job. Both create a new job, which is the response. A request that repeats an idempotency key
+ * gets the job that the first request created.
+ */
 async function runAgain({ manager, request, id, job, maySend }: JobCall, verb: 'resume' | 'restart') {
   const { store } = await manager.parts();
   // Restarting a job or resuming a failed one starts new work, so check the task permission again. A paused job only

@@ -44,11 +44,17 @@ export interface Operation<
   readonly summary: string;
   /** @defaultValue `viewers` for GET, otherwise `admins` */
   readonly access?: Callers;
-  /** Names the operation in the error for a caller without the role. @defaultValue "this view" or "this change" */
+  /**
+   * Names the operation in the 403 error, as in "reading metrics is for admins".
+   * @defaultValue "this view" or "this change"
+   */
   readonly subject?: string;
   /** If false, a GET route also runs while Redis is unavailable. @defaultValue true */
   readonly needsRedis?: boolean;
-  /** Returns the audit log's name for a change to a job. Other changes are logged under `id`, with their input. */
+  /**
+   * Set on routes that change a job. Returns the action name for the audit log, such as `pause`. Other routes are
+   * audited under their operation `id`, together with their input.
+   */
   readonly jobAction?: (request: Request) => string;
   /** Schema of the body of a POST request, or of the query of another request. If omitted, the input is ignored. */
   readonly input?: Input;
@@ -71,7 +77,10 @@ interface OperationDocs {
   readonly headers?: z.ZodObject;
   /** Media type of a successful response. @defaultValue application/json */
   readonly contentType?: string;
-  /** Descriptions by status, which extend or replace the derived ones. Null removes a status. */
+  /**
+   * Response descriptions by HTTP status. They extend or replace the automatically generated ones. Null removes a
+   * status.
+   */
   readonly responses?: Readonly<Record<number, string | null>>;
 }
 

@@ -13,7 +13,10 @@ import { textOrNull } from '../../../util/values/text-or-null.ts';
 import * as documents from '../documents.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
 
-/** Timeouts in seconds for workers to reply to an inspect command and, below, to confirm a change. */
+/**
+ * Seconds to wait for workers to reply to an inspect command. `CONFIRM_TIMEOUT` is the wait for them to confirm a
+ * change.
+ */
 const INSPECT_TIMEOUT = 1;
 const CONFIRM_TIMEOUT = 5;
 
@@ -202,8 +205,8 @@ function isLimit(entry: [string, unknown]): entry is [string, LimitStats] {
 }
 
 /**
- * Merges the workers' reports about one limit. Workers on the same queues report the same waiting tasks, so this takes
- * the maximum for each key instead of the sum.
+ * Merges the workers' reports about one concurrency or rate limit. Workers that consume the same queues report the same
+ * waiting tasks, so each count is the maximum over the workers instead of the sum.
  */
 function limitOf(name: string, reports: readonly LimitStats[]): z.output<typeof documents.Limit> {
   const keys = [

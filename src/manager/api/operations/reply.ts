@@ -5,14 +5,14 @@
 import type { Response } from 'express';
 
 export interface ReplyOptions {
-  /** Replaces the operation's status. */
+  /** HTTP status to send instead of the route's usual success status. */
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   /** The `Location` header, relative to /api/v1. The prefix under which the API is mounted is added automatically. */
   readonly location?: string;
 }
 
-/** A response that needs more than a body. */
+/** A handler's response with its own status or headers. A handler that needs neither returns just the body. */
 export class Reply<Body = unknown> {
   /** Serialized as JSON. A string is sent unchanged, with the JSON content type unless `headers` sets another. */
   readonly body: Body | string | undefined;
