@@ -53,7 +53,10 @@ interface Line extends ArchivePosition {
 /** Redis data types of a job's values, by name. Values that are not listed are strings. */
 const KINDS: Readonly<Record<string, Kind>> = { log: 'list', record: 'hash', results: 'hash' };
 
-/** Maximum number of jobs returned by one scan of the job index and, below, of ids examined in that scan. */
+/**
+ * Maximum number of jobs returned by one scan of the job index. `MAX_SCANNED_IDS` limits the ids that the scan
+ * examines.
+ */
 const PAGE_JOBS = 100;
 const MAX_SCANNED_IDS = 2000;
 
@@ -71,8 +74,8 @@ export class JobArchive {
   }
 
   /**
-   * Yields one JSON line per job, newest first. A new export first updates the index, to include jobs created by Python
-   * managers.
+   * Yields one JSON line per job, newest first. Unless it continues an interrupted export (`after`), it first adds
+   * missing jobs to the job index, because job managers written in Python do not index their jobs.
    */
   async *lines(after?: ArchivePosition): AsyncGenerator<string, void, undefined> {
     const { store, repair } = this.#ports;
@@ -110,7 +113,8 @@ export class JobArchive {
       imported.push({ key: keys[name] as string, kind, expiresAtMs, items });
     }
     const isNew = await WRITE_VALUES.run(store.redis, Object.values(keys), imported);
-    // Index the job even if it already existed, because an earlier import may have crashed before this step.
+    // Add the job to the index used for listing even if its keys already existed, because an earlier import may have
+    // crashed after writing them.
     const job = await reader.one(id);
     if (job !== null) await store.index.put([{ ...indexEntryOf(job), createdMs: created }]);
     return isNew;

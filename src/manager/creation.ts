@@ -73,7 +73,8 @@ export async function createJob(
     user_id: userOf(userId ?? metadata['user_id']),
   };
   if (!(await store.create(id, meta, messageOf(taskName, sendOptions), etaMs))) {
-    // The id can be in use without a job to read, for example if the job was deleted.
+    // The id may be taken although no job can be read, for example because a deleted job leaves a marker. The status is
+    // then `unknown`.
     throw new JobConflictError(`job ${id} already exists`, (await reader.one(id))?.status ?? 'unknown');
   }
   const entry = indexEntry(id, meta, status);

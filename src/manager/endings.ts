@@ -43,7 +43,7 @@ export class JobFinalizer {
    * called, so that none is ever called twice.
    */
   async failLost(id: string): Promise<void> {
-    // The job may have been resumed since it was detected as lost.
+    // Do nothing if the job has been resumed as a new job since its dead worker was detected.
     if ((await this.#ports.store.readOne(id)).record?.resumedAs != null) return;
     const text = `Worker of job ${id} is gone, and its message was acknowledged.`;
     const error = new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });
@@ -51,8 +51,8 @@ export class JobFinalizer {
   }
 
   /**
-   * Copies the outcome of a resumed job's successor to the job itself. This is needed if the successor finished on a
-   * Python worker or failed as an unknown task.
+   * Copies the outcome of a new job to the paused job (`id`) that it resumed. A celeriac worker normally does that, but
+   * not if the new job finished on a Python worker or failed as an unregistered task.
    */
   async copyOutcome(id: string, { jobId, status, completedAt }: Job): Promise<void> {
     const { store, backend } = this.#ports;

@@ -1,5 +1,6 @@
 /**
- * Reconciles the job index with the job keys in Redis. Adds jobs created by Python managers, and removes expired jobs.
+ * Reconciles the job index (the sorted sets used to list jobs) with the job keys in Redis. Adds jobs created by Python
+ * job managers, which do not write the index, and removes expired jobs.
  */
 import type { Backend } from '../backend/backend.ts';
 import { FIRST_CURSOR, type IndexPage, type IndexPlace } from '../jobs/job-index.ts';
@@ -44,7 +45,10 @@ export class IndexWalk {
     await store.index.put(jobs.flatMap((job) => (job === null ? [] : [indexEntryOf(job)])));
   }
 
-  /** Backfills the per-task index sets once a day, because celeriac 0.1.0 processes do not add jobs to them. */
+  /**
+   * Adds every job to the index's sorted set for its task name. Runs at most once a day. It is needed because processes
+   * that still run celeriac 0.1.0 do not write those sets.
+   */
   async #backfillTaskSets(signal?: AbortSignal): Promise<void> {
     const { store } = this.#ports;
     const { redis, keys } = store;

@@ -22,8 +22,8 @@ export class JobSender {
   }
 
   /**
-   * Runs `send` and marks the job as sent. `ensureSent` waits for this call, however long it takes, to avoid a
-   * duplicate.
+   * Runs `send` and marks the job as sent. Meanwhile, `ensureSent` for the same job waits for this call, however long
+   * it takes, so that it does not send the message a second time.
    */
   async send(id: string, send: () => Promise<unknown>): Promise<void> {
     const sending = send().then(async () => {

@@ -47,17 +47,22 @@ export interface Job {
   readonly resumedAs: string | null;
   /** Id of the most recent job that restarted this job after it had finished. */
   readonly restartedAs: string | null;
-  /** True if the job is still running but will stop at its next pause point. */
+  /**
+   * True if a pause was requested but the job is still running. It stops when its task next checks for a pause request.
+   */
   readonly isPauseRequested: boolean;
   /** Node name of the worker that is running the job. */
   readonly worker: string | null;
   /** False if the process that created the job has not sent its message yet, or crashed before sending it. @internal */
   readonly isSent: boolean;
-  /** True once the job in `resumedAs` has been sent. Until then, that job may not exist. @internal */
+  /**
+   * True once the message of the new job that resumes this one (`resumedAs`) has been sent. Until then, the new job may
+   * not exist. @internal
+   */
   readonly isResumeSent: boolean;
   /**
-   * True if the pause was withdrawn while the job was running, but an older worker version stopped the job
-   * anyway. @internal
+   * True if the job is paused although it should be running: its pause request was withdrawn, but a worker of an older
+   * celeriac version stopped it anyway. @internal
    */
   readonly isResumeMissed: boolean;
   /** True if the job's worker died and the resulting failure has not been stored yet. @internal */
@@ -77,7 +82,7 @@ export interface Job {
 export interface JobSources {
   readonly stored: StoredJob;
   readonly task: TaskMeta | Error;
-  /** Instance ids of the workers that are alive, or null if unknown. */
+  /** Ids of the celeriac worker processes that are alive, or null if unknown. */
   readonly liveInstances: ReadonlySet<string> | null;
   readonly nowMs: number;
 }
@@ -127,8 +132,8 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
 /** Returns the entry that represents a job in the job index. */
 export function indexEntryOf(job: Job): IndexEntry {
   const { jobId: id, jobType, userId, taskName } = job;
-  // Index a job whose worker died as running, so that the periodic check in unfinished.ts finds it and stores its
-  // failure.
+  // A job whose worker died shows as failed, but that failure is not stored yet. Index the job as running, so that the
+  // periodic check of running jobs (unfinished.ts) finds it and stores the failure.
   const status = job.isLost ? 'running' : job.status;
   return {
     id,
@@ -161,8 +166,8 @@ function progressOf(task: TaskMeta | null): Readonly<Record<string, unknown>> | 
 }
 
 /**
- * Returns the exception in a task's result, or null if the result is something else. That is the case for the last
- * state of a job whose worker died, and possibly for states written by other programs.
+ * Returns the exception stored as a task's result, or null if the result is not an exception. That happens if the
+ * worker died before storing a failure, or if another program wrote the result.
  */
 function exceptionOf(task: TaskMeta | null): ReturnType<typeof readWireException> {
   try {

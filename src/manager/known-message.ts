@@ -10,7 +10,8 @@ import { textOrNull } from '../util/values/text-or-null.ts';
 import { messageOf } from './sending.ts';
 
 /**
- * Returns null if neither source exists, which can happen because Python workers do not store job messages.
+ * Returns the job's task message. Returns null if neither a stored message nor an extended result (`result_extended`)
+ * exists, which can happen because Python workers do not store job messages.
  * @throws DecodeError if the stored message is corrupt.
  */
 export async function knownMessage(store: JobStore, backend: Backend, id: string): Promise<MessageRecord | null> {

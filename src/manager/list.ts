@@ -1,7 +1,8 @@
 /**
- * Lists jobs page by page. It scans the smallest index set that matches the query, newest first, and reads each job
- * found. The job's own keys are the source of truth. If the index is stale, the job is omitted and its index entry is
- * corrected, or removed if the job no longer exists.
+ * Lists jobs page by page. The job index has a sorted set of job ids for each status, type, user and task. A query
+ * scans the smallest set that it filters by, newest first, and reads each job found. The job's own keys are the source
+ * of truth. If the index is stale, the job is omitted and its index entry is corrected, or removed if the job no longer
+ * exists.
  */
 import { InputError } from '../errors.ts';
 import { FIRST_CURSOR, type IndexPlace } from '../jobs/job-index.ts';
@@ -42,8 +43,9 @@ export interface JobListPorts {
 }
 
 /**
- * Format of a cursor: `<creation time>_<job id>` of the last job scanned, which need not exist anymore. The id is
- * truncated if that job is not on the page. The regex has no flags, because OpenAPI patterns do not support them.
+ * Format of a pagination cursor: `<creation time>_<job id>` of the last job scanned, which need not exist anymore. If
+ * that job is not on the returned page, its id is truncated, because it may belong to another user. The regex has no
+ * flags, because OpenAPI patterns do not support them.
  */
 export const CURSOR = /^(-?\d+(?:\.\d+)?)_([\s\S]*)$/;
 
@@ -125,8 +127,8 @@ export class JobList {
     const { id, score } = position;
     if (jobs.at(-1)?.jobId === id) return `${score}_${id}`;
     const { last: next } = await index.walk(sets.slice(0, 1), { after: position, pageSize: 1, maxScanned: 1 });
-    // If the next job has a different creation time, the time alone is enough as a cursor. Otherwise, add the shortest
-    // id prefix that sorts between the two jobs.
+    // The job at `position` is not on the page, so hide its id. If the next job has a different creation time, the time
+    // alone is enough as a cursor. Otherwise, add the shortest id prefix that sorts between the two jobs.
     if (next === null || Number(next.score) !== Number(score)) return `${score}_`;
     let length = 1;
     while (id.slice(0, length) === next.id.slice(0, length)) length += 1;

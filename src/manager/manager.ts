@@ -1,10 +1,10 @@
 /**
- * Creates, watches, pauses, resumes, restarts, cancels and lists jobs, which are built on top of tasks. Counterpart:
- * the custom job managers that Python applications build on Celery. This class uses the same Redis keys
+ * Creates, watches, pauses, resumes, restarts, cancels and lists jobs, which are built on top of tasks. Celery has no
+ * jobs, but Python applications often build their own job managers on it. This class uses the same Redis keys as those
  * (src/jobs/keys.ts), so both can manage the same jobs at the same time.
  *
- * Each operation orders its steps so that a crash after any step is safe. A job is stored before its message is sent,
- * and the id of a resumed job's successor is recorded before the successor is sent.
+ * Each operation orders its steps so that a crash after any step is safe. A job is stored before its message is sent.
+ * Resuming a job creates a new job, whose id is stored on the old job before the new one is sent.
  */
 import type { Backend } from '../backend/backend.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
@@ -57,8 +57,8 @@ export interface JobLogLine {
 }
 
 /**
- * Maximum time that `forgetJob` waits for a worker to record that its job finished. After that, the worker is assumed
- * dead.
+ * A worker stores a job's result first and marks the job as finished afterwards. This is the maximum time that
+ * `forgetJob` waits for that second step. After that, the worker is assumed dead.
  */
 const CLOSING_MS = 2000;
 const POLL_INTERVAL_MS = 10;
@@ -176,11 +176,13 @@ export class JobManager {
       return job;
     }
     await store.cancel(id);
-    // Read the record only after marking the job as canceled, because from then on it cannot be paused or resumed.
+    // Read the job's stored state only after marking it as canceled. From then on it cannot be paused or resumed, so
+    // the decisions below cannot be based on stale data.
     const { record } = await store.readOne(id);
     const now = await this.getJob(id);
     if (now.status === 'completed' || now.status === 'failed') {
-      // The job finished after the first check. The cancel mark may have overwritten its final status, so restore that.
+      // The job completed or failed just before it was marked as canceled. That mark may have overwritten its final
+      // status, so write the status again.
       const { status, startedAt, completedAt } = now;
       await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowIso() });
       return this.cancelJob(id);
@@ -190,7 +192,8 @@ export class JobManager {
       await this.cancelJob(next);
       return this.getJob(id);
     }
-    // A resume has reserved an id for the new job but not created it yet. Cancel that id so that the job never runs.
+    // A concurrent resume has chosen the id of the new job (`next`) but not created that job yet. Mark the id as
+    // canceled, so that the new job never runs.
     if (next !== null) await store.cancel(next);
     const isStopped = record?.shelvedAt != null || job.state === PAUSED || job.isLostStopping;
     if (next !== null || isStopped) await finalizer.cancelStopped(id);
@@ -214,8 +217,8 @@ export class JobManager {
     const job = await this.getJob(id);
     if (!FINAL_STATUSES.has(job.status)) throw conflict(job, 'forgotten: cancel it first');
     let stored = await store.readOne(id);
-    // The worker stores the result first and updates the job's record afterwards. Wait for that update, because it
-    // would recreate some of the deleted keys.
+    // The worker stores the task's result first and then marks the job as finished in the job's own keys. Wait for that
+    // second write, because it would recreate some of the keys that are deleted below.
     for (const startMs = performance.now(); isClosing(stored) && performance.now() - startMs < CLOSING_MS;) {
       await sleep(POLL_INTERVAL_MS);
       stored = await store.readOne(id);

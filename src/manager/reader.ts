@@ -17,7 +17,10 @@ export interface JobReaderPorts {
   readonly members: Members;
 }
 
-/** The jobs for a leading part of the requested ids. An element is null if that job no longer exists. */
+/**
+ * The result of one read: the jobs for the first ids requested, as many as fit in the size limit. An element is null if
+ * that job no longer exists.
+ */
 export interface JobBatch {
   readonly jobs: readonly (Job | null)[];
   /** Total stored size of these jobs, in bytes. */
@@ -51,7 +54,9 @@ export class JobReader {
     return jobs;
   }
 
-  /** Reads as many of the leading ids as fit in one batch, and always at least one. */
+  /**
+   * Reads jobs from the start of `ids` until the size limit of one Redis call is reached. Always reads at least one.
+   */
   async first(ids: readonly string[]): Promise<JobBatch> {
     const { store, backend } = this.#ports;
     const sizeLimits = { maxExtraBytes: MAX_LISTED_RESULT_BYTES, total: MAX_BATCH_BYTES };
@@ -99,7 +104,8 @@ export class JobReader {
     if (furtherBytes === null && !isResultCompressed) return { task: await this.#taskOf(stored), isOmitted: false };
     const state = isResultCompressed ? undefined : stateIn(further);
     if (state !== undefined) return { task: stateOnlyMeta(stored.id, state), isOmitted: true };
-    // The state is not visible in the first bytes, so fetch the whole result. If it is too large, keep only its state.
+    // The result is compressed, or only its first bytes were read and they do not show the task state. Fetch and decode
+    // the whole result. If it is too large for a job list, keep only its state.
     const [task = new Error('it could not be read')] = await this.#ports.backend.fetchMany([stored.id]);
     const isOmitted =
       furtherBytes !== null || (!(task instanceof Error) && jsonText(task.result).length > MAX_LISTED_RESULT_BYTES);

@@ -12,8 +12,8 @@ export type RepairPorts = IndexWalkPorts & UnfinishedPorts;
 const CHECK_INTERVAL_MS = 1000;
 const STOP_MS = 1000;
 /**
- * Minimum pause between two full scans. The pause is `SCAN_PAUSE_FACTOR` times the duration of the last scan if that is
- * longer.
+ * Minimum pause between two full scans of the job keys. After a slow scan the pause is longer: `SCAN_PAUSE_FACTOR`
+ * times the scan's duration.
  */
 const MIN_SCAN_PAUSE_MS = 2000;
 const SCAN_PAUSE_FACTOR = 20;

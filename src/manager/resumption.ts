@@ -1,7 +1,8 @@
 /**
  * Implements `resumeJob` and `restartJob`: checks that the operation is allowed and builds the message of the new job,
- * called the successor. The successor's id is stored on the old job before anything is sent (jobs/succession.ts), so
- * concurrent managers or a retried request create only one job.
+ * called the successor. A resume continues from the old job's checkpoint, and a restart runs from the beginning. The
+ * successor's id is stored on the old job before anything is sent (jobs/succession.ts), so concurrent managers or a
+ * retried request create only one job.
  */
 import { randomUUID } from 'node:crypto';
 import type { Backend } from '../backend/backend.ts';
@@ -49,8 +50,8 @@ interface JobSnapshot {
 }
 
 /**
- * A second restart within this time returns the same job, because a short job may finish before a proxy retries the
- * request.
+ * Repeating a restart within this time returns the job that the first restart created, even if that job has finished.
+ * Otherwise a request that a proxy retries could run a short job twice.
  */
 const SAME_RESTART_MS = 10_000;
 /**
@@ -69,7 +70,8 @@ export class Resumption {
     const { store, app, backend } = this.#ports;
     return this.#retryOnChange(id, 'resumed', async (snapshot) => {
       const { job, stored } = snapshot;
-      // The job was asked to pause but is still running. Withdraw the pause if possible, and otherwise retry.
+      // The job was asked to pause but is still running. Withdraw the pause request if possible. Otherwise return null,
+      // which makes `#retryOnChange` read the job again.
       if (job.isPauseRequested) return canWithdrawPause(stored) ? this.#unpause(id) : null;
       if (stored.record?.isUnpaused === true && isActive(job)) return id;
       const next = await this.#existingSuccessor(snapshot);
@@ -81,8 +83,9 @@ export class Resumption {
       let message = await store.message(id);
       const mayWait = job.status === 'paused' && job.state !== PAUSED && job.state !== 'REVOKED';
       if (mayWait && (message === null || !app.registry.has(message.task))) {
-        // The message may still be queued, unseen by any celeriac worker, or a Python worker may be retrying it while
-        // it is paused. In both cases, clearing the pause flag is enough for the job to continue.
+        // The job shows as paused, but no celeriac worker may have stopped it: its message may still be queued, or a
+        // Python worker may keep retrying it until the pause ends. In both cases, clearing the pause flag lets the job
+        // continue.
         const unpaused = await this.#unpause(id);
         if (unpaused !== null) return unpaused;
       }
@@ -141,8 +144,8 @@ export class Resumption {
    */
   async #lastRerun({ record }: StoredJob): Promise<Rerun | null> {
     const { find } = this.#ports;
-    // Restarting a paused job stores the new id in `resumedAs`, while restarting a finished job stores it in
-    // `restartedAs`.
+    // The id of the job that a restart created is in `restartedAs` if the old job had finished. If the old job was
+    // paused, the id is in `resumedAs`, and `restarts` is true.
     const id = record?.restartedAs ?? (record?.restarts === true ? record.resumedAs : null);
     if (id === null) return null;
     const first = await find(id);
@@ -155,7 +158,8 @@ export class Resumption {
       latest = next;
     }
     const isRecent = Date.now() - (parseTimestamp(first.createdAt) ?? 0) < SAME_RESTART_MS;
-    // If the previous restart was canceled, allow a new one immediately, without waiting for `SAME_RESTART_MS`.
+    // If the job that the previous restart created was canceled, allow another restart immediately, without waiting for
+    // `SAME_RESTART_MS`.
     const isFinished = latest.status === 'cancelled' || (FINAL_STATUSES.has(latest.status) && !isRecent);
     return { id: isFinished ? id : latest.jobId, isFinished };
   }
@@ -176,8 +180,8 @@ export class Resumption {
     act: (snapshot: JobSnapshot) => Promise<string | null>,
   ): Promise<string> {
     for (let retries = 0; ; retries += 1) {
-      // Read the record first. If the job starts between the two reads, `nameSuccessor` detects that the record is
-      // stale.
+      // Read `stored` before `job`. If a worker starts the job between the two reads, `stored` is then the outdated
+      // one. `nameSuccessor` detects that and creates no new job, so this loop retries.
       const stored = await this.#ports.store.readOne(id);
       const job = await this.#ports.getJob(id);
       const newId = await act({ job, stored });
@@ -218,8 +222,8 @@ export class Resumption {
       ? { id: await store.nameRerun(oldId, randomUUID(), previous), isSent: false, continues: [] }
       : await nameSuccessor(store, old, { id: randomUUID(), takesProgress: isResume, isSent: false });
     if (successor === null || successor.isSent) return null;
-    // Another manager may have chosen this id, and may be at the same step or have crashed here. Both create the same
-    // job.
+    // `id` may have been chosen by another manager that is resuming or restarting the same job, or that crashed while
+    // doing so. Continuing is safe, because both would create the same job under this id.
     const { id, continues } = successor;
     const now = nowIso();
     const origin = isResume ? { resumed_from: oldId, resumed_at: now } : { restarted_from: oldId };
@@ -258,8 +262,8 @@ export class Resumption {
       return isSameVerb ? id : null;
     }
     await store.index.put([indexEntry(id, meta, status)]);
-    // A restart must begin without a checkpoint, but a manager that crashed during a resume may have copied one to this
-    // id.
+    // A restart runs the task from the beginning, so the new job must have no checkpoint. It may have one if its id was
+    // chosen by an earlier resume, which copied the old job's checkpoint and then crashed.
     if (!isResume) await store.forgetProgress(id);
     await sender.send(id, () => sendAgain(app, id, next, etaMs === null ? null : new Date(etaMs)));
     await store.setRecord(oldId, isRerun ? { isRestartSent: '1' } : { isResumeSent: '1' });
@@ -289,9 +293,11 @@ function restartingKwargs({ kwargs }: MessageRecord): Record<string, unknown> {
 }
 
 /**
- * True if clearing the pause flag is enough to keep a running job going. It is not enough if an older manager also set
- * `meta.paused`. A celeriac worker that has already seen the flag stops anyway, so its message must be redelivered,
- * which requires `acksLate`. A Python worker (no `instance`) checks only the flag.
+ * True if a running job's pause request can be undone just by clearing its pause flag in Redis.
+ * - It cannot if an older manager also set `meta.paused`.
+ * - On a celeriac worker it requires `acksLate`. A worker that has already seen the flag stops the task anyway, so the
+ *   message must still be unacknowledged to be redelivered.
+ * - On a Python worker (no `instance`) it always can, because that worker checks only the flag.
  */
 function canWithdrawPause({ isFlagged, meta, record }: StoredJob): boolean {
   return isFlagged && meta?.paused !== true && (record?.acksLate === true || record?.instance == null);

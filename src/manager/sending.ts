@@ -44,8 +44,8 @@ export async function checkArguments(
 }
 
 /**
- * Builds the message record from which the task can be resent later. Only an explicit queue or exchange is stored.
- * Otherwise the task routes are applied again on each send.
+ * Builds the copy of a task message that is stored with its job, so that the task can be resent later. The queue or
+ * exchange is stored only if the caller gave one. Otherwise the task routes are applied again on each send.
  */
 export function messageOf(task: string, options: SendOptions): MessageRecord {
   return {

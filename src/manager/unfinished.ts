@@ -42,11 +42,15 @@ export class UnfinishedJobs {
   /** Ids of jobs for which a send failure was already logged, so that it is not logged at every check. */
   readonly #unsendable = new LimitedSet(1000, HOUR, secondsNow);
   /**
-   * Ids of resumed jobs whose new job was missing or finished at an earlier check. They are repaired only at a second
-   * check, because another process may still have been updating them at the first.
+   * Resuming a job creates a new job. This set has the ids of old jobs whose new job was missing, or had finished
+   * without updating the old one. They are repaired only if a later check finds the same, because another process may
+   * still be at work.
    */
   readonly #repairCandidates = new LimitedSet(10_000, HOUR, secondsNow);
-  /** Ids of paused jobs that are still queued and whose TTL has already been extended. */
+  /**
+   * Ids of jobs that were paused while their message is still in the queue, and whose Redis keys have already had their
+   * TTL extended.
+   */
   readonly #ttlExtended = new LimitedSet(100_000, HOUR, secondsNow);
 
   constructor(ports: UnfinishedPorts) {
@@ -108,8 +112,8 @@ export class UnfinishedJobs {
   }
 
   /**
-   * Checks resumed jobs. If the new job has finished, its outcome is copied to the old job. Returns the jobs whose
-   * manager crashed after storing the new job's id but before creating that job.
+   * Checks the jobs that were resumed as a new job. If the new job has finished, its outcome is copied to the old job.
+   * Returns the old jobs whose new job does not exist, because a manager crashed after choosing its id.
    */
   async #checkResumed(jobs: readonly Job[]): Promise<readonly Job[]> {
     const { reader, finalizer } = this.#ports;
@@ -167,8 +171,8 @@ export class UnfinishedJobs {
     }
     // The celeriac worker that is still running this job will record the final status itself.
     if (status === 'cancelled' && stored.record?.instance != null) return false;
-    // The final status goes into the job's meta key, which outlives the task result. Skip jobs with missing or corrupt
-    // data.
+    // Store the final status in the job's own `meta` key, because the task result that it comes from expires sooner.
+    // Skip jobs with missing or corrupt data.
     if (job.problems.length > 0 || stored.meta === null) return false;
     await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowIso() });
     return true;

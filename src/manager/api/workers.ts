@@ -1,7 +1,7 @@
 /**
- * Tracks the live workers, their registered tasks and their queues. celeriac workers are detected by their leases in
- * Redis and Python workers by their heartbeats, both of which continue while a worker is too busy to reply to remote
- * control. Tasks and queues are fetched with `inspect` and cached.
+ * Tracks the live workers, their registered tasks and their queues. A celeriac worker is live while it renews its
+ * registration in Redis, and a Python worker while it sends heartbeats. Both signals continue while a worker is too
+ * busy to reply to remote control. Tasks and queues are fetched with `inspect` and cached.
  */
 import { backlogOwner } from '../../broker/base/keys.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
@@ -98,8 +98,8 @@ export class Workers {
   }
 
   /**
-   * Like `queues`, but if every live worker is already cached, returns the cached queues and refreshes them in the
-   * background.
+   * Returns the queues that any worker consumes. If the cache has an `inspect` reply from every live worker, returns at
+   * once and refreshes the cache in the background. Otherwise waits for the refresh.
    */
   async cachedQueues(): Promise<ReadonlySet<string>> {
     const pending = this.#refresh();
@@ -125,7 +125,8 @@ export class Workers {
     }
     await this.#refresh();
     if (isKnown()) return null;
-    // Read the live workers again without the cache, because a worker that has just started has not been inspected yet.
+    // List the live workers afresh, not from a cache. One may have just started and not been inspected yet. It might
+    // have the task, so no warning is given then.
     const liveNodes = await this.#liveNodes();
     const alive = liveNodes.length > 0 ? liveNodes : await this.names();
     if (alive.length === 0) return `no worker is online to run ${task}`;

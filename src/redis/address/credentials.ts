@@ -44,8 +44,9 @@ const FUNCTION_CHECK_MS = 300_000;
 /** Timeout for one call of a provider function. */
 const FUNCTION_TIMEOUT_MS = 30_000;
 /**
- * How long another thread waits for fresh credentials before it uses the previous ones. It is short because a lease
- * renewal may be waiting for the connection.
+ * How long a thread waits for fresh credentials from the thread that has the provider function. After that it uses the
+ * previous ones. It is short because the connection may be needed to renew the worker's registration in Redis, without
+ * which the worker is considered dead.
  */
 const THREAD_TIMEOUT_MS = 1_000;
 
@@ -57,7 +58,10 @@ const REQUEST = 'ask';
 const channelOf = new WeakMap<CredentialProvider, string>();
 /** The provider functions that were registered in this thread, by channel name. */
 const functions = new Map<string, () => Promise<Credentials>>();
-/** For each source whose latest credentials were expired on arrival, the time of the first such arrival in a row. */
+/**
+ * For each credential source that currently returns already expired credentials, the time when it began to
+ * (`performance.now()`).
+ */
 const expiredSince = new WeakMap<CredentialSource, number>();
 
 export function credentialSource(
@@ -101,7 +105,10 @@ export function expiredForMs(source: CredentialSource): number | null {
   return since === undefined ? null : performance.now() - since;
 }
 
-/** Warns about credentials that are expired on arrival. They are still used, because only Redis knows if they work. */
+/**
+ * Warns if a source returns credentials that have already expired. They are still used, because only Redis knows if
+ * they work.
+ */
 function checkExpiry(source: CredentialSource, { expiresAtMs }: Credentials): void {
   if (expiresAtMs === null || expiresAtMs > Date.now()) {
     expiredSince.delete(source);
@@ -115,7 +122,8 @@ function checkExpiry(source: CredentialSource, { expiresAtMs }: Credentials): vo
   const isLogged = reportBackgroundError(text);
   if (expiredSince.has(source)) return;
   expiredSince.set(source, performance.now());
-  // Only workers log background errors. The lease thread leaves the warning to the main thread.
+  // Only workers listen for background errors, so other programs get a process warning. Emit it only in the main
+  // thread, so that helper threads do not repeat it.
   if (!isLogged && isMainThread) process.emitWarning(text, 'CeleriacWarning');
 }
 

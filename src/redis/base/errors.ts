@@ -53,10 +53,10 @@ export function isReplyError(error: unknown): error is Error {
 const SCRIPT_ACL_ERROR = /The user executing the script can't|ACL failure in script/;
 
 /**
- * Strips the script context from an error message. Redis 6.2 prepends it once or twice (`ERR Error running script (call
- * to f_...): @user_script:1: @user_script: 1: -OOM command not allowed ...`), and later versions append the script's
- * digest and line number. The context is of no use to a reader, makes identical errors look different, and hides the
- * error code.
+ * Strips the prefix or suffix that Redis adds to errors raised in a Lua script. Redis 6.2 prepends it once or twice
+ * (`ERR Error running script (call to f_...): @user_script:1: @user_script: 1: -OOM command not allowed ...`), and
+ * later versions append the script's digest and line number. That text is of no use to a reader, makes identical errors
+ * look different, and hides the error code.
  */
 export function withoutScript(message: string): string {
   return message

@@ -14,9 +14,9 @@ export interface RedisOptions {
    */
   readonly replyTimeoutMs?: number | null;
   /**
-   * How long the server may stay silent before it is probed on a new connection. If the probe succeeds, this connection
-   * is dead and is reopened. This detects dead connections long before `replyTimeoutMs`, which has to allow for slow
-   * servers.
+   * How long the server may leave a command unanswered before a second connection is opened to ping it. If the ping
+   * gets a reply, the first connection is dead and is reopened. This detects dead connections long before
+   * `replyTimeoutMs`, which has to allow for slow servers.
    * @defaultValue 5000
    */
   readonly probeAfterMs?: number;

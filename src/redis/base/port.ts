@@ -1,6 +1,6 @@
 /**
- * The small Redis client interface that celeriac depends on. It keeps the client library replaceable (ADR 4) and
- * confined to src/redis. Each port is one socket, so blocking reads and subscriptions need their own port.
+ * The small Redis client interfaces ("ports") that celeriac depends on. They keep the client library replaceable (ADR
+ * 4) and confined to src/redis. Each client object has one socket, so blocking reads and subscriptions need their own.
  */
 
 export type RedisArgument = string | number | Buffer;
@@ -43,9 +43,9 @@ export interface RedisPort {
   readonly displayUrl: string;
   readonly isReady: boolean;
   /**
-   * The prefix for keys that normally have no `global_keyprefix`, namely those of jobs and RedBeat. It is the
-   * `global_keyprefix` on Redis Cluster, and '' otherwise. Null until the server type is known; see {@link
-   * clusterPrefixOf}.
+   * The prefix for the keys of jobs and RedBeat, which normally ignore `global_keyprefix`. On Redis Cluster it is the
+   * `global_keyprefix`, whose hash tag keeps all keys in one hash slot. Otherwise it is ''. Null until the server type
+   * is known; see {@link clusterPrefixOf}.
    */
   readonly clusterPrefix?: string | null | undefined;
 
@@ -80,8 +80,8 @@ export interface RedisPort {
 }
 
 /**
- * Returns the port's `clusterPrefix`. Connects first only if the key prefix has a hash tag and the server type is not
- * yet known.
+ * Returns the connection's `clusterPrefix`: the `global_keyprefix` on Redis Cluster, and '' otherwise. Connects first
+ * if that is needed to find out, which is only the case if the prefix has a hash tag.
  */
 export async function clusterPrefixOf(redis: RedisPort): Promise<string> {
   if (redis.clusterPrefix === null) await redis.connect();

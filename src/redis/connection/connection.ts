@@ -45,8 +45,9 @@ function digestOf(script: Script): string {
 const guardedScripts = new WeakMap<Script, Script>();
 
 /**
- * Returns a variant of the script for Redis Cluster calls, which pass the hash slot's `absentKey` as an extra last key.
- * The variant removes that key again. The added code is on the first line, so line numbers in errors do not change.
+ * Returns the variant of a script that is used on Redis Cluster. There, each call passes an extra last key that never
+ * exists (`HashSlot.absentKey`), so that Redis rejects the whole script during a slot migration. The variant first
+ * drops that key from KEYS. The added code is on the first line, so line numbers in errors do not change.
  */
 function guarded(script: Script): Script {
   const known = guardedScripts.get(script) ?? { name: script.name, lua: `table.remove(KEYS);${script.lua}` };
@@ -173,8 +174,8 @@ class RedisConnection implements RedisPort {
     const { hashSlot } = this.#link;
     if (hashSlot === null || hashSlot.isCluster === false) return this.#call(script, keys, args, reply);
     return this.#call(guarded(script), [...keys, hashSlot.absentKey], args, reply).catch((error: unknown) => {
-      // The call was sent before the server turned out not to be a cluster, and the user has no permission for the
-      // extra key. Retry without that key.
+      // `absentKey` was added because the server might have been a Redis Cluster. It turned out not to be one, and the
+      // user's ACL may not cover that key. Retry without it.
       const { cause } = error as Error;
       if (hashSlot.isCluster === false && isReplyError(cause) && cause.message.startsWith('NOPERM'))
         return this.#call(script, keys, args, reply);
@@ -198,8 +199,8 @@ class RedisConnection implements RedisPort {
   }
 
   /**
-   * Loads a script and runs it. @param pendingLoad - a load that is already in progress, to wait for instead of
-   * starting another
+   * Loads a script and runs it.
+   * @param pendingLoad - a load that is already in progress, to wait for instead of starting another
    */
   async #loadAndEvaluate(
     script: Script,

@@ -36,8 +36,8 @@ import { type Watchdog } from './watchdog.ts';
 type State = 'dormant' | 'connecting' | 'ready' | 'closed';
 
 /**
- * Timeout for a probe. After it, a new probe is started, because the firewall or proxy that dropped the original
- * connection may have dropped the probe's connection too.
+ * Timeout for a probe, which pings the server on a second connection when the first is silent. After the timeout a new
+ * probe starts, because the firewall or proxy that dropped the first connection may have dropped the probe's too.
  */
 const PROBE_TIMEOUT_MS = 20_000;
 
@@ -148,7 +148,10 @@ export class RedisLink implements OpenLink {
     return (this.#outcome as Deferred<void>).promise;
   }
 
-  /** Starts a new series of connection attempts. Also called when a command is sent on a dormant link. */
+  /**
+   * Starts a new series of connection attempts. Also called when a command is sent before the first connect, or after
+   * the retries were exhausted.
+   */
   begin(): void {
     this.#enter('connecting');
     this.#retries.reset();
@@ -281,7 +284,8 @@ export class RedisLink implements OpenLink {
       this.#isCommandAtFault = false;
       this.#enter('connecting');
       this.#emit('lost', error && (isReplyError(error) ? this.#asConnectionError(error) : error));
-      // Do not reconnect an idle, unreferenced connection, because the retry timers would keep the process alive.
+      // Do not reconnect if the connection is idle and must not keep the process alive, because the retry timers would
+      // do just that. The next command reconnects.
       this.#isIdleDisconnect = !this.holdsProcess && this.#awaited === 0;
       if (this.#isIdleDisconnect) return null;
     }
@@ -346,8 +350,8 @@ export class RedisLink implements OpenLink {
       try {
         await this.#prepare();
       } catch (error) {
-        // The setup was rejected (by an ACL, for example) or the connection was lost. The retry that follows reports
-        // the cause.
+        // The server rejected the resubscription (because of an ACL, for example), or the connection was lost.
+        // Reconnect; the `retrying` event reports the cause.
         if (isReplyError(error)) this.#lastError = withoutArguments(error);
         this.client.disconnect(true);
         return;

@@ -1,4 +1,7 @@
-/** Tracks the open links of this thread, so that links to the same server can act on each other's failures. */
+/**
+ * Tracks the Redis connections ("links") of this thread, so that connections to the same server can react to each
+ * other's failures.
+ */
 
 import { isSameServer } from '../address/same-server.ts';
 import { type RedisServer } from '../address/url.ts';
@@ -10,23 +13,29 @@ export interface OpenLink {
   readonly server: RedisServer;
   readonly isReady: boolean;
   readonly isDormant: boolean;
-  /** True if the link has `retrying` listeners, which log its outages. */
+  /** True if something listens to this connection's `retrying` event, and therefore logs its outages. */
   readonly isObserved: boolean;
-  /** Makes the link check soon whether its connection is still alive. */
+  /**
+   * Makes the connection check soon whether it is still alive, because another one to the same server stopped getting
+   * replies.
+   */
   markSuspect(): void;
 }
 
 export const openLinks = new Set<OpenLink>();
 
-/** Marks the other connections to the server of a silent link as suspect. They were usually dropped together. */
+/**
+ * Called when `link` has stopped getting replies. Makes the other connections to the same server check whether they are
+ * alive, because connections are usually dropped together.
+ */
 export function suspectSiblings(link: OpenLink): void {
   for (const other of linksTo(link.server)) if (other !== link && other.isReady) other.markSuspect();
 }
 
 /**
- * Reports a connection failure that would otherwise not be logged. Outages are normally logged by an observed link. That
- * does not cover a server that rejects only new connections (changed password, maxclients), or the only connection of a
- * pool child.
+ * Reports a failure to connect that would otherwise not be logged. An outage is normally logged by a connection that
+ * has a `retrying` listener. That misses two cases: the server rejects only new connections (changed password,
+ * maxclients), or no connection has a listener, as in a pool child process.
  */
 export function reportIfUnobserved(link: OpenLink, error: Error | null): void {
   if (link.isObserved) return;

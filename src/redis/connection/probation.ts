@@ -2,16 +2,19 @@
  * Detects a command that is too large for the server. Servers and proxies close the connection if a command exceeds
  * their limit, and resending such a command forever would block all commands behind it.
  *
- * A large command becomes a suspect if it is next in line for a reply when the connection is lost. Before its final
- * resend, a new connection is on probation: it must outlive the previous one without the command. If it does not, the
- * network is at fault and the command is cleared of suspicion.
+ * A large command is suspected if it is the oldest unanswered one when the connection is lost. Before it is resent for
+ * the last time, the new connection is left idle for longer than the previous one lasted (the "probation"). If the idle
+ * connection is lost too, the network is at fault and not the command.
  */
 
 import { type Redis } from 'ioredis';
 import { RedisReplyError } from '../../errors.ts';
 import { commandBytes } from './command-bytes.ts';
 
-/** Minimum size of a suspect. client-query-buffer-limit and proto-max-bulk-len are at least 1 MB. */
+/**
+ * Only a command of at least this size can be blamed for a disconnect. Redis' limits, client-query-buffer-limit and
+ * proto-max-bulk-len, are at least 1 MB.
+ */
 const LARGE_BYTES = 512 * 1024;
 /**
  * Number of disconnects after which a large command is rejected. It does not exceed a client's default number of
@@ -22,7 +25,10 @@ const MIN_PROBATION_MS = 500;
 const MAX_PROBATION_MS = 5_000;
 
 export class Probation {
-  /** The suspected command, the number of consecutive disconnects, and the lifetime of the last connection. */
+  /**
+   * The large command that may be causing disconnects, how many it has seen in a row, and how long the last connection
+   * lasted. Null if there is none.
+   */
   #suspect: { readonly command: unknown; readonly losses: number; readonly livedMs: number } | null = null;
   #isRunning = false;
 
@@ -51,7 +57,10 @@ export class Probation {
     return true;
   }
 
-  /** Starts the probation of a new connection if one is due. Returns its length in milliseconds, or 0 for none. */
+  /**
+   * Returns how many milliseconds a new connection must stay idle, to test whether it is lost even without the large
+   * command. Returns 0 unless that command is about to be resent for the last time.
+   */
   start(): number {
     if (this.#suspect?.losses !== MAX_LOSSES - 1) return 0;
     this.#isRunning = true;
@@ -62,7 +71,7 @@ export class Probation {
     this.#isRunning = false;
   }
 
-  /** Clears the suspect if the socket closed during a probation. */
+  /** If the socket closed during the idle test, the large command was not the cause, so stop blaming it. */
   onSocketClosed(): void {
     if (this.#isRunning) this.#suspect = null;
     this.#isRunning = false;

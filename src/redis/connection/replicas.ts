@@ -1,7 +1,7 @@
 /**
  * Makes writes wait until replicas have confirmed them (WAIT). Redis replicates asynchronously, so a failover could
- * otherwise lose the latest writes. WAIT blocks its connection, so that connection must not be used for leases or
- * acknowledgments.
+ * otherwise lose the latest writes. WAIT blocks its connection, so that connection must not be used for urgent
+ * commands: acknowledgments, and the renewals that show that a worker is alive.
  */
 import { RedisReplyError } from '../../errors.ts';
 import { Batcher } from '../../util/async/batcher.ts';
@@ -19,7 +19,10 @@ export interface ReplicaWait {
   readonly keepsWaiting?: boolean;
 }
 
-/** Maximum duration of a single WAIT, because the watchdog treats a connection that is silent for too long as dead. */
+/**
+ * Maximum duration of a single WAIT. Longer waits use several, because a connection that gets no reply for too long is
+ * treated as dead (watchdog.ts).
+ */
 const MAX_WAIT_MS = 1_000;
 
 /**

@@ -79,7 +79,8 @@ export class RetryPolicy {
    */
   next(error: Error | null, isRedirect: boolean): Retry | null {
     if ((isBusy(error) || error instanceof SlotNotServedError) && !this.isBusyForTooLong()) {
-      // Try the next seed URL, which may be in a healthy part of the cluster.
+      // No node serves the app's hash slot. Try the next configured URL, which may lead to a healthy part of the
+      // cluster.
       if (error instanceof SlotNotServedError) this.#failOver();
       return { delayMs: RECHECK_MS, isCounted: false };
     }

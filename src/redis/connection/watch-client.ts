@@ -6,7 +6,10 @@ import { type CompleteOptions } from '../base/options.ts';
 import { commandBytes } from './command-bytes.ts';
 import { startWatchdog, type Watchdog } from './watchdog.ts';
 
-/** @param probe - resolves to true if the server replies on a new connection */
+/**
+ * Starts a watchdog that drops the client's connection if the server stops replying on it.
+ * @param probe - resolves to true if the server replies on a new connection
+ */
 export function watchClient(client: Redis, options: CompleteOptions, probe: () => Promise<boolean>): Watchdog {
   const { connectTimeoutMs, replyTimeoutMs, maxBlockMs, probeAfterMs } = options;
   const replyLimitMs = replyTimeoutMs === null || maxBlockMs === Infinity ? null : replyTimeoutMs + maxBlockMs;
@@ -18,7 +21,8 @@ export function watchClient(client: Redis, options: CompleteOptions, probe: () =
       pendingBytes: () => pendingBytes(client),
       unsentBytes: () => unsentBytes(client.stream),
       replyLimitMs: () => (isInHandshake() ? connectTimeoutMs : replyLimitMs),
-      // There is no probe during the handshake, which has a shorter timeout, or if the reply timeout is disabled.
+      // Null disables the probe (a ping on a second connection). It is disabled during the handshake, which has its own
+      // short timeout, and if there is no reply timeout.
       probeAfterMs: (isSuspect) =>
         client.status !== 'ready' || replyLimitMs === null ? null : (isSuspect ? 0 : probeAfterMs) + maxBlockMs,
       probe,

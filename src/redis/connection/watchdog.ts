@@ -42,14 +42,20 @@ export interface Watched {
 export interface Watchdog {
   /** Runs one check. Called by the watchdog's timer. */
   check(nowMs: number): void;
-  /** Marks this connection as suspect, because another connection to the same server is silent. */
+  /**
+   * Makes the watchdog test this connection right away, because another connection to the same server has stopped
+   * getting replies.
+   */
   markSuspect(): void;
   stop(): void;
 }
 
-/** Upper bound for the data in the operating system's send buffers, whose progress cannot be observed. */
+/**
+ * Assumed maximum size of the operating system's send buffers. Data in them may still be on its way to the server, but
+ * its progress cannot be observed.
+ */
 const MAX_BUFFERED_BYTES = 4_194_304;
-/** The slowest network throughput that is allowed for: 400 kbit/s. */
+/** The slowest network throughput that is assumed when estimating how long a command takes to upload: 400 kbit/s. */
 const MIN_BYTES_PER_MS = 50;
 
 export function startWatchdog(watched: Watched, healthCheckMs: number | null, checkIntervalMs: number): Watchdog {
@@ -100,7 +106,8 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, ch
     const probeAfterMs = watched.probeAfterMs(isSuspect);
     const waitedMs = nowMs - waitingSince;
     if (waitedMs < Math.min(limitMs ?? Infinity, probeAfterMs ?? Infinity)) return;
-    // Subtract the time that the pending commands would need to be sent over a slow network.
+    // The server cannot reply to a command that is still being uploaded. Subtract the time that the pending commands
+    // would take on a slow network.
     const silentMs = waitedMs - Math.min(watched.pendingBytes(), MAX_BUFFERED_BYTES) / MIN_BYTES_PER_MS;
     const isLimitPassed = limitMs !== null && silentMs >= limitMs;
     if (isLimitPassed || probe?.isAnswered === true) {

@@ -28,7 +28,10 @@ export interface ClientOptions {
    * unless this returns an error.
    */
   onLoading(recheckMs: number): Error | undefined;
-  /** Returns how long a new connection must stay open before commands are sent on it, in milliseconds. */
+  /**
+   * Returns how many milliseconds a new connection must stay idle before commands are sent on it. It is 0 except when
+   * testing whether an oversized command causes the disconnects (probation.ts).
+   */
   probationMs(): number;
   /** Returns true if the server may be used, based on its INFO fields. */
   accepts(info: Readonly<Record<string, string>>): boolean;

@@ -19,9 +19,15 @@ export type Visit = (
 
 export interface NodeReport {
   readonly socket: Socket;
-  /** The error for a key of the hash slot, or null if the server serves it. */
+  /**
+   * The server's error reply, such as MOVED, to a command on a key in the app's hash slot. Null if the server serves
+   * that slot.
+   */
   readonly slotError: Error | null;
-  /** True if the server rejected keys of two hash slots. A cluster does, even behind a proxy whose INFO hides it. */
+  /**
+   * True if the server rejected a command on keys in two hash slots (CROSSSLOT). That identifies a Redis Cluster, even
+   * behind a proxy whose INFO reply hides it.
+   */
   readonly isCrossSlot: boolean;
   /**
    * The ids of all nodes of the server's cluster. Empty for a standalone server. Null if the server does not say, for
@@ -33,8 +39,10 @@ export interface NodeReport {
 export const REDIRECTS: ReadonlySet<string> = new Set(['MOVED', 'ASK', 'TRYAGAIN', 'CLUSTERDOWN']);
 
 /**
+ * Connects to a server, and finds out whether it serves the hash slot of `key` and which cluster it belongs to.
  * @param key - a key in the hash slot
- * @param wasStandalone - true skips the test for a cluster, unless the server redirects `key`
+ * @param wasStandalone - true if the server was not a cluster before. The test for a cluster is then skipped, unless
+ * the server redirects `key`.
  */
 export async function inspectNode(
   node: RedisAddress,

@@ -26,7 +26,8 @@ export function onNodeConnected(slot: HashSlot, client: Redis, isSubscriber: boo
   client
     .call('CLUSTER', 'SLOTS')
     .then((reply) => slot.learnNodes(reply, { host, port }))
-    // If CLUSTER SLOTS is not permitted, the seed nodes from the URL are still available.
+    // CLUSTER SLOTS only supplies fallback addresses. If it is not permitted, the addresses in the configured URLs
+    // still work.
     .catch(() => undefined);
   for (const [subscriber, subscriberSlot] of subscribers) {
     if (subscriberSlot === slot && nodes.get(subscriber) === before) subscriber.disconnect(true);

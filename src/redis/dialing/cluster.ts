@@ -32,13 +32,15 @@ class ForeignNodeError extends BrokerConnectionError {
 
 /** What is known about the cluster. Threads that start later inherit it. */
 interface KnownCluster {
-  /** Addresses to try if the owner and the seed fail. */
+  /** Node addresses to try if neither the hash slot's last owner nor the address in the URL works. */
   readonly addresses: readonly RedisAddress[];
-  /** The ids of the nodes, as the last owner listed them. */
+  /** The ids of the cluster's nodes, as listed by the node that last served the app's hash slot. */
   readonly nodeIds: readonly string[];
 }
 
-/** An address to try, and the reason to try it. */
+/**
+ * An address to try, and where it came from: the configured URL, an earlier connection (`memory`), or a MOVED redirect.
+ */
 type Candidate =
   | { readonly node: RedisAddress; readonly from: 'url' | 'memory' }
   | { readonly node: RedisAddress; readonly from: 'redirect'; readonly nodeIds: NodeReport['nodeIds'] };
@@ -101,7 +103,7 @@ export class HashSlot {
     return slot === undefined || Number(slot) === this.number;
   }
 
-  /** Stores the addresses from a CLUSTER SLOTS reply as fallbacks in case the owner fails. */
+  /** Stores the node addresses from a CLUSTER SLOTS reply, to try if the node that serves the hash slot fails. */
   learnNodes(reply: unknown, from: RedisAddress): void {
     const ranges = reply as readonly (readonly [first: number, last: number, ...[string | null, number][]])[];
     const nodes = ranges.flatMap(([, , ...servers]) => servers.map(([host, port]) => announced(host, port, from)));
@@ -109,10 +111,10 @@ export class HashSlot {
   }
 
   /**
-   * Opens a socket to the node that serves the hash slot. Tries the last owner, the seed and the other known nodes, and
-   * follows MOVED redirects.
+   * Opens a socket to the node that serves the hash slot. Tries the node that served it last, then `seed` (the address
+   * in the URL), then the other known nodes, and follows MOVED redirects.
    *
-   * @throws SlotNotServedError, or the seed's error if no cluster node replied.
+   * @throws SlotNotServedError, or the error for `seed` if no cluster node replied.
    */
   async reachOwner(seed: RedisAddress, visit: Visit, signal: AbortSignal): Promise<Socket> {
     const candidates = [this.#owner ?? seed, seed, ...this.#known.addresses].map((node): Candidate => ({
@@ -120,7 +122,10 @@ export class HashSlot {
       from: nameOf(node) === nameOf(seed) ? 'url' : 'memory',
     }));
     const failures = new Map<string, Error>();
-    /** Addresses that failed only as remembered ones. A redirect may still lead there, as in a rebuilt cluster. */
+    /**
+     * Remembered addresses that were rejected because their server has none of the known node ids. They are tried again
+     * if a redirect names them, which happens after a cluster was rebuilt.
+     */
     const unconfirmed = new Set<string>();
     let namedOwner: string | undefined;
     let reason: string | undefined;
@@ -153,8 +158,9 @@ export class HashSlot {
     }
     if (reason === undefined && namedOwner === undefined) throw failures.get(nameOf(seed)) as Error;
     const ownerError = failures.get(namedOwner ?? '') ?? null;
-    // At the start, waiting does not fix a permanent error such as a wrong password or an invalid certificate. Later,
-    // such an error probably comes from another server that has the address of a dead owner, until the election ends.
+    // Fail on a permanent error, such as a wrong password or an invalid certificate, only if no connection has
+    // succeeded yet. After one has, the error probably comes from an unrelated server that got the address of the dead
+    // primary. Retrying then succeeds once the cluster has elected a new primary.
     if (this.#owner === null && ownerError && explain(ownerError).final && !this.isRedirect(ownerError))
       throw ownerError;
     reason ??= `its owner ${String(namedOwner)} fails: ${explain(ownerError).message}`;
@@ -177,10 +183,14 @@ export class HashSlot {
     return socket;
   }
 
-  /** Inspects a candidate. Rejects if it is not a usable node of the app's cluster. */
+  /**
+   * Connects to an address and reports whether it serves the hash slot. Rejects if it is not a usable node of the app's
+   * cluster.
+   */
   async #checkNode(candidate: Candidate, visit: Visit): Promise<NodeReport> {
     const report = await inspectNode(candidate.node, this.absentKey, this.isCluster === false, visit);
-    // The refusals of a seed are left to the connection, which waits for a server that is loading or busy.
+    // An error reply other than a redirect rules out a discovered address. The address in the URL is still used,
+    // because the connection's own retry logic waits for a server that is loading or busy.
     const refusal = candidate.from === 'url' || this.isRedirect(report.slotError) ? null : report.slotError;
     if (refusal === null && (await this.#isMember(candidate, report.nodeIds, visit))) return report;
     report.socket.destroy();
@@ -188,14 +198,16 @@ export class HashSlot {
   }
 
   async #isMember(candidate: Candidate, nodeIds: NodeReport['nodeIds'], visit: Visit): Promise<boolean> {
-    // If the redirecting node lists no ids, only a standalone server can be told from the cluster.
+    // A redirect's target must share a node id with the node that sent the redirect. If that node did not reveal its
+    // ids, reject only a standalone server (no ids), because other clusters cannot be recognized.
     if (candidate.from === 'redirect')
       return candidate.nodeIds === null ? nodeIds?.length !== 0 : overlap(candidate.nodeIds, nodeIds);
     const known = this.#known.nodeIds;
     if (overlap(known, nodeIds)) return true;
     if (candidate.from === 'memory') return false;
     if (known.length === 0 || nodeIds === null) return true;
-    // A seed leads to a different cluster. That is a rebuilt cluster, unless another seed still leads to the known one.
+    // This configured URL now leads to a cluster with none of the known node ids. Assume that the cluster was rebuilt,
+    // unless another configured URL still leads to the known cluster.
     for (const other of this.#seeds.filter((seed) => nameOf(seed) !== nameOf(candidate.node))) {
       const report = await inspectNode(other, this.absentKey, false, visit).catch(() => null);
       report?.socket.destroy();
@@ -205,7 +217,10 @@ export class HashSlot {
   }
 }
 
-/** Returns true if two lists of node ids are of the same cluster. They differ while nodes are added or removed. */
+/**
+ * Returns true if two lists of node ids describe the same cluster. One shared id is enough, because the lists differ
+ * while nodes are added or removed.
+ */
 function overlap(nodeIds: readonly string[], others: NodeReport['nodeIds']): boolean {
   return others?.some((id) => nodeIds.includes(id)) === true;
 }

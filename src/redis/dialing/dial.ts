@@ -40,7 +40,8 @@ export async function dial(
     const socket = await openSocket({ address, socketPath, tls, seedHost }, timeoutMs, signal);
     const replies = await handshake(socket, [...auth, ...commands], timeoutMs, signal);
     const [authReply] = replies.splice(0, auth.length);
-    // A server without a password rejects AUTH but runs the commands. ioredis tolerates that for a password in the URL.
+    // A server that has no password rejects AUTH but still runs commands. Like ioredis, tolerate that for a password
+    // from the URL: fail only if the next command got NOAUTH. With rotating credentials, a rejected AUTH always fails.
     const isLockedOut = isReplyError(replies[0]) && replyCode(replies[0]) === 'NOAUTH';
     if (isReplyError(authReply) && (login !== null || isLockedOut)) {
       socket.destroy();

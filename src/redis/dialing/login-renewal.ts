@@ -35,8 +35,9 @@ export function renewLogin(
   const schedule = (maxMs: number): void => {
     if (ended.signal.aborted) return;
     const leftMs = (used.expiresAtMs ?? Infinity) - Date.now();
-    // After the expiry, wait as long as the problem has lasted, which doubles the delay each time. The source keeps
-    // that time, because a subscriber starts a new renewal with each new password.
+    // Check again after half of the credentials' remaining lifetime. Once they have expired, wait as long as they have
+    // been expired, which doubles the delay each time. That duration is tracked per credential source, because a
+    // subscriber connection reconnects for each new password, which restarts this function.
     const delayMs = leftMs > 0 ? leftMs / 2 : (expiredForMs(source) ?? -leftMs);
     timer = setTimeout(() => void renew(), Math.min(maxMs, Math.max(delayMs, MIN_DELAY_MS))).unref();
   };

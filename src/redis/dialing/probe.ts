@@ -46,8 +46,8 @@ async function runProbe(
   const timer = setTimeout(() => client.disconnect(), timeoutMs);
   timer.unref();
   try {
-    // Ping twice. A server that recovers from a stall replies to all clients in turn, so by the second reply it has
-    // also replied to every command that arrived before the first ping.
+    // Ping twice. A server that recovers from a stall replies to all clients in turn. By the second reply, it has
+    // therefore also answered the silent connection, unless that connection is really dead.
     await client.ping();
     await client.ping();
     return true;

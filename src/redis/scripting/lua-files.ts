@@ -4,7 +4,10 @@
  */
 import { readFileSync } from 'node:fs';
 
-/** Returns the content of a Lua file. @param file - path relative to `src` */
+/**
+ * Returns the content of a Lua file.
+ * @param file - path relative to `src`
+ */
 export function readLua(file: string): string {
   return readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
 }
