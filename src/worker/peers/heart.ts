@@ -66,7 +66,7 @@ export class Heart {
 
   #tick(): void {
     const now = performance.now();
-    // If the event loop was blocked, send a heartbeat now. Meanwhile a helper thread (fallback-responder.ts) sent
+    // If the event loop was blocked, send a heartbeat now. Meanwhile a helper thread (control/fallback-responder.ts) sent
     // heartbeats that announced the unscaled interval, so monitors expect the next one soon.
     const isLate = now - this.#tickedAt > 1500 * this.#options.intervalSeconds;
     this.#tickedAt = now;
