@@ -104,7 +104,7 @@ export class Holds {
   async deliverNow(messages: readonly DeferredMessage[]): Promise<void> {
     const unacked = this.#unacked;
     const held = await this.#parts.places.hold(unacked.instance, messages);
-    this.#parts.fetcher()?.adopt(unacked, held);
+    await this.#parts.fetcher()?.adopt(unacked, held);
   }
 
   #createUnacked(instance: string): Unacked {

@@ -34,7 +34,11 @@ export interface ReadBodyOptions {
  * @throws DecodeError if the input is not JSON, or lacks a body, properties or a delivery tag.
  */
 export function decodeEnvelope(raw: string): Envelope {
-  const message = loads(raw);
+  return toEnvelope(loads(raw));
+}
+
+/** Like `decodeEnvelope`, for JSON that is already parsed. */
+export function toEnvelope(message: unknown): Envelope {
   if (!isPlainObject(message)) throw new DecodeError(`envelope is ${nameOf(message)} instead of an object`);
   const body = message['body'];
   if (typeof body !== 'string')

@@ -1,10 +1,8 @@
 /**
- * Validates and formats the entries of kombu's `unacked` hash, and marks messages as redelivered. The JSON is edited in
+ * Reads and formats the entries of kombu's `unacked` hash, and marks messages as redelivered. The JSON is edited in
  * place and never re-encoded, so numbers, key order and escapes are preserved.
- * Counterpart: restore_by_tag and _do_restore_message in kombu/transport/redis.py, 5.6.2. Any Python worker, `inspect`
- * call or Flower runs that code on our entries, and one invalid entry can make it exit or silently lose the message.
+ * Counterpart: restore_by_tag and _do_restore_message in kombu/transport/redis.py, 5.6.2.
  */
-import { TextDecoder } from 'node:util';
 import { DecodeError } from '../errors.ts';
 import { apply, insertMember, type Edit } from './serializers/json-edit.ts';
 import {
@@ -16,15 +14,6 @@ import {
   scanMembers,
   type MemberSpan,
 } from './serializers/json-scan.ts';
-import { loads } from './serializers/json.ts';
-import { MAX_INT_DIGITS } from './values/python-number.ts';
-import { isPlainObject } from '../util/values/objects.ts';
-
-/**
- * Maximum JSON nesting depth. Python's parser fails at somewhat less than 1,000 levels, and real messages stay far
- * below 100.
- */
-const MAX_DEPTH = 100;
 
 /** A parsed entry of kombu's `unacked` hash. */
 export interface UnackedEntry {
@@ -32,38 +21,6 @@ export interface UnackedEntry {
   raw: string;
   exchange: string;
   routingKey: string;
-}
-
-/**
- * Checks that kombu could safely restore this envelope from `unacked` to its queue. The requirements are:
- * - It is JSON that Python accepts, at most 100 levels deep, with no integer longer than 4,300 digits.
- * - Its extended types (`__type__`) can be decoded.
- * - `headers` and `properties.delivery_info` are objects, or are absent, in which case Python does not set
- *   `redelivered`.
- * - `properties.delivery_tag` is a string.
- * @param raw the envelope as stored in Redis. A string that contains U+FFFD is rejected, because it may have been
- * decoded from invalid UTF-8. Bytes are rejected only if they really are invalid UTF-8.
- * @throws DecodeError with the reason.
- */
-export function assertRestorable(raw: string | Uint8Array): void {
-  const text = typeof raw === 'string' ? raw : decodeUtf8(raw);
-  if (typeof raw === 'string' && raw.includes('\uFFFD'))
-    throw new DecodeError('envelope may hold bytes that are not UTF-8');
-
-  const { members, end } = scanMembers(text, 0, { maxDepth: MAX_DEPTH - 1, maxIntDigits: MAX_INT_DIGITS });
-  expectEnd(text, end);
-
-  const headers = lastMember(text, members, 'headers');
-  if (headers !== undefined) expectObject(text, headers, 'headers');
-  const properties = membersOf(text, members, 'properties');
-  const deliveryInfo = lastMember(text, properties, 'delivery_info');
-  if (deliveryInfo !== undefined) expectObject(text, deliveryInfo, 'properties.delivery_info');
-  expectTag(text, lastMember(text, properties, 'delivery_tag'));
-  expectPriority(text, lastMember(text, properties, 'priority'));
-
-  // The slow, full decode is needed only if the message has a `__type__` key. That key could be written with Unicode
-  // escapes, so check for those too.
-  if (text.includes('__type__') || text.includes('\\u00')) expectExtendedTypesDecode(text);
 }
 
 /**
@@ -123,13 +80,22 @@ export function entryText(raw: string, queue: string): string {
 }
 
 /**
- * Extracts the message's JSON from a value of kombu's `unacked` hash, which is `[message, exchange, routing key]`. If
- * the value ends as `entryText` writes it for this queue, the message is sliced out without parsing.
- * @throws DecodeError if the value is malformed.
+ * Extracts the message and its queue from an `unacked` entry that celeriac wrote. The entry is split at its end without
+ * parsing the message, so a malformed message comes back unchanged and cannot pose as the route.
+ * @param isLatin1 as for `parseEntry`
+ * @returns the whole entry and an empty queue name if the entry has no route to a queue
  */
-export function envelopeIn(entry: string, queue: string): string {
-  const end = `, "", ${asciiString(queue)}]`;
-  return entry.startsWith('[{') && entry.endsWith(`}${end}`) ? entry.slice(1, -end.length) : parseEntry(entry).raw;
+export function unwrapEntry(entry: string, isLatin1 = false): { raw: string; queue: string } {
+  try {
+    const end = entry.lastIndexOf(', "", "');
+    if (!entry.startsWith('[') || end === -1) {
+      const { raw, exchange, routingKey } = parseEntry(entry, isLatin1);
+      return exchange === '' ? { raw, queue: routingKey } : { raw: entry, queue: '' };
+    }
+    return { raw: entry.slice(1, end), queue: parseEntry(`[{}${entry.slice(end)}`, isLatin1).routingKey };
+  } catch {
+    return { raw: entry, queue: '' };
+  }
 }
 
 /**
@@ -165,56 +131,8 @@ export function parseLatin1String(json: string): string {
   return JSON.parse(Buffer.from(json, 'latin1').toString()) as string;
 }
 
-/** Keeps a byte order mark in the output so that it is rejected later, as Python's `json` module does. */
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
-function decodeUtf8(bytes: Uint8Array): string {
-  try {
-    return utf8.decode(bytes);
-  } catch (cause) {
-    throw new DecodeError('envelope is not UTF-8', { cause });
-  }
-}
-
-function membersOf(text: string, members: readonly MemberSpan[], name: string): MemberSpan[] {
-  const member = lastMember(text, members, name);
-  if (member === undefined) throw new DecodeError(`envelope has no ${name}`);
-  expectObject(text, member, name);
-  return scanMembers(text, member.valueStart).members;
-}
-
 function expectObject(text: string, member: MemberSpan, name: string): void {
   if (!isObjectAt(text, member.valueStart)) throw new DecodeError(`envelope has ${name} that is no object`);
-}
-
-function expectTag(text: string, member: MemberSpan | undefined): void {
-  if (member === undefined || !isStringAt(text, member.valueStart)) {
-    throw new DecodeError('envelope has no string properties.delivery_tag');
-  }
-  const tag = JSON.parse(text.slice(member.valueStart, member.valueEnd)) as string;
-  if (!tag.isWellFormed()) throw new DecodeError('envelope has a delivery tag that is no valid Unicode');
-}
-
-/**
- * Rejects a priority that is infinite or an object. On infinity, `int()` raises an error that kombu does not expect
- * while restoring the message, and the message is lost.
- */
-function expectPriority(text: string, member: MemberSpan | undefined): void {
-  if (member === undefined) return;
-  const value = text.slice(member.valueStart, member.valueEnd);
-  const isInfinite = !isStringAt(text, member.valueStart) && Math.abs(Number(value)) === Infinity;
-  if (isInfinite || isObjectAt(text, member.valueStart)) {
-    throw new DecodeError(`envelope has a priority that is no number: ${value.slice(0, 40)}`);
-  }
-}
-
-function expectExtendedTypesDecode(text: string): void {
-  const envelope = loads(text) as Record<string, unknown>;
-  const properties = envelope['properties'] as Record<string, unknown>;
-  const objects = { headers: envelope['headers'] ?? {}, properties, delivery_info: properties['delivery_info'] };
-  for (const [name, value] of Object.entries(objects)) {
-    if (!isPlainObject(value)) throw new DecodeError(`envelope has ${name} of an extended type`);
-  }
 }
 
 function setFlag(raw: string, member: MemberSpan, name: string): Edit {

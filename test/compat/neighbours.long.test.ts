@@ -6,10 +6,12 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { TAKE } from '../../src/broker/fetching/scripts.ts';
 import { Celeriac, chord, JobManager, type AsyncResult } from '../../src/index.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { killLeftovers, startWorker, type RunningWorker } from '../support/processes.ts';
+import { calls, Proxy } from '../support/proxy.ts';
 import { testRedis, type TestRedis } from '../support/redis.ts';
 import { releasedCheckout, RELEASES, whyNotReleased } from '../support/released.ts';
 import { until } from '../support/until.ts';
@@ -206,6 +208,41 @@ withHistory('what waits for a limit that b8a4c1d does not know', () => {
     await cluster.start('b8a4c1d');
     const results = await Promise.all(sent.map((one) => one.get({ timeout: 120 })));
     expect(results).toMatchObject([{ value: 1 }, { value: 2 }, { value: 3 }]);
+  });
+});
+
+withHistory('a worker of today that died before it validated its batch', () => {
+  let cluster: Cluster;
+  beforeEach(() => {
+    cluster = new Cluster();
+  });
+  afterEach(() => cluster.close());
+
+  test.each(RELEASES)('is recovered by %s, and a malformed message costs one dead letter', async (commit) => {
+    const { redis, app } = cluster;
+    await redis.command('LPUSH', 'celery', '{}, "", "other"]');
+    const sent = await Promise.all([1, 2].map((value) => app.sendTask('echo', { args: [value] })));
+    await redis.command('SCRIPT', 'LOAD', TAKE.lua);
+    const proxy = await Proxy.start(cluster.url);
+    try {
+      const taken = proxy.hold('reply', calls(TAKE));
+      const victim = await startWorker({ broker: proxy.url }, { app: APP, args: ['-c', '5'], awaitReady: false });
+      await taken;
+      await victim.kill();
+    } finally {
+      await proxy.close();
+    }
+    expect(await redis.command('HLEN', 'unacked')).toBe(3);
+    const [instance] = (await redis.command('ZRANGE', 'celeriac:members', 0, -1)) as [string];
+    await redis.command('ZADD', 'celeriac:members', 1, instance);
+    const settings = { celeriac_lease_seconds: 3, celeriac_recovery_interval: 0.5 };
+    const old = await startWorker({ broker: cluster.url }, { ...versions.get(commit), settings });
+    expect(await Promise.all(sent.map((one) => one.get({ timeout: 120 })))).toEqual([1, 2]);
+    await until('nothing is held', async () => (await redis.command('EXISTS', 'unacked', 'unacked_index')) === 0);
+    expect([await redis.command('XLEN', 'celeriac:quarantine'), await redis.command('EXISTS', 'other')]).toEqual([
+      1, 0,
+    ]);
+    expect(await old.stop()).toBe(0);
   });
 });
 

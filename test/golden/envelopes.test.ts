@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { bodyBytes, decodeEnvelope, encodeEnvelope, readBody, type Envelope } from '../../src/protocol/envelope.ts';
-import { assertRestorable, entryText, markRedelivered, parseEntry } from '../../src/protocol/redelivery.ts';
+import { entryText, markRedelivered, parseEntry } from '../../src/protocol/redelivery.ts';
+import { validateEnvelope } from '../../src/protocol/validate-envelope.ts';
 import {
   isProtocol1Body,
   isTaskMessage,
@@ -49,8 +50,8 @@ describe.each(entries)('the recorded envelope "$name"', ({ name, raw, decoded })
   });
 
   test('may stand in unacked and comes out of an entry unchanged', () => {
-    expect(() => assertRestorable(raw)).not.toThrow();
-    expect(() => assertRestorable(Buffer.from(raw))).not.toThrow();
+    expect(() => validateEnvelope(raw)).not.toThrow();
+    expect(() => validateEnvelope(Buffer.from(raw))).not.toThrow();
     expect(parseEntry(entryText(raw, 'q"é'))).toEqual({ raw, exchange: '', routingKey: 'q"é' });
   });
 
@@ -160,7 +161,7 @@ describe('the messages of the recorded scenarios', () => {
       const raw = dumps({ body, ...(loads(JSON.stringify(step.envelope_without_body)) as object) });
       const envelope = decodeEnvelope(raw);
       expect([name, encodeEnvelope(envelope)]).toEqual([name, raw]);
-      expect(() => assertRestorable(raw)).not.toThrow();
+      expect(() => validateEnvelope(raw)).not.toThrow();
       if (isTaskMessage(envelope) && typeof envelope.headers['id'] === 'string' && name.trim() !== 'bad_eta') {
         tasks++;
         expect(readHeaders(envelope).task).toBe(envelope.headers['task']);

@@ -73,25 +73,25 @@ export function badMessages(): BadMessage[] {
 
 function badEnvelopes(): BadMessage[] {
   return [
-    { what: 'no JSON', raw: '{"body": ', reason: /JSON ends too early/ },
-    { what: 'nothing at all', raw: '', reason: /JSON ends too early/ },
+    { what: 'no JSON', raw: '{"body": ', reason: /invalid JSON at character 9: .*found the end/ },
+    { what: 'nothing at all', raw: '', reason: /invalid JSON at character 0: .*found the end/ },
     { what: 'bytes that are no text', raw: Buffer.from([0xff, 0xfe, 0x00, 0x80]), reason: /./ },
     { what: 'a list', raw: '[1, 2, 3]', reason: /object/ },
     { what: 'a number', raw: '7', reason: /object/ },
     {
       what: 'no properties',
       raw: message('e1', { envelope: { properties: undefined } }),
-      reason: /no properties/,
+      reason: /properties that are missing/,
     },
     {
       what: 'properties that are a list',
       raw: message('e2', { envelope: { properties: [] } }),
-      reason: /properties that is no object/,
+      reason: /properties that are an array/,
     },
     {
       what: 'no delivery tag',
       raw: message('e3', { properties: { delivery_tag: undefined } }),
-      reason: /delivery_tag/,
+      reason: /delivery tag that is missing/,
     },
     {
       what: 'a body that is a number',
@@ -111,7 +111,7 @@ function badEnvelopes(): BadMessage[] {
     {
       what: 'headers that are a list',
       raw: message('e7', { envelope: { headers: [['task', 'tasks.add']] } }),
-      reason: /headers that is no object/,
+      reason: /headers that are an array/,
     },
     {
       what: 'headers nested 5,000 deep',

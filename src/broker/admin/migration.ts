@@ -16,9 +16,9 @@ import { v7 as uuidv7 } from 'uuid';
 import { ConfigError, DecodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
-import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
+import type { Envelope } from '../../protocol/envelope.ts';
 import { readdress } from '../../protocol/readdress.ts';
-import { assertRestorable, normalizeHeaders } from '../../protocol/redelivery.ts';
+import { validateEnvelope } from '../../protocol/validate-envelope.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { requireServer, serverInfo, type ServerInfo } from '../../redis/connection/server-info.ts';
@@ -243,10 +243,8 @@ class Migration {
     for (const transfer of messages) {
       if (this.#count + wanted.length >= limit) break;
       try {
-        const raw = normalizeHeaders(transfer.message.toString('latin1'));
-        const bytes = Buffer.from(raw, 'latin1');
-        assertRestorable(bytes);
-        const envelope = decodeEnvelope(bytes.toString());
+        const { raw: text, envelope } = validateEnvelope(transfer.message);
+        const raw = Buffer.from(text).toString('latin1');
         if (await isWanted(envelope)) wanted.push({ ...transfer, raw, queue, envelope });
       } catch (error) {
         if (!(error instanceof DecodeError)) throw error;

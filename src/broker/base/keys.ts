@@ -98,9 +98,7 @@ export class BrokerKeys {
     return this.#own(`inbox:${instance}:${list}`);
   }
 
-  /**
-   * List of messages that failed the quick validation in Lua. They wait there for full validation one round trip later.
-   */
+  /** List in which workers of earlier releases keep messages that await validation. It is only read and emptied. */
   aside(instance: string): string {
     return this.#own(`aside:${instance}`);
   }

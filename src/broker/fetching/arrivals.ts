@@ -6,18 +6,16 @@ import type { Envelope } from '../../protocol/envelope.ts';
 import type { Sources } from '../base/sources.ts';
 import { Claim } from '../holding/claim.ts';
 import { Delivery } from '../holding/delivery.ts';
-import type { InFlight } from '../holding/in-flight.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import type { FilledInboxes } from './blocking-waits.ts';
 import type { Inboxes } from './inboxes.ts';
-import { readPlain } from './quick-look.ts';
+import type { Intake } from './intake.ts';
 
 export interface ArrivalsOptions {
   readonly filled: FilledInboxes;
   readonly inboxes: Inboxes;
   readonly sources: Sources;
-  readonly inFlight: InFlight;
-  readonly maxMessageBytes: number;
+  readonly intake: Intake;
   readonly deliver: (deliveries: Delivery[]) => void;
   /** Returns false if the task may have to wait for a limit, or if this worker leaves it to other workers. */
   readonly mayStartAtOnce: (envelope: Envelope, queue: string) => boolean;
@@ -27,6 +25,9 @@ export interface ArrivalsOptions {
    */
   readonly onLost: (fields: readonly string[]) => void;
 }
+
+/** A short tag of printable ASCII. TAKE generates a field for a message with any other tag. */
+const USABLE_AS_FIELD = /^[ -~]{1,250}$/;
 
 interface Arrival {
   readonly inbox: string;
@@ -54,21 +55,22 @@ export class Arrivals {
    * @returns the number of messages delivered
    */
   receive(unacked: Unacked, free: number): number {
-    const { filled, inboxes, sources, inFlight, deliver, mayStartAtOnce, maxMessageBytes } = this.#options;
+    const { filled, inboxes, sources, intake, deliver, mayStartAtOnce } = this.#options;
     if (filled.size === 0 || filled.size > free) return 0;
     const arrivals: Arrival[] = [];
     for (const [inbox, { list, message }] of filled) {
-      // Skip the fast path if the message is unknown or too large, or if the inbox belongs to this process's previous
-      // instance id.
-      if (message === undefined || inbox !== inboxes.of(list) || Buffer.byteLength(message) > maxMessageBytes) return 0;
-      const envelope = readPlain(message);
+      // Skip the fast path if the message is unknown, or if the inbox belongs to this process's previous instance id.
+      if (message === undefined || inbox !== inboxes.of(list)) return 0;
+      const valid = intake.validate(message);
+      if (valid instanceof Error || valid.isRewritten) return 0;
+      const { raw, envelope } = valid;
       const queue = sources.queueOf(list);
-      if (envelope === undefined || !mayStartAtOnce(envelope, queue)) return 0;
-      const claim = new Claim(unacked, envelope);
+      const claim = new Claim(unacked, envelope.properties['delivery_tag'] as string);
+      if (!USABLE_AS_FIELD.test(claim.field) || !mayStartAtOnce(envelope, queue)) return 0;
       // This message was requeued while its task is still running here. That run's ack could delete the new delivery's
       // entry.
-      if (inFlight.has(claim.field)) return 0;
-      arrivals.push({ inbox, claim, delivery: new Delivery(claim, claim.field, queue, message) });
+      if (intake.inFlight.has(claim.field)) return 0;
+      arrivals.push({ inbox, claim, delivery: new Delivery(claim, claim.field, queue, raw, envelope) });
     }
     deliver(arrivals.map(({ delivery }) => delivery));
     this.#claiming = this.#claim(unacked, arrivals);
@@ -76,7 +78,7 @@ export class Arrivals {
   }
 
   async #claim(unacked: Unacked, arrivals: readonly Arrival[]): Promise<boolean> {
-    const { inboxes, sources, inFlight, onLost } = this.#options;
+    const { inboxes, sources, intake, onLost } = this.#options;
     const messages = arrivals.map(({ inbox, claim, delivery: { queue, raw } }) => {
       claim.markSent();
       return { inbox, queue, raw, tag: claim.field, isAcknowledged: claim.isAcknowledged };
@@ -91,7 +93,7 @@ export class Arrivals {
         claim.markReplied(field);
         if (claim.isAcknowledged) return;
         if (field === null) lost.push(claim.field);
-        else inFlight.add(delivery);
+        else intake.inFlight.add(delivery);
       });
       if (lost.length > 0) onLost(lost);
       return hasMore;

@@ -66,7 +66,7 @@ export function maxPopMs(leaseSeconds: number): number {
  * Maps each inbox that may contain a message to its source list. `message` is set if it is known to be the inbox's only
  * message.
  */
-export type FilledInboxes = Map<string, { readonly list: string; readonly message?: string | undefined }>;
+export type FilledInboxes = Map<string, { readonly list: string; readonly message?: Buffer | undefined }>;
 
 export class BlockingWaits {
   /** Inboxes that may contain a message. The fetcher deletes an entry when it empties the inbox. */
@@ -199,11 +199,18 @@ export class BlockingWaits {
         inbox = this.#options.inboxOf(list);
         const requeueCount = this.#requeueCount;
         watch.blockingMs = this.#popMs(watch);
-        const moved = await port.command('BLMOVE', list, inbox, 'RIGHT', 'LEFT', (watch.blockingMs / 1000).toFixed(3));
+        const moved = await port.commandBuffers(
+          'BLMOVE',
+          list,
+          inbox,
+          'RIGHT',
+          'LEFT',
+          (watch.blockingMs / 1000).toFixed(3),
+        );
         watch.blockingMs = 0;
         if (moved === null) continue;
         watch.usedAt = performance.now();
-        this.#markFilled(inbox, list, this.#requeueCount === requeueCount ? (moved as string) : undefined);
+        this.#markFilled(inbox, list, this.#requeueCount === requeueCount ? (moved as Buffer) : undefined);
         return;
       }
     } catch (error) {
@@ -240,7 +247,7 @@ export class BlockingWaits {
     }
   }
 
-  #markFilled(inbox: string, list: string, message?: string): void {
+  #markFilled(inbox: string, list: string, message?: Buffer): void {
     this.filled.set(inbox, { list, message: this.filled.has(inbox) ? undefined : message });
     this.#options.wakeup.notify();
   }

@@ -10,7 +10,6 @@ import { OutageLog } from '../../util/async/outage-log.ts';
 import { Wakeup } from '../../util/async/wakeup.ts';
 import { explainWithKey, errorKind, RETRY_BACKOFF } from '../base/error-hints.ts';
 import type { WaitListSource } from '../base/waiting.ts';
-import { Delivery } from '../holding/delivery.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import { Arrivals } from './arrivals.ts';
 import { BlockingWaits } from './blocking-waits.ts';
@@ -19,11 +18,11 @@ import { FromWaitLists } from './from-wait-lists.ts';
 import { FromLists, type FromListsOptions } from './from-lists.ts';
 import { FromParked } from './from-parked.ts';
 import { Inboxes } from './inboxes.ts';
-import { Intake, type IntakeOptions } from './intake.ts';
+import { Intake } from './intake.ts';
 import { NO_MEMBER } from './scripts.ts';
 import { ListPoller } from './list-poller.ts';
 
-export interface FetcherOptions extends IntakeOptions, FromListsOptions {
+export interface FetcherOptions extends FromListsOptions {
   readonly openBlocking: () => RedisPort;
   readonly leaseSeconds: number;
   readonly demand: () => Demand;
@@ -83,7 +82,7 @@ export class Fetcher {
       ...options,
       filled,
       inboxes: this.#inboxes,
-      inFlight: this.#intake.inFlight,
+      intake: this.#intake,
       mayStartAtOnce: ({ headers: { task } }, queue) => this.#mayStartAtOnce(task, queue),
     });
     this.#lists = new FromLists(options, this.#intake, this.#inboxes);
@@ -145,8 +144,9 @@ export class Fetcher {
   }
 
   /** Delivers messages that this instance took ownership of outside the fetch loop. */
-  adopt(unacked: Unacked, messages: readonly { field: string; queue: string; raw: string }[]): void {
-    this.#intake.deliver(messages.map(({ field, queue, raw }) => new Delivery(unacked, field, queue, raw)));
+  adopt(unacked: Unacked, messages: readonly { field: string; queue: string; raw: string }[]): Promise<void> {
+    const batch = messages.map(({ field, queue, raw }) => ({ field, queue, message: raw }));
+    return this.#intake.accept(unacked, batch, 'early');
   }
 
   /** Stops tracking a delivery, after Redis has confirmed that `instance` no longer holds the message. */
@@ -204,7 +204,6 @@ export class Fetcher {
     this.#mustReconcile = false;
     await this.#inboxes.requeue(this.#inboxes.all());
     await this.#intake.reconcile();
-    await this.#lists.takeAside();
   }
 
   async #iterate(): Promise<void> {

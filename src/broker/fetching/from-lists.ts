@@ -4,14 +4,11 @@
  */
 import type { SourceLists, Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
-import { Delivery } from '../holding/delivery.ts';
-import { AsideCheck, type AsideCheckOptions } from './aside-check.ts';
 import { MAX_BATCH, MAX_BATCH_BYTES, type Demand } from './demand.ts';
 import type { Inbox, Inboxes } from './inboxes.ts';
-import type { Intake } from './intake.ts';
+import type { Intake, IntakeOptions } from './intake.ts';
 import type { SkippedTasks } from './skipped-tasks.ts';
 import { TAKE } from './scripts.ts';
-import { CommonShape } from './shape.ts';
 import type { Refill, ThrottledTasks } from './throttled-tasks.ts';
 
 /**
@@ -24,7 +21,7 @@ const SKIPPING_POLL_MS = 250;
 /** Polling interval for lists that have no blocking pop. */
 const UNWATCHED_POLL_MS = 1000;
 
-export interface FromListsOptions extends AsideCheckOptions {
+export interface FromListsOptions extends IntakeOptions {
   readonly sources: Sources;
   /** Tasks that this worker skips. Their messages stay in the lists. */
   readonly skippedTasks: SkippedTasks;
@@ -46,8 +43,6 @@ export class FromLists {
   readonly #options: FromListsOptions;
   readonly #intake: Intake;
   readonly #inboxes: Inboxes;
-  readonly #aside: AsideCheck;
-  readonly #shape = new CommonShape();
   #wrongType = new Set<string>();
   /**
    * Lists in which the last TAKE call skipped messages. They get no blocking pop, because it would return a skipped
@@ -61,10 +56,9 @@ export class FromLists {
     this.#options = options;
     this.#intake = intake;
     this.#inboxes = inboxes;
-    this.#aside = new AsideCheck(options);
   }
 
-  /** Takes and delivers a batch. @param isWanted - filters the queues. @returns the number of messages delivered */
+  /** Takes and delivers a batch. @param isWanted - filters the queues. @returns the number of messages taken */
   async take(demand: Demand, isWanted?: (queue: string) => boolean): Promise<number> {
     const { sources } = this.#options;
     const filled = await this.#inboxes.own();
@@ -93,7 +87,6 @@ export class FromLists {
       maxBytes: MAX_BATCH_BYTES,
       maxMessageBytes,
       served: this.#served,
-      shape: this.#shape.current,
     };
     const { text, marks } = refill ?? skippedTasks;
     const filters = {
@@ -105,27 +98,18 @@ export class FromLists {
       TAKE.run(redis, keys, unacked.instance, lists, request, filters),
     );
     this.#served = reply.served;
-    this.#shape.learn(reply.taken, reply.matched);
     this.#isCutShort = reply.isCutShort;
     this.#logWrongTypes(reply.wrongType.map((list) => lists.keys[list] as string));
 
-    const count = this.#intake.deliver(
-      reply.taken.map(({ list, field, raw }) => {
-        sources.markSeen(lists.keys[list] as string);
-        return new Delivery(unacked, field, lists.queues[list] as string, raw);
-      }),
-    );
+    const batch = reply.taken.map(({ list, field, message }) => {
+      sources.markSeen(lists.keys[list] as string);
+      return { field, queue: lists.queues[list] as string, message };
+    });
+    await this.#intake.accept(unacked, batch, 'hidden');
     const hasSkipInInbox = this.#recordSkips(reply.crowded, lists, new Map(inboxes), refill);
     // Requeue messages that are left in an inbox, either because no slot was free or because their task is skipped.
     if (inboxes.length > demand.free || hasSkipInInbox) await this.#inboxes.requeue(inboxes);
-    return count + (reply.setAside > 0 ? await this.takeAside() : 0);
-  }
-
-  /** Fully validates the messages that TAKE set aside, and delivers the valid ones. @returns the number delivered */
-  async takeAside(): Promise<number> {
-    const { unacked } = this.#intake;
-    const admitted = await this.#aside.run(unacked.instance, (list) => this.#options.sources.queueOf(list));
-    return this.#intake.deliver(admitted.map(({ field, queue, raw }) => new Delivery(unacked, field, queue, raw)));
+    return batch.length;
   }
 
   idlePlan(): IdlePlan {

@@ -1,9 +1,8 @@
 /** Takes parked messages, which wait in Redis for their ETA, when they are due. */
-import { envelopeIn } from '../../protocol/redelivery.ts';
+import { unwrapEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { Sources } from '../base/sources.ts';
-import { Delivery } from '../holding/delivery.ts';
 import { MAX_BATCH, MAX_BATCH_BYTES } from './demand.ts';
 import type { Intake } from './intake.ts';
 import { TAKE_DUE } from './scripts.ts';
@@ -49,7 +48,7 @@ export class FromParked {
     return isSooner;
   }
 
-  /** Takes and delivers up to `limit` due messages. @returns the number delivered */
+  /** Takes and delivers up to `limit` due messages. @returns the number taken */
   async take(limit: number): Promise<number> {
     const { redis, keys, sources } = this.#options;
     const { unacked } = this.#intake;
@@ -68,11 +67,12 @@ export class FromParked {
     if (taken.length > 0 || secondsToNext !== null) this.#usedAt = performance.now();
     const pollMs = performance.now() - this.#usedAt > QUIET_AFTER_MS ? QUIET_POLL_MS : POLL_MS;
     this.pollBy(Date.now() + Math.min(pollMs, (secondsToNext ?? Infinity) * 1000));
-    return this.#intake.deliver(
-      taken.map(({ queue: index, field, entry }) => {
-        const queue = queues[index] as string;
-        return new Delivery(unacked, field, queue, envelopeIn(entry, queue), true);
-      }),
-    );
+    const batch = taken.map(({ queue, field, entry }) => ({
+      field,
+      queue: queues[queue] as string,
+      message: unwrapEntry(entry).raw,
+    }));
+    await this.#intake.accept(unacked, batch, 'due');
+    return batch.length;
   }
 }

@@ -1,8 +1,7 @@
 /** Takes messages from the wait lists of concurrency and rate limits, once their limit allows them to start. */
-import { envelopeIn } from '../../protocol/redelivery.ts';
+import { unwrapEntry } from '../../protocol/redelivery.ts';
 import type { Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
-import { Delivery } from '../holding/delivery.ts';
 import { MIN_WAIT_MS } from './blocking-waits.ts';
 import { MAX_BATCH, MAX_BATCH_BYTES, type Demand } from './demand.ts';
 import type { Intake } from './intake.ts';
@@ -36,7 +35,7 @@ export class FromWaitLists {
     return ms <= 0 ? 0 : Math.max(MIN_WAIT_MS, ms);
   }
 
-  /** Takes and delivers the waiting messages that may start now. @returns the number delivered */
+  /** Takes and delivers the waiting messages that may start now. @returns the number taken */
   async take(waiting: WaitListSource, demand: Demand): Promise<number> {
     this.#isNext = !this.#isNext || demand.free <= 0;
     const { capacity, dueAt } = waiting;
@@ -44,12 +43,13 @@ export class FromWaitLists {
     const { unacked } = this.#intake;
     const queues = this.#options.sources.rotated((this.#round += 1));
     const started = await waiting.take(unacked.instance, queues, Math.min(capacity, MAX_BATCH), MAX_BATCH_BYTES);
-    return this.#intake.deliver(
-      started.map(({ field, queue, entry, permit }) => {
-        const delivery = new Delivery(unacked, field, queue, envelopeIn(entry, queue), true);
-        delivery.permit = permit;
-        return delivery;
-      }),
-    );
+    const batch = started.map(({ field, queue, entry, permit }) => ({
+      field,
+      queue,
+      permit,
+      message: unwrapEntry(entry).raw,
+    }));
+    await this.#intake.accept(unacked, batch, 'due');
+    return batch.length;
   }
 }

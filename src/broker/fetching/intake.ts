@@ -1,29 +1,53 @@
 /**
- * Passes fetched messages to the worker, and keeps this process's list of unacknowledged deliveries in sync with Redis.
+ * Validates fetched messages and passes them to the worker. Also keeps this process's list of unacknowledged deliveries
+ * in sync with Redis.
+ *
+ * TAKE holds messages without parsing them, so it hides them from Python workers (lua/scores.lua). This class reveals
+ * the valid ones, and turns the others into dead letters. See docs/contributing/adr/0012-validation-in-the-worker.md.
  */
+import { DecodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
-import { parseEntry } from '../../protocol/redelivery.ts';
+import { printable } from '../../log/celery-log-lines.ts';
+import { unwrapEntry } from '../../protocol/redelivery.ts';
+import { validateEnvelope, type ValidMessage } from '../../protocol/validate-envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import { deferred } from '../../util/async/deferred.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import { repeatable } from '../base/once.ts';
 import { Delivery } from '../holding/delivery.ts';
 import { InFlight } from '../holding/in-flight.ts';
+import { READ_ENTRIES, REVEAL } from '../holding/scripts.ts';
 import type { Unacked } from '../holding/unacked.ts';
+import { MAX_BATCH, MAX_BATCH_BYTES } from './demand.ts';
 
 export interface IntakeOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
   readonly logger: Logger;
+  readonly maxMessageBytes: number;
   /** Receives every batch; must not throw. */
   readonly deliver: (deliveries: Delivery[]) => void;
   /** Called with the messages that other workers requeued while this worker's lease was expired. */
   readonly onLost: (fields: readonly string[]) => void;
 }
 
+/** A message that an instance holds, and that has not been delivered yet. */
+export interface Fetched {
+  readonly field: string;
+  readonly queue: string;
+  /**
+   * The bytes of a message from a queue, or only their number if that exceeds the size limit. A string for a parked or
+   * limited message, whose size and encoding were checked before.
+   */
+  readonly message: Buffer | number | string;
+  readonly permit?: string | null;
+}
+
 export class Intake {
   readonly inFlight = new InFlight();
   /**
-   * The current instance's holds. Replaced when the process rejoins, so read it before a Redis call and create the
-   * resulting deliveries with that same value.
+   * The current instance's holds. Replaced when the process rejoins, so read it before a Redis call and pass that same
+   * value to `accept`.
    */
   unacked: Unacked;
   readonly #options: IntakeOptions;
@@ -33,11 +57,44 @@ export class Intake {
     this.unacked = unacked;
   }
 
-  /** Tracks the deliveries and passes them to the worker. @returns their number */
-  deliver(deliveries: Delivery[]): number {
-    for (const delivery of deliveries) this.inFlight.add(delivery);
-    if (deliveries.length > 0) this.#options.deliver(deliveries);
-    return deliveries.length;
+  /** Parses and validates a message. Returns the error if it is invalid. */
+  validate(message: Fetched['message']): ValidMessage | Error {
+    const { maxMessageBytes } = this.#options;
+    if (typeof message === 'number' || (typeof message !== 'string' && message.length > maxMessageBytes)) {
+      const limit = `celeriac_max_message_bytes (${maxMessageBytes})`;
+      return new DecodeError(`the message has ${sizeOf(message)} bytes, over ${limit}`);
+    }
+    try {
+      return validateEnvelope(message);
+    } catch (error) {
+      return error as Error;
+    }
+  }
+
+  /**
+   * Delivers the valid messages of a batch, and turns the others into dead letters.
+   *
+   * @param state - `hidden` if the holds must be revealed. For parked or limited messages, `due` if their wait is over
+   * and `early` if it is not.
+   */
+  async accept(unacked: Unacked, batch: readonly Fetched[], state: 'hidden' | 'due' | 'early'): Promise<void> {
+    const deliveries: Delivery[] = [];
+    const rewritten = new Set<Delivery>();
+    for (const fetched of batch) {
+      const valid = this.validate(fetched.message);
+      if (valid instanceof Error) {
+        this.#reject(unacked, fetched, valid);
+        continue;
+      }
+      const delivery = new Delivery(unacked, fetched.field, fetched.queue, valid.raw, valid.envelope, state === 'due');
+      delivery.permit = fetched.permit ?? null;
+      deliveries.push(delivery);
+      if (valid.isRewritten) rewritten.add(delivery);
+    }
+    // Parking or a wait list would expose the original entry, so store a rewritten message before delivering it.
+    if (rewritten.size > 0) await unacked.reveal(deliveries, rewritten);
+    if (state === 'hidden' && rewritten.size === 0) this.#deliverAndReveal(unacked, deliveries);
+    else this.#deliver(deliveries);
   }
 
   /**
@@ -48,18 +105,56 @@ export class Intake {
   async reconcile(): Promise<void> {
     const { redis, keys, logger, onLost } = this.#options;
     const { unacked } = this;
+    // Load the script now. Otherwise its first call would need a second attempt, which a blocking task could delay.
+    await REVEAL.run(redis, repeatable(keys), keys, unacked.instance, []);
     const fields = (await redis.command('ZRANGE', keys.held(unacked.instance), 0, -1)) as string[];
     const { lost, unknown } = this.inFlight.compare(unacked.instance, fields);
     if (lost.length > 0) onLost(lost);
-    if (unknown.length === 0) return;
-    const entries = (await redis.command('HMGET', keys.unacked, ...unknown)) as (string | null)[];
-    const deliveries = unknown.flatMap((field, i) => {
-      const entry = entries[i];
-      if (entry === null || entry === undefined) return [];
-      const { raw, routingKey } = parseEntry(entry);
-      return [new Delivery(unacked, field, routingKey, raw)];
-    });
-    logger.info(`Adopted ${deliveries.length} message(s) taken just before the connection was lost`);
-    this.deliver(deliveries);
+    while (unknown.length > 0) {
+      const entries = await READ_ENTRIES.run(redis, keys, MAX_BATCH_BYTES, unknown.slice(0, MAX_BATCH));
+      const batch = unknown.splice(0, entries.length).flatMap((field, i) => {
+        const entry = entries[i] ?? null;
+        if (entry === null) return [];
+        const { raw, queue } = unwrapEntry(entry.toString('latin1'), true);
+        return [{ field, queue, message: Buffer.from(raw, 'latin1') }];
+      });
+      logger.info(`Adopted ${batch.length} message(s) taken just before the connection was lost`);
+      await this.accept(unacked, batch, 'hidden');
+    }
   }
+
+  #deliver(deliveries: Delivery[]): void {
+    for (const delivery of deliveries) this.inFlight.add(delivery);
+    if (deliveries.length > 0) this.#options.deliver(deliveries);
+  }
+
+  /** Delivers first, because messages that the worker acknowledges or parks immediately need not be revealed. */
+  #deliverAndReveal(unacked: Unacked, deliveries: Delivery[]): void {
+    const sent = deferred<true>();
+    for (const delivery of deliveries) delivery.revealing = sent.promise;
+    this.#deliver(deliveries);
+    const kept = deliveries.filter(({ isSettled }) => !isSettled);
+    if (kept.length > 0) {
+      unacked.reveal(kept).catch((error: unknown) => {
+        this.#options.logger.warn(`${kept.length} message(s) stay hidden from Python workers`, { error });
+      });
+    }
+    for (const delivery of deliveries) delivery.revealing = undefined;
+    sent.resolve(true);
+  }
+
+  #reject(unacked: Unacked, { field, queue, message }: Fetched, { message: reason }: Error): void {
+    const { logger, keys } = this.#options;
+    logger.critical(
+      `Can't decode message of queue "${queue}": ${printable(reason)}. Its ${sizeOf(message)} bytes are kept in ${keys.quarantine}`,
+    );
+    // Track the hold until it has ended, so that `reconcile` does not adopt it.
+    const delivery = new Delivery(unacked, field, queue, '');
+    this.inFlight.add(delivery);
+    delivery.deadLetter(reason).catch((error: unknown) => logger.error('Could not store a dead letter', { error }));
+  }
+}
+
+function sizeOf(message: Fetched['message']): number {
+  return typeof message === 'number' ? message : Buffer.byteLength(message);
 }

@@ -4,7 +4,6 @@ import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { SourceLists } from '../base/sources.ts';
 import { holdKeys } from '../holding/scripts.ts';
-import type { Shape } from './shape.ts';
 
 /** The error code that scripts return if the calling instance is no longer a member (lua/membership.lua). */
 export const NO_MEMBER = 'NOMEMBER';
@@ -18,11 +17,10 @@ export interface TakeRequest {
   readonly ahead: number;
   /** The script stops popping once it has reached this many bytes. */
   readonly maxBytes: number;
-  /** Maximum size of one message. A larger message becomes a dead letter. */
+  /** Maximum size of one message. For a larger message, the reply contains only its size. */
   readonly maxMessageBytes: number;
   /** Round-robin position: the 1-based column in the grid of lists that the previous call served last. */
   readonly served: number;
-  readonly shape: Shape | undefined;
 }
 
 /** Task filters and scan positions for the TAKE script. Each value is JSON, or '' if unused. */
@@ -33,19 +31,19 @@ export interface TakeFilters {
 }
 
 const index: reply.Reader<number> = (position) => reply.integer(position) - 1;
+const bytesOrSize: reply.Reader<Buffer | number> = (item) => (typeof item === 'number' ? item : reply.bytes(item));
 
 /** In the reply, `list` and `wrongType` are indexes into `lists.keys`. */
 export const TAKE = defineScript({
   file: 'broker/fetching/lua/take.lua',
   call: (keys: BrokerKeys, instance: string, lists: SourceLists, request: TakeRequest, filters: TakeFilters) => ({
-    keys: [...holdKeys(keys, instance), keys.aside(instance), keys.member(instance), ...lists.keys],
+    keys: [...holdKeys(keys, instance), keys.member(instance), ...lists.keys],
     args: [
       JSON.stringify({
         ...request,
         // JSON cannot represent Infinity.
         maxMessageBytes: Math.min(request.maxMessageBytes, Number.MAX_SAFE_INTEGER),
         width: lists.width,
-        inboxPrefix: keys.inbox(instance, ''),
       }),
       filters.skipped,
       filters.marks,
@@ -53,14 +51,13 @@ export const TAKE = defineScript({
       ...lists.queuesJson,
     ],
   }),
+  binary: true,
   reply: reply.record({
-    setAside: reply.integer,
     served: reply.integer,
     wrongType: reply.list(index),
-    taken: reply.rows({ list: index, field: reply.text, raw: reply.text }),
+    taken: reply.rows({ list: index, field: reply.text, message: bytesOrSize }),
     crowded: reply.rows({ list: index, mark: reply.text }),
     isCutShort: reply.flag,
-    matched: reply.integer,
   }),
 });
 
@@ -75,36 +72,4 @@ export const TAKE_DUE = defineScript({
     taken: reply.rows({ queue: index, field: reply.text, entry: reply.text }),
     secondsToNext: reply.optional(reply.decimal),
   }),
-});
-
-/** A doubtful message, with its entry in the aside list. */
-interface Doubtful {
-  readonly entry: Buffer;
-  readonly queue: string;
-  readonly message: Buffer;
-}
-
-/** @returns the field of each message; null if another member has recovered it */
-export const ADMIT = defineScript({
-  file: 'broker/fetching/lua/admit.lua',
-  call: (keys: BrokerKeys, instance: string, messages: readonly (Doubtful & { readonly tag: string })[]) => ({
-    keys: [...holdKeys(keys, instance), keys.aside(instance)],
-    args: messages.flatMap(({ entry, message, tag, queue }) => [entry, message, tag, JSON.stringify(queue)]),
-  }),
-  reply: reply.list(reply.optional(reply.text)),
-});
-
-export const CONDEMN = defineScript({
-  file: 'broker/fetching/lua/condemn.lua',
-  call: (
-    keys: BrokerKeys,
-    instance: string,
-    maxLength: number,
-    { entry, queue, message }: Doubtful,
-    reason: string,
-  ) => ({
-    keys: [keys.aside(instance), keys.quarantine],
-    args: [maxLength, instance, entry, queue, reason, message],
-  }),
-  reply: reply.ignored,
 });

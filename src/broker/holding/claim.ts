@@ -7,13 +7,11 @@
  *   - Otherwise the claim moves it into `unacked`. An ack, requeue or park waits for the claim's reply.
  */
 import type { Crashes } from '../../protocol/crashes.ts';
-import type { Envelope } from '../../protocol/envelope.ts';
 import { deferred } from '../../util/async/deferred.ts';
 import type { FailedMessage, Holder } from '../base/holder.ts';
 import type { Unacked } from './unacked.ts';
 
 export class Claim implements Holder {
-  readonly envelope: Envelope;
   /**
    * The message's field in `unacked`. This is the delivery tag, unless Redis replies that it had to use another field.
    */
@@ -26,10 +24,9 @@ export class Claim implements Holder {
   readonly #reply = deferred<boolean>();
   #isSent = false;
 
-  constructor(unacked: Unacked, envelope: Envelope) {
+  constructor(unacked: Unacked, tag: string) {
     this.#unacked = unacked;
-    this.envelope = envelope;
-    this.field = envelope.properties['delivery_tag'] as string;
+    this.field = tag;
   }
 
   get instance(): string {

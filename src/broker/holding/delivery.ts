@@ -39,6 +39,8 @@ export class Delivery {
    * True while a limit check for this message is in flight. Redis may already have moved the message to a wait list.
    */
   isCheckingLimit = false;
+  /** Set while the hold is hidden from Python workers. Resolves once the call that reveals it has been sent. */
+  revealing: Promise<true> | undefined;
   /**
    * The object that settles this delivery. For a queue message it is `Unacked`, or a `Claim` that forwards to
    * `Unacked`.
@@ -46,14 +48,17 @@ export class Delivery {
   #holder: Unacked | Holder;
   readonly #claim: Claim | undefined;
   readonly #field: string;
+  readonly #envelope: Envelope | undefined;
   #settled: Settlement | undefined;
 
-  constructor(holder: Holder, field: string, queue: string, raw: string, isDue = false) {
+  /** @param envelope - the result of validating `raw`. Omitted for a broadcast, which never enters `unacked`. */
+  constructor(holder: Holder, field: string, queue: string, raw: string, envelope?: Envelope, isDue = false) {
     this.#holder = holder;
     this.#claim = holder instanceof Claim ? holder : undefined;
     this.#field = field;
     this.queue = queue;
     this.raw = raw;
+    this.#envelope = envelope;
     this.isDue = isDue;
   }
 
@@ -96,7 +101,7 @@ export class Delivery {
 
   /** Returns the decoded envelope. @throws DecodeError if the message is malformed */
   decode(): Envelope {
-    return this.#claim?.envelope ?? decodeEnvelope(this.raw);
+    return this.#envelope ?? decodeEnvelope(this.raw);
   }
 
   /** Resolves to true once the message is in `unacked`, or to false if another worker requeued it first. */
@@ -105,11 +110,11 @@ export class Delivery {
   }
 
   /**
-   * Resolves once the claim has been sent to Redis. A task with `acks_late` must not start earlier, because it could
-   * block the event loop and delay the claim.
+   * Resolves once the call that lets Python workers restore the message has been sent: the claim, or the reveal. A task
+   * with `acks_late` must not start earlier, because it could block the event loop and delay that call.
    */
-  whenClaimSent(): true | Promise<true> {
-    return this.#claim?.whenSent ?? true;
+  whenHoldSent(): true | Promise<true> {
+    return this.#claim?.whenSent ?? this.revealing ?? true;
   }
 
   ack(): Promise<boolean> {

@@ -83,12 +83,13 @@ export class EntryReader {
       }
       try {
         const { raw, exchange, routingKey } = parseEntry(entry.toString('latin1'), true);
-        const envelope = decodeEnvelope(Buffer.from(raw, 'latin1').toString());
+        const message = Buffer.from(rewrite(raw, field), 'latin1');
+        const envelope = decodeEnvelope(message.toString());
         const step = priorityStep(envelope.properties['priority'], this.#steps);
         const queues = await this.#queuesFor(exchange, routingKey);
         const lists = queues.map((queue) => this.#keys.list(queue, step));
         await this.#requireLists(lists, checkedLists);
-        report.restorable.push({ field, lists, message: Buffer.from(rewrite(raw, field), 'latin1') });
+        report.restorable.push({ field, lists, message });
       } catch (error) {
         // A Redis failure is not the message's fault, so do not report the entry as invalid.
         if (error instanceof RedisReplyError || error instanceof BrokerConnectionError) throw error;

@@ -2,7 +2,7 @@
  * Reads parked (ETA) messages for `inspect scheduled`. No worker owns them, so the live workers partition them by hash.
  * Each message is always reported by the same worker, until a worker joins or leaves.
  */
-import { envelopeIn } from '../../protocol/redelivery.ts';
+import { unwrapEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { READ_PARKED, READ_SMALL_ENTRIES } from './scripts.ts';
@@ -33,7 +33,7 @@ export async function readScheduled(
     const own = fields.filter((field) => reporterOf(field, living) === instance).slice(0, limit - messages.length);
     for (let at = 0; at < own.length; at += CHUNK) {
       const entries = await READ_SMALL_ENTRIES.run(redis, keys, MAX_BYTES, own.slice(at, at + CHUNK));
-      for (const entry of entries) messages.push({ queue, raw: envelopeIn(entry, queue) });
+      for (const entry of entries) messages.push({ queue, raw: unwrapEntry(entry).raw });
     }
   }
   return { messages, counts };

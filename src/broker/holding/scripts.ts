@@ -2,6 +2,7 @@
  * Typed wrappers for the Lua scripts that read, claim and settle entries of `unacked`. Each `.lua` file documents its
  * script.
  */
+import { entryText } from '../../protocol/redelivery.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { FailedMessage } from '../base/holder.ts';
@@ -24,6 +25,30 @@ export const ACK = defineScript({
   call: (id: CallId, keys: BrokerKeys, instance: string, fields: readonly string[]) =>
     once(id, { keys: holdKeys(keys, instance), args: fields }),
   reply: indexes,
+});
+
+export interface ValidatedHold {
+  readonly field: string;
+  readonly queue: string;
+  readonly raw: string;
+}
+
+/** Reveals hidden holds. Also replaces the entries of the holds in `rewritten`. */
+export const REVEAL = defineScript({
+  file: 'broker/holding/lua/reveal.lua',
+  call: (
+    id: CallId,
+    keys: BrokerKeys,
+    instance: string,
+    holds: readonly ValidatedHold[],
+    rewritten?: ReadonlySet<ValidatedHold>,
+  ) => {
+    const args = [holds.length, ...holds.map(({ field }) => field)];
+    for (const [i, hold] of holds.entries())
+      if (rewritten?.has(hold)) args.push(i + 1, entryText(hold.raw, hold.queue));
+    return once(id, { keys: holdKeys(keys, instance), args });
+  },
+  reply: reply.ignored,
 });
 
 export interface ParkRequest {
@@ -82,8 +107,8 @@ export const UNDO_ACK = defineScript({
 
 interface DeadLetterRequest {
   readonly field: string;
-  /** The message's queue, or null if it is unknown. With null, the dead letter stores the whole `unacked` entry. */
-  readonly queue: string | null;
+  /** The message's queue, or '' if it is unknown. The dead letter then stores the whole `unacked` entry. */
+  readonly queue: string;
   readonly reason: string;
 }
 
@@ -98,14 +123,7 @@ export const DEAD_LETTER = defineScript({
   ) =>
     once(id, {
       keys: [...holdKeys(keys, instance), keys.quarantine],
-      args: [
-        maxLength,
-        instance,
-        field,
-        queue ?? '',
-        queue === null ? '\0' : `, "", ${JSON.stringify(queue)}]`,
-        reason,
-      ],
+      args: [maxLength, instance, field, queue, `, "", ${JSON.stringify(queue)}]`, reason],
     }),
   reply: wasOurs,
 });
@@ -180,9 +198,9 @@ export const REQUEUE_INBOXES = defineScript({
   reply: reply.integer,
 });
 
-/** Requeues the messages that an instance had set aside for validation. @returns the number requeued */
+/** Requeues the aside list of a dead worker of an earlier release. @returns the number requeued */
 export const REQUEUE_ASIDE = defineScript({
-  file: 'broker/holding/lua/give-back-aside.lua',
+  file: 'broker/holding/lua/requeue-aside.lua',
   call: (keys: BrokerKeys, instance: string) => ({ keys: [keys.aside(instance)] }),
   reply: reply.integer,
 });

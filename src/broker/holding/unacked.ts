@@ -18,10 +18,12 @@ import {
   DEAD_LETTER_FAILED,
   PARK,
   REQUEUE,
+  REVEAL,
   DEAD_LETTER,
   UNDO_ACK,
   type InboxMessage,
   type ParkRequest,
+  type ValidatedHold,
 } from './scripts.ts';
 
 export interface UnackedOptions {
@@ -64,6 +66,11 @@ export class Unacked implements Holder {
   /** Number of messages whose park call has not completed yet. */
   get parking(): number {
     return this.#parking;
+  }
+
+  /** Lets Python workers restore these messages. Also stores the new text of the messages in `rewritten`. */
+  reveal(holds: readonly ValidatedHold[], rewritten?: ReadonlySet<ValidatedHold>): Promise<void> {
+    return this.#calls.run(REVEAL, this.instance, holds, rewritten);
   }
 
   /** Acknowledges a message by deleting it from `unacked`. */

@@ -1,14 +1,15 @@
 /**
- * Requeues the messages of dead celeriac workers from `unacked`, their inboxes and their aside lists. Any live worker
- * does this as soon as a lease has expired. It does not use kombu's mutex, which stays locked for 300 s if its owner is
- * killed.
+ * Requeues the messages of dead celeriac workers from `unacked` and their inboxes. Any live worker does this as soon
+ * as a lease has expired. It does not use kombu's mutex, which stays locked for 300 s if its owner is killed.
  *
  * Every step checks ownership and is idempotent, so two workers can recover the same dead worker concurrently, and
  * either may die halfway. The dead worker stays registered until all its messages are requeued.
  */
 import type { Logger } from '../../log.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { changeCrashes } from '../../protocol/crashes.ts';
-import { markRedelivered } from '../../protocol/redelivery.ts';
+import { markRedelivered, unwrapEntry } from '../../protocol/redelivery.ts';
+import { validateEnvelope } from '../../protocol/validate-envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { blame, type Blame, type RunState } from './crash-suspects.ts';
 import { toFirstList, type EntryReader, type Rewrite } from '../holding/entries.ts';
@@ -110,7 +111,9 @@ export class Recovery {
     const { redis, keys, entries } = this.#options;
     const heldKey = keys.held(member);
     const rewrite: Rewrite = (raw, field) => {
-      const marked = markRedelivered(raw);
+      // The worker may have died before it validated the message.
+      const valid = validateEnvelope(Buffer.from(raw, 'latin1'));
+      const marked = markRedelivered(Buffer.from(valid.raw).toString('latin1'));
       return blamed === null ? marked : changeCrashes(marked, blamed.changeOf(field));
     };
     let returned = 0;
@@ -131,16 +134,17 @@ export class Recovery {
       });
       if (isAlive) return 'alive';
       returned += count;
-      for (const { field, reason } of unrestorable) await this.#deadLetter(member, field, reason);
+      for (const { field, entry, reason } of unrestorable) await this.#deadLetter(member, field, entry, reason);
       const leftover = [...missing, ...unroutable];
       if (leftover.length > 0) await redis.command('ZREM', heldKey, ...leftover);
     }
   }
 
-  async #deadLetter(member: string, field: string, reason: string): Promise<void> {
+  async #deadLetter(member: string, field: string, entry: Buffer, reason: string): Promise<void> {
     const { redis, keys, quarantineMaxLength, logger } = this.#options;
-    logger.error(`Entry ${field} of a dead worker cannot be restored and becomes a dead letter: ${reason}`);
-    await DEAD_LETTER.run(redis, repeatable(keys), keys, member, quarantineMaxLength, { field, queue: null, reason });
+    logger.error(`Entry ${field} of a dead worker cannot be restored and becomes a dead letter: ${printable(reason)}`);
+    const { queue } = unwrapEntry(entry.toString('latin1'), true);
+    await DEAD_LETTER.run(redis, repeatable(keys), keys, member, quarantineMaxLength, { field, queue, reason });
   }
 }
 

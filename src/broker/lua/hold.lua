@@ -6,9 +6,11 @@
 --   hold(message, tag, queue_json)  writes the entry and returns its field, which is never ''
 --   write_scores()                  writes the scores of all entries; the script must call it before it returns
 --
+-- Pass `is_hidden` for messages that have not been validated (see scores.lua).
+--
 -- Raises an error if a key has the wrong type. Redis does not roll back scripts, so call this before popping any
 -- message.
-local function begin_holds(unacked_key, index_key, held_key)
+local function begin_holds(unacked_key, index_key, held_key, is_hidden)
   redis.call('HLEN', unacked_key)
   redis.call('ZCARD', index_key)
   redis.call('ZCARD', held_key)
@@ -16,15 +18,15 @@ local function begin_holds(unacked_key, index_key, held_key)
 
   local function hold(message, tag, queue_json)
     local entry = '[' .. message .. ', "", ' .. queue_json .. ']'
-    local field, tries = tag ~= '' and tag or ':' .. now, 0
+    local field, tries = tag ~= '' and tag or ':' .. now .. ':' .. #scored, 0
     -- Copies of one published message share a delivery tag. On a collision any unused field works, because kombu's
     -- restore reads only the value.
     while redis.call('HSETNX', unacked_key, field, entry) == 0 do
       tries = tries + 1
-      field = tag .. ':' .. now .. ':' .. tries
+      field = tag .. ':' .. now .. ':' .. #scored + tries
     end
     local count = #scored
-    scored[count + 1], scored[count + 2] = next_score(), field
+    scored[count + 1], scored[count + 2] = next_score(is_hidden), field
     return field
   end
 

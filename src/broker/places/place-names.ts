@@ -4,7 +4,7 @@
  * | place       | keys                                         | owner                                           |
  * | ----------- | -------------------------------------------- | ----------------------------------------------- |
  * | queued      | the queue's lists, one for each priority     | none                                            |
- * | arriving    | an inbox or aside list                       | an instance, for one round trip                 |
+ * | arriving    | an inbox                                     | an instance, for one round trip                 |
  * | held        | `unacked` and `held:<instance>`              | an instance, or a Python worker (no `held` key) |
  * | parked      | `unacked` and `parked:<queue>`               | none; waits for its ETA                         |
  * | limited     | `unacked`, `waiting:<queue>` and a wait list | none; waits for a limit or for fair scheduling  |

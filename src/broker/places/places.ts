@@ -7,7 +7,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { envelopeIn } from '../../protocol/redelivery.ts';
+import { unwrapEntry } from '../../protocol/redelivery.ts';
 import { repeatable } from '../base/once.ts';
 import { readWaitLists } from '../holding/wait-list-reader.ts';
 import { COUNT_OTHER_CONSUMERS } from '../holding/scripts.ts';
@@ -146,7 +146,7 @@ export class Places {
     const { keys } = this.#settings;
     const [field] = (await this.#redis.command('ZRANGE', keys.waiting(queue), 0, 0)) as string[];
     const entry = field === undefined ? null : await this.#redis.command('HGET', keys.unacked, field);
-    return typeof entry === 'string' ? envelopeIn(entry, queue) : null;
+    return typeof entry === 'string' ? unwrapEntry(entry).raw : null;
   }
 
   /**

@@ -111,8 +111,8 @@ export class Search {
   }
 
   /**
-   * Yields the messages in inboxes and aside lists. These contain only a few messages, briefly, so they are read
-   * without paging.
+   * Yields the messages in inboxes, and in the aside lists of workers of earlier releases. These contain only a few
+   * messages, briefly, so they are read without paging.
    */
   async *#inInboxes(): AsyncGenerator<Found> {
     const { keys, prioritySteps } = this.#settings;

@@ -17,17 +17,21 @@ import { isTooLongInt, formatNumber } from '../values/python-number.ts';
  * @throws DecodeError
  */
 export function loads(text: string): unknown {
-  if (needsPythonRules(text)) return parsePythonJson(text);
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    return parsePythonJson(text); // accepts NaN and Infinity, or throws a precise DecodeError
-  }
+  const value = loadsAnyDepth(text);
   if (text.length > 2 * MAX_DEPTH && isNestedDeeper(value, MAX_DEPTH)) {
     throw new DecodeError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
   }
   return value;
+}
+
+/** Like `loads`, for callers that check the nesting depth themselves. */
+export function loadsAnyDepth(text: string): unknown {
+  if (needsPythonRules(text)) return parsePythonJson(text);
+  try {
+    return JSON.parse(text);
+  } catch {
+    return parsePythonJson(text); // accepts NaN and Infinity, or throws a precise DecodeError
+  }
 }
 
 /**

@@ -59,7 +59,7 @@ export class Acceptance {
     state.accepted(request);
     if (request.type.deduplicates && request.deliveryInfo.redelivered) return this.#startUnlessDone(request);
     this.#storeStarted(request);
-    if (request.acksLate) return request.delivery.whenClaimSent();
+    if (request.acksLate) return request.delivery.whenHoldSent();
     request.isAcknowledged = true;
     // The ack resolves to false if other workers considered this one dead and requeued its messages. Another worker may
     // then run the task, so it must not start here.

@@ -61,6 +61,7 @@ describe('taking', () => {
     await until('delivered', () => deliveries.length === 1);
     expect(await queued()).toEqual([]);
     expect(await redis.command('HGET', 'unacked', 'tag-1')).toBe(`[${raw}, "", "celery"]`);
+    await until('revealed', async () => (await redis.command('ZCOUNT', 'unacked_index', 0, Date.now())) === 1);
     const score = Number(await redis.command('ZSCORE', 'unacked_index', 'tag-1'));
     expect(Math.abs(score - Date.now() / 1000)).toBeLessThan(60);
     expect(deliveries[0]?.raw).toBe(raw);
@@ -146,7 +147,7 @@ describe('taking', () => {
   });
 });
 
-describe('what must not enter unacked', () => {
+describe('what must not stay in unacked', () => {
   const bad: [string, string | Buffer][] = [
     ['no JSON', '{"body": '],
     ['nan', envelope().replace('"priority":0', '"priority":nan')],
@@ -178,7 +179,7 @@ describe('what must not enter unacked', () => {
     expect(log.filter((line) => line.startsWith('CRITICAL'))).toHaveLength(1);
   });
 
-  const doubtful: [string, string][] = [
+  const unusual: [string, string][] = [
     ['letters beyond ASCII', envelope({ headers: { task: 'aufgäbe', id: 'x', note: '😀' } })],
     ['NaN, which Python writes', envelope().replace('"priority":0', '"priority":0,"x":NaN')],
     [
@@ -192,7 +193,7 @@ describe('what must not enter unacked', () => {
     ['empty headers', envelope({ headers: {} })],
   ];
 
-  test.each(doubtful)('%s is admitted, every byte kept', async (_what, raw) => {
+  test.each(unusual)('%s is admitted, every byte kept', async (_what, raw) => {
     await redis.command('LPUSH', 'celery', raw);
     const { channel, deliveries } = open();
     await channel.start();
@@ -217,13 +218,14 @@ describe('a message over the limit of its size', () => {
 });
 
 describe('headers that are null', () => {
-  test('become an object before the message enters unacked: Python would lose it when it restores it', async () => {
+  test('become an object before Python can see the entry: Python would lose it when it restores it', async () => {
     const raw = envelope({ headers: null });
     await redis.command('LPUSH', 'celery', raw);
     const { channel, deliveries } = open();
     await channel.start();
     await until('delivered', () => deliveries.length === 1);
     expect(JSON.parse(deliveries[0]?.raw ?? '')).toEqual({ ...(JSON.parse(raw) as object), headers: {} });
+    expect(await redis.command('HVALS', 'unacked')).toEqual([`[${deliveries[0]?.raw}, "", "celery"]`]);
   });
 });
 

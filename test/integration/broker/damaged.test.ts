@@ -70,7 +70,7 @@ test('two messages with an empty delivery tag are delivered, under names of thei
   expect(await redis.command('EXISTS', keys.unacked, keys.unackedIndex)).toBe(0);
 });
 
-test('an infinite priority, at which a Python restore fails, never enters unacked', async () => {
+test('an infinite priority, at which a Python restore fails, does not stay in unacked', async () => {
   const raw = envelope().replace('"priority":0', '"priority":1e999');
   await redis.command('LPUSH', 'celery', raw);
   await opened.channel.start();
@@ -79,14 +79,10 @@ test('an infinite priority, at which a Python restore fails, never enters unacke
   expect(await redis.command('EXISTS', keys.unacked, keys.unackedIndex)).toBe(0);
 });
 
-test('a doubtful message that landed in an inbox is held as one of its queue, not of the inbox', async () => {
+test('a rewritten message that landed in an inbox is held as one of its queue, not of the inbox', async () => {
   await opened.channel.start();
   await until('it waits', async () => ((await redis.command('CLIENT', 'LIST')) as string).includes('cmd=blmove'));
-  await redis.command(
-    'LPUSH',
-    'celery',
-    envelope({ headers: { id: 'x', at: { __type__: 'date', __value__: '2026-01-02' } } }),
-  );
+  await redis.command('LPUSH', 'celery', envelope({ headers: null }));
   await until('delivered', () => opened.deliveries.length === 1);
   expect(opened.deliveries[0]?.queue).toBe('celery');
   const [entry] = (await redis.command('HVALS', keys.unacked)) as string[];

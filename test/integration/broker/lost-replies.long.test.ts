@@ -6,8 +6,17 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { Delivery } from '../../../src/broker/holding/delivery.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { ADMIT, CONDEMN, TAKE_DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
-import { ACK, CLAIM, REQUEUE_INBOXES, PARK, REQUEUE, DEAD_LETTER } from '../../../src/broker/holding/scripts.ts';
+import { TAKE_DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
+import {
+  ACK,
+  CLAIM,
+  REQUEUE_INBOXES,
+  PARK,
+  REQUEUE,
+  REVEAL,
+  DEAD_LETTER,
+} from '../../../src/broker/holding/scripts.ts';
+import { readDeadLetterEntry } from '../../../src/broker/places/dead-letter-entry.ts';
 import { JOIN, LEAVE, RENEW } from '../../../src/broker/leases/scripts.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
@@ -39,8 +48,7 @@ beforeEach(async () => {
     PARK,
     REQUEUE,
     DEAD_LETTER,
-    ADMIT,
-    CONDEMN,
+    REVEAL,
     REQUEUE_INBOXES,
     TAKE_DUE,
     JOIN,
@@ -277,10 +285,10 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     expect(deliveries).toHaveLength(2);
   });
 
-  test('admitting what Lua could not judge: it is handed out once', async () => {
+  test('revealing a rewritten message: it is handed out once', async () => {
     const { channel, deliveries } = open();
-    await redis.command('LPUSH', 'celery', envelope().replace('"priority":0', '"priority":0,"x":NaN'));
-    const lost = proxy.lose(instant, calls(ADMIT));
+    await redis.command('LPUSH', 'celery', envelope({ headers: null }, { delivery_tag: 'rewritten' }));
+    const lost = proxy.lose(instant, (command) => calls(REVEAL)(command) && command.includes('rewritten'));
     await channel.start();
     await lost;
     await until('delivered', () => deliveries.length === 1);
@@ -291,15 +299,19 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await expectNothingLeft();
   });
 
-  test('condemning what is no message: its bytes are kept once', async () => {
-    await redis.command('LPUSH', 'celery', 'no message');
-    const lost = proxy.lose(instant, calls(CONDEMN));
+  test.each([TAKE, DEAD_LETTER])('$name of a malformed message: its bytes are kept once', async (script) => {
+    const malformed = Buffer.from('\xff{}, "", "other"]', 'latin1');
+    await redis.command('LPUSH', 'celery', malformed);
+    const lost = proxy.lose(instant, calls(script));
     const { channel } = open();
     await channel.start();
     await lost;
     await until('quarantined', async () => (await redis.command('XLEN', keys.quarantine)) === 1);
-    await until('nothing left', async () => (await redis.command('EXISTS', keys.aside(channel.instance))) === 0);
-    expect(await redis.command('XLEN', keys.quarantine)).toBe(1);
+    await until('nothing left', async () => (await redis.command('EXISTS', keys.held(channel.instance))) === 0);
+    const letters = (await redis.commandBuffers('XRANGE', keys.quarantine, '-', '+')) as [Buffer, Buffer[]][];
+    expect(letters.map(([, fields]) => readDeadLetterEntry(fields))).toMatchObject([
+      { queue: 'celery', message: malformed },
+    ]);
     await expectNothingLeft();
   });
 

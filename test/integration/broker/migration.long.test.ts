@@ -272,7 +272,7 @@ test('a parked one that no worker could run stays, and is told', async () => {
 test('what no worker could run stays, and is told; the rest goes', async () => {
   await push('a');
   await source.command('LPUSH', 'celery', 'no JSON');
-  await source.command('LPUSH', 'celery', envelope({}, { priority: { '\u009b2J': 1 } }));
+  await source.command('LPUSH', 'celery', envelope({}, { priority: { __type__: '\u009b2J', __value__: 1 } }));
   await push('b');
   expect(await run()).toBe(2);
   expect(((await source.command('LRANGE', 'celery', 0, -1)) as string[]).at(-1)).toBe('no JSON');

@@ -8,7 +8,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { STORE } from '../../../src/backend/redis/scripts.ts';
-import { ADMIT, CONDEMN, TAKE_DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
+import { TAKE_DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
 import {
   ACK,
   CLAIM,
@@ -17,6 +17,7 @@ import {
   DEAD_LETTER_FAILED,
   PARK,
   REQUEUE,
+  REVEAL,
 } from '../../../src/broker/holding/scripts.ts';
 import { JOIN, LEAVE, RENEW } from '../../../src/broker/leases/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
@@ -31,22 +32,7 @@ import { until } from '../../support/until.ts';
 const instants: Instant[] = ['command', 'reply'];
 const settings = { celeriac_lease_seconds: 2, celeriac_recovery_interval: 0.5 };
 const scripts = [
-  ...[
-    TAKE,
-    CLAIM,
-    ADMIT,
-    CONDEMN,
-    TAKE_DUE,
-    REQUEUE_INBOXES,
-    REQUEUE_ASIDE,
-    JOIN,
-    LEAVE,
-    RENEW,
-    ACK,
-    PARK,
-    REQUEUE,
-    STORE,
-  ],
+  ...[TAKE, CLAIM, REVEAL, TAKE_DUE, REQUEUE_INBOXES, REQUEUE_ASIDE, JOIN, LEAVE, RENEW, ACK, PARK, REQUEUE, STORE],
   DEAD_LETTER_FAILED,
 ];
 let server: TestRedis;
@@ -191,6 +177,7 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
   const busy: [string, Matcher][] = [
     ['joining', calls(JOIN)],
     ['take', calls(TAKE)],
+    ['revealing a batch', (command) => calls(REVEAL)(command) && command.at(-1) !== '0'],
     ['storing a result', calls(STORE)],
     ['a late ack', calls(ACK)],
     ['a renewal', calls(RENEW)],
@@ -224,18 +211,6 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
     const held = proxy.hold(instant, calls(CLAIM));
     await sendToWaiting(held, 'tasks.mark_late');
     await killAt(held, victim);
-    await expectAllRan(await survive());
-  });
-
-  test('admitting what Lua could not judge', async () => {
-    await send('tasks.mark_late');
-    for (const _ of ids) {
-      const raw = (await redis.command('LPOP', 'celery')) as string;
-      await redis.command('RPUSH', 'celery', raw.replace('"properties": {', '"properties": {"x": NaN, '));
-    }
-    expect(await redis.command('LINDEX', 'celery', 0)).toContain('NaN');
-    const held = proxy.hold(instant, calls(ADMIT));
-    await killAt(held, await startVictim());
     await expectAllRan(await survive());
   });
 
@@ -332,6 +307,18 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
       expect(new Set(all).size).toBe(remaining);
     },
   );
+});
+
+test('killed between take and validation: a malformed message is hidden, and costs one dead letter', async () => {
+  await redis.command('LPUSH', 'celery', '{"body": ');
+  await send('tasks.mark_late');
+  await killAt(proxy.hold('reply', calls(TAKE)), await startVictim(10));
+  expect(await redis.command('HLEN', 'unacked')).toBe(ids.length + 1);
+  expect(await redis.command('ZCOUNT', 'unacked_index', '-inf', Date.now())).toBe(0);
+  const ran = await survive();
+  await expectAllRan(ran);
+  expect(ran()).toEqual(ids);
+  expect(await client.deadLetters.list()).toMatchObject([{ queue: 'celery' }]);
 });
 
 test.each([ACK, CLAIM])(

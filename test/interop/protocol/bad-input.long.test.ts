@@ -1,11 +1,13 @@
 /** One bad message at a time: logged once with its reason, answered where Celery answers, kept in the quarantine. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { sentences } from '../../../src/log.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { BAD_MESSAGES_MAX_BYTES, badMessages, message, oddMessages } from '../../support/bad-messages.ts';
 import { testPort } from '../../support/channel.ts';
 import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { calls, Proxy } from '../../support/proxy.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -173,6 +175,34 @@ describe('a body of 64 MB', () => {
     expect(small.output().match(/over celeriac_max_message_bytes/g)).toHaveLength(1);
     await redis.command('DEL', 'celeriac:quarantine');
   });
+});
+
+test('malformed messages that a worker took just before it died do not harm a Python worker that sweeps', async () => {
+  const broker = server.freshDb();
+  const own = testPort(broker);
+  const proxy = await Proxy.start(broker);
+  try {
+    await own.command('LPUSH', 'celery', '{"body": ', message('hidden', { envelope: { headers: [] } }));
+    await own.command('SCRIPT', 'LOAD', TAKE.lua);
+    const taken = proxy.hold('reply', calls(TAKE));
+    const victim = await startWorker({ broker: proxy.url }, { args: ['-c', '5'], awaitReady: false });
+    await taken;
+    await victim.kill();
+    const takenAt = Date.now();
+    // Python restores the newest entries first, so it reaches this one only if nothing else stops its sweep.
+    await own.command('HSET', 'unacked', 'old', `[${message('swept')}, "", "celery"]`);
+    await own.command('ZADD', 'unacked_index', 1, 'old');
+    await until('the visibility timeout has passed', () => Date.now() > takenAt + 1000);
+    const settings = { broker_transport_options: { visibility_timeout: 1 } };
+    const python = await startPythonWorker({ broker }, { settings });
+    expect(await answerOf(own, 'swept')).toEqual({ status: 'SUCCESS', result: '4' });
+    expect(await python.stop()).toBe(0);
+    expect(python.output()).not.toContain('Traceback');
+    expect(await own.command('HLEN', 'unacked')).toBe(2);
+  } finally {
+    await proxy.close();
+    await own.close();
+  }
 });
 
 describe('a key of another type', () => {

@@ -140,7 +140,7 @@ function look(file = ledger, output = live.output()): Counts {
     revoked: count(/^\[[^\]]*INFO\/[^\]]*\] Discarding revoked task/gm),
     overdue: count(/^\[[^\]]*ERROR\/[^\]]*\] Hard time limit/gm),
     refused: count(
-      /^\[[^\]]*(WARNING|ERROR|CRITICAL)\/[^\]]*\] (Received (unregistered|invalid|and deleted unknown)|Can't decode)/gm,
+      /^\[[^\]]*(WARNING|ERROR|CRITICAL)\/[^\]]*\] (Received (unregistered|invalid|and deleted unknown)|Can't decode|Entry .* of a dead worker)/gm,
     ),
   };
 }
@@ -178,7 +178,7 @@ async function throughAVictim(messages: readonly Buffer[], isTakenWhole: boolean
   >;
   expect(report).toMatchObject({ error: null, log: '', left: 0 });
   if (isTakenWhole) expect(report['entries']).toBeGreaterThan(messages.length / 5);
-  // The live worker gives back what lay in the dead one's inboxes and aside list, as soon as its lease has run out.
+  // The live worker requeues the dead one's inboxes and hidden holds as soon as its lease has expired.
   const [dead] = ((await redis.command('ZRANGE', 'celeriac:members', 0, -1)) as string[]).filter(
     (member) => !living.includes(member),
   );

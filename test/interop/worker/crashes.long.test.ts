@@ -56,8 +56,7 @@ function marked(): Map<string, number> {
 }
 
 /**
- * Sends tasks that leave their line when they end. `kinds`: every fifth is for later, every seventh so large that Lua sets
- * it aside.
+ * Sends tasks that leave their line when they end. `kinds`: every fifth is for later, every seventh is large.
  */
 async function sendMarks(from: number, count: number, seconds: number, kinds = false): Promise<string[]> {
   const isLarge = (i: number): boolean => kinds && (from + i) % 7 === 0;
@@ -133,6 +132,14 @@ test('with no celeriac worker left, a Python member takes everything over after 
   const lines = await sendMarks(0, 40, 0.3);
   await client.sendTask('tasks.mark_late', { args: [marks, 'parked'], taskId: 'parked', countdown: 3 });
   await until('some are under way', async () => (await heldNow()) >= 5);
+  // Kill the worker outside the round trip in which it has taken a batch and not yet revealed it.
+  await until('the worker is suspended with no hidden hold', async () => {
+    await worker.kill('SIGSTOP');
+    await redis.command('PING');
+    const isVisible = (await redis.command('ZCOUNT', 'unacked_index', Date.now(), '+inf')) === 0;
+    if (!isVisible) await worker.kill('SIGCONT');
+    return isVisible;
+  });
   await worker.kill();
   expect(await heldNow()).toBeGreaterThan(0);
   // A Python worker sweeps when it starts, and rarely after that.

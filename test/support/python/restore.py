@@ -14,7 +14,9 @@ with app.connection() as connection:
     client = channel.client
     client.delete('unacked_mutex')
     entries = client.hlen('unacked')
-    tags = client.zrange('unacked_index', 0, -1)
+    # A hidden hold never gets old, because its score is in microseconds.
+    hidden = client.zcount('unacked_index', 1e14, '+inf')
+    tags = client.zrangebyscore('unacked_index', '-inf', '(1e14')
     if tags:
         client.zadd('unacked_index', {tag: 1 + i for i, tag in enumerate(tags)})
     try:
@@ -25,5 +27,5 @@ with app.connection() as connection:
         'error': error,
         'log': log.getvalue(),
         'entries': entries,
-        'left': client.hlen('unacked') + client.zcard('unacked_index'),
+        'left': client.hlen('unacked') + client.zcard('unacked_index') - 2 * hidden,
     }))

@@ -26,7 +26,7 @@ export function requestOf({ args }: Call): Demand {
   return JSON.parse(args[0] as string) as Demand;
 }
 
-export const NOTHING_TAKEN = [0, 1, [], [], [], 0, 0];
+export const NOTHING_TAKEN = [1, [], [], [], 0];
 export const NOTHING_DUE = [[], null];
 
 function limits(limited: string, dueAt: number, take: WaitListSource['take']): WaitListSource {
@@ -79,9 +79,8 @@ export class FetcherRig {
         onLost: () => undefined,
         leaseSeconds: 20,
         maxMessageBytes: 1000,
-        quarantineMaxLength: 10,
       },
-      { instance: 'i', claim } as unknown as Unacked,
+      { instance: 'i', claim, reveal: () => Promise.resolve() } as unknown as Unacked,
     );
     this.fetcher.start();
   }
@@ -98,7 +97,7 @@ export class FetcherRig {
 
   /** One message came. */
   static taken(): unknown[] {
-    return [0, 1, [], [1, 'tag', envelope()], [], 0, 0];
+    return [1, [], [1, 'tag', Buffer.from(envelope())], [], 0];
   }
 
   destroy(): void {
@@ -110,7 +109,7 @@ export class FetcherRig {
     const call = (name: string, args: readonly unknown[]): Promise<unknown> => {
       if (name === 'CLIENT') return Promise.resolve(7);
       if (['ZRANGE', 'LRANGE'].includes(name)) return Promise.resolve([]);
-      if (name === 'requeue-inboxes') return Promise.resolve(0);
+      if (['requeue-inboxes', 'reveal'].includes(name)) return Promise.resolve(0);
       return new Promise((answer, refuse) => this.#calls.push({ name, args, answer, refuse }));
     };
     return {
@@ -118,7 +117,11 @@ export class FetcherRig {
       destroy: () => undefined,
       connect: () => Promise.resolve(),
       command: (name: string, ...args: unknown[]) => call(name, args),
-      commandBuffers: (name: string, ...args: unknown[]) => call(name, args),
+      commandBuffers: async (name: string, ...args: unknown[]) => {
+        const reply = await call(name, args);
+        return typeof reply === 'string' ? Buffer.from(reply) : reply;
+      },
+      runBuffers: ({ name }: { name: string }, _keys: unknown, args: readonly unknown[]) => call(name, args),
       run: ({ name }: { name: string }, _keys: unknown, args: readonly unknown[]) => call(name, args),
     } as unknown as RedisPort;
   }

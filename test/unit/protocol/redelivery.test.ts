@@ -2,11 +2,10 @@ import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { DecodeError } from '../../../src/errors.ts';
 import {
-  assertRestorable,
   entryText,
   markRedelivered,
   normalizeHeaders,
-  envelopeIn,
+  unwrapEntry,
   parseEntry,
 } from '../../../src/protocol/redelivery.ts';
 
@@ -122,22 +121,46 @@ describe('markRedelivered', () => {
   });
 });
 
-describe('envelopeIn', () => {
-  const name = fc.oneof(fc.string({ unit: 'grapheme' }), fc.constantFrom('celery', '}, "", "celery'));
+describe('unwrapEntry', () => {
+  const pieces = fc.constantFrom(ENVELOPE, ', "", "', '"', '\\', ']', '[', ', ', 'other', '"other"]', ' ', 'é');
+  const text = fc.array(pieces, { maxLength: 6 }).map((parts) => parts.join(''));
 
-  test('is what parseEntry finds, whoever wrote the entry, and for whichever queue', () => {
+  test('returns any message unchanged, with the queue that it came from', () => {
     fc.assert(
-      fc.property(anyEnvelope, name, name, fc.constantFrom('', 'my ex', '}'), (raw, queue, other, exchange) => {
-        expect(envelopeIn(entryText(raw, queue), queue)).toBe(raw);
-        for (const entry of [entryText(raw, queue), JSON.stringify([JSON.parse(raw), exchange, queue])])
-          expect(envelopeIn(entry, other)).toBe(parseEntry(entry).raw);
+      fc.property(text, text, (raw, queue) => {
+        expect(unwrapEntry(entryText(raw, queue))).toEqual({ raw, queue });
+        const bytes = Buffer.from(`[${raw}, "", ${JSON.stringify(queue)}]`).toString('latin1');
+        expect(unwrapEntry(bytes, true)).toEqual({ raw: Buffer.from(raw).toString('latin1'), queue });
       }),
     );
   });
 
-  test('what is no entry throws', () => {
-    expect(() => envelopeIn('[{}, ""]', 'celery')).toThrow(DecodeError);
+  test('no message can give its entry another route, even for a reader that parses the entry', () => {
+    fc.assert(
+      fc.property(text, (tail) => {
+        let route = ['', 'celery'];
+        try {
+          const { exchange, routingKey } = parseEntry(entryText(ENVELOPE + tail, 'celery'));
+          route = [exchange, routingKey];
+        } catch (error) {
+          expect(error).toBeInstanceOf(DecodeError);
+        }
+        expect(route).toEqual(['', 'celery']);
+      }),
+      { numRuns: 1000 },
+    );
   });
+
+  test('reads an entry with other spacing', () => {
+    expect(unwrapEntry(`[${ENVELOPE},"","celery"]`)).toEqual({ raw: ENVELOPE, queue: 'celery' });
+  });
+
+  test.each(['[{}, ""]', 'garbage', `[${ENVELOPE}, "exchange", "key"]`])(
+    'returns %s whole, without a queue',
+    (entry) => {
+      expect(unwrapEntry(entry)).toEqual({ raw: entry, queue: '' });
+    },
+  );
 });
 
 describe('parseEntry', () => {
@@ -174,75 +197,6 @@ describe('parseEntry', () => {
     `[${ENVELOPE} "e", "r"]`,
   ])('refuses %j with a DecodeError', (text) => {
     expect(() => parseEntry(text)).toThrow(DecodeError);
-  });
-});
-
-describe('assertRestorable', () => {
-  const typed = (type: string, value: string): string =>
-    withHeaders(`{"s": {"__type__": "${type}", "__value__": ${value}}}`);
-  const nested = (depth: number): string => withHeaders(`{"d": ${'['.repeat(depth)}${']'.repeat(depth)}}`);
-
-  test.each([
-    ENVELOPE,
-    ENVELOPE.replace(' "headers": {"task": "t"},', ''),
-    withHeaders('{"n": NaN, "i": -Infinity, "e": 1e999}'),
-    withHeaders(`{"n": ${'9'.repeat(4300)}}`),
-    withHeaders(`{"f": ${'9'.repeat(5000)}.0}`),
-    nested(98),
-    typed('datetime', '"2026-01-02T03:04:05Z"'),
-    typed('uuid', '{"hex": "12345678123456781234567812345678"}'),
-    withHeaders('{"__type__": "x", "__value__": 1, "third": 1}'),
-    withHeaders('{"surrogate": "\\ud800"}'),
-    withProperties('{"delivery_info": {}, "delivery_tag": "x", "priority": "high"}'),
-    withProperties('{"delivery_info": {}, "delivery_tag": "x", "priority": NaN}'),
-    `  ${ENVELOPE}\n`,
-  ])('passes %s', (raw) => {
-    expect(() => assertRestorable(raw)).not.toThrow();
-    expect(() => assertRestorable(Buffer.from(raw))).not.toThrow();
-  });
-
-  test.each([
-    ['text that is no JSON', '{"body": '],
-    ['a list', '[]'],
-    ['text behind it', `${ENVELOPE},`],
-    ['Python words', withHeaders('{"a": nan}')],
-    ['hexadecimal numbers', withHeaders('{"a": 0x1F}')],
-    ['an integer of 4301 digits', withHeaders(`{"n": -${'9'.repeat(4301)}}`)],
-    ['deep nesting', nested(99)],
-    ['very deep nesting', nested(200_000)],
-    ['headers that are null', withHeaders('null')],
-    ['headers that are a list', withHeaders('[["task", "t"]]')],
-    ['headers whose last word is null', withHeaders('{}, "headers": null')],
-    ['headers of an extended type', withHeaders('{"__type__": "datetime", "__value__": "2026-01-02"}')],
-    ['the same, escaped', withHeaders('{"\\u005f_type__": "bytes", "__v\\u0061lue__": "x"}')],
-    ['an unknown type', typed('set', '[1]')],
-    ['a date that is none', typed('datetime', '"yesterday"')],
-    ['a decimal that is none', typed('decimal', '"one"')],
-    ['no properties', ENVELOPE.replace('"properties"', '"props"')],
-    ['properties that are null', withProperties('null')],
-    ['delivery_info that is null', withProperties('{"delivery_info": null, "delivery_tag": "x"}')],
-    ['no delivery tag', withProperties('{"delivery_info": {}}')],
-    ['a delivery tag that is a number', withProperties('{"delivery_info": {}, "delivery_tag": 1}')],
-    ['a delivery tag that is no Unicode', withProperties('{"delivery_info": {}, "delivery_tag": "\\ud800"}')],
-    ['an infinite priority', withProperties('{"delivery_info": {}, "delivery_tag": "x", "priority": -1e999}')],
-    ['a byte order mark', `\ufeff${ENVELOPE}`],
-    ['a control character', withHeaders('{"a": "\n"}')],
-  ])('refuses %s with a DecodeError', (_reason, raw) => {
-    expect(() => assertRestorable(raw)).toThrow(DecodeError);
-    expect(() => assertRestorable(Buffer.from(raw))).toThrow(DecodeError);
-  });
-
-  test('lets an envelope without delivery_info pass: kombu leaves out its mark then', () => {
-    expect(() => assertRestorable(withProperties('{"delivery_tag": "x"}'))).not.toThrow();
-  });
-
-  test('tells a real replacement character from damaged bytes only when it is given the bytes', () => {
-    const real = Buffer.from(withHeaders('{"a": "\ufffd"}'));
-    const damaged = Buffer.concat([real.subarray(0, 10), Buffer.from([0xc3]), real.subarray(10)]);
-    expect(() => assertRestorable(real)).not.toThrow();
-    expect(() => assertRestorable(damaged)).toThrow('envelope is not UTF-8');
-    expect(() => assertRestorable(real.toString())).toThrow(DecodeError);
-    expect(() => assertRestorable(damaged.toString())).toThrow(DecodeError);
   });
 });
 

@@ -4,7 +4,7 @@
 -- later what to park. It is therefore enough to parse the ISO 8601 format that Python writes, and to compare with the
 -- Redis clock.
 local function is_later(eta)
-  if type(eta) ~= 'string' then return false end
+  if not eta then return false end
   local year, month, day, hour, minute, second, zone = string.match(eta, '^(%d%d%d%d)-(%d%d)-(%d%d)T(%d%d):(%d%d):(%d%d)(.*)$')
   if not year then return false end
   -- Compute the days since 1970. Years are treated as starting in March, so that the leap day comes last.

@@ -1,5 +1,7 @@
 -- Pops messages from a list, but leaves the messages of skipped tasks where they are (see skipped-tasks.ts).
 
+--- @include "broker/fetching/lua/hints.lua"
+
 -- Maximum number of messages inspected per call. This takes Redis about half a millisecond.
 local MAX_SCANNED = 200
 -- This many messages at the front of a list are always inspected, because requeued messages are pushed there.
@@ -7,11 +9,6 @@ local FRONT = 20
 -- Limits for a mark, the message at which a scan resumes: how deep in the list to search for it, and its maximum size
 -- in bytes.
 local MAX_MARK_DEPTH, MAX_MARK_BYTES = 100000, 65536
-
-local function string_after(message, key)
-  local _, at = string.find(message, key, 1, true)
-  if at then return string.match(message, '^%s*"([^"]*)"', at + 1), at end
-end
 
 -- Returns true if the message's task is in `names`. A string search costs a tenth of JSON parsing, so the message is
 -- parsed only if it has a second key named "task". Names are compared without unescaping, so `names` contains every

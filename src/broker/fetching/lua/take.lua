@@ -1,19 +1,19 @@
--- Atomically pops a batch of messages and stores them in `unacked`, so that a crash cannot lose any. A message that
--- needs full validation goes to the aside list instead.
+-- Atomically pops a batch of messages and stores them in `unacked`, so that a crash cannot lose any. The messages are
+-- not parsed, so their holds are hidden until the worker has validated them (fetching/intake.ts).
 --
--- KEYS  1 unacked, 2 unacked_index, 3 held, 4 aside, 5 member, 6... the lists, in rows of `width`. Rows are drained in
---       order, and the lists within a row round-robin.
+-- KEYS  1 unacked, 2 unacked_index, 3 held, 4 member, 5... the lists, in rows of `width`. Rows are drained in order,
+--       and the lists within a row round-robin.
 -- ARGV  1 the request as JSON (TakeRequest in fetching/scripts.ts), 2 tasks to skip, 3 marks where earlier scans
 --       stopped, 4 tasks that usually wait for a limit (2 to 4 are JSON or ''), 5... the queue name of each list, as
 --       JSON
--- Returns { number set aside, the column served last, { position of a key that is not a list, ... },
--- { position of the list, field, message, ... }, { position of a list with skipped messages, its mark, ... },
--- whether the scan past skipped messages hit its limit, number of messages that matched the shape }.
+-- Returns { the column served last, { position of a key that is not a list, ... },
+-- { position of the list, field, the message or its size if it is too large, ... },
+-- { position of a list with skipped messages, its mark, ... }, whether the scan past skipped messages hit its limit }.
 
 --- @include "broker/lua/hold.lua"
 --- @include "broker/lua/membership.lua"
+--- @include "broker/fetching/lua/hints.lua"
 --- @include "broker/fetching/lua/is-later.lua"
---- @include "broker/fetching/lua/judge.lua"
 --- @include "broker/fetching/lua/skip-tasks.lua"
 
 -- Messages that will be parked or will wait for a limit need no slot, so up to this many extra ones are taken per call.
@@ -25,58 +25,33 @@ local function decode_or_empty(json)
   return json ~= '' and cjson.decode(json) or {}
 end
 
-local unacked_key, index_key, held_key, aside_key, member_key = unpack(KEYS, 1, 5)
+local unacked_key, index_key, held_key, member_key = unpack(KEYS, 1, 4)
 local request, skipped, limited = cjson.decode(ARGV[1]), decode_or_empty(ARGV[2]), decode_or_empty(ARGV[4])
 local scan = new_scan(decode_or_empty(ARGV[3]), request.maxBytes)
-local list_count, width, served = #KEYS - 5, request.width, request.served
+local list_count, width, served = #KEYS - 4, request.width, request.served
 
 local refusal = refuse_non_member(member_key)
 if refusal then return refusal end
-local hold, write_scores = begin_holds(unacked_key, index_key, held_key)
--- LLEN raises an error if the key is not a list, so the script fails before it pops anything.
-redis.call('LLEN', aside_key)
+local hold, write_scores = begin_holds(unacked_key, index_key, held_key, true)
 
-local taken, wrong_type, set_aside, bytes, with_slot, without_slot = {}, {}, 0, 0, 0, 0
+local taken, wrong_type, bytes, with_slot, without_slot = {}, {}, 0, 0, 0
 
-local matched = 0
-local function judge_next(message)
-  if request.shape then
-    local tag, eta, task = judge_by_shape(message, request.maxMessageBytes, request.shape)
-    if tag then
-      matched = matched + 1
-      return tag, eta, task
-    end
-  end
-  return judge(message, request.maxMessageBytes)
+local function needs_no_slot(message)
+  return (without_slot < MAX_PARKED and is_later(string_after(message, '"eta":')))
+    or (without_slot < MAX_LIMITED and next(limited) and limited[string_after(message, '"task":') or ''])
 end
 
-local function put_aside(key, message)
-  -- If `key` is an inbox, strip the prefix to get the source list, which is where recovery would requeue the message.
-  local prefix = request.inboxPrefix
-  if string.sub(key, 1, #prefix) == prefix then key = string.sub(key, #prefix + 1) end
-  redis.call('LPUSH', aside_key, #key .. ':' .. key .. message)
-  set_aside = set_aside + 1
-end
-
--- Pops up to `count` messages from the list at position `list`, and holds them or sets them aside. Returns how many.
+-- Pops up to `count` messages from the list at position `list`, and holds them. Returns how many.
 local function take_from(list, count)
-  local key, queue_json = KEYS[5 + list], ARGV[4 + list]
+  local key, queue_json = KEYS[4 + list], ARGV[4 + list]
   local names = skipped[queue_json] or skipped['*']
   local messages = names and pop_skipping(scan, key, count, names) or redis.call('RPOP', key, count) or {}
   for _, message in ipairs(messages) do
     bytes = bytes + #message
-    local tag, eta, task = judge_next(message)
-    if (without_slot < MAX_PARKED and is_later(eta)) or (without_slot < MAX_LIMITED and limited[task or '']) then
-      without_slot = without_slot + 1
-    else
-      with_slot = with_slot + 1
-    end
-    if tag then
-      local n = #taken
-      taken[n + 1], taken[n + 2], taken[n + 3] = list, hold(message, tag, queue_json), message
-    else
-      put_aside(key, message)
-    end
+    local fits, n = #message <= request.maxMessageBytes, #taken
+    if fits and needs_no_slot(message) then without_slot = without_slot + 1 else with_slot = with_slot + 1 end
+    local field = hold(message, fits and tag_hint(message) or '', queue_json)
+    taken[n + 1], taken[n + 2], taken[n + 3] = list, field, fits and message or #message
   end
   return #messages
 end
@@ -85,7 +60,7 @@ end
 local function measure_row(offset)
   local lengths, queued = {}, 0
   for column = 1, width do
-    local length = redis.pcall('LLEN', KEYS[5 + offset + column])
+    local length = redis.pcall('LLEN', KEYS[4 + offset + column])
     if type(length) == 'table' then
       wrong_type[#wrong_type + 1] = offset + column
       length = 0
@@ -139,7 +114,7 @@ write_scores()
 
 local lists_with_skips = {}
 for list = 1, list_count do
-  local key, n = KEYS[5 + list], #lists_with_skips
+  local key, n = KEYS[4 + list], #lists_with_skips
   if (scan.depths[key] or 0) > 0 then lists_with_skips[n + 1], lists_with_skips[n + 2] = list, scan.marks[key] or '' end
 end
-return { set_aside, served, wrong_type, taken, lists_with_skips, is_cut_short(scan), matched }
+return { served, wrong_type, taken, lists_with_skips, is_cut_short(scan) }

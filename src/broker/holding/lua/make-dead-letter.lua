@@ -20,8 +20,9 @@ return once(function()
     redis.call('ZREM', held_key, field)
     return { 0 }
   end
-  -- Extract the message from the entry. If the entry lacks the expected suffix, store the whole entry.
-  local message = string.sub(entry, -#tail) == tail and string.sub(entry, 2, -#tail - 1) or entry
+  -- If the entry lacks the expected suffix, store it whole and without a queue (places/dead-letter-entry.ts).
+  local message = entry
+  if queue ~= '' and string.sub(entry, -#tail) == tail then message = string.sub(entry, 2, -#tail - 1) else queue = '' end
   add_dead_letter(stream_key, max_length, 'queue', queue, 'reason', reason, 'message', message, 'instance', instance)
   delete_entries(unacked_key, index_key, held_key, field)
   return { 1 }

@@ -1,6 +1,6 @@
 -- Renews a lease, and refreshes the scores of the instance's messages in `unacked_index`, preserving their order. The
 -- scores must never get older than the visibility timeout, because kombu restores an entry that its sweep has read even
--- if the score changes afterward.
+-- if the score changes afterward. Hidden holds stay hidden.
 --
 -- KEYS  1 members, 2 member, 3 answers, 4 expiry, 5 unacked_index, 6 held, 7... consumers sets
 -- ARGV  1 instance, 2 lease in seconds
@@ -20,7 +20,7 @@ local held = redis.call('ZRANGE', held_key, 0, -1, 'WITHSCORES')
 for i = 1, #held, 2 do
   local field = held[i]
   if is_current(index_key, field, held[i + 1]) then
-    set_owner(index_key, held_key, field, next_score())
+    if tonumber(held[i + 1]) < MIN_HIDDEN_SCORE then set_owner(index_key, held_key, field, next_score()) end
   else
     redis.call('ZREM', held_key, field)
     lost[#lost + 1] = field

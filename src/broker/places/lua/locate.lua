@@ -5,6 +5,8 @@
 -- ARGV  1 prefix of the held:<instance> keys, 2... fields
 -- Returns for each entry { place, score, instance or nil }, or nil if the entry no longer exists.
 
+--- @include "broker/lua/scores.lua"
+
 local index_key, held_prefix = KEYS[1], ARGV[1]
 local members = redis.call('ZRANGE', KEYS[2], 0, -1)
 
@@ -13,10 +15,11 @@ local function locate(field, parked_key, waiting_key)
   if not score then return false end
   if redis.call('ZSCORE', parked_key, field) == score then return { 'parked', score } end
   if redis.call('ZSCORE', waiting_key, field) == score then return { 'limited', score } end
+  local since = tonumber(score) < MIN_HIDDEN_SCORE and score or string.format('%.6f', score / 1e6)
   for _, instance in ipairs(members) do
-    if redis.call('ZSCORE', held_prefix .. instance, field) == score then return { 'held', score, instance } end
+    if redis.call('ZSCORE', held_prefix .. instance, field) == score then return { 'held', since, instance } end
   end
-  return { 'held', score }
+  return { 'held', since }
 end
 
 local places = {}

@@ -6,7 +6,7 @@ import type { z } from 'zod';
 import { ForbiddenError, InputError, JobConflictError } from '../../../errors.ts';
 import { METADATA_HEADER } from '../../../jobs/message.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
-import { assertRestorable } from '../../../protocol/redelivery.ts';
+import { validateEnvelope } from '../../../protocol/validate-envelope.ts';
 import type { CreateJobOptions } from '../../manager.ts';
 import { locationOf, principalOf, type ApiContext } from '../context.ts';
 import type { JobDocument } from '../documents.ts';
@@ -92,7 +92,7 @@ function assertRunnable({ metadata, countdown = 0, eta, expires }: Body): void {
   try {
     // The metadata is sent in the message headers, so kombu must be able to parse it when it requeues the message.
     const properties = { delivery_info: {}, delivery_tag: '' };
-    assertRestorable(dumps({ headers: { [METADATA_HEADER]: metadata ?? {} }, properties }));
+    validateEnvelope(dumps({ body: '', headers: { [METADATA_HEADER]: metadata ?? {} }, properties }));
   } catch (cause) {
     const message = cause instanceof Error ? cause.message : String(cause);
     throw new InputError('the metadata cannot be sent in a task message', [{ path: 'metadata', message }]);

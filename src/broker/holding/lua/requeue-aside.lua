@@ -1,5 +1,5 @@
--- Requeues the messages in an aside list, where they waited for validation, at the front of their source lists. Each
--- item has the format `<length of key>:<key of list><message>`.
+-- Requeues the messages in an aside list at the front of their source lists. Workers of earlier releases kept messages
+-- there until they had validated them. Each item has the format `<length of key>:<key of list><message>`.
 --
 -- KEYS  1 aside
 -- Returns the number of messages moved.

@@ -1,0 +1,18 @@
+-- Reads values from a message with string searches, because parsing it would more than double Redis' time per task. The
+-- results are only hints. They can be missing or wrong for an unusual message.
+
+-- Returns the JSON string that follows the first occurrence of `key`, without unescaping it, and where `key` ends.
+local function string_after(message, key)
+  local _, at = string.find(message, key, 1, true)
+  if at then return string.match(message, '^%s*"([^"]*)"', at + 1), at end
+end
+
+-- Returns the delivery tag for use as a field of `unacked`, or '' if it is ambiguous, long or not printable ASCII.
+--
+-- A Python worker overwrites and deletes entries by tag, so the field must not be the tag of another message. With a
+-- second key of that name, such as a header, it could be.
+local function tag_hint(message)
+  local _, at = string.find(message, '"delivery_tag"', 1, true)
+  if not at or string.find(message, '"delivery_tag"', at, true) then return '' end
+  return string.match(string.sub(message, at + 1, at + 256), '^%s*:%s*"([#-Z^-~ ![%]]*)"') or ''
+end

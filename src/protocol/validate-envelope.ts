@@ -1,0 +1,66 @@
+/**
+ * Decides whether a message from a queue may be run, and may be visible in kombu's `unacked` hash. Any Python worker,
+ * `inspect` call or Flower restores the entries of that hash, and one invalid entry can make it exit or silently lose
+ * the message. Counterpart: restore_by_tag and _do_restore_message in kombu/transport/redis.py, 5.6.2.
+ */
+import { DecodeError } from '../errors.ts';
+import { isPlainObject } from '../util/values/objects.ts';
+import { toEnvelope, type Envelope } from './envelope.ts';
+import { normalizeHeaders } from './redelivery.ts';
+import { skipValue } from './serializers/json-scan.ts';
+import { loadsAnyDepth } from './serializers/json.ts';
+import { decodeUtf8 } from './values/bytes.ts';
+
+/**
+ * Maximum JSON nesting depth. Python's parser fails at somewhat less than 1,000 levels, and real messages stay far
+ * below 100.
+ */
+const MAX_DEPTH = 100;
+
+export interface ValidMessage {
+  /** The envelope's JSON, in a form that kombu can restore. */
+  readonly raw: string;
+  readonly envelope: Envelope;
+  /** True if `raw` differs from the input, because missing or null `headers` were replaced with an empty object. */
+  readonly isRewritten: boolean;
+}
+
+/**
+ * Parses a message, and checks that kombu could load and restore it. The requirements are:
+ * - It is UTF-8 and JSON that Python accepts, at most 100 levels deep, with no integer longer than 4,300 digits.
+ * - Its extended types (`__type__`) can be decoded.
+ * - It has the fields that `decodeEnvelope` requires.
+ * - `properties.delivery_info` is an object or is absent, and `properties.priority` is not infinite.
+ * @param message the bytes from Redis. Pass a string only if the bytes are known to be UTF-8.
+ * @throws DecodeError with the reason.
+ */
+export function validateEnvelope(message: Uint8Array | string): ValidMessage {
+  const text = typeof message === 'string' ? message : decodeUtf8(message);
+  // Measure the depth in the text, because a duplicate key can hide a deep value from the parsed result.
+  if (count(text, '{') + count(text, '[') > MAX_DEPTH) skipValue(text, 0, { maxDepth: MAX_DEPTH });
+  const parsed = loadsAnyDepth(text);
+  const isRewritten = isPlainObject(parsed) && (parsed['headers'] ?? null) === null;
+  const envelope = toEnvelope(isRewritten ? { ...parsed, headers: {} } : parsed);
+  checkProperties(envelope.properties);
+  return { raw: isRewritten ? normalizeHeaders(text) : text, envelope, isRewritten };
+}
+
+/** Counts the occurrences of a character, and stops once there are more than MAX_DEPTH. */
+function count(text: string, character: string): number {
+  let found = 0;
+  for (let at = text.indexOf(character); at !== -1 && found <= MAX_DEPTH; at = text.indexOf(character, at + 1))
+    found += 1;
+  return found;
+}
+
+function checkProperties({ delivery_info: info, delivery_tag: tag, priority }: Envelope['properties']): void {
+  if (info !== undefined && !isPlainObject(info))
+    throw new DecodeError('envelope has a delivery_info that is not an object');
+  if (!(tag as string).isWellFormed()) throw new DecodeError('envelope has a delivery tag that is not valid Unicode');
+  // On infinity, `int()` raises an error that kombu does not expect while restoring the message, and the message is
+  // lost. A decimal, which is an extended type, can be infinite too.
+  const isExtended =
+    typeof priority === 'object' && priority !== null && !Array.isArray(priority) && !isPlainObject(priority);
+  if (isExtended || priority === Infinity || priority === -Infinity)
+    throw new DecodeError('envelope has a priority that is infinite or of an extended type');
+}
