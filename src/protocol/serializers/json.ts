@@ -50,29 +50,31 @@ function needsPythonRules(text: string): boolean {
  */
 function hasMinusZero(text: string): boolean {
   for (let at = text.indexOf('-0'); at !== -1; at = text.indexOf('-0', at + 2)) {
-    const before = at === 0 ? 0x20 : text.charCodeAt(at - 1);
-    if ((before <= 0x20 || before === 0x3a || before === 0x2c || before === 0x5b) && !/[.eE]/.test(text.charAt(at + 2)))
-      return true;
+    if (mayStartValue(text, at) && !/[.eE]/.test(text.charAt(at + 2))) return true;
   }
   return false;
+}
+
+/** Returns true if the character before `at` is one that a JSON value can follow. */
+function mayStartValue(text: string, at: number): boolean {
+  const before = at === 0 ? 0x20 : text.charCodeAt(at - 1);
+  return before <= 0x20 || before === 0x3a || before === 0x2c || before === 0x5b;
 }
 
 const isDigit = (code: number): boolean => code >= 0x30 && code <= 0x39;
 
 /**
- * Returns true if the JSON contains 16 consecutive digits outside the fraction of a float, which may be an integer too
- * large for a JavaScript number. Checking every 16th character is enough to hit any such run. This takes a quarter of
- * the time of a regular expression (0.1 us per message, 0.1 ms per megabyte).
+ * Returns true if the JSON may contain an integer of 16 or more digits, which may be too large for a JavaScript number.
+ * Checking every 16th character is enough to hit any such run. This takes a quarter of the time of a regular expression
+ * (0.1 us per message, 0.1 ms per megabyte). Runs that cannot start a number, as in fractions and most ids, are ignored.
  */
 function hasLongInteger(text: string): boolean {
   for (let at = 15; at < text.length; at += 16) {
     if (!isDigit(text.charCodeAt(at))) continue;
     let start = at;
-    while (at - start < 16 && isDigit(text.charCodeAt(start - 1))) start -= 1;
-    if (text[start - 1] === '.') continue;
-    let end = at + 1;
-    while (end - start < 16 && isDigit(text.charCodeAt(end))) end += 1;
-    if (end - start >= 16) return true;
+    while (isDigit(text.charCodeAt(start - 1))) start -= 1;
+    while (isDigit(text.charCodeAt(at + 1))) at += 1;
+    if (at - start >= 15 && mayStartValue(text, text[start - 1] === '-' ? start - 1 : start)) return true;
   }
   return false;
 }

@@ -160,6 +160,8 @@ describe('loads', () => {
       for (let shift = 0; shift < 40; shift += 1) {
         const spaces = ' '.repeat(shift);
         expect(loads(`${spaces}${number}`)).toBe(number);
+        expect(loads(`${spaces}{"id":"a${number}","n":-${number}}`)).toEqual({ id: `a${number}`, n: -number });
+        expect(loads(`${spaces}[1e0000000000000000,${number}]`)).toEqual([1, number]);
         expect(loads(`[0.5,${spaces}${number},0.25]`)).toEqual([0.5, number, 0.25]);
         expect(loads(`[0.1234567890123456789,${spaces}${number}]`)).toEqual([0.12345678901234568, number]);
       }
