@@ -77,7 +77,7 @@ class NullTransport(Transport):
 
 
 sentry_sdk.init(
-    dsn=f"http://{'0' * 32}@127.0.0.1/1",
+    dsn="http://5f3c9a1e7b2d4c8fa6e0b9d17c42e8ab@127.0.0.1/1",
     transport=NullTransport,
     integrations=[CeleryIntegration()],
     environment="production",
