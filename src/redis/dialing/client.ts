@@ -30,7 +30,7 @@ export interface ClientOptions {
   onLoading(recheckMs: number): Error | undefined;
   /**
    * Returns how many milliseconds a new connection must stay idle before commands are sent on it. It is 0 except when
-   * testing whether an oversized command causes the disconnects (probation.ts).
+   * testing whether an oversized command causes the disconnects (connection/probation.ts).
    */
   probationMs(): number;
   /** Returns true if the server may be used, based on its INFO fields. */

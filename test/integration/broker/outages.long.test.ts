@@ -233,9 +233,9 @@ describe('a server that restarts', () => {
     const running = await worker({ broker: url }, { args: ['-c', '10'] });
     for (const share of [100, 250, 400]) {
       await until(`${share} tasks ran`, () => marked().size >= share);
-      const retried = untilRetried(running, /Trying again/, 1);
+      const before = pauses(running).length;
       await own.kill();
-      await retried;
+      await until('a reconnect to fail', () => pauses(running).length > before);
       own = await server(args, port);
     }
     await expectResults(app, ids);
@@ -285,7 +285,10 @@ describe('a server that takes no writes', () => {
     letEnd();
     await until('they have run', () => marked().size === 6);
     await until('it is told', () => lines(running, 'WARNING|ERROR|CRITICAL', /read-only replica/).length > 0);
-    await untilRetried(running, /read-only replica/, 4);
+    const rejected = async (): Promise<number> =>
+      Number(/total_error_replies:(\d+)/.exec(String(await redis.command('INFO', 'stats')))?.[1]);
+    const before = await rejected();
+    await until('further attempts', async () => (await rejected()) >= before + 6);
     await redis.command('REPLICAOF', 'NO', 'ONE');
     await expectResults(app, ids);
     expectEachOnce(ids);
@@ -481,10 +484,8 @@ describe('a result backend of its own', () => {
     await until('all ran', () => marked().size === 10);
     const told = (): string[] => lines(running, 'ERROR|CRITICAL', /./);
     await until('it is told', () => told().length > 0);
-    await until('every handler to return', async () => {
-      const active = await app.control.inspect({ limit: 1, timeout: 60 }).active();
-      return active !== null && Object.values(active).flat().length === 0;
-    });
+    // The worker sends its acks before this reply.
+    expect(await app.control.ping({ limit: 1, timeout: 60 })).toHaveLength(1);
     // Early acks are given; a late ack is not, as long as its result is not durable.
     expect(await redis.command('HLEN', 'unacked')).toBe(5);
     expect(told()).toEqual([expect.stringMatching(/cannot write results to redis:.*, buffering them/)]);
