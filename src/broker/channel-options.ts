@@ -49,15 +49,18 @@ export interface ChannelOptions {
   readonly demand: () => Demand;
   readonly deliver: (deliveries: Delivery[]) => void;
   /**
-   * Called when other workers have requeued messages that this worker had taken. `isLost` identifies those deliveries,
-   * which will run elsewhere.
+   * Called when other workers considered this worker dead and requeued messages that it had taken. `isLost` identifies
+   * those deliveries, which will run elsewhere.
    */
   readonly onTakenOver?: (isLost: (delivery: Delivery) => boolean) => void;
-  /** Called when messages of a consumed queue are waiting for a limit, but `Channel.waiting` is not set yet. */
+  /**
+   * Called when messages of a consumed queue wait for a concurrency or rate limit, but this worker has not set up its
+   * support for limits (`Channel.waiting`) yet.
+   */
   readonly onWaiting?: () => Promise<void>;
   /** Reloads the paused queues. Called at each recovery interval while any queue is paused. */
   readonly readPauses?: () => Promise<void>;
-  /** Called after this worker has lost its membership and rejoined with a new instance id. */
+  /** Called after this worker found that its registration in Redis was gone, and registered again under a new id. */
   readonly onRejoined?: () => void;
   /**
    * Called when the connection is lost and the settings allow no more reconnect attempts. No more messages are

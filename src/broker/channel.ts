@@ -1,6 +1,7 @@
 /**
- * A worker's interface to the broker. It starts and stops the connection, the membership, the fetcher and the
- * background maintenance together. Counterpart: kombu's Channel with its QoS (transport/redis.py, 5.6).
+ * A worker's interface to the broker. It starts and stops the connection, the worker's registration in Redis, the
+ * fetcher and the background maintenance together. It corresponds to kombu's Channel with its QoS (transport/redis.py,
+ * 5.6).
  *
  *   new -start()-> consuming -stopTaking()-> drained -leave()-> left
  */
@@ -34,8 +35,8 @@ import type { QueueDeclaration } from './routing/queue.ts';
 import { Maintenance } from './maintenance.ts';
 
 /**
- * Fetching pauses while this many ETA messages are being parked in Redis. They use no slot, so concurrency does not
- * limit them.
+ * Fetching pauses while this many ETA messages are being written back to Redis to wait there. They do not count against
+ * the worker's concurrency, so nothing else bounds their number.
  */
 const MAX_PARKING = 1000;
 
@@ -109,8 +110,8 @@ export class Channel {
   }
 
   /**
-   * True if an expired lease can be trusted to mean that its worker is dead. False shortly after a Redis outage, when
-   * even live workers have not renewed their leases yet.
+   * True if a worker whose lease (its liveness deadline in Redis) has expired can be assumed dead. False shortly after
+   * a Redis outage, when even live workers have not renewed their leases yet.
    */
   get canTrustLeases(): boolean {
     return this.#outage.hasPassed(1);
@@ -125,12 +126,15 @@ export class Channel {
     return this.#reconnects;
   }
 
-  /** Number of messages that other workers requeued while this worker still held them. */
+  /** Number of messages that other workers requeued while this worker was still handling them. */
   get leaseLosses(): number {
     return this.#holds.losses.count;
   }
 
-  /** The id of this worker's membership. It changes when the worker rejoins after losing its lease. */
+  /**
+   * The id under which this worker process is registered in Redis. It changes if the worker is wrongly declared dead
+   * and registers again.
+   */
   get instance(): string {
     return this.#membership.instance;
   }
@@ -241,8 +245,8 @@ export class Channel {
   }
 
   /**
-   * Stops tracking a delivery that this worker no longer owns, because another script moved the message or the lease
-   * was lost.
+   * Stops tracking a delivery that this worker no longer owns, because a Lua script has moved the message or another
+   * worker has taken it over.
    */
   forget(delivery: Delivery): void {
     const field = delivery.release();
@@ -250,14 +254,17 @@ export class Channel {
   }
 
   /**
-   * Delivers parked or limited messages immediately, even if no slot is free. Skips messages that other workers have
-   * taken.
+   * Delivers messages that wait in Redis for an ETA or a limit right now, even if the worker is fully busy. Skips
+   * messages that other workers have taken.
    */
   deliverNow(messages: readonly DeferredMessage[]): Promise<void> {
     return this.#holds.deliverNow(messages);
   }
 
-  /** Returns true if a consumed queue has messages that wait for a limit, or has a non-empty backlog list. */
+  /**
+   * Returns true if a consumed queue has messages that wait for a limit, or still has placeholders for such messages in
+   * its `backlog` list.
+   */
   async hasWaiting(): Promise<boolean> {
     const { keys } = this.#options;
     const waiting = this.queues.flatMap((queue) => [keys.waiting(queue), keys.backlog(queue)]);
@@ -316,7 +323,8 @@ export class Channel {
   }
 
   #deliver(deliveries: Delivery[]): void {
-    // From now on a task may block the event loop, so lease renewal moves to its own thread.
+    // From now on a task may block the event loop. Renew the worker's lease from a separate thread, so that other
+    // workers do not consider it dead.
     this.#membership.renewInThread();
     this.#options.deliver(deliveries);
   }
@@ -349,7 +357,8 @@ export class Channel {
       runsTasks: true,
       connection: { target, options: connection },
       onRejoined: () => this.#rejoined(),
-      // Blocking pops stop while the lease appears expired, and an idle fetcher would not restart them by itself.
+      // Fetching stops while this worker's lease (its liveness deadline) appears expired. An idle fetcher would not
+      // notice the renewal by itself.
       onRenewedLate: () => this.#fetcher?.recheck(),
       onRenewal: (isFailing) => this.#outage.renewed(isFailing),
       onLost: (fields) => this.#holds.lost(fields),

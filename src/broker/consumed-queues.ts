@@ -53,8 +53,8 @@ export class ConsumedQueues {
       if (this.#find(queue.name) !== undefined) return;
       await bindings.declare(queue);
       const names = [...this.sources.consumed, queue.name];
-      // Update the member record before consuming, because crash recovery uses that record to find the new queue's
-      // inboxes.
+      // Add the queue to this worker's record in Redis before consuming it. After a crash, other workers use that
+      // record to find the private lists into which this worker had popped messages.
       await membership.setQueues(names, this.sources.listsOf(names));
       this.#declarations = [...this.#declarations, queue];
       this.sources.set(names);
@@ -83,23 +83,23 @@ export class ConsumedQueues {
   }
 
   /**
-   * Pauses the given queues and resumes all others. Resolves when messages in the paused queues' inboxes have been
-   * requeued.
+   * Pauses the given queues and resumes all others. Resolves when messages that were popped from the paused queues, but
+   * not delivered yet, have been requeued.
    */
   setPaused(queues: ReadonlySet<string>): Promise<void> {
     const { fetcher } = this.#parts;
     return this.#change(async () => {
       this.sources.pause(queues);
       await fetcher()?.drop(this.sources.listsOf(this.sources.consumed.filter((queue) => queues.has(queue))));
-      // Parked messages of a resumed queue may be due.
+      // Check now for ETA messages of a resumed queue, which may have become due during the pause.
       fetcher()?.wakeAt(0);
       fetcher()?.wake();
     });
   }
 
   /**
-   * Cleans up after the worker has deregistered. Requeues the parked messages of queues that no other celeriac worker
-   * consumes, and deletes this worker's own broadcast queues.
+   * Cleans up after the worker has deregistered. For queues that no other celeriac worker consumes, it requeues the
+   * messages that wait in Redis for their ETA. It also deletes this worker's own broadcast queues.
    */
   async close(instance: string): Promise<void> {
     const { queues, keys, prioritySteps, logger } = this.#options;

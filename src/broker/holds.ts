@@ -1,6 +1,6 @@
 /**
- * Manages all unacknowledged messages of a channel. It tracks the instance that owns them, requeues messages whose
- * tasks will not run here, and counts messages lost to other workers.
+ * Manages all unacknowledged messages of a channel. It tracks the id under which this process owns them, requeues
+ * messages whose tasks will not run here, and counts messages lost to other workers.
  */
 import type { RedisPort } from '../redis/base/port.ts';
 import { priorityStep } from './base/priorities.ts';
@@ -45,14 +45,14 @@ export class Holds {
     this.#unacked = this.#createUnacked(instance);
   }
 
-  /** Settles the messages that the current instance holds. */
+  /** The object that acknowledges and requeues the messages taken under this process's current id. */
   get unacked(): Unacked {
     return this.#unacked;
   }
 
   /**
-   * Switches to a new instance id. The old instance has lost its messages, but its `Unacked` still receives the replies
-   * to pending calls.
+   * Switches to the new id after this process was declared dead and has registered again. The messages of the old id
+   * are lost, but its `Unacked` still receives the replies to pending calls.
    */
   rejoined(instance: string): void {
     this.#unacked = this.#createUnacked(instance);
@@ -66,14 +66,18 @@ export class Holds {
     this.#options.onTakenOver?.((delivery) => lost.has(delivery.field));
   }
 
-  /** Requeues deliveries by calling `put` with their fields. Deliveries of a previous instance id are ignored. */
+  /**
+   * Requeues deliveries by calling `put` with their fields. Ignores deliveries from before this process registered
+   * again under a new id, because it no longer owns them.
+   */
   async requeue<T>(
     deliveries: readonly Delivery[],
     put: (unacked: Unacked, fields: readonly string[]) => Promise<T>,
   ): Promise<T> {
     const unacked = this.#unacked;
     const own = deliveries.filter(({ instance }) => instance === unacked.instance);
-    // Mark all deliveries as settled before the first await, so that no other code settles one in the meantime.
+    // Mark all deliveries as finished before the first await, so that no other code acknowledges or requeues one in the
+    // meantime.
     for (const delivery of own) delivery.release();
     for (const delivery of own) if (delivery.isArriving) await delivery.whenHeld();
     const fields = own.map(({ field }) => field);

@@ -31,7 +31,7 @@ export interface MaintenanceDeps {
   readonly outage: OutageClock;
   readonly queues: ConsumedQueues;
   readonly places: Places;
-  /** Called after recovery or a sweep has requeued messages. */
+  /** Called after messages of dead workers, or messages past the visibility timeout, have been requeued. */
   readonly onRestored: () => void;
   /**
    * Called after each check for dead workers. `hasWaiting` is true if messages of a consumed queue are waiting for a

@@ -131,8 +131,8 @@ export class DeadLetters {
 
   /**
    * Sends dead letters back to the queues they came from. Sending the message and deleting the dead letter is atomic,
-   * so a message is never lost or duplicated. A message that still cannot run becomes a dead letter again. The original
-   * send time of a unique task is removed, so it counts as a new call.
+   * so a message is never lost or duplicated. A message that still cannot run becomes a dead letter again. For a task
+   * with the `unique` option, the original send time is removed, so it counts as a new call.
    *
    * @returns the ids of the requeued dead letters. The others no longer existed, or were left in place (with a warning
    * in the log) because their queue is unknown.

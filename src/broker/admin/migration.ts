@@ -192,7 +192,8 @@ class Migration {
       count: PAGE_SIZE,
       bytes: PAGE_BYTES,
     });
-    // Version 7 UUIDs sort by time, so a worker that restores these messages after a crash keeps their order.
+    // Each message gets a version 7 UUID as its field in `unacked`. These sort by time, so a worker that restores the
+    // messages after a crash keeps their order.
     const read = messages.map((message, i) => ({ field: uuidv7(), list, message, position: behind + i + 1 }));
     const wanted = await this.#select(queue, read);
     // If workers took some of the messages first, the positions have changed. Return without advancing, to read the
@@ -206,8 +207,9 @@ class Migration {
   }
 
   /**
-   * Migrates the parked or limited messages of a queue. Messages that workers defer after this call stay at the source.
-   * At the destination, a message waits again according to the limits there.
+   * Migrates the messages of a queue that wait outside its list, for an ETA (`parked`) or for a concurrency or rate
+   * limit (`limited`). Messages that begin to wait after this call stay at the source. At the destination, a message
+   * waits again according to the limits there.
    */
   async #migrateDeferred(place: DeferredPlace, queue: string): Promise<void> {
     for await (const fields of this.#places.fieldsInOrder(place, queue)) {
@@ -235,7 +237,7 @@ class Migration {
   }
 
   /**
-   * Returns the messages that pass the `isWanted` filter and that kombu could restore, up to the migration's `limit`.
+   * Returns the messages that are valid kombu envelopes and pass the `isWanted` filter, up to the migration's `limit`.
    */
   async #select<T extends Omit<Transfer, 'raw'>>(queue: string, messages: readonly T[]): Promise<(T & Candidate)[]> {
     const { isWanted, limit } = this.#options;

@@ -13,7 +13,7 @@ export interface Orphan {
   readonly kind: 'mailbox' | 'reply-binding' | 'event-queue' | 'reply-list';
   /** The Redis key of the binding set, or of the reply list. */
   readonly key: string;
-  /** The binding's member in the set, or null if the orphan is a list. */
+  /** The element of the Redis set at `key` that represents the binding, or null if the orphan is a list. */
   readonly member: string | null;
   /** The name that is shown to the operator. */
   readonly owner: string;

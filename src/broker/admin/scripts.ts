@@ -27,7 +27,10 @@ interface Queued {
   /** The hash field to store the message under. It must not exist in `unacked` yet. */
   readonly field: string;
   readonly message: Buffer;
-  /** The message as a latin1 string, in a form that a Python worker can restore. */
+  /**
+   * The message to store in `unacked`, with one latin1 character per byte. Missing headers are added, because a Python
+   * worker cannot restore a message without them.
+   */
   readonly raw: string;
   /** The message's position in the list when it was read. Position 1 is consumed next. */
   readonly position: number;

@@ -1,6 +1,7 @@
 /**
- * Protects messages while they are moved to another broker. This process keeps them in `unacked` under a lease, like a
- * worker (ARCHITECTURE.md, "Leases"), so any celeriac or Python worker requeues them if this process dies.
+ * Protects messages while they are moved to another broker. Like a worker, this process keeps them in `unacked` and
+ * renews a lease to show that it is alive (ARCHITECTURE.md, "Leases"). If it dies, any celeriac or Python worker
+ * requeues them.
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -27,8 +28,8 @@ export interface Transfer {
   readonly list: string;
   readonly message: Buffer;
   /**
-   * The message as a latin1 string that a Python worker can restore. It differs from `message` only if `message` has no
-   * headers.
+   * The message to store in `unacked`, with one latin1 character per byte. It equals `message`, except that missing
+   * headers are added, because a Python worker cannot restore a message without them.
    */
   readonly raw: string;
 }
@@ -61,13 +62,15 @@ export class Transfers {
       onRenewal: () => undefined,
       onLost: (fields) => this.#warnLost(fields.length),
     });
-    // Keep the first instance id even if the lease is lost. Its messages have then been recovered, and Redis rejects
-    // the next call, which aborts the migration.
+    // Keep the id that this process first registered with, although it gets a new one if it is declared dead. Workers
+    // have then requeued its messages, and Redis rejects the next call with the old id, which aborts the migration.
     this.#instance = this.#membership.instance;
     this.#calls = new IdempotentCalls({ redis, keys, logger, instance: this.#instance, closed: this.#closed.signal });
   }
 
-  /** Registers this process as a member with no queues, so that workers do not count it as a consumer. */
+  /**
+   * Registers this process in Redis like a worker, but with no queues, so that workers do not count it as a consumer.
+   */
   join(): Promise<void> {
     return this.#membership.join([], []);
   }
@@ -81,7 +84,9 @@ export class Transfers {
     return taken.map((i) => messages[i] as T);
   }
 
-  /** Takes ownership of parked or limited messages. Returns the messages that no worker consumed first. */
+  /**
+   * Takes ownership of messages that wait in Redis for an ETA or a limit. Returns those that no worker consumed first.
+   */
   async takeDeferred<T extends Transfer>(origin: Origin, messages: readonly T[]): Promise<T[]> {
     const fields = messages.map(({ field }) => field);
     const taken = await this.#calls.run(HOLD_DEFERRED, origin, this.#instance, fields);

@@ -1,6 +1,6 @@
 /**
- * The operations that settle a received message. `Unacked` implements them in Redis, and `FanoutConsumer` implements
- * them in memory for broadcasts.
+ * The operations that finish the handling of a received message, such as ack and requeue. `Unacked` implements them in
+ * Redis, and `FanoutConsumer` implements them in memory for broadcasts.
  */
 import type { Crashes } from '../../protocol/crashes.ts';
 
@@ -17,11 +17,14 @@ export interface FailedMessage {
 }
 
 /**
- * Settles messages that this process has taken. If the lease on a message was lost, each method changes nothing and
- * resolves to false.
+ * Acknowledges, requeues or stores messages that this process has received. If another worker has meanwhile taken a
+ * message over, because this one seemed dead, each method changes nothing and resolves to false.
  */
 export interface Holder {
-  /** The id of the instance that owns the messages. A process that loses its membership rejoins with a new id. */
+  /**
+   * The id under which the process that owns the messages is registered in Redis. A process that was wrongly declared
+   * dead registers again with a new id.
+   */
   readonly instance: string;
   ack(field: string): Promise<boolean>;
   /** Requeues a message. @param crashes - the new crash history to store in the message. @defaultValue unchanged */

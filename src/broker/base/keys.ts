@@ -75,7 +75,7 @@ export class BrokerKeys {
   }
 
   /**
-   * Hash that caches the replies to an instance's script calls, so that a resent call does not run twice
+   * Hash that caches the replies to a worker process's script calls, so that a resent call does not run twice
    * (lua/once.lua).
    */
   answers(instance: string): string {
@@ -83,27 +83,33 @@ export class BrokerKeys {
   }
 
   /**
-   * Sorted set of the `unacked` entries that an instance holds, with the score it last wrote to `unacked_index`. The
-   * instance owns an entry only while the two scores match (lua/fence.lua).
+   * Sorted set of the `unacked` messages that a worker process has taken, each with the score that the process last
+   * wrote to `unacked_index`. It owns a message only while the two scores match (lua/fence.lua).
    */
   held(instance: string): string {
     return this.#own(`held:${instance}`);
   }
 
   /**
-   * List into which BLMOVE moves a message from `list` (a full key). The message stays there until the instance claims
-   * it.
+   * A worker process's private list, into which BLMOVE moves a message from `list` (a full key). The message stays
+   * there until the process moves it into `unacked` or requeues it.
    */
   inbox(instance: string, list: string): string {
     return this.#own(`inbox:${instance}:${list}`);
   }
 
-  /** List in which workers of earlier releases keep messages that await validation. It is only read and emptied. */
+  /**
+   * List in which workers of earlier celeriac releases keep messages that await validation. This release never writes
+   * to it, and only empties it when such a worker has died.
+   */
   aside(instance: string): string {
     return this.#own(`aside:${instance}`);
   }
 
-  /** Sorted set of the celeriac instances that consume a queue, scored by lease expiry. */
+  /**
+   * Sorted set of the ids of the celeriac worker processes that consume a queue, scored by the time until which each
+   * counts as alive.
+   */
   consumers(queue: string): string {
     return this.#own(`consumers:${queue}`);
   }
@@ -145,7 +151,8 @@ export class BrokerKeys {
   }
 
   /**
-   * Sorted set of the delivery tags of a queue's parked messages, scored by ETA. `unacked_index` has the same scores.
+   * Sorted set of the delivery tags of a queue's messages that wait in `unacked` for their ETA, scored by that ETA.
+   * `unacked_index` has the same scores.
    */
   parked(queue: string): string {
     return this.#own(`parked:${queue}`);
@@ -156,14 +163,14 @@ export class BrokerKeys {
     return this.#own('');
   }
 
-  /** Escapes a queue name for use in wait list keys, which use the colon as a separator. */
+  /** Escapes `%` and `:` in a queue name, for keys such as `waitList` in which a colon ends the queue name. */
   escapeQueue(queue: string): string {
     return /[%:]/u.test(queue) ? queue.replace(/[%:]/gu, encodeURIComponent) : queue;
   }
 
   /**
-   * Sorted set of the delivery tags that wait for a limit or for fair scheduling, with the same scores as in
-   * `unacked_index`.
+   * Sorted set of the delivery tags of a queue's messages that wait for a concurrency or rate limit, or for fair
+   * scheduling. The scores are the same as in `unacked_index`.
    */
   waiting(queue: string): string {
     return this.#own(`waiting:${this.escapeQueue(queue)}`);
@@ -174,22 +181,30 @@ export class BrokerKeys {
     return this.#own(`backlog:${queue}`);
   }
 
-  /** Sorted set of a queue's wait lists, scored by the time at which the next message in each may start. */
+  /**
+   * Sorted set of a queue's wait lists (see `waitList`), scored by the time at which the next message in each may
+   * start.
+   */
   waitLists(queue: string): string {
     return this.#own(`lines:${this.escapeQueue(queue)}`);
   }
 
-  /** Hash of limit definitions, by limit name. */
+  /** Hash of the definitions of concurrency and rate limits, by limit name. */
   get limits(): string {
     return this.#own('limits');
   }
 
-  /** Hash of an instance's permits. It maps each running task to the limit keys that the task counts against. */
+  /**
+   * Hash that maps each task that a worker process is running to the limit keys (see `running`) that it counts against.
+   */
   permits(instance: string): string {
     return this.#own(`slots:${instance}`);
   }
 
-  /** String with the number of running tasks for this limit key. */
+  /**
+   * String with the number of running tasks for a limit key. A limit key is the unit that a limit counts: a task or
+   * queue, plus the value of the limit's `by` argument.
+   */
   running(limitKey: string): string {
     return this.#own(`running:${limitKey}`);
   }
@@ -204,32 +219,32 @@ export class BrokerKeys {
     return this.#own(`line:${this.escapeQueue(queue)}:${limitKey}`);
   }
 
-  /** Set of the queues that have a wait list for this limit key. */
+  /** Set of the queues in which messages wait for this limit key. */
   queuesOf(limitKey: string): string {
     return this.#own(`queues:${limitKey}`);
   }
 
-  /** Hash of retained permits, by task id. A task with `keepOrder` retains its permit between attempts. */
+  /**
+   * Hash, by task id, of the `keepOrder` tasks that are between attempts. They still count against their limit, so that
+   * later tasks cannot overtake them.
+   */
   get retained(): string {
     return this.#own('kept');
   }
 
-  /**
-   * Sorted set of the ids of tasks with a retained permit, scored by when to check next that the task's message still
-   * exists.
-   */
+  /** Sorted set of the task ids in `retained`, scored by when to check next that the task's message still exists. */
   get retainedChecks(): string {
     return this.#own('kept-checks');
   }
 
-  /** Set of the instances that may own permits. */
+  /** Set of the ids of the worker processes that may have a `permits` hash. */
   get permitOwners(): string {
     return this.#own('slot-owners');
   }
 
   /**
-   * Pub/sub channel on which a worker announces that a waiting message may start, when it has no free slot to run it
-   * itself.
+   * Pub/sub channel on which a worker announces that a limit now lets a waiting message start, when it is too busy to
+   * run the message itself.
    */
   get opened(): string {
     return this.#own('opened');
@@ -250,12 +265,12 @@ export class BrokerKeys {
     return this.#own(`waiting-unique:${k}`);
   }
 
-  /** String with the unique key that a parked message is waiting for. */
+  /** String with the unique key whose release the message in this `unacked` field is waiting for. */
   awaitedUnique(field: string): string {
     return this.#own(`awaited-unique:${field}`);
   }
 
-  /** Hash that identifies the parked message of the latest call with this debounce name. */
+  /** Hash that identifies the message of the latest call with this debounce name, and says when it is due. */
   debounce(name: string): string {
     return this.#own(`debounce:${name}`);
   }
@@ -286,14 +301,14 @@ export class BrokerKeys {
 }
 
 /**
- * Name prefix of backlog lists. It omits `global_keyprefix`, because monitoring tools add that to queue names
+ * Key prefix of the `backlog` lists. It omits `global_keyprefix`, because monitoring tools add that to queue names
  * themselves.
  */
 const BACKLOG = new BrokerKeys().backlog('');
 
 /**
- * Returns the name under which workers report a queue's backlog, so that monitoring tools treat the backlog as an extra
- * queue.
+ * Returns the name under which workers report a queue's `backlog` list, so that monitoring tools show the messages that
+ * wait for a limit as an extra queue.
  */
 export function backlogName(queue: string): string {
   return BACKLOG + queue;

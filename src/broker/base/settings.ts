@@ -21,7 +21,10 @@ export interface BrokerSettings {
   readonly visibilityTimeoutSeconds: number;
   readonly unackedMutexExpireSeconds: number;
   readonly unackedRestoreLimit: number | null;
-  /** Interval between visibility timeout sweeps. kombu 5.6 sweeps on every 10th tick of a 10 s timer. */
+  /**
+   * Interval between scans of `unacked` for messages whose visibility timeout has passed. kombu 5.6 scans on every 10th
+   * tick of a 10 s timer.
+   */
   readonly unackedRestoreIntervalSeconds: number;
 }
 
@@ -86,7 +89,8 @@ function connectionOptions(
     ...(healthSeconds === undefined ? {} : { healthCheckMs: healthSeconds === 0 ? null : healthSeconds * 1000 }),
     retryOnConnect,
     retryOnLoss: purpose === 'write' || config.brokerConnectionRetry,
-    // If Redis rejects the connection, a worker keeps retrying, as Celery's does. A client gets the error immediately.
+    // If Redis rejects the connection, a worker ('read') keeps retrying, as Celery's does. A process that sends tasks
+    // ('write') gets the error immediately.
     retryRefusals: purpose === 'read' && retryOnConnect,
     maxRetries: config.brokerConnectionMaxRetries,
     failover: config.brokerFailoverStrategy ?? 'round-robin',

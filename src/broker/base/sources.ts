@@ -107,8 +107,9 @@ export class Sources {
   }
 
   /**
-   * Returns the lists that must be polled because all blocking connections are in use. Below that limit, it returns
-   * none: the periodic TAKE call covers the priority lists that have not had a message yet.
+   * Returns the lists that must be polled because all `MAX_WATCHED` blocking connections are in use. With fewer in use,
+   * it returns none: the only unwatched lists are then priority lists that never had a message, and the periodic TAKE
+   * script checks those.
    */
   polled(watched: readonly string[]): string[] {
     if (watched.length < MAX_WATCHED) return [];
@@ -123,7 +124,10 @@ export class Sources {
     return toLists(pairs, width === 1 ? 1 : Math.max(1, this.#queues.filter(predicate).length));
   }
 
-  /** Returns `lists` with the given inboxes prepended, so that TAKE drains the inboxes first. */
+  /**
+   * Returns `lists` with the given inboxes prepended, so that the TAKE script drains them first. An inbox is this
+   * worker's private list into which a blocking pop has moved a message.
+   */
   withInboxes(
     filled: readonly (readonly [inbox: string, list: string])[],
     lists: SourceLists = this.#lists,
@@ -131,7 +135,8 @@ export class Sources {
     if (filled.length === 0) return lists;
     const { width } = lists;
     const inboxes = filled.map(([inbox, list]) => ({ key: inbox, queue: this.queueOf(list) }));
-    // TAKE needs complete rows, so pad the row by repeating an inbox. The duplicate is harmless: it is empty by then.
+    // The TAKE script reads the keys in rows of `width`, so pad the last row by repeating an inbox. The duplicate is
+    // harmless: it is empty when it is read again.
     while (inboxes.length % width !== 0) inboxes.push(inboxes[0] as { key: string; queue: string });
     const rest = lists.keys.map((key, i) => ({ key, queue: lists.queues[i] as string }));
     return toLists([...inboxes, ...rest], width);

@@ -1,26 +1,26 @@
 /**
  * The fetcher's interface to the wait lists, which src/limits implements. Wait lists contain messages that have left
- * their queue and wait for a limit or for fair scheduling. They may start earlier than their score in `unacked_index`
- * suggests. The fetcher requests them when the worker has capacity.
+ * their queue and wait for a concurrency or rate limit, or for fair scheduling. The fetcher requests them when the
+ * worker has capacity. Their score in `unacked_index` does not say when they are due: they may start earlier.
  */
 export interface WaitListSource {
   /**
-   * Earliest time at which a waiting message may start, in Unix milliseconds. Infinity means to wait for a
-   * notification.
+   * Earliest time at which a waiting message may start, in Unix milliseconds. Infinity if no time is known, in which
+   * case the worker waits to be notified that a limit has room.
    */
   readonly dueAt: number;
   /** Number of waiting messages that this worker could start right now. */
   readonly capacity: number;
   /**
-   * Queues that use fair scheduling. They are drained into wait lists even when no slot is free, because the scheduler
-   * must see all messages to choose the next one.
+   * Queues that use fair scheduling. Their messages are moved into wait lists even while the worker is fully busy,
+   * because the scheduler must see all messages to choose the next one.
    */
   readonly fairQueues: ReadonlySet<string>;
   /** Number of messages taken from fair-scheduled queues that are not in a wait list yet. */
   readonly fairPending: number;
   /**
-   * JSON object keyed by the names of tasks that usually have to wait, and so need no slot on arrival. '' if there are
-   * none.
+   * JSON object keyed by the names of tasks that usually have to wait for a limit, or '' if there are none. Fetching
+   * their messages does not use up the worker's free capacity.
    */
   readonly limited: string;
   /**
@@ -29,8 +29,8 @@ export interface WaitListSource {
    */
   mayDelay(task: string, queue: string): boolean;
   /**
-   * Takes the waiting messages that may start now, and makes `instance` their owner. Earlier entries of `queues` are
-   * served first.
+   * Takes the waiting messages that may start now, and makes the worker process `instance` their owner. Queues are
+   * served in the order of `queues`.
    */
   take(instance: string, queues: readonly string[], limit: number, maxBytes: number): Promise<readonly StartedEntry[]>;
   /** Performs periodic maintenance of the limits. Called after each check for dead workers. */
@@ -43,8 +43,8 @@ export interface StartedEntry {
   /** The raw value of the entry in `unacked`. */
   readonly entry: string;
   /**
-   * The permit to release when the task finishes. Null if the message got no permit, because it has expired or no
-   * worker runs its task.
+   * Identifies the task's share of its concurrency or rate limit, to be released when the task finishes. Null if the
+   * message got no share, because it has expired or no worker runs its task.
    */
   readonly permit: string | null;
 }

@@ -41,7 +41,10 @@ export class Requesters {
       this.#tracked.set(member, { exchange, routingKey, dueAt: nowMs + waitMs + GRACE_MS, isSuspect: false });
   }
 
-  /** Removes the bindings of dead requesters. @returns the number removed */
+  /**
+   * Removes the reply bindings of clients that died while waiting for remote-control replies.
+   * @returns the number removed
+   */
   async sweep(nowMs = Date.now()): Promise<number> {
     const due = [...this.#tracked].filter(([, requester]) => requester.dueAt <= nowMs);
     if (due.length === 0) return 0;

@@ -37,10 +37,7 @@ const RETRY_MS = 2000;
  * on Redis.
  */
 const COOLDOWN_FACTOR = 4;
-/**
- * With more search strings than this, a search returns every message instead. The empty string, which matches
- * everything, signals that.
- */
+/** Maximum number of search strings. Beyond it, the empty string is added instead, which matches every message. */
 const MAX_TERMS = 16;
 const BATCH = 200;
 

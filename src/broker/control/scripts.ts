@@ -26,7 +26,10 @@ export function replyBindingOf(keys: BrokerKeys, requester: Requester): string {
   return bindingMember(keys, { routingKey: requester.routingKey, pattern: '', queue: replyQueueOf(requester) });
 }
 
-/** Sends a remote-control reply. @returns false if the requester is gone */
+/**
+ * Sends a remote-control reply.
+ * @returns false if the client that sent the request no longer waits for replies
+ */
 export const REPLY = defineScript({
   file: 'broker/control/lua/reply.lua',
   call: (keys: BrokerKeys, requester: Requester, envelope: string, ttlSeconds: number) => ({
@@ -54,7 +57,10 @@ export const CLOSE_REPLY_QUEUE = defineScript({
   reply: reply.ignored,
 });
 
-/** Cleans up after dead requesters. @returns the number of bindings removed */
+/**
+ * Removes the reply queues of clients that died while waiting for remote-control replies.
+ * @returns the number of bindings removed
+ */
 export const SWEEP_REPLY_QUEUES = defineScript({
   file: 'broker/control/lua/sweep-reply-queues.lua',
   call: (keys: BrokerKeys, exchange: string, bound: readonly { routingKey: string; member: string }[]) => ({

@@ -1,7 +1,7 @@
 /**
- * Implements the `debounce` option in Redis. Each call is parked like an ETA task, and replaces the pending call with
- * the same debounce name. A worker takes the message when it is due. If the last worker stops first, it moves the
- * message to the queue's list, where a later call can still replace it.
+ * Implements the `debounce` option in Redis. Each call is parked (stored in Redis until it is due) like an ETA task,
+ * and replaces the pending call with the same debounce name. A worker takes the message when it is due. If the last
+ * worker stops first, it moves the message to the queue's list, where a later call can still replace it.
  */
 import { encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -15,8 +15,8 @@ import { Places } from '../places/places.ts';
 export interface PendingCall {
   readonly id: string;
   /**
-   * The list that contains the call's message, and the message itself. Set only if the message is queued instead of
-   * parked.
+   * The list that contains the call's message, and the message itself. Set only if the message has been moved to its
+   * queue's list, which the last worker does when it stops.
    */
   readonly queued?: { readonly list: string; readonly raw: string };
 }
@@ -78,8 +78,8 @@ export class Debounced {
   }
 
   /**
-   * Parks a call in place of the pending one. Returns false, and writes nothing, if the pending call has changed since
-   * `find`.
+   * Stores a call in Redis until it is due, replacing the pending one. Returns false, and writes nothing, if the
+   * pending call has changed since `find`.
    */
   park(envelope: Envelope, queue: string, request: DebounceRequest): Promise<boolean> {
     return DEBOUNCE.run(this.#redis, this.#settings.keys, request, queue, envelope);

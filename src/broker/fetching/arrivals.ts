@@ -1,6 +1,7 @@
 /**
- * Fast path for an idle worker. Delivers the messages that blocking pops moved into inboxes, and concurrently claims
- * them in Redis (see holding/claim.ts).
+ * Fast path for an idle worker. A blocking pop moves each message into an inbox, a Redis list private to this worker.
+ * This class delivers such messages at once, and concurrently claims them: it moves them into `unacked` (see
+ * holding/claim.ts).
  */
 import type { Envelope } from '../../protocol/envelope.ts';
 import type { Sources } from '../base/sources.ts';
@@ -17,16 +18,22 @@ export interface ArrivalsOptions {
   readonly sources: Sources;
   readonly intake: Intake;
   readonly deliver: (deliveries: Delivery[]) => void;
-  /** Returns false if the task may have to wait for a limit, or if this worker leaves it to other workers. */
+  /**
+   * Returns false if the task may have to wait for a concurrency or rate limit, or if this worker leaves it to other
+   * workers.
+   */
   readonly mayStartAtOnce: (envelope: Envelope, queue: string) => boolean;
   /**
-   * Called when another worker requeued messages before this worker could claim them. Tasks with `acks_late` have
-   * already started here.
+   * Called when another worker requeued delivered messages before this worker could move them into `unacked`. Tasks
+   * with `acks_late` have already started here.
    */
   readonly onLost: (fields: readonly string[]) => void;
 }
 
-/** A short tag of printable ASCII. TAKE generates a field for a message with any other tag. */
+/**
+ * Matches a delivery tag that can serve as the message's field in `unacked`. Other messages go through the TAKE script,
+ * which generates a field.
+ */
 const USABLE_AS_FIELD = /^[ -~]{1,250}$/;
 
 interface Arrival {
@@ -43,14 +50,17 @@ export class Arrivals {
     this.#options = options;
   }
 
-  /** Resolves when Redis has replied to the latest claim. The value is true if the queues contain more messages. */
+  /**
+   * Resolves when Redis has moved the latest delivered messages into `unacked`. The value is true if the queues contain
+   * more messages.
+   */
   get claiming(): Promise<boolean> {
     return this.#claiming;
   }
 
   /**
-   * Delivers all messages in the inboxes. Delivers none if there are too few free slots, or if any message must go
-   * through the TAKE script instead.
+   * Delivers all messages that blocking pops have returned. Delivers none if there are more than `free`, or if any
+   * message must go through the TAKE script instead.
    *
    * @returns the number of messages delivered
    */
@@ -59,7 +69,8 @@ export class Arrivals {
     if (filled.size === 0 || filled.size > free) return 0;
     const arrivals: Arrival[] = [];
     for (const [inbox, { list, message }] of filled) {
-      // Skip the fast path if the message is unknown, or if the inbox belongs to this process's previous instance id.
+      // Leave the messages to the TAKE script if the content of this inbox is unknown, or if the inbox dates from
+      // before this process registered again under a new id.
       if (message === undefined || inbox !== inboxes.of(list)) return 0;
       const valid = intake.validate(message);
       if (valid instanceof Error || valid.isRewritten) return 0;
@@ -67,8 +78,8 @@ export class Arrivals {
       const queue = sources.queueOf(list);
       const claim = new Claim(unacked, envelope.properties['delivery_tag'] as string);
       if (!USABLE_AS_FIELD.test(claim.field) || !mayStartAtOnce(envelope, queue)) return 0;
-      // This message was requeued while its task is still running here. That run's ack could delete the new delivery's
-      // entry.
+      // This message was requeued while its task is still running here. Both copies would have the same field in
+      // `unacked`, so the first run's ack could delete the new copy.
       if (intake.inFlight.has(claim.field)) return 0;
       arrivals.push({ inbox, claim, delivery: new Delivery(claim, claim.field, queue, raw, envelope) });
     }

@@ -16,7 +16,7 @@ import { sleep } from '../../util/async/sleep.ts';
 export interface BlockingWaitsOptions {
   readonly logger: Logger;
   readonly leaseSeconds: number;
-  /** Returns the key of this instance's inbox for a list. */
+  /** Returns the key of this worker's private list into which BLMOVE moves the messages of `list`. */
   readonly inboxOf: (list: string) => string;
   /** Returns true if the worker has a free slot for another message. */
   readonly mayPop: () => boolean;
@@ -54,28 +54,31 @@ const [MIN_POP_MS, FAIR_POP_MS] = [500, 1500];
 const QUIET_AFTER_MS = 30_000;
 
 /**
- * Returns the maximum BLMOVE timeout for a quiet list. A BLMOVE keeps running in Redis when its process is suspended or
- * cut off. It must time out before other workers recover that process, or it could move a message into an inbox that is
- * never read again.
+ * Returns the maximum BLMOVE timeout for a list without recent messages. A BLMOVE keeps running in Redis when its
+ * process is suspended or cut off. It must time out before other workers declare that process dead and empty its
+ * private lists, or it could move a message into a list that is never read again.
  */
 export function maxPopMs(leaseSeconds: number): number {
   return Math.max(FAIR_POP_MS, Math.min(5500, (leaseSeconds * 1000) / 3));
 }
 
 /**
- * Maps each inbox that may contain a message to its source list. `message` is set if it is known to be the inbox's only
- * message.
+ * Maps each inbox (this worker's private BLMOVE destination) that may contain a message to its source list. `message`
+ * is set if it is known to be the inbox's only message.
  */
 export type FilledInboxes = Map<string, { readonly list: string; readonly message?: Buffer | undefined }>;
 
 export class BlockingWaits {
-  /** Inboxes that may contain a message. The fetcher deletes an entry when it empties the inbox. */
+  /** The BLMOVE destinations that may contain a message. The fetcher removes each from this map when it empties it. */
   readonly filled: FilledInboxes = new Map();
   readonly #options: BlockingWaitsOptions;
   readonly #watches = new Map<string, Watch>();
   /** The watches that the current `wait` call needs. Their pops are reissued when they time out. */
   #wanted: readonly Watch[] = [];
-  /** Incremented whenever inboxes are requeued, so that a pop can detect that its reply may be stale. */
+  /**
+   * Incremented whenever popped messages are returned to their queues. A pop that sees it change knows that the message
+   * in its reply may already be back in the queue.
+   */
   #requeueCount = 0;
 
   constructor(options: BlockingWaitsOptions) {
@@ -106,8 +109,8 @@ export class BlockingWaits {
   }
 
   /**
-   * Discards the cached inbox messages after inboxes were requeued. A BLMOVE reply may predate the requeue, so the
-   * message must be read from Redis again.
+   * Forgets the messages that BLMOVE returned, after popped messages were put back into their queues. A reply may
+   * predate that requeue, so the message must be read from Redis again.
    */
   invalidate(): void {
     for (const [inbox, { list }] of this.filled) this.filled.set(inbox, { list });
@@ -186,8 +189,8 @@ export class BlockingWaits {
 
   async #pop(watch: Watch): Promise<void> {
     const { list, port } = watch;
-    // Capture the inbox at the start of each pop, because the process may rejoin with new inbox keys while the pop
-    // blocks.
+    // The destination key is looked up again for each pop. It contains this process's id, which changes if the process
+    // has to register again.
     let inbox = this.#options.inboxOf(list);
     try {
       await port.connect();
@@ -235,8 +238,9 @@ export class BlockingWaits {
   }
 
   /**
-   * Keeps checking the inbox after a failed pop, until the pop's timeout must have passed. The pop's reply may have
-   * been lost. Also, the pop can still move a message until Redis notices that the connection is gone.
+   * Keeps checking the BLMOVE destination `inbox` after a failed pop, until the pop's timeout must have passed. The pop
+   * may have moved a message although its reply was lost, and it can still move one until Redis notices that the
+   * connection is gone.
    */
   async #pollUntilTimeout(inbox: string, watch: Watch, popMs: number): Promise<void> {
     watch.blockingMs = 0;

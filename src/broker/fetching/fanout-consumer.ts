@@ -48,7 +48,9 @@ interface Copy {
 }
 
 export class FanoutConsumer implements Holder {
-  /** A placeholder id, because broadcasts are not owned by any instance in Redis. */
+  /**
+   * Stands in for the id of the owning worker process. Broadcasts are kept in memory, so they have no owner in Redis.
+   */
   readonly instance = 'fanout';
   readonly #options: FanoutConsumerOptions;
   readonly #names: ReadonlySet<string>;

@@ -1,7 +1,8 @@
 /**
  * The loop that fetches messages while the worker has capacity. It alternates between its sources, so that none starves
- * another: wait lists (from-wait-lists.ts), inboxes (arrivals.ts), parked messages (from-parked.ts) and the queues'
- * lists (from-lists.ts). When all are empty, it blocks (blocking-waits.ts). Iterations never overlap.
+ * another: messages that waited for a limit (from-wait-lists.ts), messages from blocking pops (arrivals.ts), due ETA
+ * messages (from-parked.ts) and the queues' lists (from-lists.ts). When all are empty, it blocks (blocking-waits.ts).
+ * Iterations never overlap.
  */
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -27,7 +28,8 @@ export interface FetcherOptions extends FromListsOptions {
   readonly leaseSeconds: number;
   readonly demand: () => Demand;
   /**
-   * Called when Redis no longer has this instance's membership. The process must rejoin before it can take messages.
+   * Called when this worker's registration is gone from Redis. The worker must register again before it can take
+   * messages.
    */
   readonly onMembershipLost: (instance: string) => void;
 }
@@ -96,8 +98,8 @@ export class Fetcher {
   }
 
   /**
-   * Called when the worker's capacity may have changed. Does not interrupt a blocking wait for messages unless a wait
-   * list is due.
+   * Called when the worker's capacity may have changed. Interrupts a blocking wait for messages only if a message that
+   * waits for a limit may start now.
    */
   demandChanged(): void {
     if (this.#isWaitingForDemand ? this.#hasDemand() : this.#waitLists.dueInMs <= 0) this.#wakeup.notify();
@@ -110,8 +112,8 @@ export class Fetcher {
   }
 
   /**
-   * Schedules a comparison of this process's deliveries with its holds in Redis. They may differ after a lost
-   * connection or lease.
+   * Schedules a comparison of the messages that this process is handling with those that Redis lists as its own. They
+   * may differ after a lost connection, or after the process was considered dead.
    */
   recheck(): void {
     this.#mustReconcile = true;
@@ -119,18 +121,20 @@ export class Fetcher {
   }
 
   /**
-   * Switches to the new instance id after the process has rejoined. Messages taken from now on belong to that instance.
+   * Switches to the new id after this process has registered again in Redis. Messages taken from now on belong to that
+   * id.
    */
   rejoined(unacked: Unacked): void {
     this.#intake.unacked = unacked;
-    // Cancel running pops. They still target the old instance's inboxes, which no other worker would recover.
+    // Cancel running pops. They would move messages into lists of the old id, which no worker would empty if this one
+    // crashed.
     void this.#waits.unblock();
     this.recheck();
   }
 
   /**
-   * Stops consuming these lists. Resolves when no more messages can arrive from them and their inboxes have been
-   * requeued.
+   * Stops consuming these lists. Resolves when no more messages can arrive from them, and those already popped but not
+   * delivered have been requeued.
    */
   async drop(lists: readonly string[]): Promise<void> {
     await this.#waits.drop(lists);
@@ -138,23 +142,28 @@ export class Fetcher {
     await this.#inboxes.requeue(this.#inboxes.from(lists));
   }
 
-  /** Ensures that the loop wakes up at the ETA of a message that this worker has just parked. */
+  /** Ensures that the loop wakes up at the ETA of a message that this worker has just stored in Redis to wait. */
   wakeAt(etaSeconds: number): void {
     if (this.#parked.pollBy(etaSeconds * 1000)) this.#wakeup.notify();
   }
 
-  /** Delivers messages that this instance took ownership of outside the fetch loop. */
+  /** Delivers messages that this worker took ownership of outside the fetch loop. */
   adopt(unacked: Unacked, messages: readonly { field: string; queue: string; raw: string }[]): Promise<void> {
     const batch = messages.map(({ field, queue, raw }) => ({ field, queue, message: raw }));
     return this.#intake.accept(unacked, batch, 'early');
   }
 
-  /** Stops tracking a delivery, after Redis has confirmed that `instance` no longer holds the message. */
+  /**
+   * Stops tracking a delivery, after Redis has confirmed that the worker process `instance` no longer owns the message.
+   */
   forget(field: string, instance: string): void {
     this.#intake.inFlight.forget(field, instance);
   }
 
-  /** Stops the loop and requeues the messages in the inboxes. Resolves when nothing more can be delivered. */
+  /**
+   * Stops the loop and requeues the messages that were popped but not delivered. Resolves when nothing more can be
+   * delivered.
+   */
   async stop(): Promise<void> {
     this.#stop.abort();
     this.#wakeup.notify();
@@ -194,7 +203,7 @@ export class Fetcher {
           `Cannot take messages: ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`,
         );
         this.#mustReconcile = true;
-        // A reconnect or a rejoin cuts this backoff short.
+        // The backoff ends early if the worker reconnects or registers again.
         await this.#wakeup.wait(pauseMs);
       }
     }
@@ -232,8 +241,8 @@ export class Fetcher {
       const hasFairQueues = waiting !== undefined && waiting.fairQueues.size > 0;
       if (!areListsEmpty)
         taken = await this.#lists.take(demand, hasFairQueues ? (queue) => !waiting.fairQueues.has(queue) : undefined);
-      // With no free slot, prefetch due parked messages only while the queues are long. Otherwise a peer has a free
-      // slot for them.
+      // A fully busy worker prefetches due ETA messages only if it has just prefetched from the queues too, which means
+      // that they are long. Otherwise another worker can probably start those messages sooner.
       this.#isParkedNext = demand.free > 0 || taken > 0;
       if (sorted > 0) return;
     }
@@ -243,7 +252,10 @@ export class Fetcher {
     else if (taken === 0) await this.#waitForDemand(demand);
   }
 
-  /** Drains the queues that use fair scheduling, even if no slot is free, so that their messages enter wait lists. */
+  /**
+   * Drains the queues that use fair scheduling, even if the worker is fully busy, because the scheduler must see all
+   * messages to choose the next one.
+   */
   async #drainFairQueues({ fairQueues, fairPending }: WaitListSource): Promise<number> {
     if (fairQueues.size === 0 || fairPending >= MAX_BATCH) return 0;
     return this.#lists.take({ free: MAX_BATCH / 2, room: 0, ahead: 0 }, (queue) => fairQueues.has(queue));
@@ -283,8 +295,8 @@ export class Fetcher {
   }
 
   /**
-   * Returns false if this worker skips the task or the task has a limit. If any skipped task or limit exists, it also
-   * returns false for a message without a task name.
+   * Returns false if this worker leaves the task to other workers, or if a concurrency or rate limit may delay it. A
+   * message without a task name cannot be checked, so it gives false as soon as either applies to any task.
    */
   #mayStartAtOnce(task: unknown, queue: string): boolean {
     const { skippedTasks, waiting } = this.#options;

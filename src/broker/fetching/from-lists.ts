@@ -1,6 +1,6 @@
 /**
- * Takes batches of messages from the queues' lists, and from inboxes whose message could not use the fast path
- * (arrivals.ts).
+ * Takes batches of messages from the queues' lists with the TAKE script. Also takes the messages from blocking pops
+ * that could not use the fast path (arrivals.ts).
  */
 import type { SourceLists, Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
@@ -12,11 +12,11 @@ import { TAKE } from './scripts.ts';
 import type { Refill, ThrottledTasks } from './throttled-tasks.ts';
 
 /**
- * Delay before the next TAKE call if the last one hit its limit for scanning past skipped messages. It leaves Redis
- * time for other clients.
+ * Delay before the next TAKE call if the last one stopped early, because it had scanned too many messages that this
+ * worker leaves in the list. The delay gives Redis time for other clients.
  */
 const SCAN_PAUSE_MS = 20;
-/** Polling interval for lists that contain messages that this worker skips. */
+/** Polling interval for lists that contain messages that this worker leaves for later or for other workers. */
 const SKIPPING_POLL_MS = 250;
 /** Polling interval for lists that have no blocking pop. */
 const UNWATCHED_POLL_MS = 1000;
@@ -45,8 +45,8 @@ export class FromLists {
   readonly #inboxes: Inboxes;
   #wrongType = new Set<string>();
   /**
-   * Lists in which the last TAKE call skipped messages. They get no blocking pop, because it would return a skipped
-   * message.
+   * Lists in which the last TAKE call left messages that this worker does not want. They get no blocking pop, because
+   * it would return one of those messages.
    */
   #listsWithSkips = new Set<string>();
   #isCutShort = false;
@@ -107,7 +107,8 @@ export class FromLists {
     });
     await this.#intake.accept(unacked, batch, 'hidden');
     const hasSkipInInbox = this.#recordSkips(reply.crowded, lists, new Map(inboxes), refill);
-    // Requeue messages that are left in an inbox, either because no slot was free or because their task is skipped.
+    // Requeue messages that a blocking pop returned but TAKE did not take, because the worker is full or does not want
+    // their task.
     if (inboxes.length > demand.free || hasSkipInInbox) await this.#inboxes.requeue(inboxes);
     return batch.length;
   }

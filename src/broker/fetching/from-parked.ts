@@ -7,10 +7,11 @@ import { MAX_BATCH, MAX_BATCH_BYTES } from './demand.ts';
 import type { Intake } from './intake.ts';
 import { TAKE_DUE } from './scripts.ts';
 
-/** Polling interval for messages that other processes have parked. */
+/** Polling interval for ETA messages that other processes have stored in Redis. */
 const POLL_MS = 1000;
 /**
- * Longer polling interval for when nothing has been parked for a while, because some Redis providers bill per command.
+ * Longer polling interval for when there has been no ETA message for a while, because some Redis providers bill per
+ * command.
  */
 const QUIET_POLL_MS = 2000;
 const QUIET_AFTER_MS = 30_000;
@@ -25,7 +26,7 @@ export class FromParked {
   readonly #options: FromParkedOptions;
   readonly #intake: Intake;
   #pollAt = 0;
-  /** When a poll last found any parked message, due or not, as a `performance.now()` value. */
+  /** When a poll last found any ETA message, due or not, as a `performance.now()` value. */
   #usedAt = -Infinity;
   #round = 0;
 
@@ -53,8 +54,8 @@ export class FromParked {
     const { redis, keys, sources } = this.#options;
     const { unacked } = this.#intake;
     const queues = sources.rotated((this.#round += 1));
-    // Reset the poll time before the call, not after. A message parked during the call may be missing from the reply,
-    // and its ETA must not be overwritten.
+    // Reset the poll time before the call, not after. An ETA message stored during the call may be missing from the
+    // reply, and a later reset would overwrite the poll time that `pollBy` set for it.
     this.#pollAt = Infinity;
     const { taken, secondsToNext } = await TAKE_DUE.run(
       redis,

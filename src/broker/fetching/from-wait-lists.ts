@@ -8,7 +8,10 @@ import type { Intake } from './intake.ts';
 
 export interface FromWaitListsOptions {
   readonly sources: Sources;
-  /** Returns the wait lists, or undefined while this worker has not encountered any limit. */
+  /**
+   * Returns access to the messages that wait for a concurrency or rate limit, or undefined while this worker has not
+   * encountered any limit.
+   */
   readonly waiting: () => WaitListSource | undefined;
 }
 
@@ -16,8 +19,8 @@ export class FromWaitLists {
   readonly #options: FromWaitListsOptions;
   readonly #intake: Intake;
   /**
-   * Alternates on each call. While a slot is free, wait lists are served only every second call, so that they cannot
-   * starve the queues.
+   * Alternates on each `take` call. While the worker has a free slot, only every second call takes messages that waited
+   * for a limit, so that they cannot starve the queues.
    */
   #isNext = false;
   #round = 0;

@@ -14,7 +14,7 @@ export interface InboxesOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
   readonly sources: Sources;
-  /** Returns this process's current instance id. */
+  /** Returns the id under which this process is currently registered in Redis. Inbox keys contain it. */
   readonly instance: () => string;
   /** Inboxes that may contain a message. */
   readonly filled: FilledInboxes;
@@ -38,8 +38,8 @@ export class Inboxes {
   }
 
   /**
-   * Returns the current instance's inboxes that may contain a message. First requeues the inboxes of any previous
-   * instance id.
+   * Returns the inboxes under this process's current id that may contain a message. First requeues the messages in
+   * inboxes under an id that the process had before it registered again.
    */
   async own(): Promise<Inbox[]> {
     const own: Inbox[] = [];
@@ -50,8 +50,8 @@ export class Inboxes {
   }
 
   /**
-   * Returns the inbox of every consumed list, plus any other inbox that may contain a message, such as one of a
-   * previous instance id.
+   * Returns the inbox of every consumed list, plus any other inbox that may contain a message, such as one from before
+   * this process registered again under a new id.
    */
   all(): Inbox[] {
     const own = this.#options.sources.lists.map((list): Inbox => [this.of(list), list]);

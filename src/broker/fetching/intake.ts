@@ -2,8 +2,9 @@
  * Validates fetched messages and passes them to the worker. Also keeps this process's list of unacknowledged deliveries
  * in sync with Redis.
  *
- * TAKE holds messages without parsing them, so it hides them from Python workers (lua/scores.lua). This class reveals
- * the valid ones, and turns the others into dead letters. See docs/contributing/adr/0012-validation-in-the-worker.md.
+ * The TAKE script moves messages into `unacked` without parsing them. It hides them with a far-future score, so that no
+ * Python worker tries to restore a malformed one (lua/scores.lua). This class reveals the valid ones by giving them a
+ * normal score, and turns the others into dead letters. See docs/contributing/adr/0012-validation-in-the-worker.md.
  */
 import { DecodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
@@ -27,17 +28,17 @@ export interface IntakeOptions {
   readonly maxMessageBytes: number;
   /** Receives every batch; must not throw. */
   readonly deliver: (deliveries: Delivery[]) => void;
-  /** Called with the messages that other workers requeued while this worker's lease was expired. */
+  /** Called with the messages that other workers requeued while they considered this worker dead. */
   readonly onLost: (fields: readonly string[]) => void;
 }
 
-/** A message that an instance holds, and that has not been delivered yet. */
+/** A message that this worker has moved into `unacked`, but has not passed on for execution yet. */
 export interface Fetched {
   readonly field: string;
   readonly queue: string;
   /**
-   * The bytes of a message from a queue, or only their number if that exceeds the size limit. A string for a parked or
-   * limited message, whose size and encoding were checked before.
+   * The bytes of a message from a queue, or only their number if that exceeds the size limit. A string for a message
+   * that waited for an ETA or a limit, whose size and encoding were checked before.
    */
   readonly message: Buffer | number | string;
   readonly permit?: string | null;
@@ -46,8 +47,8 @@ export interface Fetched {
 export class Intake {
   readonly inFlight = new InFlight();
   /**
-   * The current instance's holds. Replaced when the process rejoins, so read it before a Redis call and pass that same
-   * value to `accept`.
+   * This process's messages in `unacked`. The object is replaced when the process registers again under a new id, so
+   * read it before a Redis call and pass that same value to `accept`.
    */
   unacked: Unacked;
   readonly #options: IntakeOptions;
@@ -74,8 +75,9 @@ export class Intake {
   /**
    * Delivers the valid messages of a batch, and turns the others into dead letters.
    *
-   * @param state - `hidden` if the holds must be revealed. For parked or limited messages, `due` if their wait is over
-   * and `early` if it is not.
+   * @param state - `hidden` if the messages may still have the far-future score that keeps Python workers from
+   * restoring them before validation. For messages that waited for an ETA or a limit, `due` if the wait is over and
+   * `early` if it is not.
    */
   async accept(unacked: Unacked, batch: readonly Fetched[], state: 'hidden' | 'due' | 'early'): Promise<void> {
     const deliveries: Delivery[] = [];
@@ -91,16 +93,17 @@ export class Intake {
       deliveries.push(delivery);
       if (valid.isRewritten) rewritten.add(delivery);
     }
-    // Parking or a wait list would expose the original entry, so store a rewritten message before delivering it.
+    // If validation repaired a message, store the repaired version before delivering it. Otherwise a delay for an ETA
+    // or a limit would leave the original in `unacked`, where a Python worker could try to restore it.
     if (rewritten.size > 0) await unacked.reveal(deliveries, rewritten);
     if (state === 'hidden' && rewritten.size === 0) this.#deliverAndReveal(unacked, deliveries);
     else this.#deliver(deliveries);
   }
 
   /**
-   * Compares this process's deliveries with its holds in Redis. Reports deliveries that Redis no longer lists as lost,
-   * and delivers held messages that this process never received. The latter happens when a TAKE reply is lost with the
-   * connection. Those messages would otherwise stay in `unacked` until the process exits.
+   * Compares the messages that this process is handling with those that Redis lists as its own. Reports those missing
+   * in Redis as lost, and delivers those that this process never received. The latter happens when a TAKE reply is lost
+   * with the connection. Those messages would otherwise stay in `unacked` until the process exits.
    */
   async reconcile(): Promise<void> {
     const { redis, keys, logger, onLost } = this.#options;
@@ -128,7 +131,10 @@ export class Intake {
     if (deliveries.length > 0) this.#options.deliver(deliveries);
   }
 
-  /** Delivers first, because messages that the worker acknowledges or parks immediately need not be revealed. */
+  /**
+   * Delivers the messages, and then gives them a normal score in `unacked_index`, so that Python workers can restore
+   * them. This order saves the update for messages that the worker acknowledges or delays immediately.
+   */
   #deliverAndReveal(unacked: Unacked, deliveries: Delivery[]): void {
     const sent = deferred<true>();
     for (const delivery of deliveries) delivery.revealing = sent.promise;
@@ -148,7 +154,8 @@ export class Intake {
     logger.critical(
       `Can't decode message of queue "${queue}": ${printable(reason)}. Its ${sizeOf(message)} bytes are kept in ${keys.quarantine}`,
     );
-    // Track the hold until it has ended, so that `reconcile` does not adopt it.
+    // Track the message until it has left `unacked`, so that `reconcile` does not deliver it as one that was never
+    // received.
     const delivery = new Delivery(unacked, field, queue, '');
     this.inFlight.add(delivery);
     delivery.deadLetter(reason).catch((error: unknown) => logger.error('Could not store a dead letter', { error }));

@@ -5,7 +5,7 @@ import type { BrokerKeys } from '../base/keys.ts';
 import type { SourceLists } from '../base/sources.ts';
 import { holdKeys } from '../holding/scripts.ts';
 
-/** The error code that scripts return if the calling instance is no longer a member (lua/membership.lua). */
+/** The error code that scripts return if the calling worker is no longer registered in Redis (lua/membership.lua). */
 export const NO_MEMBER = 'NOMEMBER';
 
 export interface TakeRequest {

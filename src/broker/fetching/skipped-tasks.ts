@@ -19,8 +19,8 @@ const MAX_TAGS = 100;
 const MARK_TTL_MS = 30_000;
 
 /**
- * Special keys in the TAKE filter. They cannot collide with real names, because queue keys are quoted and task keys are
- * not.
+ * Special keys in the filter for the TAKE script: "all other queues", and "skip every task except those listed". They
+ * cannot collide with real names, because queue names are quoted in the filter and task names are not.
  */
 const OTHER_QUEUES = '*';
 const INVERTED = '"inverted"';
@@ -37,7 +37,7 @@ export class Marks {
   readonly #marks = new Map<string, string>();
   #since = 0;
 
-  /** The marks as a JSON argument for the TAKE script, or '' if there are none. */
+  /** The last skipped message of each list, as a JSON argument for the TAKE script, or '' if there are none. */
   get text(): string {
     if (Date.now() - this.#since > MARK_TTL_MS) this.clear();
     return this.#marks.size === 0 ? '' : JSON.stringify(Object.fromEntries(this.#marks));

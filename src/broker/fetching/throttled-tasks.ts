@@ -27,9 +27,15 @@ export interface Refill {
   readonly marks: Marks;
   /** Returns how many messages of the task the worker can accept now, or Infinity if the rate limit was removed. */
   readonly wanted: () => number;
-  /** Number of this task's messages that are being requeued. Refills wait for them, to keep the messages in order. */
+  /**
+   * Number of this task's messages that are being requeued. The task is not fetched until this is 0, to keep its
+   * messages in order.
+   */
   requeuing: number;
-  /** No refill runs before this time (Unix milliseconds). This spaces out the steps of a long scan. */
+  /**
+   * The task is not fetched before this time (Unix milliseconds). This spaces out the steps of a long scan for its
+   * messages.
+   */
   pausedUntil: number;
 }
 
@@ -102,8 +108,8 @@ export class ThrottledTasks {
   }
 
   async #requeueAll(deliveries: readonly Delivery[]): Promise<undefined[]> {
-    // Messages that came from the list go to the front. Parked messages that became due were never ahead of the others,
-    // so they go to the back.
+    // Messages that came from the queue's list return to its front. ETA messages that became due were never ahead of
+    // the others, so they go to the back.
     const [taken, due] = [deliveries.filter(({ isDue }) => !isDue), deliveries.filter(({ isDue }) => isDue)];
     await Promise.all([this.#options.requeue(taken, 'front'), this.#options.requeue(due, 'back')]);
     return deliveries.map(() => undefined);

@@ -7,8 +7,8 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { CORRECT_BACKLOG } from './scripts.ts';
 
 /**
- * Resizes the backlog list to match the waiting set. Call it after removing waiting messages with scripts that do not
- * update the backlog.
+ * Resizes `backlog:<queue>`, the placeholder list that monitoring tools measure, to the number of messages that wait
+ * for a limit. Call it after removing such messages with scripts that do not update that list.
  */
 export async function correctBacklog(redis: RedisPort, keys: BrokerKeys, queue: string): Promise<void> {
   while (await CORRECT_BACKLOG.run(redis, keys, queue));

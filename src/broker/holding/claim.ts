@@ -1,10 +1,10 @@
 /**
- * Tracks the claim of a message, the step that removes it from the inbox where BLMOVE put it. To save a round trip, the
- * message is delivered first and claimed later in the same event loop iteration. If this process dies in between, any
- * celeriac worker recovers the message from the inbox.
+ * Tracks the claim of a message: the script call that removes it from the inbox, the worker's private list where BLMOVE
+ * put it. To save a round trip, the message is delivered first and claimed later in the same event loop iteration. If
+ * this process dies in between, any celeriac worker recovers the message from the inbox.
  *
  *   - If the message is acknowledged before the claim is sent, the claim deletes it and it never enters `unacked`.
- *   - Otherwise the claim moves it into `unacked`. An ack, requeue or park waits for the claim's reply.
+ *   - Otherwise the claim moves it into `unacked`. Any later operation on the message waits for the claim's reply.
  */
 import type { Crashes } from '../../protocol/crashes.ts';
 import { deferred } from '../../util/async/deferred.ts';
@@ -16,7 +16,7 @@ export class Claim implements Holder {
    * The message's field in `unacked`. This is the delivery tag, unless Redis replies that it had to use another field.
    */
   field: string;
-  /** True if the message was acknowledged before the claim was sent. */
+  /** True if the message was acknowledged before the call that would move it into `unacked` was sent. */
   isAcknowledged = false;
   hasReply = false;
   readonly #unacked: Unacked;
@@ -38,7 +38,8 @@ export class Claim implements Holder {
   }
 
   /**
-   * Resolves when Redis replies to the claim. The value is false if another worker had already requeued the message.
+   * Resolves when Redis replies to the call that moves the message into `unacked`. The value is false if another worker
+   * had already requeued the message.
    */
   get whenReplied(): Promise<boolean> {
     return this.#reply.promise;
@@ -49,7 +50,10 @@ export class Claim implements Holder {
     this.#sent.resolve(true);
   }
 
-  /** Records Redis' reply to the claim. @param field - the message's field in `unacked`, or null if the claim failed */
+  /**
+   * Records Redis' reply to the call that moves the message into `unacked`.
+   * @param field - the message's field in `unacked`, or null if the move failed
+   */
   markReplied(field: string | null): void {
     this.hasReply = true;
     this.field = field ?? this.field;

@@ -8,7 +8,7 @@ import type { Unacked } from './unacked.ts';
 
 const notOwned = (): Promise<boolean> => Promise.resolve(false);
 
-/** A no-op holder for a delivery that was superseded by a newer delivery of the same message. */
+/** Operations that do nothing, for a delivery whose message this process has since received again. */
 const SUPERSEDED: Holder = {
   instance: '',
   ack: notOwned,
@@ -21,8 +21,8 @@ const SUPERSEDED: Holder = {
 type Settlement = 'acknowledged' | 'requeued' | 'parked' | 'quarantined' | 'kept as failed' | 'put back';
 
 /**
- * A received message. Settle it exactly once, with ack, requeue, park, deadLetter, deadLetterFailed or release. If one of
- * these resolves to false, the lease was lost and nothing was changed.
+ * A received message. Finish it by calling exactly one of ack, requeue, park, deadLetter, deadLetterFailed and release.
+ * If the call resolves to false, another worker has taken the message over and nothing was changed.
  */
 export class Delivery {
   readonly queue: string;
@@ -31,19 +31,23 @@ export class Delivery {
   /** True if the message waited in Redis and is now due by the Redis clock, regardless of the local clock. */
   readonly isDue: boolean;
   /**
-   * The permit to release when the task finishes. '' if there is nothing to release, and null if no limit has admitted
-   * the task.
+   * Identifies the task's share of its concurrency or rate limit, to be released when the task finishes. '' if there is
+   * nothing to release, and null if the task has not passed a limit check.
    */
   permit: string | null = null;
   /**
-   * True while a limit check for this message is in flight. Redis may already have moved the message to a wait list.
+   * True while Redis is checking this message against its concurrency or rate limit. The check may already have taken
+   * the message from this worker, to make it wait.
    */
   isCheckingLimit = false;
-  /** Set while the hold is hidden from Python workers. Resolves once the call that reveals it has been sent. */
+  /**
+   * Set while the message's far-future score in `unacked_index` keeps Python workers from restoring it. Resolves once
+   * the call that gives it a normal score has been sent.
+   */
   revealing: Promise<true> | undefined;
   /**
-   * The object that settles this delivery. For a queue message it is `Unacked`, or a `Claim` that forwards to
-   * `Unacked`.
+   * The object that acknowledges or requeues this delivery. For a queue message it is `Unacked`, or a `Claim` that
+   * forwards to `Unacked`.
    */
   #holder: Unacked | Holder;
   readonly #claim: Claim | undefined;
@@ -92,8 +96,8 @@ export class Delivery {
   }
 
   /**
-   * True if the message will not be delivered again, that is, it was acknowledged or dead-lettered rather than requeued
-   * or parked.
+   * True if the message will not be delivered again: it was acknowledged or dead-lettered, rather than requeued or
+   * stored until its ETA.
    */
   get isGone(): boolean {
     return this.#settled === 'acknowledged' || this.#settled === 'quarantined' || this.#settled === 'kept as failed';
@@ -110,7 +114,7 @@ export class Delivery {
   }
 
   /**
-   * Resolves once the call that lets Python workers restore the message has been sent: the claim, or the reveal. A task
+   * Resolves once the call that lets Python workers restore this message after a crash has been sent to Redis. A task
    * with `acks_late` must not start earlier, because it could block the event loop and delay that call.
    */
   whenHoldSent(): true | Promise<true> {
@@ -147,8 +151,8 @@ export class Delivery {
   }
 
   /**
-   * Marks the delivery as settled without calling Redis, for callers that move the message themselves, as in a batch
-   * requeue. Returns its field.
+   * Marks the delivery as finished without calling Redis, for callers that move the message themselves, as in a batch
+   * requeue. Returns its field in `unacked`.
    */
   release(): string {
     this.#settle('put back');
@@ -163,8 +167,8 @@ export class Delivery {
   }
 
   /**
-   * Turns the settling methods into no-ops. Used when another worker requeued the message and this process fetched it
-   * again, because only the newer delivery may settle it.
+   * Turns `ack`, `requeue` and the like into no-ops. Used when another worker requeued the message and this process
+   * fetched it again, because only the newer delivery may change the message in Redis.
    */
   supersede(): void {
     this.#holder = SUPERSEDED;

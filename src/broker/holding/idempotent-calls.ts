@@ -1,7 +1,7 @@
 /**
- * Runs the scripts that settle messages, and retries each call until Redis replies. Giving up could leave a message in
- * `unacked` until this process exits, or acknowledged but never run. A call takes effect only once, however often it is
- * sent (lua/once.lua).
+ * Runs the scripts that acknowledge, requeue or otherwise move messages, and retries each call until Redis replies.
+ * Giving up could leave a message in `unacked` until this process exits, or acknowledged but never run. A call takes
+ * effect only once, however often it is sent (lua/once.lua).
  */
 import { BrokerConnectionError, RedisReplyError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';

@@ -1,4 +1,7 @@
-/** Tracks this process's deliveries, keyed by their field in `unacked`, until Redis confirms that they are settled. */
+/**
+ * Tracks this process's deliveries, keyed by their field in `unacked`, until Redis confirms their ack, requeue or other
+ * removal.
+ */
 import type { Delivery } from './delivery.ts';
 
 export class InFlight {
@@ -14,17 +17,21 @@ export class InFlight {
     this.#deliveries.set(delivery.field, delivery);
   }
 
-  /** Stops tracking a delivery, after Redis has confirmed that `instance` no longer holds the message. */
+  /**
+   * Stops tracking a delivery, after Redis has confirmed that the worker process `instance` no longer owns the message.
+   */
   forget(field: string, instance: string): void {
     const delivery = this.#deliveries.get(field);
-    // If the tracked delivery is not settled, it is a newer delivery with the same field and must stay.
+    // A tracked delivery that has not been acknowledged or requeued yet is a newer one with the same field, and must
+    // stay.
     if (delivery?.instance === instance && delivery.isSettled) this.#deliveries.delete(field);
   }
 
   /**
-   * Compares the tracked deliveries with the fields that Redis lists as held by `instance`.
+   * Compares the tracked deliveries with `fields`, the messages that Redis lists as owned by the worker process
+   * `instance`.
    *
-   * @returns `lost`: tracked messages that other workers have requeued. `unknown`: messages held in Redis but not
+   * @returns `lost`: tracked messages that other workers have requeued. `unknown`: messages listed in Redis but not
    * tracked here, because the reply to a fetch was lost.
    */
   compare(instance: string, fields: readonly string[]): { lost: string[]; unknown: string[] } {

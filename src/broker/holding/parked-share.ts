@@ -8,13 +8,13 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { READ_PARKED, READ_SMALL_ENTRIES } from './scripts.ts';
 
 export interface ScheduledMessages {
-  /** The parked messages that this worker reports, in ETA order within each queue. */
+  /** The ETA messages that this worker reports, in ETA order within each queue. */
   readonly messages: readonly { readonly queue: string; readonly raw: string }[];
-  /** Total number of parked messages per queue, including those that other workers report. */
+  /** Total number of ETA messages per queue, including those that other workers report. */
   readonly counts: Readonly<Record<string, number>>;
 }
 
-/** Maximum number of parked messages considered per queue. */
+/** Maximum number of ETA messages considered per queue. */
 const MAX_FIELDS = 50_000;
 const MAX_BYTES = 1_048_576;
 const CHUNK = 100;
@@ -40,8 +40,8 @@ export async function readScheduled(
 }
 
 /**
- * Returns the instance that reports a message. Rendezvous hashing ensures that an instance joining or leaving affects
- * only its own share.
+ * Returns which of the `living` workers lists this message in `inspect scheduled`. With rendezvous hashing, a worker
+ * that starts or stops changes only its own share of the messages.
  */
 export function reporterOf(field: string, living: readonly string[]): string | undefined {
   let best: string | undefined;

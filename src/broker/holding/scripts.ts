@@ -1,5 +1,5 @@
 /**
- * Typed wrappers for the Lua scripts that read, claim and settle entries of `unacked`. Each `.lua` file documents its
+ * Typed wrappers for the Lua scripts that add, read and remove messages in `unacked`. Each `.lua` file documents its
  * script.
  */
 import { entryText } from '../../protocol/redelivery.ts';
@@ -9,7 +9,7 @@ import type { FailedMessage } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { once, type CallId } from '../base/once.ts';
 
-/** Returns the three keys that record the messages held by an instance. */
+/** Returns the three keys that record a worker process's unacknowledged messages. */
 export function holdKeys(keys: BrokerKeys, instance: string): string[] {
   return [keys.unacked, keys.unackedIndex, keys.held(instance)];
 }
@@ -19,7 +19,10 @@ export const indexes = reply.list((position) => reply.integer(position) - 1);
 
 const wasOurs = reply.record({ wasOurs: reply.flag });
 
-/** Acknowledges messages. @returns the indexes of the fields that the instance no longer owns */
+/**
+ * Acknowledges messages.
+ * @returns the indexes of the messages that the worker no longer owns
+ */
 export const ACK = defineScript({
   file: 'broker/holding/lua/ack.lua',
   call: (id: CallId, keys: BrokerKeys, instance: string, fields: readonly string[]) =>
@@ -33,7 +36,10 @@ export interface ValidatedHold {
   readonly raw: string;
 }
 
-/** Reveals hidden holds. Also replaces the entries of the holds in `rewritten`. */
+/**
+ * Gives validated messages a normal score in `unacked_index`, so that Python workers can restore them. Also stores the
+ * new text of those in `rewritten`.
+ */
 export const REVEAL = defineScript({
   file: 'broker/holding/lua/reveal.lua',
   call: (
@@ -57,7 +63,10 @@ export interface ParkRequest {
   readonly etaSeconds: number;
 }
 
-/** Parks messages until their ETA. @returns the indexes of the messages that the instance no longer owns */
+/**
+ * Leaves messages in `unacked`, owned by no worker, until their ETA.
+ * @returns the indexes of the messages that the worker had already lost
+ */
 export const PARK = defineScript({
   file: 'broker/holding/lua/park.lua',
   call: (id: CallId, keys: BrokerKeys, instance: string, parkings: readonly ParkRequest[]) => {
@@ -78,7 +87,7 @@ export interface RequeueRequest {
   /** Key of the sorted set that owns the entries: `held:<instance>`, `parked:<queue>` or `waiting:<queue>`. */
   readonly owner: string;
   readonly to: 'front' | 'back';
-  /** Set during crash recovery. Nothing is requeued if this instance turns out to be alive. */
+  /** During crash recovery, the id of the dead worker process. Nothing is requeued if it turns out to be alive. */
   readonly deadInstance?: string;
   /** The messages, in the order in which they are pushed. `list` is a full key. */
   readonly messages: readonly { readonly field: string; readonly list: string; readonly message: Buffer }[];
@@ -162,8 +171,9 @@ export interface InboxMessage {
 const CLAIM_OUTCOMES = ['gone', 'ours', 'spare'] as const;
 
 /**
- * Moves messages out of their inboxes. `spare` is the fallback field in `unacked` if the delivery tag is already in
- * use. `lists` are the full keys of the consumed lists.
+ * Moves messages from the worker's private BLMOVE destinations into `unacked`, or deletes those already acknowledged.
+ * `spare` is the fallback field in `unacked` if the delivery tag is already in use. `lists` are the full keys of the
+ * consumed lists.
  */
 export const CLAIM = defineScript({
   file: 'broker/holding/lua/claim.lua',
@@ -191,14 +201,20 @@ export const CLAIM = defineScript({
   },
 });
 
-/** Requeues the messages in the given inboxes. @returns the number requeued */
+/**
+ * Moves messages from a worker's private BLMOVE destinations back to their queues.
+ * @returns the number requeued
+ */
 export const REQUEUE_INBOXES = defineScript({
   file: 'broker/holding/lua/requeue-inboxes.lua',
   call: (inboxes: readonly (readonly [inbox: string, list: string])[]) => ({ keys: inboxes.flat() }),
   reply: reply.integer,
 });
 
-/** Requeues the aside list of a dead worker of an earlier release. @returns the number requeued */
+/**
+ * Requeues the unvalidated messages that a dead worker of an earlier celeriac release left in its `aside` list.
+ * @returns the number requeued
+ */
 export const REQUEUE_ASIDE = defineScript({
   file: 'broker/holding/lua/requeue-aside.lua',
   call: (keys: BrokerKeys, instance: string) => ({ keys: [keys.aside(instance)] }),
@@ -248,7 +264,10 @@ export const COUNT_OTHER_CONSUMERS = defineScript({
   reply: reply.integer,
 });
 
-/** Resizes a queue's backlog list. @returns true if the list is still too short, so that another call is needed */
+/**
+ * Resizes the placeholder list that shows monitoring tools how many messages wait for a limit.
+ * @returns true if the list is still too short, so that another call is needed
+ */
 export const CORRECT_BACKLOG = defineScript({
   file: 'broker/holding/lua/correct-backlog.lua',
   call: (keys: BrokerKeys, queue: string) => ({ keys: [keys.backlog(queue), keys.waiting(queue)] }),

@@ -1,7 +1,7 @@
 /**
- * Settles the messages that one instance holds in kombu's `unacked` hash. Each operation checks ownership first
- * (lua/fence.lua), and resolves to false if the lease was lost. Acks made in the same event loop iteration are batched
- * into one round trip, as are parks.
+ * Acknowledges, requeues, parks (stores until the ETA) or dead-letters one worker process's messages in kombu's
+ * `unacked` hash. Each operation checks ownership first (lua/fence.lua), and resolves to false if another worker has
+ * taken the message over. Acks made in the same event loop iteration are batched into one round trip, as are parks.
  */
 import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
@@ -36,7 +36,10 @@ export interface UnackedOptions {
   readonly closed: AbortSignal;
   /** Approximate maximum length of the dead letter stream. */
   readonly quarantineMaxLength: number;
-  /** Called when Redis has replied to a call that settles a message. `wasOurs` is false if the lease had been lost. */
+  /**
+   * Called when Redis has replied to an ack, requeue, park or dead letter call. `wasOurs` is false if this worker no
+   * longer owned the message.
+   */
   readonly onEnded: (field: string, wasOurs: boolean) => void;
   /** Called whenever a park call completes, which lowers `Unacked.parking`. */
   readonly onParked: () => void;
@@ -63,7 +66,7 @@ export class Unacked implements Holder {
     this.#calls = new IdempotentCalls(options);
   }
 
-  /** Number of messages whose park call has not completed yet. */
+  /** Number of ETA messages that were passed to `park`, and that Redis has not confirmed yet. */
   get parking(): number {
     return this.#parking;
   }
@@ -82,7 +85,10 @@ export class Unacked implements Holder {
     return this.#ended(fields, await this.#calls.run(ACK, this.instance, fields));
   }
 
-  /** Parks the message for `queue` until `etaSeconds`, a Unix time. */
+  /**
+   * Leaves the message in `unacked`, owned by no worker, until `etaSeconds` (a Unix time). Any celeriac worker of
+   * `queue` can then take it.
+   */
   async park(field: string, queue: string, etaSeconds: number): Promise<boolean> {
     this.#parking += 1;
     try {
@@ -152,12 +158,12 @@ export class Unacked implements Holder {
   }
 
   /**
-   * Removes messages from their inboxes. Messages that are already acknowledged are deleted, and the others move into
-   * `unacked`.
+   * Removes messages from the inboxes, this worker's private lists where BLMOVE put them. Messages that are already
+   * acknowledged are deleted, and the others move into `unacked`.
    *
    * @param lists - full keys of the consumed lists
    * @returns each message's field (null if it was no longer in the inbox), and whether `lists` contain more messages
-   * @throws RedisReplyError if other workers have recovered this instance. Nothing is claimed in that case.
+   * @throws RedisReplyError if other workers have declared this worker dead. Nothing is moved in that case.
    */
   async claim(
     messages: readonly InboxMessage[],
@@ -196,8 +202,8 @@ export class Unacked implements Holder {
   }
 
   /**
-   * Calls `onEnded` for each field, and returns whether this instance still owned each. @param lost - indexes into
-   * `fields`
+   * Calls `onEnded` for each field, and returns whether this worker still owned each message.
+   * @param lost - indexes into `fields` of the messages that it no longer owned
    */
   #ended(fields: readonly string[], lost: readonly number[]): boolean[] {
     return fields.map((field, i) => {

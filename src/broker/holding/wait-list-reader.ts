@@ -1,6 +1,7 @@
 /**
- * Reads the messages that wait for a limit in wait list order, so that callers can preserve that order. The scores in
- * `waiting:<queue>` cannot be used for ordering. They only stop visibility timeout sweeps from restoring the messages.
+ * Reads the messages that wait for a concurrency or rate limit, in the order in which they are to start. That order is
+ * stored in one wait list per limit key. The scores in `waiting:<queue>` do not give it: they only keep the messages
+ * from being restored after the visibility timeout.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';

@@ -1,4 +1,6 @@
-/** Counts the messages that other workers requeued while this worker still held them, and logs each loss once. */
+/**
+ * Counts the messages that other workers requeued while this worker was still handling them, and logs each loss once.
+ */
 import type { Logger } from '../../log.ts';
 
 export class LeaseLosses {
@@ -15,7 +17,7 @@ export class LeaseLosses {
     return this.#count;
   }
 
-  /** Records that Redis no longer lists these messages as held by this worker. */
+  /** Records that Redis no longer lists these messages as owned by this worker. */
   record(fields: ReadonlySet<string>): void {
     this.#logger.warn(
       `Lease lost: ${fields.size} message(s) held here were restored by another worker, or Redis lost them`,
@@ -25,8 +27,8 @@ export class LeaseLosses {
   }
 
   /**
-   * Called when Redis has replied to a call that settles a message. Counts a loss if `ours` is false and the loss is
-   * not counted yet.
+   * Called when Redis has replied to an ack, requeue or similar call. `ours` is false if this worker no longer owned
+   * the message, which counts as a loss unless `record` has already counted it.
    */
   ended(field: string, ours: boolean): void {
     if (this.#fields.delete(field) || ours) return;

@@ -1,7 +1,7 @@
 /**
- * Keeps this process's lease alive. Until the first message arrives, a timer on the main thread renews it, because no
- * message is at risk yet. After that, a worker thread takes over, so that renewal continues while a task blocks the
- * event loop.
+ * Keeps renewing this process's lease, the deadline in Redis after which other workers consider it dead. Until the
+ * first message arrives, a timer on the main thread renews it, because no message is at risk yet. After that, a worker
+ * thread takes over, so that renewal continues while a task blocks the event loop.
  *
  * This class starts the thread, sends it a heartbeat from the event loop and forwards its reports. If the thread is
  * late, because it failed or cannot connect, the timer renews over the main connection. If the heartbeat stops for
@@ -71,8 +71,8 @@ const STARTED_MS = 60_000;
  */
 const YOUNG_MEBIBYTES = 1;
 /**
- * The main thread renews the lease if the lease thread has not done so for this many intervals. A lease lasts at least
- * three intervals.
+ * The main thread renews the lease if the lease thread has not done so for this many renewal intervals. That is early
+ * enough, because a lease lasts at least three intervals.
  */
 const LATE_AFTER = 1.5;
 
@@ -104,8 +104,8 @@ export class LeaseManager {
   }
 
   /**
-   * True if the lease has not expired by the local clock. Otherwise other workers may already be recovering this
-   * worker's messages.
+   * True if this worker's lease (its liveness deadline) has not expired by the local clock. Otherwise other workers may
+   * already consider it dead and be requeuing its messages.
    */
   get isLeaseValid(): boolean {
     const now = Date.now();
@@ -237,8 +237,8 @@ export class LeaseManager {
   }
 
   /**
-   * Handles a failed lease thread. Renews from the main thread, so that other workers do not recover this worker's
-   * messages, and restarts the thread after a delay.
+   * Handles a failed lease thread. Renews from the main thread, so that other workers do not consider this worker dead,
+   * and restarts the thread after a delay.
    */
   #onThreadFailure(error: unknown): void {
     const { logger, leaseSeconds, intervalSeconds } = this.#options;
@@ -255,7 +255,7 @@ export class LeaseManager {
   }
 
   #onReport(report: LeaseReport): void {
-    // Ignore stale reports about a previous instance id of this process.
+    // Ignore stale reports about the id that this process had before it registered again.
     if ('instance' in report && report.instance !== this.#lease?.instance) return;
     switch (report.kind) {
       case 'lost':

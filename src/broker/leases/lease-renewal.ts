@@ -1,6 +1,6 @@
 /**
- * Renews an instance's lease, refreshes the timestamps of its messages in `unacked_index`, and reports the outcome.
- * Runs in the lease thread or in the main thread.
+ * Renews a worker process's lease (the deadline after which other workers consider it dead), refreshes the timestamps
+ * of its messages in `unacked_index`, and reports the outcome. Runs in the lease thread or in the main thread.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import { RENEW, type LeaseKeys } from './scripts.ts';
@@ -53,7 +53,8 @@ export class LeaseRenewal {
         return;
       }
       if (lost.length > 0) this.#report({ kind: 'lost', instance, fields: lost });
-      // The process rejoined during the call, so this reply says nothing about the new instance's lease.
+      // The process registered again under a new id during the call, so this reply says nothing about its current
+      // lease.
       if (instance !== this.lease.instance) return;
       const before = Number(Atomics.load(confirmed, 0));
       // Keep a newer time that the other thread stored during this call, unless it is in the future because the clock

@@ -1,7 +1,8 @@
 /**
- * Entry point of the lease thread. Every few seconds it renews the lease and the timestamps of the held messages. It
- * has its own connection, so it does not depend on the main thread. It kills the process if the main event loop is
- * blocked beyond the limit, because otherwise a hung worker would keep its messages forever.
+ * Entry point of the lease thread. Every few seconds it renews the worker's lease (its liveness deadline in Redis) and
+ * the timestamps of its unacknowledged messages. It has its own connection, so it does not depend on the main thread.
+ * It kills the process if the main event loop is blocked beyond the limit, because otherwise a hung worker would keep
+ * its messages forever.
  */
 import { writeSync } from 'node:fs';
 import { parentPort, Worker, workerData } from 'node:worker_threads';
@@ -14,8 +15,8 @@ import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
 const data = workerData as LeaseThreadData;
 const { leaseSeconds, intervalSeconds, heartbeat, blockLimitSeconds: limit } = data;
-// Reconnect forever, with short delays. After an outage the lease is expired and must be renewed before peers recover
-// this worker.
+// Reconnect forever, with short delays. After an outage the lease has expired, and must be renewed before other workers
+// declare this one dead.
 const redis = openRedis(data.connection.target, {
   ...withUnlimitedRetries(data.connection.options),
   backoff: { startMs: 0, stepMs: 500, maxMs: 2000, jitter: 0.25 },
@@ -34,7 +35,10 @@ let lastBeatAt = Date.now();
 let watchedAt = Date.now();
 let timer: NodeJS.Timeout | undefined;
 let responder: Worker | undefined;
-/** The fallback responder for remote control starts after two missed heartbeats, which are 500 ms apart. */
+/**
+ * How long the main event loop must be blocked before a separate thread answers remote control: two missed heartbeats,
+ * 500 ms apart.
+ */
 const RESPONDER_AFTER_MS = 1000;
 
 function watchLoop(): void {

@@ -1,10 +1,10 @@
 /**
- * Registers this process on the broker. A membership consists of an instance id, a lease, and a record that lets other
- * workers recover the process's messages if it dies.
+ * Registers this process on the broker. The registration, or membership, consists of an instance id, a lease (the time
+ * until which the process counts as alive), and a hash that lets other workers requeue its messages if it dies.
  *
  * States: `new` -join-> `member` -leave-> `left`. A live process can lose its membership, for example if it was
  * suspended or Redis was flushed. The next renewal detects this, and the process rejoins with a new instance id. The
- * ownership check (lua/fence.lua) then stops it from changing the old instance's messages.
+ * ownership check (lua/fence.lua) then stops it from changing the messages that it took under the old id.
  */
 import { v7 as uuidv7 } from 'uuid';
 import type { Logger } from '../../log.ts';
@@ -38,11 +38,12 @@ export interface MembershipOptions {
   /** Connection settings for the lease thread. They must be plain data, because they are sent to the thread. */
   readonly connection: LeaseConnection;
   /**
-   * True if the process runs tasks. Its record then includes the state that crash-suspects.ts reads. @defaultValue
-   * false
+   * True if the process runs tasks. It then also stores the state from which crash-suspects.ts decides which task may
+   * have crashed it.
+   * @defaultValue false
    */
   readonly runsTasks?: boolean;
-  /** Called after the process has rejoined with a new instance id. */
+  /** Called after the process has found its registration in Redis gone, and has registered again under a new id. */
   readonly onRejoined: (instance: string) => void;
   /** Called when the lease is renewed after it had already expired by the local clock. */
   readonly onRenewedLate: () => void;
@@ -53,13 +54,13 @@ export interface MembershipOptions {
 }
 
 /**
- * Flag that marks an instance that was declared dead although its process was alive. It is stored in
- * `answers:<instance>`, because that hash outlives the membership.
+ * Hash field that marks a worker as wrongly declared dead. It is stored in `answers:<instance>`, because that hash is
+ * kept after the worker has been deregistered.
  */
 const OUTLIVED = 'outlived';
 /**
- * Minimum time between rejoins. A Redis at maxmemory may evict the member record right after each join, which would
- * cause a busy loop.
+ * Minimum time between attempts to register again. A Redis at maxmemory may evict the registration right after each
+ * attempt, which would cause a busy loop.
  */
 const MIN_REJOIN_INTERVAL_MS = 2_000;
 
@@ -122,9 +123,9 @@ export class Membership {
   }
 
   /**
-   * True if this process is a member and its lease has not expired by the local clock. No messages may be fetched while
-   * this is false (after a suspension or during a Redis outage). Peers may have recovered this instance, and would
-   * never recover messages that it takes afterward.
+   * True if this process is registered and its lease (liveness deadline) has not expired by the local clock. No
+   * messages may be fetched while this is false (after a suspension or during a Redis outage). Other workers may have
+   * deregistered this process as dead, and would then never recover messages that it takes afterward.
    */
   get hasValidLease(): boolean {
     return this.#state === 'member' && this.#leaseManager.isLeaseValid;
@@ -150,8 +151,8 @@ export class Membership {
   }
 
   /**
-   * Updates the queues in the member record. Call it before popping from a new queue, so that crash recovery knows
-   * about that queue.
+   * Updates the queues in this process's registration in Redis. Call it before popping from a new queue, so that crash
+   * recovery knows about that queue.
    */
   async setQueues(queues: readonly string[], lists: readonly string[]): Promise<void> {
     const abandoned = this.#queues.filter((queue) => !queues.includes(queue));
@@ -175,7 +176,10 @@ export class Membership {
     await this.#setField('state', 'stops');
   }
 
-  /** Records the start of an isolation run (see crash-suspects.ts), or its end if passed null. */
+  /**
+   * Records in Redis that a task suspected of crashing workers starts to run in isolation (see crash-suspects.ts). Pass
+   * null when that run ends.
+   */
   async recordIsolationRun(isolationRun: IsolationRun | null): Promise<void> {
     await this.#setField('trial', isolationRun === null ? '' : JSON.stringify(isolationRun));
   }
@@ -194,8 +198,8 @@ export class Membership {
   }
 
   /**
-   * Rejoins after other workers have declared `instance` dead. Does nothing if `instance` is not the current instance
-   * id.
+   * Registers again under a new id, after other workers have declared `instance` dead. Does nothing if this process's
+   * id has already changed.
    */
   onMembershipLost(instance: string): void {
     if (this.#state === 'member' && instance === this.#instance) void this.#rejoin();
@@ -207,7 +211,10 @@ export class Membership {
     void this.#leaseManager.stop();
   }
 
-  /** Deregisters this process. Returns false if it still holds messages, which other workers will recover later. */
+  /**
+   * Deregisters this process. Returns false if it still has unacknowledged messages, which other workers will requeue
+   * later.
+   */
   async leave(): Promise<boolean> {
     if (this.#state !== 'member') return true;
     this.#state = 'left';
@@ -247,7 +254,7 @@ export class Membership {
       await this.#join();
       await SET_MEMBER_FIELD.run(redis, keys, answers, OUTLIVED, 1);
     } catch (error) {
-      // No retry is needed here. The next renewal detects the missing membership and triggers another rejoin.
+      // No retry is needed here. The next lease renewal finds the registration missing and calls this method again.
       logger.error('Could not rejoin', { error });
     }
     this.#leaseManager.update(this.#leaseKeys());

@@ -1,6 +1,6 @@
 /**
- * Measures the time since the last Redis outage. After an outage, every worker's lease may have expired. An expired
- * lease therefore indicates a dead worker only once the live workers have had time to renew.
+ * Measures the time since the last Redis outage. During an outage no worker can renew its lease (its liveness
+ * deadline). An expired lease therefore indicates a dead worker only once the live workers have had time to renew.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 

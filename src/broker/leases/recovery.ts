@@ -1,6 +1,7 @@
 /**
- * Requeues the messages of dead celeriac workers from `unacked` and their inboxes. Any live worker does this as soon
- * as a lease has expired. It does not use kombu's mutex, which stays locked for 300 s if its owner is killed.
+ * Requeues the messages of dead celeriac workers from `unacked` and their inboxes (private BLMOVE destinations). Any
+ * live worker does this as soon as another's lease (liveness deadline) has expired. It does not use kombu's mutex,
+ * which stays locked for 300 s if its owner is killed.
  *
  * Every step checks ownership and is idempotent, so two workers can recover the same dead worker concurrently, and
  * either may die halfway. The dead worker stays registered until all its messages are requeued.
@@ -28,12 +29,14 @@ export interface RecoveryOptions {
   /** If true, records the crash in each requeued message, for `celeriac_max_crashes`. @defaultValue false */
   readonly recordsCrashes?: boolean;
   /**
-   * Returns true if an expired lease can be trusted to mean a dead worker (see outage-clock.ts).
-   * @defaultValue always
-   * true
+   * Returns false shortly after a Redis outage, when even live workers have expired leases and must not be declared
+   * dead (see outage-clock.ts).
+   * @defaultValue always true
    */
   readonly canTrustLeases?: () => boolean;
-  /** Requeues the parked messages of a queue, unless a live celeriac worker consumes that queue. */
+  /**
+   * Requeues a queue's messages that wait in Redis for their ETA, unless a live celeriac worker consumes that queue.
+   */
   readonly requeueParked: (queue: string) => Promise<number>;
 }
 
@@ -41,7 +44,10 @@ export interface RecoveryOptions {
 export interface MemberRecord extends RunState {
   readonly node: string;
   readonly pid: string;
-  /** JSON array of the full keys of the lists that the worker consumes. The worker may have an inbox for each. */
+  /**
+   * JSON array of the full keys of the lists that the worker consumes. For each, it may have an inbox (a private BLMOVE
+   * destination) to empty.
+   */
   readonly lists: string;
   /** JSON array of the queues that the worker consumes. */
   readonly queues: string;
@@ -59,10 +65,10 @@ export class Recovery {
   }
 
   /**
-   * Recovers all dead workers. Returns the number of messages requeued.
+   * Requeues the messages of all dead workers. Returns the number requeued.
    *
-   * @param isCauseKnown - pass false after an outage, so that no task is blamed for a crash. A worker that shut down
-   * during the outage could not record that.
+   * @param isCauseKnown - pass false after a Redis outage, so that no task is blamed for a crash. A worker that shut
+   * down normally during the outage could not record that, and looks as if it crashed.
    */
   async run(isCauseKnown = true): Promise<number> {
     const { redis, keys, instance, canTrustLeases = () => true } = this.#options;
@@ -70,15 +76,15 @@ export class Recovery {
     // Check after the call, because an outage may have delayed the reply.
     if (!canTrustLeases()) return 0;
     let messages = 0;
-    // Skip this process's own instance. It is listed if the process was suspended for too long, and its next renewal
+    // Skip this process itself. It is listed as dead if it was suspended for too long, and its next lease renewal
     // handles that.
     for (const member of dead) if (member !== instance) messages += await this.recover(member, { isCauseKnown });
     return messages;
   }
 
   /**
-   * Recovers one instance, unless it is alive. `lists` adds source lists whose inboxes are not in the instance's
-   * record.
+   * Requeues the messages of one worker process, unless it is alive.
+   * @param options - `lists` names queue lists that the worker popped from, but that its registration does not mention
    */
   async recover(
     member: string,
@@ -94,7 +100,8 @@ export class Recovery {
     if (inboxes.length > 0) returned += await REQUEUE_INBOXES.run(redis, inboxes);
     returned += await REQUEUE_ASIDE.run(redis, keys, member);
     const queues = parseList(record.queues);
-    // The dead worker may have been the queue's last celeriac worker, and Python workers do not read parked messages.
+    // The dead worker may have been the queue's last celeriac worker. Python workers do not fetch the ETA messages that
+    // celeriac stores in Redis, so return them to the queue.
     for (const queue of queues) returned += await this.#options.requeueParked(queue);
     // Deregister the dead worker last. If this process dies earlier, another worker still finds it and finishes the
     // recovery.
@@ -118,8 +125,9 @@ export class Recovery {
     };
     let returned = 0;
     for (;;) {
-      // Push to the front, newest first, so that the oldest message is consumed next. A message that was in an
-      // isolation run is pushed last, so that a restarted worker takes it first and runs it alone.
+      // Push to the front, newest first, so that the oldest message is consumed next. If the worker died while running
+      // a suspected task in isolation, push that message last, so that a restarted worker takes it first and runs it
+      // alone.
       const latest = (await redis.command('ZREVRANGE', heldKey, 0, CHUNK)) as string[];
       const isIsolated = (field: string): number => Number(field === blamed?.isolatedField);
       const fields = latest.toSorted((a, b) => isIsolated(a) - isIsolated(b)).slice(0, CHUNK);
@@ -168,8 +176,8 @@ function parseArray(json: string | undefined): unknown[] {
     const list: unknown = JSON.parse(json ?? '[]');
     return Array.isArray(list) ? list : [];
   } catch {
-    // A corrupt record must not stop the recovery of held messages. `celeriac recover` can still find the inboxes
-    // (places/abandoned.ts).
+    // A corrupt `member` hash must not stop the recovery of the messages in `unacked`. `celeriac recover` can still
+    // find those in the worker's private lists (places/abandoned.ts).
     return [];
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Typed wrappers for the Lua scripts behind membership, leases and crash recovery. Each `.lua` file documents its
- * script.
+ * Typed wrappers for the Lua scripts that register workers, renew their leases and recover from crashes. Each `.lua`
+ * file documents its script.
  */
 import type { RedisArgument } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
@@ -38,7 +38,10 @@ export const JOIN = defineScript({
   reply: reply.ignored,
 });
 
-/** The keys of one instance's lease. Plain data, since they are sent to the lease thread. */
+/**
+ * The id and the Redis keys needed to renew one worker process's lease. Plain data, since they are sent to the lease
+ * thread.
+ */
 export interface LeaseKeys {
   readonly instance: string;
   readonly held: string;
@@ -47,7 +50,10 @@ export interface LeaseKeys {
   readonly consumers: readonly string[];
 }
 
-/** Renews a lease. @returns the fields that the instance no longer owns, or null if it is no longer a member */
+/**
+ * Extends the time until which a worker counts as alive.
+ * @returns the `unacked` fields that the worker no longer owns, or null if it is no longer registered
+ */
 export const RENEW = defineScript({
   file: 'broker/leases/lua/renew.lua',
   call: (keys: Pick<BrokerKeys, 'members' | 'expiry' | 'unackedIndex'>, lease: LeaseKeys, leaseSeconds: number) => ({
@@ -68,13 +74,16 @@ export const SET_MEMBER_FIELD = defineScript({
 });
 
 export interface LeaveRequest extends Member {
-  /** Full keys of the lists for which the instance may have inboxes. */
+  /** Full keys of the queue lists from which the worker may have popped messages into its private lists. */
   readonly lists: readonly string[];
   /** Set when deregistering another worker. The script then verifies that it is dead, and removes these bindings. */
   readonly dead?: { readonly bindings: readonly MemberBinding[] };
 }
 
-/** Deregisters an instance. @returns false if it still has messages, or if it should be dead but is alive */
+/**
+ * Deregisters a worker process.
+ * @returns false if it still has messages, or if `dead` is set but the worker is alive
+ */
 export const LEAVE = defineScript({
   file: 'broker/leases/lua/leave.lua',
   call: (keys: BrokerKeys, { instance, queues, lists, dead }: LeaveRequest) => {
@@ -123,8 +132,8 @@ export const BIND_MEMBER = defineScript({
 });
 
 /**
- * Verifies the Redis user's permissions. `instance` must not be a member yet, because its record key is used as scratch
- * space.
+ * Verifies the Redis user's permissions. Call it before registering `instance`, because the script overwrites and
+ * deletes the key `member:<instance>`.
  */
 export const CHECK_PERMISSIONS = defineScript({
   file: 'broker/leases/lua/check-permissions.lua',

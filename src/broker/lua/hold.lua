@@ -1,12 +1,13 @@
 --- @include "redis/lua/batches.lua"
 --- @include "broker/lua/scores.lua"
 
--- Returns two functions that store messages in kombu's `unacked` hash, owned by one instance:
+-- Returns two functions that store messages in kombu's `unacked` hash, owned by one worker process:
 --
 --   hold(message, tag, queue_json)  writes the entry and returns its field, which is never ''
 --   write_scores()                  writes the scores of all entries; the script must call it before it returns
 --
--- Pass `is_hidden` for messages that have not been validated (see scores.lua).
+-- Pass `is_hidden` for messages that have not been validated, so that Python workers cannot restore them (see
+-- scores.lua).
 --
 -- Raises an error if a key has the wrong type. Redis does not roll back scripts, so call this before popping any
 -- message.

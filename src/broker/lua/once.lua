@@ -24,8 +24,8 @@ local function once(perform)
   if reply.err then return reply end
   -- Cache the reply last. Once a script has written, Redis allows further writes even at maxmemory.
   local is_new = redis.call('HSET', answers_key, answer_field, number .. ':' .. table.concat(reply, ',')) == 1
-  -- join.lua creates this hash for members. If it was created just now, the caller is not a member and no worker would
-  -- delete it, so set a TTL.
+  -- join.lua creates this hash when a worker registers. If it was created just now, the caller is not registered and no
+  -- worker would delete the hash, so set a TTL.
   if is_new and redis.call('HLEN', answers_key) == 1 then redis.call('EXPIRE', answers_key, 86400) end
   return reply
 end

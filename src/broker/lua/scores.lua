@@ -1,7 +1,8 @@
 --- @include "redis/lua/clock.lua"
 
--- A hold is hidden until its message has been validated: its score is the Unix time in microseconds instead of seconds.
--- That is later than any ETA, so no visibility timeout sweep lists the entry. The fence and recovery work as usual.
+-- A message in `unacked` is hidden until it has been validated: its score is the Unix time in microseconds instead of
+-- seconds. That is later than any ETA, so no worker restores it after the visibility timeout. Ownership checks and
+-- crash recovery work as usual.
 local MIN_HIDDEN_SCORE = 1e14
 
 local score_seconds, score_micros = now_seconds, now_micros

@@ -1,7 +1,7 @@
 /**
  * Implements `celeriac recover`, which requeues all messages that no live celeriac worker is responsible for. It scans
- * all of celeriac's keys, so it also finds inboxes that no member record lists. A blocking pop can fill such an inbox
- * after its instance was recovered.
+ * all of celeriac's keys, so it also finds inboxes (private BLMOVE destinations) of workers that are no longer
+ * registered. A blocking pop can fill such an inbox after its worker was declared dead.
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -44,7 +44,8 @@ export async function requeueAbandoned({ redis, settings, ...options }: Abandone
 }
 
 /**
- * Returns the instances that have a held set, an aside list or inboxes. Each maps to the source lists of its inboxes.
+ * Returns the ids of the worker processes that have a `held`, `aside` or `inbox` key. Each id maps to the queue lists
+ * for which it has an `inbox` key.
  */
 function ownersIn(ownKeys: readonly string[], keys: BrokerKeys): Map<string, string[]> {
   const owners = new Map<string, string[]>();

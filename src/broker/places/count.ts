@@ -1,13 +1,16 @@
 /**
- * Counts messages by place (see place.ts). Each call reads all counts atomically, so a message that is moving is not
- * missed.
+ * Counts messages by where they are in Redis (see place-names.ts). Each call reads all counts atomically, so a message
+ * that is moving is not missed.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import { readMembers } from './members.ts';
 import type { Place, PlaceSettings } from './place.ts';
 import { SIZES, type Size } from './scripts.ts';
 
-/** Message counts for the places that are stored per queue. */
+/**
+ * How many of a queue's messages are in its lists (`queued`), wait for an ETA (`parked`), or wait for a limit
+ * (`limited`).
+ */
 export type QueueCounts = Readonly<Record<'queued' | 'parked' | 'limited', number>>;
 
 type Sizes<P extends string> = Readonly<Record<P, readonly Size[]>>;
@@ -29,8 +32,8 @@ export async function countQueues(
 }
 
 /**
- * Returns the message count of every place. Per-queue places are summed over `queues`, and shared places include all
- * queues.
+ * Returns the message count of every place (see place-names.ts). `queued`, `parked` and `limited` are summed over
+ * `queues`. The other places are shared, so their counts include all queues.
  */
 export async function countAll(
   redis: RedisPort,
@@ -50,7 +53,8 @@ export async function countAll(
     'dead-letter': [['XLEN', keys.quarantine]],
   };
   const [counts] = (await sum(redis, [wanted])) as [Record<Place, number>];
-  // Parked and limited messages are stored in `unacked` too, so subtract them from its size.
+  // Messages that wait for an ETA or a limit are stored in `unacked` too, so subtract them to get the number that
+  // workers own.
   return { ...counts, held: Math.max(counts.held - counts.parked - counts.limited, 0) };
 }
 

@@ -1,4 +1,4 @@
-/** Reads the member records of the celeriac instances that may own messages. */
+/** Reads the registrations of the celeriac processes that may own messages. */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 
@@ -6,14 +6,17 @@ export interface Member {
   readonly instance: string;
   /** The worker's node name. */
   readonly node: string;
-  /** False if the lease has expired but the instance's messages have not been recovered yet. */
+  /**
+   * False if the process has stopped renewing its lease, but no worker has requeued its messages and deregistered it
+   * yet.
+   */
   readonly isAlive: boolean;
   readonly queues: readonly string[];
-  /** Full keys of the lists for which the instance may have an inbox. */
+  /** Full keys of the queue lists from which the process may have popped messages into its private lists. */
   readonly lists: readonly string[];
   /**
-   * Ids of the queue pauses that the instance has confirmed. Null if it runs no tasks, or if its celeriac version does
-   * not support pauses.
+   * Ids of the queue pauses that the process has applied. Null if it runs no tasks, or if its celeriac version does not
+   * support pauses.
    */
   readonly pauses: readonly string[] | null;
 }

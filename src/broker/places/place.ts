@@ -41,9 +41,9 @@ export interface ArrivingMessage extends MessageAt<'arriving'> {
 export interface HeldMessage extends MessageAt<'held'> {
   /** The message's field in the `unacked` hash. */
   readonly field: string;
-  /** The celeriac instance that holds the message, or null if a Python worker has it. */
+  /** The id of the celeriac worker process that has taken the message, or null if a Python worker has it. */
   readonly instance: string | null;
-  /** When the message was taken or its lease was last renewed, in Unix seconds. */
+  /** When the worker took the message or last refreshed its timestamp, in Unix seconds. */
   readonly since: number;
 }
 
@@ -72,8 +72,8 @@ export function isDeferred(place: Place): place is DeferredPlace {
 }
 
 /**
- * Returns the key of the sorted set that lists a queue's parked or limited messages. The set owns an entry while its
- * score matches the one in `unacked_index`.
+ * Returns the key of the sorted set that lists a queue's messages that wait for an ETA (`parked`) or a limit
+ * (`limited`). A listed message is still waiting only if its score there matches the one in `unacked_index`.
  */
 export function deferredKey(keys: BrokerKeys, place: DeferredPlace, queue: string): string {
   return place === 'parked' ? keys.parked(queue) : keys.waiting(queue);

@@ -2,8 +2,8 @@
  * Counts, finds, requeues and deletes messages wherever they are in Redis (see place-names.ts). All code that locates
  * messages uses this class.
  *
- * A held or arriving message belongs to its instance, so it can only be counted and found. Recovery requeues it if that
- * instance dies (leases/recovery.ts, abandoned.ts).
+ * A message that a worker has taken (`held` or `arriving`) can only be counted and found. Crash recovery requeues it if
+ * that worker dies (leases/recovery.ts, abandoned.ts).
  */
 import { randomUUID } from 'node:crypto';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -35,11 +35,11 @@ import { Search, type SearchOptions, type SearchProgress } from './search.ts';
 
 export interface FindResult {
   readonly found: readonly Found[];
-  /** The places where the search stopped at its scan limit. They may contain more matches. */
+  /** The parts of Redis in which the search stopped at its scan limit. They may contain more matches. */
   readonly gaveUp: readonly SearchProgress[];
 }
 
-/** A batch of parked or limited messages from one queue, small enough for one script call. */
+/** A batch of one queue's messages that wait for an ETA or a limit, small enough for one script call. */
 interface Batch<T> extends Origin {
   readonly messages: T[];
 }
@@ -62,7 +62,7 @@ export class Places {
     this.#settings = settings;
   }
 
-  /** Returns the number of queued, parked and limited messages for each queue. */
+  /** Returns for each queue how many messages are in its lists, wait for an ETA, and wait for a limit. */
   count(queues: readonly string[]): Promise<Map<string, QueueCounts>> {
     return countQueues(this.#redis, this.#settings, queues);
   }
@@ -76,7 +76,7 @@ export class Places {
   }
 
   /**
-   * Returns the number of arriving and held messages per queue, omitting queues with none. This has to read the
+   * Returns the number of messages per queue that workers have taken, omitting queues with none. This has to read the
    * messages.
    */
   async countTaken(queues: readonly string[]): Promise<Map<string, number>> {
@@ -98,7 +98,7 @@ export class Places {
     return counts;
   }
 
-  /** Returns the instances that may own messages, including dead ones that have not been recovered yet. */
+  /** Returns the registered celeriac processes, including dead ones whose messages have not been requeued yet. */
   members(): Promise<Member[]> {
     return readMembers(this.#redis, this.#settings.keys);
   }
@@ -122,8 +122,8 @@ export class Places {
   }
 
   /**
-   * Yields the `unacked` fields of a queue's parked messages in ETA order, or of its limited messages in wait list
-   * order, in pages.
+   * Yields, in pages, the `unacked` fields of a queue's messages that wait for an ETA (`parked`) or a limit
+   * (`limited`), in the order in which they wait.
    */
   async *fieldsInOrder(place: DeferredPlace, queue: string): AsyncGenerator<readonly string[]> {
     const { keys } = this.#settings;
@@ -139,8 +139,8 @@ export class Places {
   }
 
   /**
-   * Returns the queue's limited message with the lowest score, or null. This is the longest-waiting message, unless the
-   * scores have been refreshed.
+   * Returns the queue's message that has waited longest for a limit, or null if none waits. It goes by the lowest
+   * score, so it may return another one after the scores have been refreshed.
    */
   async firstLimited(queue: string): Promise<string | null> {
     const { keys } = this.#settings;
@@ -150,8 +150,8 @@ export class Places {
   }
 
   /**
-   * Transfers parked or limited messages to an instance, even if they are not due. Returns the messages that no other
-   * worker took first.
+   * Makes the worker process `instance` the owner of messages that wait for an ETA or a limit, even if they are not
+   * due. Returns those that no other worker took first.
    */
   hold<T extends DeferredMessage>(instance: string, messages: readonly T[]): Promise<T[]> {
     const { keys } = this.#settings;
@@ -161,8 +161,8 @@ export class Places {
   }
 
   /**
-   * Requeues all parked or limited messages of a queue at the front of its lists. Does nothing if a live celeriac
-   * worker other than `instance` consumes the queue. Returns the number requeued.
+   * Moves all of a queue's messages that wait for an ETA (`parked`) or a limit (`limited`) to the front of its lists.
+   * Does nothing if a live celeriac worker other than `instance` consumes the queue. Returns the number requeued.
    */
   async requeue(place: DeferredPlace, queue: string, instance = ''): Promise<number> {
     if ((await COUNT_OTHER_CONSUMERS.run(this.#redis, this.#settings.keys, queue, instance)) > 0) return 0;
@@ -170,8 +170,8 @@ export class Places {
   }
 
   /**
-   * Deletes the queued and limited messages of these queues, and returns their number. Held and parked messages are
-   * kept, as in Celery. Counterpart: kombu/transport/redis.py _purge, 5.6.
+   * Deletes the messages in these queues' lists and those that wait for a limit, and returns their number. As in
+   * Celery, ETA messages and messages that workers have taken are kept. kombu 5.6: _purge in transport/redis.py.
    */
   async purge(queues: Iterable<string>, watch: PurgeWatch = NO_WATCH): Promise<number> {
     let purged = 0;

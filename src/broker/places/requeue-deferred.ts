@@ -1,6 +1,6 @@
 /**
- * Moves the parked or limited messages of a queue back to its lists. Only celeriac workers fetch such messages, so this
- * lets Python workers run them when the queue has no celeriac worker left.
+ * Moves a queue's messages that wait for an ETA (parked) or a limit (limited) back to its lists. Only celeriac workers
+ * fetch such messages, so this lets Python workers run them when the queue has no celeriac worker left.
  */
 import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -15,8 +15,8 @@ import type { Origin } from './scripts.ts';
 const CHUNK = 500;
 
 /**
- * Requeues the messages. Parked messages keep their ETA order, and each wait list keeps its order. @returns the number
- * requeued
+ * Requeues the messages that wait for an ETA or a limit, in the order in which they were waiting.
+ * @returns the number requeued
  */
 export async function requeueDeferred(
   redis: RedisPort,
@@ -39,7 +39,7 @@ export async function requeueDeferred(
       }));
       returned += (await REQUEUE.run(redis, repeatable(keys), keys, { owner, to: 'front', messages })).count;
       // Remove only the fields that could not be requeued. A new worker may already have taken a requeued message and
-      // parked it again.
+      // added its field to this set again.
       const leftover = [...missing, ...unrestorable.map(({ field }) => field)];
       if (leftover.length > 0) await redis.command('ZREM', owner, ...leftover);
     }

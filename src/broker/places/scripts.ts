@@ -93,7 +93,7 @@ export const LOCATE = defineScript({
   ),
 });
 
-/** Identifies the parked or the limited messages of one queue. */
+/** Selects the messages of one queue that wait for an ETA (`parked`), or those that wait for a limit (`limited`). */
 export interface Origin {
   readonly place: DeferredPlace;
   readonly queue: string;
@@ -104,8 +104,8 @@ function originKeys(keys: BrokerKeys, { place, queue }: Origin): string[] {
 }
 
 /**
- * Deletes parked or limited messages. @returns the indexes of the fields that were still parked or limited, as
- * HOLD_DEFERRED does
+ * Deletes messages that wait for an ETA or a limit.
+ * @returns the indexes of those that were still waiting
  */
 export const REMOVE_DEFERRED = defineScript({
   file: 'broker/places/lua/remove-deferred.lua',

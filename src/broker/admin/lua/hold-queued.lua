@@ -1,4 +1,5 @@
--- Atomically moves selected messages from the middle of a list into `unacked`, where the calling instance holds them.
+-- Atomically moves selected messages from the middle of a list into `unacked`, and makes the calling process their
+-- owner.
 --
 -- Each message is overwritten with a marker, and a single LREM removes all markers, because every LREM scans the list
 -- up to its match. On Redis 7.0.15, behind 200,000 messages of 500 bytes, an LREM takes 20 to 36 ms and writing a

@@ -1,8 +1,8 @@
 -- Finds the pending call for a debounce name.
 --
 -- KEYS   as in last-call.lua
--- Returns { task id, 1 } if the call is parked, { task id, 0 } if it is not due yet but no longer parked, otherwise
--- nil.
+-- Returns { task id, 1 } if the call waits in the queue's `parked` set of delayed messages, { task id, 0 } if it has
+-- left that set but is not due yet, otherwise nil.
 --- @include "redis/lua/clock.lua"
 --- @include "broker/debounce/lua/last-call.lua"
 

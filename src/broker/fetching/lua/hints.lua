@@ -9,8 +9,8 @@ end
 
 -- Returns the delivery tag for use as a field of `unacked`, or '' if it is ambiguous, long or not printable ASCII.
 --
--- A Python worker overwrites and deletes entries by tag, so the field must not be the tag of another message. With a
--- second key of that name, such as a header, it could be.
+-- The tag is ambiguous if "delivery_tag" occurs twice, for example in a header. The wrong one could be the tag of
+-- another message, and a Python worker that handles that message would overwrite or delete this field.
 local function tag_hint(message)
   local _, at = string.find(message, '"delivery_tag"', 1, true)
   if not at or string.find(message, '"delivery_tag"', at, true) then return '' end

@@ -1,8 +1,8 @@
 --- @include "redis/lua/clock.lua"
 
--- Returns true if an `eta` header is in the future. The result only affects the batch size, and the worker decides
--- later what to park. It is therefore enough to parse the ISO 8601 format that Python writes, and to compare with the
--- Redis clock.
+-- Returns true if an `eta` header is in the future. The result only affects the batch size: the worker checks the ETA
+-- again before it delays a message. It is therefore enough to parse the ISO 8601 format that Python writes, and to
+-- compare with the Redis clock.
 local function is_later(eta)
   if not eta then return false end
   local year, month, day, hour, minute, second, zone = string.match(eta, '^(%d%d%d%d)-(%d%d)-(%d%d)T(%d%d):(%d%d):(%d%d)(.*)$')

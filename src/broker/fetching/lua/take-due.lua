@@ -1,5 +1,6 @@
--- Takes the parked messages that are due by the Redis clock, and makes the calling instance their owner. If a Python
--- worker has already restored a message, it is only removed from the parked set.
+-- Takes the ETA messages that are due by the Redis clock, and makes the calling worker their owner. Each queue lists
+-- its ETA messages in a `parked` set. If a Python worker has already restored a message, it is only removed from that
+-- set.
 --
 -- KEYS  1 unacked, 2 unacked_index, 3 held, 4 member, 5... parked sets
 -- ARGV  1 maximum number of messages, 2 byte count at which taking stops

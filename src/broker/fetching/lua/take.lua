@@ -16,9 +16,9 @@
 --- @include "broker/fetching/lua/is-later.lua"
 --- @include "broker/fetching/lua/skip-tasks.lua"
 
--- Messages that will be parked or will wait for a limit need no slot, so up to this many extra ones are taken per call.
--- Otherwise a worker with one slot would park one message per call, and a task behind a million ETA messages would wait
--- for hours.
+-- Messages that will wait in Redis for an ETA or a limit do not occupy the worker, so up to this many extra ones are
+-- taken per call. Otherwise a worker with concurrency 1 would set aside one message per call, and a task behind a
+-- million ETA messages would wait for hours.
 local MAX_PARKED, MAX_LIMITED = 100, 400
 
 local function decode_or_empty(json)
@@ -41,7 +41,7 @@ local function needs_no_slot(message)
     or (without_slot < MAX_LIMITED and next(limited) and limited[string_after(message, '"task":') or ''])
 end
 
--- Pops up to `count` messages from the list at position `list`, and holds them. Returns how many.
+-- Pops up to `count` messages from the list at position `list`, and stores them in `unacked`. Returns how many.
 local function take_from(list, count)
   local key, queue_json = KEYS[4 + list], ARGV[4 + list]
   local names = skipped[queue_json] or skipped['*']
@@ -102,8 +102,8 @@ for offset = 0, list_count - width, width do
     for column = 1, width do
       local missing = quotas[column] and quotas[column] - take_from(offset + column, quotas[column]) or 0
       if missing > 0 then
-        -- The remaining messages in this list are skipped, so treat it as empty and take the shortfall from the other
-        -- lists.
+        -- The list returned too few messages, because the rest belong to tasks that this worker skips. Treat it as
+        -- empty, and take the shortfall from the other lists.
         wanted, queued, lengths[column] = wanted + missing, queued - lengths[column], 0
       end
     end

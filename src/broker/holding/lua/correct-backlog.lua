@@ -1,4 +1,5 @@
--- Resizes an existing backlog list to the size of its waiting set (see broker/lua/backlog.lua).
+-- Resizes a queue's `backlog` list, if it exists, to the number of messages that wait for a limit. Monitoring tools
+-- measure that list (see broker/lua/backlog.lua).
 --
 -- KEYS  1 backlog, 2 waiting
 -- Returns true if the list is still too short, so that another call is needed.

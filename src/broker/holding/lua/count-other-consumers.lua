@@ -1,4 +1,4 @@
--- Returns the number of live celeriac instances, other than the caller, that consume a queue.
+-- Returns the number of live celeriac worker processes, other than the caller, that consume a queue.
 --
 -- KEYS  1 consumers    ARGV  1 the caller's instance id, or ''
 

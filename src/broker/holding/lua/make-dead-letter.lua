@@ -20,7 +20,8 @@ return once(function()
     redis.call('ZREM', held_key, field)
     return { 0 }
   end
-  -- If the entry lacks the expected suffix, store it whole and without a queue (places/dead-letter-entry.ts).
+  -- Strip the route suffix to get the bare message. If the `unacked` value lacks that suffix, store it whole and
+  -- without a queue (places/dead-letter-entry.ts).
   local message = entry
   if queue ~= '' and string.sub(entry, -#tail) == tail then message = string.sub(entry, 2, -#tail - 1) else queue = '' end
   add_dead_letter(stream_key, max_length, 'queue', queue, 'reason', reason, 'message', message, 'instance', instance)

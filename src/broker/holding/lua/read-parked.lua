@@ -1,7 +1,7 @@
--- Lists the parked messages and the live consumers of a queue.
+-- Lists a queue's parked messages (those that wait in Redis for their ETA), and the workers that consume the queue.
 --
 -- KEYS  1 parked, 2 consumers    ARGV  1 maximum number of fields
--- Returns { live instances that consume the queue, number of parked messages, their fields in ETA order }.
+-- Returns { ids of the live worker processes, number of parked messages, their `unacked` fields in ETA order }.
 
 --- @include "redis/lua/clock.lua"
 

@@ -1,4 +1,5 @@
--- Reads the same index range from several wait lists. Omits messages that are no longer in the `waiting` set.
+-- Reads the same index range from several wait lists, each of which orders the messages that wait for one concurrency
+-- or rate limit. Omits messages that are no longer in the `waiting` set.
 --
 -- KEYS  1 waiting, 2... wait lists    ARGV  1 first index, 2 last index
 -- Returns { whether any wait list may have more items, { field, ... } }.

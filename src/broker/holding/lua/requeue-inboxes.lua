@@ -1,5 +1,5 @@
--- Moves messages from inboxes back to the front of their source lists, in order. They are not marked as redelivered,
--- because no task has seen them.
+-- Moves messages from inboxes (a worker's private BLMOVE destinations) back to the front of their source lists, in
+-- order. They are not marked as redelivered, because no task has seen them.
 --
 -- KEYS  pairs: inbox, list
 -- Returns the number of messages moved.

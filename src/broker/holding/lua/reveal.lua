@@ -1,5 +1,5 @@
--- Gives validated holds the current time as their score, so that Python workers can restore them (see lua/scores.lua).
--- Skips entries that the caller no longer owns.
+-- Replaces the far-future score of newly validated messages with the current time, so that Python workers can restore
+-- them (see lua/scores.lua). Skips messages that the caller no longer owns.
 --
 -- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held
 -- ARGV  1 and 2 for `once`, 3 number of fields, 4... the fields, then for each entry that must be replaced: the 1-based

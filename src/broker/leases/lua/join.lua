@@ -1,7 +1,8 @@
--- Registers an instance as a member by writing its lease and its record. Also used to update the record.
+-- Registers a worker process by writing its lease (liveness deadline) and the `member` hash that describes it. Also
+-- used to update that hash.
 --
 -- KEYS  1 members, 2 member, 3 answers, 4 expiry, 5... consumers sets
--- ARGV  1 instance, 2 lease in seconds, 3... fields and values of its record
+-- ARGV  1 the process's instance id, 2 lease in seconds, 3... fields and values of the `member` hash
 
 --- @include "broker/leases/lua/lease.lua"
 

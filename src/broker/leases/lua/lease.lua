@@ -2,7 +2,8 @@
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/expire-later.lua"
 
--- Writes an instance's lease into `members` and into the consumers set of each of its queues.
+-- Writes a worker process's lease, the time until which it counts as alive, into `members` and into the consumers set
+-- of each of its queues.
 --
 -- KEYS  1 members, 2 member, 3 answers, 4 expiry, and from index `first_consumers` on the consumers sets
 -- ARGV  1 instance, 2 lease in seconds
@@ -16,8 +17,8 @@ local function write_lease(first_consumers)
   allow_when_full(members_key)
   redis.call('ZADD', members_key, lease_end, instance)
   redis.call('PERSIST', member_key)
-  -- Keep the cached replies for a day past the lease. A disconnected worker may resend calls after it has been
-  -- recovered (lua/once.lua).
+  -- Keep the worker's cached script replies for a day past its lease. A disconnected worker may resend calls even after
+  -- it has been declared dead (lua/once.lua).
   expire_later(expiry_key, answers_key, end_seconds + 86400)
   for i = first_consumers, #KEYS do
     redis.call('ZADD', KEYS[i], lease_end, instance)

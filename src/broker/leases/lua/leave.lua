@@ -45,8 +45,8 @@ end
 local node = redis.call('HGET', member_key, 'node')
 redis.call('ZREM', members_key, instance)
 redis.call('DEL', member_key)
--- Delete the cached replies only on a clean exit. A worker that seems dead may just be disconnected, and may resend
--- calls later.
+-- Delete the worker's cached script replies (lua/once.lua) only on a clean exit. A worker that seems dead may just be
+-- disconnected, and may resend calls later.
 if not must_be_dead then
   redis.call('DEL', answers_key)
   redis.call('ZREM', expiry_key, answers_key)

@@ -1,4 +1,4 @@
--- Returns the instances whose lease has expired.
+-- Returns the ids of the worker processes whose lease (liveness deadline) has expired.
 --
 -- KEYS  1 members
 

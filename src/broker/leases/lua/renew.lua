@@ -1,10 +1,10 @@
--- Renews a lease, and refreshes the scores of the instance's messages in `unacked_index`, preserving their order. The
--- scores must never get older than the visibility timeout, because kombu restores an entry that its sweep has read even
--- if the score changes afterward. Hidden holds stay hidden.
+-- Extends a worker process's lease (liveness deadline), and refreshes the scores of its messages in `unacked_index`,
+-- preserving their order. The scores must never get older than the visibility timeout: once kombu has listed a message
+-- as timed out, it restores it even if the score changes. Messages that await validation keep their far-future score.
 --
 -- KEYS  1 members, 2 member, 3 answers, 4 expiry, 5 unacked_index, 6 held, 7... consumers sets
 -- ARGV  1 instance, 2 lease in seconds
--- Returns the fields that the instance no longer owns, or nil if it is no longer a member.
+-- Returns the `unacked` fields that the worker no longer owns, or nil if it is no longer registered.
 
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/scores.lua"

@@ -1,5 +1,5 @@
--- Sets a field in a member's record or in its `answers` hash, but only if the hash still exists. A recreated hash would
--- never be deleted.
+-- Sets a field in a worker's `member` or `answers` hash, but only if the hash still exists. If the worker has been
+-- deregistered, nothing would ever delete a recreated hash.
 --
 -- KEYS  1 the hash, 2 members    ARGV  1 field, 2 value
 

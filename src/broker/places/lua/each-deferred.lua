@@ -2,8 +2,8 @@
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/backlog.lua"
 
--- Removes messages from a parked or waiting set. Calls `move(field)` for each field that the set still owns, and
--- returns the 1-based positions of those fields.
+-- Removes messages from the set that lists them as waiting for an ETA (`parked`) or for a limit (`waiting`). Calls
+-- `move(field)` for each one that no worker has taken in the meantime, and returns their 1-based positions.
 --
 -- KEYS  from `first_key` on: unacked_index, parked:<queue> or waiting:<queue>, waiting:<queue>, backlog:<queue>
 -- ARGV  from `first_field` on: the fields

@@ -1,8 +1,8 @@
--- Transfers ownership of parked or limited messages to an instance, even if they are not due.
+-- Makes a worker process the owner of messages that wait for an ETA or a limit, even if they are not due.
 --
 -- KEYS  1 answers, 2 to 5 as in each-deferred.lua, 6 held:<instance>, 7 member:<instance>
 -- ARGV  1 and 2 for `once`, 3... fields
--- Returns the 1-based positions of the messages that the instance now holds.
+-- Returns the 1-based positions of the messages that the worker now owns.
 
 --- @include "broker/places/lua/each-deferred.lua"
 --- @include "broker/lua/membership.lua"

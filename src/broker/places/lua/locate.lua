@@ -1,9 +1,10 @@
--- Determines whether entries of `unacked` are parked, limited or held, by finding the set that owns each
--- (lua/fence.lua).
+-- Determines whether messages in `unacked` wait for an ETA ('parked'), wait for a limit ('limited') or belong to a
+-- worker ('held'), by finding the set that owns each (lua/fence.lua).
 --
--- KEYS  1 unacked_index, 2 members, 3... for each entry parked:<queue> and waiting:<queue>
+-- KEYS  1 unacked_index, 2 members, 3... for each message parked:<queue> and waiting:<queue>
 -- ARGV  1 prefix of the held:<instance> keys, 2... fields
--- Returns for each entry { place, score, instance or nil }, or nil if the entry no longer exists.
+-- Returns for each message { one of those three words, score, worker's instance id or nil }, or nil if it no longer
+-- exists.
 
 --- @include "broker/lua/scores.lua"
 

@@ -1,4 +1,4 @@
--- Deletes parked or limited messages.
+-- Deletes messages that wait in `unacked` for an ETA or a limit.
 --
 -- KEYS  1 to 4 as in each-deferred.lua, 5 unacked    ARGV  fields
 -- Returns the 1-based positions of the deleted messages.

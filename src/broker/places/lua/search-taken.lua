@@ -1,5 +1,6 @@
--- Searches the entries of `unacked` whose score is hidden or not in the future. This covers all held messages, but
--- parked and limited messages only if they are overdue. One minute of slack allows for clock skew on Python workers.
+-- Searches the messages in `unacked` that workers have taken: those whose score is not in the future, and those with
+-- the far-future score of an unvalidated message. Messages that wait for an ETA or a limit are included only if they
+-- are overdue. One minute of slack allows for clock skew on Python workers.
 --
 -- KEYS  1 unacked, 2 unacked_index    ARGV and reply as in search-page.lua
 -- A hit is { field, entry }.
@@ -12,7 +13,7 @@ local unacked_key, index_key = KEYS[1], KEYS[2]
 local visible = redis.call('ZCOUNT', index_key, '-inf', now_seconds + 60)
 local taken, at, hits = visible + redis.call('ZCOUNT', index_key, MIN_HIDDEN_SCORE, '+inf'), tonumber(page.cursor) or 0, {}
 while at < taken and not is_page_full() do
-  -- Hidden holds have the highest scores, so their ranks are counted from the end.
+  -- Unvalidated messages have the highest scores, so their ranks are counted from the end.
   local rank = at < visible and at or at - taken
   local field = redis.call('ZRANGE', index_key, rank, rank)[1]
   at = at + 1
