@@ -1,6 +1,7 @@
 /**
- * An instrument that is created at its first use. `Sentry.init` may run before the app's module is known, as with
- * `node --import`, and Sentry's SDK is resolved from that module.
+ * Forwards celeriac's tracing hooks to a Sentry implementation that is created at first use. It cannot be created
+ * earlier: Sentry's SDK is resolved from the app's module, and `Sentry.init` may run before that module is known, as
+ * with `node --import`.
  */
 import type { TaskContext } from '../tasks/context/context.ts';
 import type { DueEntry, Headers, Instrument, RunEnd, Settled } from '../tasks/tracing/instrument.ts';
@@ -33,12 +34,12 @@ export class DeferredInstrument implements Instrument {
     return (await this.#get())?.due(entry, send) ?? send({});
   }
 
-  /** Called only inside `run`, so the instrument has been created. */
+  /** Needs no await: it is called only during `run`, which has already created `#instrument`. */
   inject(headers: Headers): void {
     this.#instrument?.inject(headers);
   }
 
-  /** Called only inside `resume`, so the instrument has been created. */
+  /** Needs no await: it is called only during `resume`, which has already created `#instrument`. */
   settled(task: TaskContext, settled: Settled): void {
     this.#instrument?.settled(task, settled);
   }

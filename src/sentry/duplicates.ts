@@ -9,8 +9,9 @@ const MARK = 'celeriac-run:';
 let markCount = 0;
 
 /**
- * Gives the events of a scope a fingerprint of their own while the `Dedupe` integration compares them. A scope's event
- * processors run after those of integrations, so the mark is removed before `beforeSend` and does not affect grouping.
+ * Adds a unique mark to the fingerprint of a scope's events, so that Sentry's `Dedupe` integration does not drop them.
+ * The scope's event processor removes the mark again. It runs after those of integrations and before `beforeSend`, so
+ * the mark does not affect grouping.
  */
 export function markAsDistinct(scope: Scope): void {
   markCount += 1;
@@ -26,8 +27,8 @@ function withoutMarks({ fingerprint = [], ...event }: Event): Event {
 const reported = new WeakSet<Error>();
 
 /**
- * Returns the error, or a copy if it was passed here before. Runs throw the same object if, for example, they await
- * one cached promise.
+ * Returns the error, or a copy if it was passed here before, because Sentry ignores an error object that it has already
+ * captured. Several task runs throw the same object if, for example, they await one cached promise.
  */
 export function unreported(error: unknown): unknown {
   if (!(error instanceof Error)) return error;

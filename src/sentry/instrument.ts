@@ -51,7 +51,8 @@ export class SentryInstrument implements Instrument {
         const hasFailed = outcome.kind === 'failure' || outcome.kind === 'timeout';
         span.setStatus({ code: hasFailed ? STATUS.error : STATUS.ok });
         if (hasFailed && !(outcome.kind === 'failure' && outcome.isExpected)) this.#capture(task, error);
-        // `settled` is never called for an eager run, so close the monitor's check-in here.
+        // The `settled` hook normally reports the outcome to Sentry's cron monitor. It is never called for an eager
+        // task, so report the outcome here.
         if (isEager && (hasFailed || outcome.kind === 'success')) this.#monitors.finish(headers, !hasFailed);
         return end;
       });
@@ -139,9 +140,11 @@ export class SentryInstrument implements Instrument {
 
   #capture(task: TaskContext, error: unknown): void {
     const { excType } = describeError(error);
-    // The handler may have replaced the scope's fingerprint, and the first mark with it.
+    // Mark the event as distinct again, so that Sentry does not drop it as a duplicate. The task's code may have
+    // replaced the scope's fingerprint, which contained the first mark.
     markAsDistinct(this.#sdk.getIsolationScope());
-    // The error of an eager run also reaches its caller, which must not report it a second time.
+    // Sentry ignores an error object that it has already captured. `unreported` avoids that with a copy, but an eager
+    // task's error must stay the same object: it also reaches the caller, which must not report it again.
     this.#sdk.captureException(task.request.isEager ? error : unreported(error), {
       mechanism: { type: 'celery', handled: false },
       captureContext: GROUPED_BY_TASK.has(excType) ? { fingerprint: ['celery', excType, task.name] } : {},

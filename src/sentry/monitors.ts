@@ -9,8 +9,9 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 
 export interface MonitorOptions {
   /**
-   * If true, beat creates a monitor for each entry that has a crontab or an interval of whole minutes. @defaultValue
-   * false
+   * If true, beat creates a Sentry cron monitor for each periodic task that has a crontab or an interval of whole
+   * minutes.
+   * @defaultValue false
    */
   readonly monitorBeatTasks?: boolean;
   /** Beat entries to exclude from monitoring, as exact names or regular expressions. @defaultValue none */
@@ -36,8 +37,8 @@ export class Monitors {
   readonly #sdk: SentrySdk;
   readonly #options: MonitorOptions;
   /**
-   * Open check-in ids by entry name, for messages that are not sent yet. Beat retries every second and reuses the
-   * check-in.
+   * Ids of the Sentry check-ins whose task has not been sent yet, by schedule entry name. If sending fails, beat
+   * retries every second, and reuses the check-in instead of opening another.
    */
   readonly #unsent = new Map<string, string>();
 

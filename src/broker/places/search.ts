@@ -2,8 +2,8 @@
  * Searches Redis for messages. There is no index from task id to message, because Python senders would not maintain
  * one. Instead, Lua scripts scan the messages page by page and return those that contain a search string.
  *
- * Places are searched in the order in which a message moves through them (see place.ts), so a message that advances
- * during the search is still found. A message that is requeued during the search can be missed.
+ * The keys are searched in the order in which a message moves through them (see place-names.ts), so a message that
+ * advances during the search is still found. A message that is requeued during the search can be missed.
  */
 import { parseEntry, type UnackedEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -26,7 +26,10 @@ export interface SearchOptions {
   readonly queues: readonly string[];
   /** If true, also returns messages of other queues, except those still in their queue's list. @defaultValue false */
   readonly otherQueues?: boolean;
-  /** The places to search. @defaultValue all */
+  /**
+   * Where in Redis to search (see place-names.ts).
+   * @defaultValue everywhere
+   */
   readonly places?: readonly Place[];
   /** Returns only messages that contain one of these strings. @defaultValue all messages */
   readonly containing?: readonly string[];
@@ -40,11 +43,16 @@ export interface SearchOptions {
 }
 
 export interface SearchProgress {
-  /** The place being searched. `held` means all of `unacked`, including parked and limited messages. */
+  /**
+   * The part of Redis being searched. `held` means all of `unacked`, including messages that wait for an ETA or a
+   * limit.
+   */
   readonly place: Place;
-  /** The queue being searched, or null for places that all queues share. */
+  /**
+   * The queue whose lists are being searched, or null for `unacked` and the dead letter stream, which all queues share.
+   */
   readonly queue: string | null;
-  /** Number of messages scanned in this place so far. */
+  /** Number of messages scanned in this part of Redis so far. */
   readonly looked: number;
 }
 
@@ -55,7 +63,7 @@ const PAGE_SIZE = 1000;
 const MAX_TERMS = 16;
 
 export class Search {
-  /** The places where the search stopped early because it reached the scan limit. */
+  /** The parts of Redis in which the search stopped early, because it had scanned `maxCount` messages. */
   readonly gaveUp: SearchProgress[] = [];
   readonly #redis: RedisPort;
   readonly #settings: PlaceSettings;
@@ -111,8 +119,9 @@ export class Search {
   }
 
   /**
-   * Yields the messages in inboxes, and in the aside lists of workers of earlier releases. These contain only a few
-   * messages, briefly, so they are read without paging.
+   * Yields the messages that workers have popped into their private lists (`inbox`, or `aside` in earlier releases),
+   * but not moved into `unacked` yet. These lists contain only a few messages, briefly, so they are read without
+   * paging.
    */
   async *#inInboxes(): AsyncGenerator<Found> {
     const { keys, prioritySteps } = this.#settings;
@@ -131,8 +140,8 @@ export class Search {
   }
 
   /**
-   * Returns true if `unacked` must be scanned. A search for parked or limited messages can skip it if the queues have
-   * none.
+   * Returns true if `unacked` must be scanned. A search only for messages that wait for an ETA or a limit can skip it
+   * if the queues have none.
    */
   async #needsUnacked(): Promise<boolean> {
     const { queues, otherQueues = false } = this.#options;
@@ -228,7 +237,10 @@ export class Search {
   }
 }
 
-/** Parses an item of an aside list, which has the format `<byte length of the list key>:<list key><message>`. */
+/**
+ * Parses an item of an `aside` list, where earlier celeriac releases kept unvalidated messages. Its format is `<byte
+ * length of the list key>:<list key><message>`.
+ */
 function splitAsideEntry(entry: string): { list: string; raw: string } {
   const colon = entry.indexOf(':');
   const [size, rest] = [Number(entry.slice(0, colon)), Buffer.from(entry.slice(colon + 1))];

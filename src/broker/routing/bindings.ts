@@ -62,7 +62,7 @@ export function bindingsOf(keys: BrokerKeys, queue: QueueDeclaration): StoredBin
 
 /**
  * Returns the queues that a message with `routingKey` is routed to by an exchange of `type`. If the type is unknown, a
- * binding that has a pattern is treated as a topic binding. kombu treats all such bindings as direct.
+ * binding that has a pattern is treated as a topic binding, whereas kombu treats an unknown exchange as direct.
  */
 export function matchBindings(
   bindings: readonly Binding[],
@@ -185,8 +185,8 @@ export class Bindings {
   }
 
   /**
-   * Returns the exchange's bindings that are missing from Redis. It checks the bindings that this process wrote and, if
-   * no binding matched the message, those of all known queues.
+   * Returns the exchange's bindings that should exist but are not among `members`, the bindings read from Redis. It
+   * checks those that this process wrote and, if no binding matched the message, those of all known queues.
    */
   #missing(exchange: string, members: ReadonlySet<string>, isMatched: boolean): StoredBinding[] {
     const known = isMatched

@@ -10,13 +10,17 @@ import type { Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
 import type { RedisOptions } from '../../redis/base/options.ts';
 
-/** How long a client waits for a busy Redis server. This equals the wait for a server that does not respond. */
+/**
+ * How long publishing waits for a Redis server that reports that it is busy. The same limit applies to a server that
+ * does not respond.
+ */
 const BUSY_LIMIT_MS = 60_000;
 
 const DEFAULT_POLICY = { max_retries: Infinity, interval_start: 1, interval_step: 1, interval_max: 1 } as const;
 
 /**
- * Returns the connection options for publishing. @throws ConfigError if a policy value is not a non-negative number.
+ * Returns the connection options for publishing.
+ * @throws ConfigError if a policy value is not a non-negative number.
  */
 export function publishRetry({ taskPublishRetry, taskPublishRetryPolicy: policy }: Config): RedisOptions {
   const read = (name: keyof typeof DEFAULT_POLICY): number => {

@@ -54,8 +54,8 @@ export function readQueue(entry: unknown, name: string | undefined, defaults: Qu
   const own = text(given, 'name', where) ?? name;
   if (own === undefined || own === '') throw new ConfigError(`${where}: a queue in a list needs a name`);
   const context = `task_queues: queue ${JSON.stringify(own)}`;
-  // A dict entry with its own `name`, such as a Broadcast, is a complete queue like a kombu Queue, so the dict defaults
-  // do not apply.
+  // True for a dict entry that takes its name from its key. An entry with its own `name`, such as a Broadcast, is read
+  // like a kombu Queue instead: its routing key does not default to the queue's name.
   const isKeyed = name !== undefined && given['name'] === undefined;
   const exchange = readExchange(given['exchange'], given['exchangeType'], context);
   const routingKey = isKeyed

@@ -1,7 +1,7 @@
 /**
- * Handles SIGTERM while a service is still loading its modules. The service holds no messages yet, so it exits
- * immediately with code 0, as after a normal shutdown. Without a handler, Node.js would exit with code 143, or ignore
- * the signal if it runs as PID 1 in a container.
+ * Handles SIGTERM while a long-running command, such as `worker`, is still loading its modules. It has taken no
+ * messages yet, so it exits immediately with code 0, as after a normal shutdown. Without a handler, Node.js would exit
+ * with code 143, or ignore the signal if it runs as PID 1 in a container.
  */
 import { EX_OK } from '../base/exit-codes.ts';
 import { stopWithNpm } from './parent-watch.ts';

@@ -1,6 +1,6 @@
 /**
- * Detects changes to the files that one start of the app has loaded. It polls them, because they are few, and polling
- * also works on mounted folders that report no events.
+ * Detects changes to the files that the app has loaded since it was last started, for `--reload`. It polls them,
+ * because they are few, and polling also works on mounted folders that report no events.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -17,8 +17,8 @@ export class FollowedFiles {
   #unwatch: (() => void) | undefined;
 
   /**
-   * @param journal - the file in which the app records what it loads. It is emptied.
-   * @param files - more files to follow, which need not exist.
+   * @param journal - the file to which the app's processes append the paths that they load. The constructor empties it.
+   * @param files - more files to watch, which need not exist.
    */
   constructor(journal: string, files: readonly string[]) {
     this.#journal = journal;
@@ -45,7 +45,10 @@ export class FollowedFiles {
     return this.#changedInProject;
   }
 
-  /** Follows every source file of the project. After a failure, the fix may be in a file that was never loaded. */
+  /**
+   * Starts watching every source file of the project. Used after the app has failed, because the fix may be in a file
+   * that was never loaded.
+   */
   followProject(): void {
     const { appFile } = this;
     this.#unwatch ??= watchTree(appFile === undefined ? process.cwd() : projectOf(appFile), isProjectEntry, (path) => {

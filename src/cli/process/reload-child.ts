@@ -1,4 +1,7 @@
-/** The side of a service that runs under `worker --reload` or `dev`. Elsewhere these functions do nothing. */
+/**
+ * Code for the child process (a worker or beat) that `worker --reload` or `dev` starts and restarts. In any other
+ * process these functions do nothing.
+ */
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -9,7 +12,7 @@ import { COMPOSE_FILES } from '../base/new-project.ts';
 import { warn } from '../base/printing.ts';
 import { respawnReason } from './respawn.ts';
 
-/** The IPC message with which a service reports that it has started. */
+/** The IPC message with which the child tells the `--reload` parent process that it has started. */
 export const READY = 'celeriac:ready';
 
 const REDIS_PORT = 6379;
@@ -26,13 +29,13 @@ export function stopWithParent(): void {
 }
 
 export function reportReady(): void {
-  // The callback receives the error if the parent has just died.
+  // Sending fails if the parent has just died. The empty callback discards that error.
   if (isReloaded) process.send?.(READY, undefined, undefined, () => undefined);
 }
 
 /**
- * If the broker is on this machine and is not running, prints how to start it, and waits for it. All other connection
- * errors are left to the service.
+ * If the broker is on this machine and is not running, prints how to start it, and waits for it. Other connection
+ * errors are ignored here, because the worker or beat reports them when it connects.
  */
 export async function waitForLocalRedis(config: Config): Promise<void> {
   if (!isReloaded) return;

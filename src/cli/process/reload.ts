@@ -76,9 +76,10 @@ class Reloader {
     for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT'] as const) onSignal(signal, () => this.#exit(signal));
     onSignal('SIGHUP', () => (this.#hasHangup = true));
     removeEarlyStop();
-    // This process does not load the app, but `node --import` may have loaded libraries. The services log the deferral.
+    // This process does not load the app, but libraries loaded with `node --import` may have signal handlers. Postpone
+    // those until after shutdown. Log nothing, because the child processes already do.
     deferSignalHandlers(STOP_SIGNALS, () => undefined);
-    // `.env` is followed even without `--env-file`, because many apps read it themselves.
+    // `.env` is watched even without `--env-file`, because many apps read it themselves.
     const settingsFiles = ['package.json', this.#options.envFile ?? '.env'].map((file) => resolve(file));
     while (!this.#isExiting) {
       const files = new FollowedFiles(this.#journal, settingsFiles);
@@ -132,7 +133,10 @@ class Reloader {
     });
   }
 
-  /** Returns undefined if `--env-file` has become unreadable. */
+  /**
+   * Starts the service as a child process. Prints the error and returns undefined if the `--env-file` file can no
+   * longer be read.
+   */
   #spawn({ args }: Service): ChildProcess | undefined {
     try {
       return respawn('reload', {
@@ -158,7 +162,10 @@ class Reloader {
     }
   }
 
-  /** Forwards the signal to the service that stops first, so that a second Ctrl+C still means a cold shutdown. */
+  /**
+   * Begins to exit, and forwards the signal to the most recently started service, which stops first. That service
+   * receives repeated signals too, so a second Ctrl+C still means a cold shutdown.
+   */
   #exit(signal: NodeJS.Signals): void {
     if (signal === 'SIGINT') {
       if (performance.now() - this.#interruptedAt < REPEATED_WITHIN_MS) return;

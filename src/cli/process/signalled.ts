@@ -15,8 +15,9 @@ import {
 export const REPEATED_WITHIN_MS = 1_000;
 
 /**
- * Resolves with the first of the given signals to arrive. The app's handlers for it wait for `runAppHandlers`. After a
- * short delay celeriac stops listening, so a later signal terminates the process, or reaches the app's handlers.
+ * Resolves with the first of the given signals to arrive. The app's own handlers for it are postponed until
+ * `runAppHandlers` is called. After a short delay celeriac stops listening, so a later signal terminates the process,
+ * or reaches the app's handlers.
  */
 export function signalled(names: readonly NodeJS.Signals[], logger: Pick<Logger, 'warn'>): Promise<NodeJS.Signals> {
   return new Promise((resolve) => {

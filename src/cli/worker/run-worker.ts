@@ -128,7 +128,7 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
     source,
     redirect,
     queues,
-    // With prefetching disabled, each slot takes only the message that it runs.
+    // A multiplier of 1 disables prefetching: the worker takes only as many messages as it can run at once.
     prefetchMultiplier: config.workerDisablePrefetch ? 1 : config.workerPrefetchMultiplier,
     onShutdownRequest: () => shutDown(),
     withoutGossip: flags.withoutGossip === true,
@@ -151,7 +151,7 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
   const exit = async (code: number): Promise<void> => {
     try {
       await flush();
-      // A forced exit does not wait for the app's handlers.
+      // Run the app's postponed signal handlers only if the worker has finished stopping. A forced exit skips them.
       if (hasStopped) await runAppHandlers(code);
     } finally {
       process.exit(code);
@@ -192,7 +192,8 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
   try {
     const probes = await startProbes(worker, tally, app, logger);
     await worker.start();
-    // If a shutdown began during startup, wait here. The shutdown handler exits the process.
+    // If a shutdown began during startup, go no further. `failed` never resolves: the shutdown either exits the process
+    // or rejects it.
     if (worker.isStopping) await failed;
     probes?.changed();
     logger.info(sentences.ready(nodename));

@@ -83,8 +83,8 @@ export function readSettings(given: readonly string[], namespace: 'worker' | 'be
 
 function readSetting(text: string, namespace: string): [string, unknown] {
   const at = text.indexOf('=');
-  // As in Celery, names are case-insensitive, and `_x` refers to the command's namespace. A type prefix such as `(int)`
-  // in the value is accepted and ignored, because the settings table defines the type.
+  // As in Celery, names are case-insensitive, and `_x` means `worker_x` or `beat_x`, depending on the command. A type
+  // prefix such as `(int)` in the value is accepted and ignored, because the settings table defines the type.
   const key = text.slice(0, at).trim().toLowerCase().replaceAll('.', '_').replace(/^_/u, '');
   if (at < 1) {
     const advice = /\.[cm]?[jt]s$/iu.test(text) ? `specify the module of your app with -A ${text}` : 'write name=value';
@@ -139,7 +139,7 @@ export function umaskOf(setting: string | null): number | undefined {
 /**
  * Returns the `--autoscale` range, or undefined if the pool size is fixed.
  *
- * @throws CommandError for the solo pool, which always has one slot.
+ * @throws CommandError for the solo pool, which always runs one task at a time.
  */
 export function autoscaleOf(
   { workerAutoscaleMax: max, workerAutoscaleMin: min }: Config,

@@ -13,7 +13,7 @@ import { globalSingleton } from '../values/global-singleton.ts';
 /** The folders of the user's modules in this process or thread, starting with that of the app. */
 const appFolders = globalSingleton('appFolders', () => new Set<string>());
 
-/** Adds a module of the user to the places from which shared packages are resolved. */
+/** Adds the folder of a user's module to those from which packages such as Sentry are resolved. */
 export function addAppModule(file: string): void {
   appFolders.add(dirname(realpathSync(file)));
 }
@@ -40,7 +40,7 @@ export async function importShared<Exports>(shared: SharedPackage<Exports>): Pro
       const copy = await loadCopy();
       if (copy !== undefined && shared.isInUse(copy)) return copy;
     } catch {
-      // The app cannot be using a copy that does not load.
+      // Try the next copy. The app cannot be using one that fails to load.
     }
   }
   return undefined;
@@ -56,10 +56,11 @@ interface InstalledCopy {
 function* installedCopies(name: string): Generator<InstalledCopy> {
   // Not a static import, because webpack replaces the calls of an imported `createRequire`.
   const { createRequire } = process.getBuiltinModule('module');
-  // These are functions because each can fail: a CommonJS bundle has no `import.meta`, and a REPL no main script.
+  // The locations to resolve the package from. They are functions because each can fail: a CommonJS bundle has no
+  // `import.meta`, and a REPL no main script.
   const origins = [
     ...[...appFolders].map((folder) => () => join(folder, 'package.json')),
-    // A program that embeds celeriac loads the app itself.
+    // The main script, for a program that embeds celeriac. It loads the app itself, so `appFolders` may be empty.
     () => realpathSync(process.argv[1] as string),
     () => import.meta.url,
     () => join(process.cwd(), 'package.json'),
@@ -79,15 +80,18 @@ function* installedCopies(name: string): Generator<InstalledCopy> {
 }
 
 /**
- * Loads a copy as the app did. A package such as Sentry has one build for `require` and one for `import`, and loading
- * the other build would double its start time and memory.
+ * Loads a package with `require` if the app has already required it, and otherwise with `import`. A package such as
+ * Sentry has a separate build for each, and loading the other build would double its start time and memory.
  */
 async function load(name: string, { require, path }: InstalledCopy): Promise<unknown> {
   const file = path in require.cache ? path : (importEntry(name, require) ?? path);
   return file === path ? require(path) : import(pathToFileURL(file).href);
 }
 
-/** Returns the file that `import` loads. `import.meta.resolve` cannot resolve from another folder. */
+/**
+ * Returns the file that `import` would load for a package, by reading its `exports`. `import.meta.resolve` is no help,
+ * because it cannot resolve from another folder.
+ */
 function importEntry(name: string, require: NodeJS.Require): string | undefined {
   try {
     const manifest = require.resolve(`${name}/package.json`);
