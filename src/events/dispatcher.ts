@@ -192,7 +192,7 @@ export class EventDispatcher {
 
   #event(type: string, fields: EventFields): Event {
     const now = Date.now();
-    // The fields are in the same order as in Python's events.
+    // Keep the fields in the order in which Python Celery writes them in its events.
     return {
       hostname: this.hostname,
       utcoffset: this.#offset(now),
@@ -224,7 +224,7 @@ export class EventDispatcher {
 
 function jsonOf(value: unknown): string {
   if (value === null) return 'null';
-  // Fast path for strings that need no escaping.
+  // A string of printable ASCII characters without `"` or `\` needs no JSON escaping, so skip the slower serializer.
   if (typeof value === 'string' && !/[^ !#-[\]-~]/u.test(value)) return `"${value}"`;
   return dumps(value);
 }

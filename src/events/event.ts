@@ -48,7 +48,7 @@ export function multiRoutingKey(group: string): string {
  * utils/time.py utcoffset, 5.7.
  */
 export function utcoffset(now: Date = new Date()): number {
-  // `|| 0` avoids a negative zero, which would appear in the JSON.
+  // `|| 0` turns a negative zero into 0, so that an event from a UTC machine never has a minus sign in its offset.
   return now.getTimezoneOffset() / 60 || 0;
 }
 

@@ -119,7 +119,8 @@ export class EventPublisher {
       if (this.#frames.size < MAX_FRAMES) this.#frames.set(routingKey, frame);
     }
     const [head, middle, tail] = frame;
-    // `dumps` produces only ASCII, so the string can be copied as latin1, which is twice as fast as UTF-8.
+    // Convert the body to base64. Pre-serialized JSON contains only ASCII, because the serializer escapes all other
+    // characters. Its latin1 bytes therefore equal its UTF-8 bytes, and latin1 encoding is twice as fast.
     const body = Buffer.from(data as string, isJson ? 'latin1' : 'utf8').toString('base64');
     return `${head}${body}${middle}${randomUUID()}${tail}`;
   }
@@ -145,7 +146,8 @@ export class EventPublisher {
 
   #onReplies(error: unknown, count: number): void {
     this.#inFlight -= count;
-    // On an error (no permission to publish, or a closed connection) the events are lost. They are not retried.
+    // Log when publishing starts to fail (no permission to publish, or a closed connection), and when it works again.
+    // Events whose PUBLISH failed are lost: they are not sent a second time.
     if (error === null) this.#outageLog.recovered((seconds) => `Events can be sent again, after ${seconds} s`);
     else this.#outageLog.failed(messageOf(error), `Events cannot be sent: ${messageOf(error)}`);
     this.#flushBuffer();

@@ -47,7 +47,7 @@ export class Permits {
     this.#options = options;
   }
 
-  /** Registers a permit that a request has acquired. */
+  /** Records that a task in this worker uses this permit (a share of its limits, already acquired in Redis). */
   add(permit: string): void {
     if (permit !== '') this.#inUse.add(permit);
   }
@@ -97,8 +97,9 @@ export class Permits {
     const gone = new Set(before.filter((permit) => this.#inUse.has(permit) && !stored.has(permit)));
     for (const permit of gone) this.#inUse.delete(permit);
     if (gone.size > 0) lost(gone);
-    // Release permits that are in Redis, but that no task here has used in two consecutive checks. Either the reply
-    // that granted them was lost, or their message was rejected.
+    // Redis may count a permit (a task's share of a limit) for this worker that no task here uses: the reply that
+    // granted it was lost, or its message was rejected. Release those, or they would use up the limit. Wait until two
+    // checks in a row have found one, because the reply for a new permit may still be on its way.
     const unknown = new Set(names.filter((name) => !this.#inUse.has(permitId(instance, name))));
     const unused = [...unknown].filter((name) => this.#unknown.has(name)).slice(0, MAX_BATCH);
     this.#unknown = unknown;
@@ -117,7 +118,8 @@ export class Permits {
     try {
       for (const [instance, releases] of byInstance) await this.#releaseFor(instance, releases, false);
     } catch {
-      // The next maintenance run releases these permits, in this worker or, if it has exited, in another one.
+      // The release failed, so Redis still counts these tasks against their limits. The error can be ignored: the
+      // periodic `maintain` releases leftover permits, in this worker or, if it has exited, in another one.
     }
     for (const { done } of batch) done?.();
   }

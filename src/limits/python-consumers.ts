@@ -10,6 +10,7 @@ export async function pythonConsumers(redis: RedisPort, keys: BrokerKeys, queue:
     ['ZRANGE', keys.consumers(queue), 0, -1],
   ])) as [string[], string[]];
   const nodes = await redis.pipeline(instances.map((instance) => ['HGET', keys.member(instance), 'node'] as const));
-  // "?" is the placeholder for a worker that received the discovery request but did not reply.
+  // Remove the celeriac workers (`nodes`) from the queue's workers. Also remove "?", which is not a node name: it is
+  // stored when some worker received the broadcast that asks for its queues and tasks, but did not reply.
   return workers.filter((name) => name !== '?' && !nodes.includes(name));
 }

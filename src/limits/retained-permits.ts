@@ -26,11 +26,13 @@ export async function abandonedPermits(
 ): Promise<RetainedPermit[]> {
   const { keys } = settings;
   let missing = await CHECK_RETAINED.run(redis, keys, []);
-  // Search twice, because a single search can miss a message that is being requeued at that moment.
+  // Search Redis for the messages of these tasks. The search is not atomic, so it can miss a message that moves from
+  // `unacked` back to its queue meanwhile. A message therefore counts as gone only after two searches.
   for (let search = 0; search < 2 && missing.length > 0; search += 1) {
     const queues = [...new Set([...consumed, ...missing.map(({ lineName }) => decodeURIComponent(lineName))])];
-    // The limits' wait lists are not searched. Normally the permit of a message there records its location, so it is
-    // not reported as missing. If it does not, the message is stuck waiting for its own permit, which must be released.
+    // Search everywhere except among the messages that wait for a limit. If a task's message waits there, its permit
+    // (its reserved share of the limit) normally says so, and the task is not in `missing`. If the permit does not say
+    // so, the message is blocked by its own task's permit. Treating it as gone releases the permit and unblocks it.
     const { found } = await new Places(redis, settings).find(
       missing.map(({ id }) => id),
       { queues, otherQueues: true, places: ['queued', 'arriving', 'held', 'parked'] },

@@ -156,8 +156,9 @@ export class WaitLists implements WaitListSource {
   async start(): Promise<void> {
     const { subscriber, settings } = this.#options;
     subscriber.onMessage(() => this.poll());
-    // Do not block startup if Redis rejects the subscription. Without notifications, the worker still polls
-    // periodically.
+    // Subscribe to the channel on which workers announce that a limit has free capacity. Wait only a limited time, so
+    // that startup does not hang if Redis refuses the subscription. The worker then still finds messages that may
+    // start, by polling.
     await Promise.race([subscriber.subscribe(settings.keys.opened), sleep(MAX_POLL_MS, this.#closed.signal)]);
   }
 
@@ -182,7 +183,8 @@ export class WaitLists implements WaitListSource {
     };
     const hadUnannouncedOpening = this.#hasUnannouncedOpening;
     this.#hasUnannouncedOpening = false;
-    // Set this before the call, so that a notification that arrives during the call resets it to 0 and is not lost.
+    // Clear the time of the next poll before the script runs, not after it. If another worker announces free capacity
+    // meanwhile, `poll` sets the time to 0 (poll now), and clearing it afterwards would lose that request.
     this.#dueAt = Infinity;
     const call = { instance, queues, maxCount, maxBytes, wanted, ended, shownQueues };
     const { secondsToNext, taken, unknown, hasLeftSome } = await START_WAITING.run(redis, settings.keys, call).catch(
@@ -285,8 +287,9 @@ export class WaitLists implements WaitListSource {
     try {
       return await this.#calls.retry('admit', () => ADMIT.run(redis, settings.keys, worker, messages));
     } catch (error) {
-      // If this worker has shut down, other workers recover its messages. Otherwise, run the tasks without limits,
-      // because no other worker would run them.
+      // The limit check has failed for good. If this worker has shut down, start nothing: other workers will requeue
+      // its messages. Otherwise the messages stay assigned to this worker and no other would ever run them, so run them
+      // here without their limits.
       if (this.#closed.signal.aborted) return [];
       const tasks = [...new Set(batch.map(({ task }) => task))].join(', ');
       logger.error(`Cannot check limits in Redis, so these tasks run without their limits: ${tasks}`, { error });

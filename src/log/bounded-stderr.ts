@@ -55,8 +55,9 @@ export class BoundedStderr extends Writable {
       done();
     };
     this.#target.write(chunk, next);
-    // The write usually completes synchronously. Continue right away in that case, because lines delayed to the next
-    // tick would be lost in a crash.
+    // stderr usually writes synchronously, but calls the callback only on the next tick. If nothing is left in its
+    // buffer, continue at once. Otherwise the following lines would wait here for that tick, and be lost if the process
+    // crashed first.
     if ((this.#target as Partial<Writable>).writableLength === 0) next();
   }
 

@@ -33,12 +33,13 @@ async function endWinston(winston: WinstonStream): Promise<void> {
   const { transports } = winston;
   // Logging after `end()` emits an error, which must not crash the process.
   winston.on('error', () => undefined);
-  // Drain first, because `end()` would close the transports while lines are still queued for a slow transport.
+  // Wait until the logger has passed all buffered lines to its transports. `end()` closes the transports, so lines that
+  // were still buffered for a slow one would be lost.
   while (winston.writableLength + winston.readableLength > 0 && performance.now() < deadline) await pause(POLL_MS);
   await new Promise<void>((resolve) => winston.end(resolve));
   await Promise.allSettled(transports.map(async (transport) => transport.flush?.()));
-  // winston does not await each transport's `close()`, where many transports send their last batch. Wait for that I/O
-  // to finish.
+  // Many transports send their last batch in `close()`, which winston calls without awaiting it. There is no promise to
+  // wait for, so wait until the process has no more open sockets and file operations than before the flush.
   do await pause(POLL_MS);
   while (pendingIo() > ioBefore && performance.now() < deadline);
 }

@@ -169,7 +169,8 @@ const jsonFormat: Render = ({ timeMs, level, message, fields, processName, pid }
     ...rest,
     ...(error === undefined ? {} : { error: errorText(error) }),
   };
-  // JSON does not escape DEL and the C1 control characters, some of which start a terminal escape sequence.
+  // Escape DEL and the C1 control characters (0x7f to 0x9f), which JSON serialization leaves as they are. Some of them
+  // start an escape sequence, so logged input could control the terminal that shows the log.
   return fieldsToJson(line).replace(/[\x7f-\x9f]/g, (char) => `\\u00${char.charCodeAt(0).toString(16)}`);
 };
 

@@ -28,7 +28,7 @@ export function fromPino(pino: PinoLogger): Logger {
   const levelOf = (method: LogMethod): Exclude<LogMethod, 'critical'> | 'fatal' =>
     method === 'critical' ? 'fatal' : method;
   return {
-    // pino serializes the `err` field with its type and stack.
+    // Pass the error under the name `err`, because that is the field for which pino logs an error's type and stack.
     ...createLogMethods((method, message, fields, error) => {
       const { [DESCRIBED_ERROR]: described, ...others } = fields as { readonly [DESCRIBED_ERROR]?: Error };
       const err = error ?? described;

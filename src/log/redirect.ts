@@ -21,7 +21,8 @@ const MAX_LINE_LENGTH = 64 * 1024;
 export function saveOriginals(): Originals {
   const { stdout, stderr } = process;
   const write = stderr.write.bind(stderr);
-  // Create a view of stderr that keeps the original `write`, which the redirect will replace.
+  // `redirectToLog` replaces `stderr.write` with a function that calls the logger. The logger itself writes to stderr,
+  // so it needs an object that behaves like stderr but keeps the original `write`, or it would call itself.
   const original = Object.create(stderr, { write: { value: write } }) as NodeJS.WritableStream;
   const print = stdout.write.bind(stdout);
   return { stdout: (text) => void print(text), stderr: original };
@@ -43,7 +44,8 @@ export function redirectToLog(logger: Logger, level: LogMethod, fields: () => Lo
 }
 
 function lineWriter(log: (line: string) => void): Write {
-  // A multi-byte character may be split across two chunks.
+  // A multi-byte UTF-8 character may be split across two writes. The decoder keeps its first bytes until the rest
+  // arrives.
   const decoder = new StringDecoder();
   let rest = '';
   const write = (chunk: Uint8Array | string, encoding?: unknown, callback?: unknown): boolean => {

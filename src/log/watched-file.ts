@@ -44,7 +44,8 @@ export class WatchedFile {
     this.#maxBytes = maxBytes > 0 ? maxBytes : Infinity;
     this.#backupCount = Math.max(1, backupCount);
     this.#report = report;
-    // Resolve the path now, because a task may change the working directory.
+    // Make the path absolute now. It is looked up again before every write, and by then a task may have changed the
+    // working directory.
     this.#path = resolve(path);
     try {
       this.#descriptor = openSync(path, 'a');
@@ -57,14 +58,16 @@ export class WatchedFile {
   /** Writes synchronously, so that the last lines before a crash are not lost. */
   write(text: string): void {
     try {
-      // Check before every line, because logrotate may compress and delete the old file right after moving it.
+      // Switch to a new file if logrotate has moved the old one. This is checked before every line, because logrotate
+      // may compress and delete the old file right away, and lines written to it would be lost.
       this.#followPath();
       if (this.#maxBytes !== Infinity) this.#rotateIfFull(Buffer.byteLength(text));
       writeSync(this.#descriptor, text);
       if (this.#lost > 0) this.#report(`The log file ${this.#path} can be written again; ${this.#lost} lines are lost`);
       this.#lost = 0;
     } catch (error) {
-      // A full disk must not stop the worker; the line is lost.
+      // A write error, such as a full disk, must not stop the worker. Drop the line and count it. Only the first error
+      // in a row is reported.
       if (this.#lost === 0) {
         this.#report(
           `The log file ${this.#path} cannot be written, so its lines are lost: ${(error as Error).message}`,

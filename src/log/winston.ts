@@ -36,9 +36,11 @@ export function fromWinston(winston: WinstonLogger): Logger {
     NAMES[method].find((name) => Object.hasOwn(winston.levels, name)) ?? method;
   return {
     ...createLogMethods((method, message, fields, error) => {
-      // winston formats print a `stack` field, but would print an Error field as `{}`.
+      // Pass an Error as its stack text in the field `stack`. winston's formats print that, but would print the Error
+      // object itself as `{}`.
       const thrown = error instanceof Error ? { stack: error.stack } : error === undefined ? {} : { error };
-      // Pass a single object. With separate arguments, winston would append a field named `message` to the log message.
+      // Pass everything in one object. With `log(level, message, fields)`, winston would append a field named `message`
+      // to the text of the log message.
       winston.log({ ...fields, ...thrown, level: levelOf(method), message });
     }),
     child: (fields) => fromWinston(winston.child(fields)),

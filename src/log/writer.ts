@@ -36,8 +36,8 @@ export class LogWriter {
       // Load winston lazily, because most programs that only send tasks never log.
       this.#winston ??= this.#open();
     } catch {
-      // Loading winston fails if the process is out of file descriptors. Write the line without winston, because the
-      // line may explain why they ran out.
+      // Loading the winston module fails if the process has run out of file descriptors. Format and write the log line
+      // directly instead of losing it, because it may explain why they ran out.
       this.#output.write(`${this.#style.render(record)}\n`);
       return;
     }
@@ -52,7 +52,8 @@ export class LogWriter {
         next();
       },
     });
-    // Accept every level here, because records are filtered before they reach winston.
+    // Set winston to the lowest level, so that it drops nothing. celeriac's logger has already applied the configured
+    // log level.
     return createLogger({
       levels: LEVELS,
       level: 'debug',

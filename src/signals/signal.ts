@@ -98,7 +98,8 @@ export class Signal<Payload extends SignalPayload> {
     const responses: unknown[] = [];
     for (const link of this.#links.slice()) {
       if (link.sender !== null && link.sender !== payload.sender) continue;
-      // Disconnect before the call, because the receiver may trigger the same signal again.
+      // Disconnect a `once` receiver before calling it, so that it is not called again if it triggers the same signal.
+      // If it is already disconnected, for example by a concurrent `send`, skip it.
       if (link.once && !this.#remove(link)) continue;
       try {
         const response = (link.receiver as Receiver<Payload>)(payload);

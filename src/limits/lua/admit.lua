@@ -24,8 +24,9 @@ while at <= #ARGV do
   local field, permit_name, queue, first, task, expires, id, ordered, size = unpack(ARGV, at, at + 8)
   local item = { field, unpack(ARGV, at + 9, at + 8 + tonumber(size)) }
   item.task = task
-  -- Omit an expiry that has already passed by Redis' clock. The worker's clock disagrees, so the message would bounce
-  -- between the worker and the wait list.
+  -- Record the task's expiry only if it is still in the future by Redis' clock. Once it has passed, a waiting message
+  -- is handed back to a worker to be discarded. But this worker, whose clock is behind, does not see it as expired and
+  -- would send it here again, in a loop.
   if expires ~= '' and tonumber(expires) > clock then item.expires = tonumber(expires) end
   if ordered ~= '' then item.id, item.ordered = id, ordered end
   local n = #messages + 1

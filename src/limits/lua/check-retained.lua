@@ -25,9 +25,9 @@ for i = 2, #ARGV, 3 do
 end
 if #ARGV > 1 then return {} end
 
--- Returns true if the message of the task that retains this permit is still in `unacked`. Returns false for a message
--- that is in a wait list unknown to the permit (`in_line` is unset): it would wait forever for the permit that its own
--- task retains.
+-- `permit` records a share of a concurrency limit that is reserved for a task's next attempt. Returns true if that
+-- attempt's message is still in `unacked`. Exception: returns false if the message waits for a limit and the record
+-- does not say so (`in_line` is unset). The message would then wait forever for the share that is reserved for it.
 local function is_valid(permit)
   if not permit.field or redis.call('HEXISTS', unacked_key, permit.field) == 0 then return false end
   return permit.in_line or not redis.call('ZSCORE', key_waiting(prefix, permit.q), permit.field)

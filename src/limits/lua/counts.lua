@@ -13,15 +13,16 @@
 --- @include "redis/lua/clock.lua"
 
 local prefix, clock = ARGV[1], tonumber(now)
--- A limit that allows a start within the next millisecond is treated as allowing it now. The reason: ready wait lists
--- are ordered round-robin by scores that lie up to a millisecond in the future.
+-- A limit that allows a start by the time `soon`, a millisecond from now, counts as allowing it now. This margin is
+-- needed because the lists of waiting messages are sorted by their next start time, and lists that are ready get times
+-- up to a millisecond ahead, to serve them round-robin (see wait-lists.lua).
 local soon = clock + 0.001
 
 -- A limit "has headroom" if its concurrency is at least this high and less than half of it is in use. New tasks may
 -- then start ahead of those that already wait for the limit. Under smaller limits, tasks start in order.
 local HEADROOM_CONCURRENCY = 20
--- A rate limit catches up on starts that are up to MAX_LATENESS seconds late. While it catches up, the time between
--- starts is PEAK_INTERVAL_RATIO times the normal interval.
+-- If tasks start later than their rate limit allows, the following ones may start slightly faster to make up for it: at
+-- PEAK_INTERVAL_RATIO times the normal interval. At most MAX_LATENESS seconds of delay are made up.
 local MAX_LATENESS, PEAK_INTERVAL_RATIO = 1, 0.96
 
 local configs, counts = {}, {}
@@ -56,7 +57,8 @@ local function count_of(limit_key)
   if limit.interval then
     local due, peak = string.match(redis.call('GET', key_rate(prefix, limit_key)) or '', '^(%S+) (%S+)$')
     count.due, count.peak = tonumber(due) or clock, tonumber(peak) or clock
-    -- The next start is more than one interval away, so the rate was raised or the clock was set back. Reset it.
+    -- `due`, the time of the next allowed start, is normally at most one interval away. If it is further, the rate was
+    -- raised or Redis' clock was set back. Move it to one interval from now, so that tasks do not wait too long.
     if count.due > soon + limit.interval then
       count.due, count.peak, count.is_paced = clock + limit.interval, clock, true
     end
@@ -92,8 +94,9 @@ local function count_start(limit_key)
   return { due, peak, count.due }
 end
 
--- Reverts `count_start` for a task that did not run. Does nothing if another task has started since, because two starts
--- could then be too close together.
+-- Gives back to the rate limit a start that was counted for a task that then did not run. `start` is the result of
+-- `count_start`. Does nothing if another task has started since, because the next start could then follow that one too
+-- closely.
 local function undo_start(limit_key, start)
   local count = count_of(limit_key)
   if not count.due or math.abs(count.due - start[3]) > 0.000002 then return end

@@ -28,9 +28,10 @@ end
 
 local leaders = {}
 
--- Returns true if the limit's wait list has a message with the same `fairBy` key as the overflow list. The overflow
--- list advances only when that message leaves. It can be missing, because workers of earlier releases remove it without
--- moving up the next one. Long wait lists are not searched and are assumed to have one.
+-- With `fairBy`, a limit's wait list has one message per `fairBy` value (such as a tenant). That value's other messages
+-- wait in the list `overflow`, and one moves up each time the value's message leaves the wait list.
+-- Returns true if the wait list has that message. If not, `overflow` is stuck: workers of earlier releases remove the
+-- message without moving up the next. Long wait lists are not searched and count as having it.
 local function has_leader(overflow, limit_key)
   if not leaders[limit_key] then
     local items = redis.call('LRANGE', key_wait_list(prefix, queue, limit_key), 0, MAX_SCAN_LENGTH - 1)

@@ -15,8 +15,9 @@ local permits_key, members_key, owners_key, dead = KEYS[1], KEYS[2], KEYS[3], AR
 if dead ~= '' and tonumber(redis.call('ZSCORE', members_key, dead) or 0) > now_seconds then return { -1, {} } end
 allow_when_full(permits_key)
 
--- Returns true if the task's requeued message has already reached the front of its limit's wait list. Its share of the
--- limit must then not be kept for `keepOrder`, because the message would wait for that very share.
+-- Returns true if the message for the task's next attempt has already arrived and is first in line for the task's
+-- `keepOrder` limit. Normally the task's share of that limit stays reserved until the next attempt arrives. Reserving
+-- it now would block that message, which is waiting for a free share.
 local function is_at_front(taken)
   local packed = redis.call('LINDEX', key_wait_list(prefix, taken.q, taken.ordered), 0)
   return packed and cmsgpack.unpack(packed).id == taken.id

@@ -22,7 +22,8 @@ if refusal then return refusal end
 allow_when_full(held_key)
 redis.call('SADD', owners_key, ARGV[2])
 
--- Maximum number of items that one call examines in total, and that it skips in a single wait list.
+-- Bounds on the work of one script call: how many waiting messages it examines in total, and how many it skips in one
+-- list because the calling worker cannot take their task.
 local MAX_EXAMINED, MAX_SKIPPED = 1000, 100
 local max_count, max_bytes = tonumber(ARGV[3]), tonumber(ARGV[4])
 local wanted, backlogs = cjson.decode(ARGV[5]), cjson.decode(ARGV[7])
@@ -32,8 +33,8 @@ local unknown, is_reported = {}, {}
 
 local function has_budget() return count < max_count and bytes < max_bytes and examined < MAX_EXAMINED end
 
--- Returns the task name of an item. Items written by earlier releases lack it, so it is then extracted from the raw
--- message. Returns nil if that fails too.
+-- Returns the task name of a waiting message. Earlier releases did not store the name in the wait list's item, so it is
+-- then extracted from the message's JSON in `unacked`. Returns nil if that fails too.
 local function task_of(item)
   return item.task or string.match(redis.call('HGET', unacked_key, item[1]) or '', '"task":%s*"([^"\\]*)"')
 end
@@ -75,7 +76,8 @@ end
 -- tasks that this worker cannot take. Such a list keeps its position in the round-robin order.
 local function serve(number, queue, limit_key, share)
   local list_key, waiting_key = key_wait_list(prefix, queue, limit_key), key_waiting(prefix, queue)
-  -- With a concurrency of 1, tasks must run in order. Stop at the first item that this worker cannot take.
+  -- Messages whose task this worker cannot take now are normally skipped, to reach those behind them. With a
+  -- concurrency of 1, tasks must run in order, so stop at the first such message instead.
   local max_skipped = count_of(limit_key).limit.concurrency == 1 and 1 or MAX_SKIPPED
   local served, skipped = 0, {}
   while opens_at(limit_key) <= soon and served < share and #skipped < max_skipped and has_budget() do
@@ -121,9 +123,10 @@ local function serve_queue(number, queue)
       examined = examined + 1
       local parent_limit = parent_limit_of(limit_key)
       if parent_limit then
-        -- This is an overflow list (`fairBy`, see wait-lists.lua), which is never served directly.
-        -- maintain-wait-lists.lua or a worker of an earlier release has marked it as ready. Reset the mark, and move
-        -- its first item to the limit's wait list.
+        -- This name is not a limit's wait list but an overflow list, which holds the further messages of one `fairBy`
+        -- value (see wait-lists.lua). They must pass through the limit's wait list, so its score is normally +inf
+        -- (never ready). maintain-wait-lists.lua or a worker of an earlier release has lowered the score. Restore it,
+        -- and move the first message to the limit's wait list.
         redis.call('ZADD', wait_lists_key, '+inf', limit_key)
         promote(queue, parent_limit, limit_key)
       elseif serve(number, queue, limit_key, #open == 1 and max_count - count or 1) then

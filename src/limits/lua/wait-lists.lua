@@ -47,7 +47,8 @@ local function push(queue, limit_key, packed, command)
   if redis.call(command, key_wait_list(prefix, queue, limit_key), packed) == 1 then
     redis.call('SADD', key_queues_of(prefix, limit_key), queue)
   end
-  -- NX keeps the round-robin position of a wait list that already exists.
+  -- Add the list to the queue's sorted set of wait lists, scored by when its next message may start. If it is already
+  -- there, NX keeps its score, so that a new message does not cost the list its round-robin turn.
   if count.listed_in ~= queue then
     redis.call('ZADD', key_wait_lists(prefix, queue), 'NX', wait_list_score((opens_at(limit_key))), limit_key)
   end
@@ -60,8 +61,9 @@ local function remove_wait_list(queue, limit_key)
   redis.call('SREM', key_queues_of(prefix, limit_key), queue)
 end
 
--- Returns the name of the overflow list, in which an item waits while another with the same `fairBy` key is in this
--- limit's wait list. Returns nil if fair scheduling does not apply to the item under this limit.
+-- With `fairBy`, a limit's wait list has only one message per `fairBy` value (such as a tenant). Returns the name of
+-- the overflow list in which the other messages with this item's value wait, or nil if fair scheduling does not apply
+-- to the item under this limit.
 local function overflow_name(item, limit_key)
   local fair_key = item[2]
   if fair_key == limit_key or item.ordered == limit_key or string.sub(fair_key, 1, 6) ~= 'turns/' then return nil end

@@ -164,8 +164,8 @@ export const ENTER_UNIQUE = defineBatch({
 });
 
 /**
- * Runs after messages were stored in Redis to wait for a unique key. Returns for each whether it was woken in the
- * meantime and is therefore already due.
+ * Runs after messages were stored in Redis to wait for a unique key. Returns true for a message that is already due to
+ * be checked again, for example because the key was released while it was being stored.
  */
 export const PARKED_UNIQUE = defineBatch({
   file: 'limits/unique/lua/unique-parked.lua',
@@ -179,7 +179,9 @@ export const BEGIN_UNIQUE = defineBatch({
   parseReply: ([word]) => ({ mayStart: word !== 'lost', isAwaited: word === 'awaited' }),
 });
 
-/** Releases unique keys. Returns, for each call, whether other calls wait for its key and should be woken. */
+/**
+ * Releases unique keys. Returns, for each call, whether other calls wait for its key and should be checked again now.
+ */
 export const RELEASE_UNIQUE = defineBatch({
   file: 'limits/unique/lua/unique-release.lua',
   values: (call: ReleasingCall) => [...callValues(call), call.run, call.storesOutcome],

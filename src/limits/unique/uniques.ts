@@ -24,12 +24,13 @@ export class Uniques {
   /** Records that the task that holds a unique key is starting to run. */
   readonly begin;
   /**
-   * Releases the unique key of a finished task. Resolves to true if other calls wait for the key and should be woken.
+   * Releases the unique key of a finished task. Resolves to true if other calls wait for the key, in which case the
+   * caller should call `wake`.
    */
   readonly release;
   /**
-   * Must be called after a message was stored in Redis to wait for its unique key. Resolves to true if the message was
-   * woken in the meantime and is already due.
+   * Must be called after a message was stored in Redis to wait for its unique key. Resolves to true if the message is
+   * already due to be checked again, for example because the key was released while it was being stored.
    */
   readonly parked;
   readonly #enter;
@@ -93,9 +94,9 @@ export class Uniques {
       const { unseen } = page;
       const counts =
         unseen.length === 0 ? null : await this.#places.count([...new Set(unseen.map(({ queue }) => queue))]);
-      // Search for the message that holds a key only if it is over a day old or its queue is empty. In a non-empty
-      // queue it most likely still exists, and the search would be slow. Earlier releases did not record the queue
-      // name.
+      // `unseen` are calls that have a unique key but whose message is not in `unacked`: it is either queued or lost.
+      // Searching a long queue is slow and would most likely find it. So search only if the queue is empty, or if the
+      // call is over a day old. The queue is '' in records of earlier releases, so only their age counts.
       const toSearch = unseen.filter(({ queue, isOld }) => isOld || (queue !== '' && counts?.get(queue)?.queued === 0));
       const exist = await this.#exist(toSearch);
       const missing = toSearch.filter((_, i) => exist[i] === false);
@@ -109,7 +110,8 @@ export class Uniques {
   async #exist(holders: readonly UnseenHolder[]): Promise<boolean[]> {
     const missing = new Set(holders.map(({ id }) => id));
     const queues = [...new Set(holders.map(({ queue }) => queue))];
-    // Search twice, because a single search can miss a message that is being requeued at that moment.
+    // The search is not atomic, so it can miss a message that moves from `unacked` back to its queue meanwhile. A
+    // message therefore counts as gone only after two searches.
     for (let round = 0; round < 2 && missing.size > 0; round += 1) {
       const { found } = await this.#places.find(missing, { queues, places: LIVE_PLACES });
       for (const { taskId } of found) missing.delete(taskId ?? '');

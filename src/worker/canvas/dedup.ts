@@ -37,7 +37,8 @@ export async function checkEarlierSuccess(request: Request, ports: Deduplication
     try {
       meta = await backend.fetch(id);
     } catch (error) {
-      // As in Celery, run the task if its earlier result cannot be read.
+      // The result backend could not be read, so it is unknown whether this redelivered task already succeeded. Run it
+      // again, as Celery does.
       const reason = error instanceof Error ? error.message : String(error);
       logger.warn(
         `Task ${name}[${id}] is delivered again, and its result cannot be read: it runs again (${reason})`,
@@ -65,8 +66,8 @@ async function sendMissingFollowUps(
   const { embed } = request.body;
   const { id, name } = request;
   try {
-    // A stored result lists children only after all follow-up tasks were sent, so an empty list means they are still
-    // unsent.
+    // The earlier worker may have died before it sent the task's callbacks and the next task of its chain. The stored
+    // result lists them in `children` only after all were sent, so send them now if that list is empty.
     if (isFollowed(embed) && (children ?? []).length === 0) await followUps.sendFollowUps(request, result, undefined);
     if (embed.chord !== null) await followUps.count(request, 'SUCCESS', result, undefined);
   } catch (error) {

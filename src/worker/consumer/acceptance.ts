@@ -61,8 +61,8 @@ export class Acceptance {
     this.#storeStarted(request);
     if (request.acksLate) return request.delivery.whenHoldSent();
     request.isAcknowledged = true;
-    // The ack resolves to false if other workers considered this one dead and requeued its messages. Another worker may
-    // then run the task, so it must not start here.
+    // Acknowledge early, and start the task only if the ack resolves to true. It resolves to false if other workers
+    // considered this one dead and requeued its messages. Another worker may then run the task, so it would run twice.
     request.acknowledging = request.delivery.ack();
     return request.acknowledging;
   }
@@ -82,7 +82,8 @@ export class Acceptance {
 
   #storeStarted(request: Request): void {
     const { background, settlement, jobs } = this.#ports;
-    // Always store STARTED for jobs, because Python job managers use that state to recognize a running job.
+    // For a job (a task that can be paused and resumed), store STARTED even without `trackStarted`. The Python code
+    // that manages jobs recognizes a running job by that state.
     if (request.type.trackStarted || jobs?.isRunning(request.delivery) === true)
       background.run('storing STARTED', settlement.storeStarted(request));
   }

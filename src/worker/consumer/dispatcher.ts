@@ -145,8 +145,9 @@ export class Dispatcher {
 
   reserve(request: Request): void {
     const { permit, isDue } = request.delivery;
-    // A request that already counts against a limit (it has a permit) goes first, because it blocks other tasks while
-    // it waits. Exception: it goes last if it never had to wait for the limit and no slot is free.
+    // A request with a `permit` already counts against a concurrency or rate limit, so it holds up other tasks under
+    // that limit while it waits here. Put it at the front of the requests that wait for a slot. If it has not had to
+    // wait in Redis (`isDue` is false) and no slot is free, it goes to the back like any other.
     if (permit === null || !(isDue || this.#running < this.#options.pool.capacity)) {
       this.#options.state.reserve(request, 'last');
     } else {
@@ -290,8 +291,9 @@ export class Dispatcher {
       if (!(typeof accepted === 'boolean' ? accepted : await accepted)) return;
       const turn = pool.turn?.();
       if (turn !== undefined) await turn;
-      // A cold shutdown began while this request was waiting, so do not run it. The shutdown requeues the message, even
-      // after an early ack, because `request.acknowledging` is still set.
+      // If a cold shutdown began during the awaits above, do not run the task. It is not lost, even if it was
+      // acknowledged early: the shutdown requeues every request whose `acknowledging` is still set, and that is cleared
+      // only below.
       if (this.#isAbandoned()) return;
       if (turn !== undefined) request.startedAt = Date.now() / 1000;
       started(request);
@@ -300,17 +302,20 @@ export class Dispatcher {
       isLateAck = !request.isAcknowledged;
       if (isLateAck) this.#lateAckCount += 1;
       const { signum } = request;
-      // Do not run a task that was terminated while it was being accepted.
+      // `signum` is set if a `terminate` command arrived for this task during the awaits above. Report the task as
+      // revoked without running it.
       const outcome: Outcome =
         signum === null ? await pool.run(request) : { kind: 'revoked', reason: 'terminated', signum };
-      // Stop counting this task now, so that the next message is fetched while the result is being stored.
+      // A running late-ack task counts against the prefetch limit. Stop counting it as soon as its handler returns,
+      // instead of at the ack, so that the next message is fetched while the result is being stored.
       if (isLateAck) this.#lateAckCount -= 1;
       isLateAck = false;
       isForceSettled = !endRun(request);
       if (isForceSettled) return;
       if (outcome.kind === 'timeout') request.overrun = request.handlerEnded;
-      // A task with hooks or signal receivers keeps its slot while they run, so that they do not overlap with the next
-      // task in the `solo` pool.
+      // Free the slot before the result is stored, so that the next task can start. But if hooks (such as `onSuccess`)
+      // or signal receivers still have to run for this task, keep the slot: in the `solo` pool, they must not overlap
+      // with the next task.
       if (!needsEndCallbacks(request.type.definition)) {
         hasSlot = false;
         this.#releaseSlot();
@@ -318,7 +323,8 @@ export class Dispatcher {
       if (this.#isAbandoned()) return;
       await this.#settle(request, outcome);
     } catch (error) {
-      // Errors are expected after a cold shutdown, because the message has already been requeued.
+      // After a cold shutdown, do not report the error. The shutdown has already requeued the message, so finishing the
+      // task here is expected to fail.
       if (!this.#isAbandoned()) failed(request, error);
     } finally {
       state.starting.delete(request);

@@ -7,8 +7,9 @@ import type { WorkerState } from '../request/state.ts';
 
 export function finalOutcome(request: Request, outcome: Outcome, state: WorkerState): Outcome {
   if (outcome.kind !== 'retry' && outcome.kind !== 'failure') return outcome;
-  // Other workers considered this one dead and gave away the task's share of a limit, so the handler was aborted. That
-  // is not the task's fault, so requeue it. The requeue is a no-op if another worker already owns the message.
+  // This worker aborted the handler, because other workers had considered the worker dead and let another task use this
+  // task's share of a concurrency limit. The resulting failure or retry is not the task's fault, so requeue the message
+  // instead. The requeue does nothing if another worker already has the message.
   if (request.hasLostPermit && !request.isAcknowledged)
     return {
       kind: 'rejected',
@@ -16,8 +17,9 @@ export function finalOutcome(request: Request, outcome: Outcome, state: WorkerSt
       requeue: true,
       runtimeSeconds: outcome.runtimeSeconds,
     };
-  // The task was revoked during this run, but its ID has since dropped out of the revoked set. Nothing would stop the
-  // retry from running, so end the task as revoked instead.
+  // The task was revoked while it ran, and now asks for a retry. Normally the retry is discarded on arrival, because
+  // its ID is in the set of revoked IDs. That set is limited in age and size and has dropped this ID, so end the task
+  // as revoked here instead.
   if (outcome.kind === 'retry' && request.isRevoked && !state.isRevoked(request.headers))
     return { kind: 'revoked', reason: 'revoked', signum: null };
   return outcome;

@@ -211,8 +211,9 @@ export class Gates {
    * against the prefetch and survives this worker.
    */
   #waitForEta(request: Request): GateResult | typeof LATER {
-    // A unique task must hold its key while it waits for its ETA. Let it pass: the next check acquires the key and then
-    // postpones the message.
+    // Do not store a task with the `unique` option in Redis yet. It must first acquire its unique key, so that
+    // duplicates are recognized while it waits for its ETA. The next check does that, and then postpones the message
+    // itself.
     if (request.type.definition.options.unique !== undefined) return true;
     const parked = this.#ports.park(request.delivery, Number(request.etaMs) / 1000);
     return this.#finishInBackground(request, 'parking a message', parked);
@@ -243,8 +244,8 @@ export class Gates {
     return this.#ports.outlived(crashes.alone).then(async (alive) => {
       if (alive.length === 0) await this.#ports.settlement.settle(request, { kind: 'poison', crashes });
       else {
-        // Some of the recorded crashes did not happen: those workers were considered dead but are alive. Requeue the
-        // message with a corrected crash history.
+        // The task seemed to have crashed too many workers, but some of those (`alive`) were only wrongly considered
+        // dead. Remove them from the message's crash history, and requeue the message instead of failing the task.
         request.isAcknowledged = true;
         await request.delivery.requeue({ ...crashes, alone: crashes.alone.filter((each) => !alive.includes(each)) });
       }

@@ -71,7 +71,8 @@ export class Receiver {
 
   /** Decodes a message body. Returns a promise only if decompression is asynchronous. */
   readBody(envelope: Envelope): TaskBody | Promise<TaskBody> {
-    // Old producers send a protocol 1 body with protocol 2 headers.
+    // The headers indicate task protocol 2, but old producers combine such headers with a protocol 1 body. Accept both
+    // body formats.
     const read = (decoded: unknown): TaskBody =>
       isProtocol1Body(decoded, envelope) ? liftProtocol1(envelope, decoded).body : readTaskBody(decoded);
     const decoded = this.#decodeBody(envelope);
@@ -88,8 +89,9 @@ export class Receiver {
     if (isTaskMessage(envelope)) {
       const name = envelope.headers['task'];
       const strategy = typeof name === 'string' ? strategyOf(name) : undefined;
-      // As in Celery, check the task name before the content type, so that the sender of an unregistered task always
-      // gets a failure result.
+      // Check that the task is registered before checking the content type, as Celery does. An unregistered task gets a
+      // stored failure and a disallowed content type does not, so in this order the sender of an unregistered task
+      // always gets a result.
       if (strategy === undefined) {
         return this.#rejectUnknown(delivery, name, envelope.headers, () => this.readBody(envelope));
       }
@@ -139,8 +141,9 @@ export class Receiver {
       },
     };
     const reject = (): Promise<void> => this.#options.rejectUnknown(delivery, identity, new NotRegisteredError(task));
-    // The message may have to be requeued for other workers. That works only from `unacked`, so wait if it was just
-    // popped and has not been recorded there yet.
+    // If another worker has this task registered, the message is returned to its queue, which requires it to be in
+    // `unacked`. A message that has just arrived through a blocking pop (`isArriving`) is not there yet, so wait until
+    // it is.
     return delivery.isArriving ? delivery.whenHeld().then(reject) : reject();
   }
 

@@ -44,7 +44,8 @@ export class RevokedMessages implements CleanupHook {
       signal,
       queues: () => (channel.isConsuming ? channel.queues : null),
       isRevoked: (message) => this.#isRevoked(message),
-      // Deliver the revoked messages to this worker, which discards them on arrival.
+      // The search has found revoked messages that wait in Redis. Deliver them to this worker now, so that its normal
+      // check on arrival discards them.
       found: (messages) => channel.deliverNow(messages),
     });
   }
@@ -91,7 +92,8 @@ export class RevokedMessages implements CleanupHook {
     try {
       return state.revokedStamps.size > 0 && state.isRevoked(readHeaders(envelope));
     } catch {
-      // Protocol 1 messages have no task headers and therefore no stamps.
+      // `readHeaders` throws for a protocol 1 message, which has no task headers. Such a message has no stamps either,
+      // so it cannot have been revoked by stamp.
       return false;
     }
   }

@@ -22,7 +22,8 @@ import { setInterval } from '../../util/async/timers.ts';
 
 const data = workerData as FallbackResponderData;
 const { connection, nodename, mailbox, heartbeat, counts } = data;
-// Suppress logging in this thread, because the worker already logs the same Redis errors.
+// Log only critical errors in this thread. The worker's main thread uses the same Redis server, so it already logs the
+// same connection errors.
 const logger = createLogger({ level: 'critical' });
 const clock = new LamportClock(Atomics.load(counts, COUNTS.clock));
 const redis = openRedis(connection.target, withUnlimitedRetries(connection.options));

@@ -29,7 +29,8 @@ export interface HostPorts {
 export function hostCommands(ports: HostPorts): CommandTable {
   const { app, shutdown } = ports;
   const conf = command('conf', ['with_defaults?', ANY_KWARGS], ({ with_defaults: all }) =>
-    // Celery's reply always contains `deprecated_settings` and `include`.
+    // A Python worker's reply always contains `deprecated_settings` and `include`, even if they were never set, so add
+    // them here too.
     toPlainData({ deprecated_settings: null, include: app.config.include, ...censor(app.config, isTruthy(all)) }),
   );
   return {

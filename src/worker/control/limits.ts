@@ -55,8 +55,8 @@ export function limitCommands({ rateLimits, types, state, pool, logger }: LimitP
         return ok('new rate limit set successfully');
       },
     ),
-    // Differs from Celery: the new limits also apply to running tasks, unless their message sets its own limits. This
-    // lets an operator stop a runaway task.
+    // Changes a task's time limits. Differs from Celery: the new limits also apply to calls that are already running,
+    // unless their message sets its own limits. This lets an operator stop a runaway task.
     time_limit: command(
       'time_limit',
       ['task_name?', 'hard?', 'soft?', ANY_KWARGS],

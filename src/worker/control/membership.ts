@@ -33,8 +33,8 @@ export function membershipCommands(ports: MembershipPorts): CommandTable {
       if (from === nodename) return null;
       logger.info(`sync with ${String(from)}`);
       learn(readRevoked(revoked));
-      // Reply with the ids but not their timestamps, as Celery 5.7 does, because one host's monotonic times are
-      // meaningless on another.
+      // Send the starting worker the ids of the revoked tasks, without the times at which they were revoked, as Celery
+      // 5.7 does. Celery takes those times from a monotonic clock, whose values are meaningless on another host.
       return { revoked: [...state.revoked].map(idToWrite), clock: clock.forward() };
     }),
     election: command('election', ['id', 'topic', 'action?', ANY_KWARGS], ({ id, topic, action }) => {

@@ -41,8 +41,8 @@ export function poolCommands({ pool, config, logger, autoscaler }: PoolCommandPo
       if (!config.workerPoolRestarts) throw valueError('Pool restarts not enabled');
       const restarted = pool.restart();
       restarted.catch((error: unknown) => logger.error('The pool could not be restarted', { error }));
-      // Wait one event loop iteration to catch a pool that cannot restart, which rejects immediately. Do not wait for
-      // the restart itself, because it takes as long as the running tasks.
+      // Reply without waiting for the restart, which lasts until the running tasks have finished. But wait one event
+      // loop iteration: a pool that does not support restarts rejects at once, and the reply should report that error.
       await Promise.race([restarted, new Promise((resolve) => setImmediate(resolve))]);
       return ok('reload started');
     }),

@@ -57,7 +57,8 @@ async function revokeById(ports: RevokePorts, taskId: unknown, terminate: boolea
     logger.info(`Tasks flagged as revoked: ${ids.join(', ')}`);
     return ok(`tasks ${pySet(ids)} flagged as revoked`);
   }
-  // Terminate running tasks before awaiting the Redis write, so that they do not keep running while we wait for Redis.
+  // Terminate the tasks first, and only then wait for the revoked ids to be saved in Redis (`saved`). Otherwise a slow
+  // Redis would keep the tasks running.
   const terminated = new Set<string>();
   try {
     const signum = signumOf(signal);

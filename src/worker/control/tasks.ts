@@ -38,7 +38,8 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
     'registered',
     ['taskinfoitems?', 'builtins?', ANY_KWARGS],
     ({ taskinfoitems, builtins }) => {
-      // Treat a string as a single item. Celery would iterate over its characters.
+      // `taskinfoitems` lists the task attributes to show. Accept a single string as one attribute name, whereas Celery
+      // would treat each character as one.
       const requested = typeof taskinfoitems === 'string' ? [taskinfoitems] : taskinfoitems;
       const given = isTruthy(taskinfoitems) ? itemsOf(requested) : DEFAULT_ITEMS;
       const items = given.filter((item): item is string => typeof item === 'string' && !item.startsWith('_'));
@@ -58,8 +59,8 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
     registered,
     dump_tasks: registered,
     query_task: command('query_task', ['ids', ANY_KWARGS], async ({ ids, celeriac_related: isForWhy }) => {
-      // Compare ids as strings, so that a UUID matches its string form. Celery matches only the same type, and cannot
-      // encode a reply that contains a UUID.
+      // A task id may be a string or a UUID object. Convert the requested ids to strings, so that either form finds the
+      // task. Celery matches only the same type, and cannot encode a reply that contains a UUID.
       const wanted = new Set(keysOf(ids).map(idString));
       if (isTruthy(isForWhy)) {
         const id = String([...wanted][0]);
@@ -70,7 +71,8 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
         if (wanted.has(request.id)) found.set(request.id, ['reserved', requestInfo(request)]);
       for (const request of state.active)
         if (wanted.has(request.id)) found.set(request.id, ['active', requestInfo(request)]);
-      // As in Celery 5.7, report ETA tasks as `scheduled` (new in that version), and tasks that wait for a limit as
+      // Look up the remaining ids among the messages that wait in Redis. Report a task that waits for its ETA
+      // (`parked`) as `scheduled`, a state that Celery 5.7 added to this reply. Report one that waits for a limit as
       // `reserved`.
       const missing = [...wanted].filter((id): id is string => typeof id === 'string' && !found.has(id));
       for (const { id, place, reply } of missing.length === 0 ? [] : await deferred.find(missing))
@@ -131,8 +133,9 @@ function attributeOf({ definition, ...type }: TaskType, item: string, config: Co
     store_eager_result: config.taskStoreEagerResult,
     resultrepr_maxsize: type.resultreprMaxsize ?? 1024,
     throws: classesRepr(throws),
-    // Python tasks have the retry attributes only if they were set explicitly, so omit default values. `bind` is
-    // omitted because it is a method in Python.
+    // A Python task has the following retry attributes only if they were set explicitly. To give the same reply, use
+    // undefined (not shown) when the value is the default. `bind` is never shown, because in Python it is a method and
+    // not an option.
     autoretry_for: autoretryFor.length > 0 ? classesRepr(autoretryFor) : undefined,
     retry_backoff: retryBackoff === false ? undefined : retryBackoff,
     retry_backoff_max: retryBackoffMax === 600 ? undefined : retryBackoffMax,

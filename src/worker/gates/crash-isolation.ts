@@ -97,8 +97,9 @@ export class CrashIsolation {
     this.isWatching = true;
     const remainingMs = this.#blockedSince + ms - clock.now();
     if (running > 0 && remainingMs > 0) {
-      // This method is called again whenever a running task finishes, which must not restart the REQUEUE_AFTER_MS
-      // timer.
+      // This task must run alone, so keep others from starting until the running ones finish. Call `#block` only once:
+      // it starts the timer that requeues the waiting tasks, and this code runs again after every finished task, which
+      // would keep resetting that timer.
       if (!this.isBlocking) this.#block(request);
       this.#wakeAfter(remainingMs, () => this.#options.changed());
       return false;
@@ -155,8 +156,9 @@ export class CrashIsolation {
 
   async #recordStart(request: Request, isAlone: boolean, ms: number): Promise<void> {
     const { delivery } = request;
-    // The record names the message by its field in `unacked`. If the message was just popped, wait until it is stored
-    // there, because the field may still change.
+    // Redis is about to be told which task runs alone, identified by its field in `unacked`. A message that has just
+    // arrived through a blocking pop (`isArriving`) is not in `unacked` yet and may get a different field there, so
+    // wait until it is stored.
     if (delivery.isArriving) await delivery.whenHeld();
     const others = isAlone ? [] : this.#options.activeRequests().filter((other) => other !== request);
     await this.#record({ running: [request, ...others].map((each) => each.delivery.field), isAlone });
@@ -172,8 +174,8 @@ export class CrashIsolation {
     this.#isEnding = true;
     await this.#recorded;
     this.#cancelTimer?.();
-    // Remove the isolation record from Redis before another task starts. Otherwise the isolated task would be blamed if
-    // the other one crashed the worker.
+    // Redis still says that the suspected task is running alone. Delete that record before any other task starts.
+    // Otherwise, if the other task crashed the worker, the suspected one would be blamed.
     await this.#record(null);
     this.#isEnding = false;
     this.#suspect = undefined;
@@ -198,7 +200,8 @@ export class CrashIsolation {
     this.#cancelRequeueTimer?.();
     this.#cancelRequeueTimer = this.#after(REQUEUE_AFTER_MS, () => {
       this.#options.requeueWaiting(next);
-      // Repeat, because messages that were already being fetched may still arrive.
+      // Set the timer again. A fetch that was already in progress may still deliver messages, and those must be
+      // requeued too.
       this.#block(next);
     });
   }

@@ -140,8 +140,9 @@ export class LimitGate implements CleanupHook {
       delivery.isGone &&
       this.#keepsOrder(request)
     )
-      // The task was dropped without running, so free any share of the limit that it kept from an earlier attempt. If
-      // this fails, a periodic check frees it later.
+      // The task was discarded without running, for example because it was revoked. With `keepOrder`, an earlier
+      // attempt may have reserved a share of the limit for it, which blocks later tasks, so release that. Errors can be
+      // ignored, because a periodic check also releases such shares.
       permits.releaseRetained(request.id).catch(() => undefined);
   }
 

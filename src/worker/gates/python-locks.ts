@@ -48,7 +48,8 @@ export class PythonLocks implements CleanupHook {
     const { celeriacOnceUrl, celeriacSingletonUrl, resultBackend } = config;
     const targetOf = (url: string | null, name: 'celeriac_once_url' | 'celeriac_singleton_url') =>
       url === null ? null : parseRedisTarget(url, { setting: settingWithOrigin(config, name) });
-    // celery-singleton defaults to the result backend if that is Redis (Config.backend_url).
+    // If no URL is set for its locks, celery-singleton stores them in the result backend, provided that is Redis
+    // (`Config.backend_url` in celery-singleton). Look for them in the same place.
     const backendUrl = resultBackend?.startsWith('redis://') === true ? resultBackend : null;
     this.#app = app;
     this.#adopted = pythonTasks(config.celeriacPythonTasks);
@@ -67,7 +68,8 @@ export class PythonLocks implements CleanupHook {
   ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
     const lock = this.#lockOf(request);
     if (lock === undefined || !isFinal(request, end)) return undefined;
-    // If the lock was released when an attempt started, it may now belong to a later call and must not be deleted.
+    // With `unlockBeforeRun`, the lock was already deleted when this attempt or an earlier one started. A later call
+    // may have acquired it since, so do not delete it again.
     const wasReleased = lock.unlockBeforeRun === true && (request.startedAt !== null || request.headers.retries > 0);
     return wasReleased ? undefined : this.#release(request, lock);
   }
@@ -119,6 +121,7 @@ function bodyWithFloats({ delivery, body, isAdopted }: Request): TaskBody {
   const envelope = delivery.decode();
   if (isAdopted || envelope.contentType !== 'application/json' || envelope.headers['compression']) return body;
   const read = loadsWithFloats(bodyBytes(envelope).toString());
-  // A protocol 1 body is an object, not an array.
+  // A protocol 2 body is the array `[args, kwargs, embed]`. Anything else is a protocol 1 body, for which the already
+  // decoded `body` is used.
   return Array.isArray(read) ? readTaskBody(read) : body;
 }

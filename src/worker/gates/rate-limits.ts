@@ -75,8 +75,8 @@ export class RateLimits {
   requeueIfFull({ type, delivery }: Request): Promise<void> | undefined {
     const { name } = type.definition;
     const limit = this.#limits.get(name);
-    // Never requeue a message that a shared limit has already let through (it has a permit), because it would lose its
-    // turn.
+    // A message with a `permit` has already passed a limit that is shared by all workers, possibly after waiting for
+    // it. Keep it even if the buffer is full, because after a requeue it would have to wait for that limit again.
     if (limit === undefined || delivery.permit !== null) return undefined;
     const throttled = this.#options.throttled();
     const wouldOvertake = delivery.isDue && throttled.has(name);
@@ -139,7 +139,8 @@ class RateLimit {
 
   add(request: Request): void {
     this.waiting.push(request);
-    // If a timer is already set, it will release the first request when a token is available.
+    // Without a timer, try to start the request now. With one, earlier requests are already waiting for a token, and
+    // the timer will start them and this one in order.
     if (this.#cancelTimer === undefined) this.#release();
     else this.#notifyIfRoom();
   }

@@ -17,7 +17,8 @@ export function isStaleLimit(
   const type = types.get(owner);
   if (type === undefined) return owner.startsWith(QUEUE_PREFIX) && !queueLimits.has(owner.slice(QUEUE_PREFIX.length));
   if (type.definition.options.limits !== undefined) return false;
-  // The task no longer has limits, but other tasks may still use a shared limit with the same name.
+  // The limit is named after a task that no longer has limits. It is still in use if another task gives the same name
+  // in its `limits.name` option.
   return ![...types.values()].some(({ definition }) => {
     const { limits } = definition.options;
     return limits?.name !== undefined && limitName(limits.name) === name;

@@ -97,7 +97,8 @@ export class UniqueGate implements CleanupHook {
     try {
       return await this.#enter(request, callOf(request, key, channel.instance), false);
     } catch (error) {
-      // The worker has disconnected from Redis permanently. Other workers will recover its messages.
+      // The Redis call failed because this worker has shut down. Do not start the task: other workers will requeue its
+      // message.
       if (this.#closed.signal.aborted) return false;
       throw error;
     }
@@ -106,8 +107,9 @@ export class UniqueGate implements CleanupHook {
   /** Marks the unique task as started and returns true if it may run. Otherwise its message is requeued. */
   begin(request: Request): GateResult {
     const call = this.#holders.get(request);
-    // A late-ack task's message stays in `unacked` while it runs. That already shows other workers that its key is in
-    // use, so nothing needs to be written.
+    // Other workers treat a unique key as taken while its task's message is in `unacked`. A late-ack message stays
+    // there during the run, so nothing has to be written to Redis, unless the key is to be released at the start
+    // (`until: 'started'`).
     if (call === undefined || (request.acksLate && !call.isUntilStarted)) return true;
     return this.#begin(request, call, !request.acksLate).then(async (mayStart) => {
       if (!mayStart) await request.delivery.requeue();
@@ -118,11 +120,13 @@ export class UniqueGate implements CleanupHook {
   ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
     if (request.type.definition.options.unique === undefined) return undefined;
     const call = this.#holders.get(request);
-    // The handler is still running after a timeout or terminate, but its message is about to be removed. Record it as
-    // running, so that it keeps its unique key until `left` is called.
+    // The task has timed out or was terminated, but its handler is still running (`overrun`). Its message is about to
+    // leave `unacked`, so other workers would take its unique key as free and start a duplicate. Record the task as
+    // running in Redis instead, so that it keeps the key until `left` is called.
     if (call !== undefined && request.overrun !== null) return this.#begin(request, call, true).then(() => undefined);
-    // For a duplicate, release nothing yet. Redis must remember its send time until its message is gone, in order to
-    // recognize it if it is redelivered.
+    // Release the unique key now, with two exceptions. A task that may be retried or redelivered keeps it. And a
+    // duplicate never had it: releasing would only delete the record of when the duplicate was sent, which is needed to
+    // recognize it if its message is redelivered before the ack.
     const isDuplicate = call === undefined && !(end.kind === 'discarded' && end.reason !== 'duplicate');
     return isDuplicate || REPEATABLE_OUTCOMES.has(end.kind) ? undefined : this.#release(request);
   }
@@ -196,7 +200,9 @@ export class UniqueGate implements CleanupHook {
   async #wait(request: Request, call: UniqueCall, pause: ParkDelay & { readonly hasWoken?: boolean }): Promise<false> {
     const { channel, park } = this.#ports;
     await park(request.delivery, pause.until);
-    // Errors can be ignored: a waiting message that misses its wake-up is checked again at `pause.until`.
+    // The message now waits in Redis until `pause.until`. If the unique key was released while the message was being
+    // stored, this call makes it due at once. Errors can be ignored, because the message is then still checked again at
+    // `pause.until`.
     const isDue = await this.#uniques.parked(call).catch(() => false);
     channel.wakeAt(Date.now() / 1000 + pause.seconds);
     if (isDue || pause.hasWoken === true) channel.wakeAt(Date.now() / 1000);
@@ -238,14 +244,16 @@ export class UniqueGate implements CleanupHook {
     if (!this.#released.has(request)) await this.#release(request);
     const call = this.#released.get(request) === true ? this.#callOf(request) : null;
     if (call === null) return;
-    // With `until: 'started'`, the key was released at the start. Wake only the duplicates that wait for this run's
-    // outcome.
+    // Make the messages that wait for this unique key due, so that they are checked again. With `until: 'started'`, the
+    // key was already released when the task started, so the end of the run matters only to the duplicates that wait
+    // for its outcome. Select those by passing its id.
     const isRun = call.isUntilStarted && request.startedAt !== null;
     await this.#wake(call.key, isRun ? call.id : '');
   }
 
   async #wake(key: string, joined?: string): Promise<void> {
-    // Errors can be ignored: a waiting message that is not woken checks the key again after a delay.
+    // Make the messages that wait in Redis for this unique key due now. Errors can be ignored: each of them has its own
+    // recheck time, so it is only delayed.
     await this.#uniques.wake(key, joined).catch(() => undefined);
     this.#ports.channel.wakeAt(Date.now() / 1000);
   }

@@ -127,7 +127,8 @@ export class JobAdmission {
       request.isRevoked = true;
       return 'passes';
     }
-    // A worker may have died after the job succeeded but before the ack. In that case there is nothing left to run.
+    // This redelivered job has already ended once: its worker may have died between the success and the ack. If the
+    // stored result confirms the success, do not run the job again.
     if (request.deliveryInfo.redelivered && stored.record?.hasEnded === true) {
       const earlier = await checkEarlierSuccess(request, this.#ports);
       if (earlier === 'settled') return 'over';
@@ -172,8 +173,8 @@ export class JobAdmission {
       if (eta !== null) await store.extendTtl(id, eta);
     } catch (error) {
       if (isOutage(error)) throw error;
-      // Another program may have overwritten one of the job's keys. Running the job matters more than recording its
-      // state.
+      // Redis is reachable but refused a write, for example because another program has overwritten one of the job's
+      // Redis keys. Log the error and go on, because running the job matters more than recording its state.
       logger.error(`Job ${id} was received, but its state could not be recorded`, { error });
     }
   }
@@ -203,8 +204,8 @@ export class JobAdmission {
   async #parkFor({ delivery, etaMs }: Request, { record }: StoredJob): Promise<void> {
     const waitedMs = Date.now() - (record?.waitsSinceMs ?? Date.now());
     const delayMs = Math.min(POLL_MS.max, Math.max(POLL_MS.min, waitedMs / 4));
-    // Postpone the message at least until the job's ETA, because a postponed message is treated as due when it is
-    // delivered again.
+    // Store the message in Redis until the next check, but at least until the job's ETA. When such a message is
+    // delivered again, its ETA is taken to have passed, so an earlier time could start the job too soon.
     await this.#ports.park(delivery, Math.max(Date.now() + delayMs, etaMs ?? 0) / 1000);
   }
 }

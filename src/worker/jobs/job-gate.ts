@@ -152,7 +152,7 @@ export class JobGate {
         parentId: headers.parentId,
         traceback: null,
       },
-      // A paused job's state must not expire.
+      // Store the state without a TTL, because a job can stay paused for longer than results are normally kept.
       { expiresSeconds: 0 },
     );
     await writeJobStatus(store, id, message, {
@@ -174,8 +174,9 @@ export class JobGate {
     const { id } = running;
     const status = STATUS_OF_STATE.get(record.state);
     if (status === undefined) {
-      // The state is not final, so mark the job as not running here: a retry may run on another worker. If the retry
-      // cannot be sent, this method is called again with the failure.
+      // The state is not final (such as RETRY), so only clear the record of which worker runs the job: the next attempt
+      // may run elsewhere. Keep the job in `#running`, because this method is called again with a failure if the retry
+      // cannot be sent.
       await store.clearWorker(id).catch((error: unknown) => this.#report(id, error));
       return;
     }
@@ -299,8 +300,8 @@ export class JobGate {
       });
     } catch (error) {
       if (isOutage(error)) throw error;
-      // Another program may have overwritten one of the job's keys. Running the job matters more than recording its
-      // state.
+      // Redis is reachable but refused a write, for example because another program has overwritten one of the job's
+      // Redis keys. Log the error and start the job anyway, because running it matters more than recording its state.
       logger.error(`Job ${id} is running, but its state could not be recorded`, { error });
     }
     return 'started';

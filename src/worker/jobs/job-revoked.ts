@@ -36,13 +36,15 @@ export async function decideRevoked(
   if (record?.resumedAs != null) return { kind: 'copy' };
   if (reason !== 'revoked' || readStatus(meta?.status) === 'cancelled') return { kind: 'cancelled' };
   if (meta?.paused === true) return { kind: 'paused' };
-  // Write a checkpoint, because Python job managers do not resume a job that has none.
+  // This revoke may be the first half of a pause: older Python job managers pause a job by revoking it and then setting
+  // `paused`. They resume only a job that has a checkpoint (its saved progress), so write one if there is none.
   const checkpoint = writeCheckpoint(message.task, checkpointFromKwargs(message.kwargs) ?? null);
   const { checkpointSeconds } = store.keys.settings;
   await store.redis.command('SET', store.keys.checkpoint(id), checkpoint, 'EX', checkpointSeconds, 'NX');
   const hasPredecessors = (continues?.length ?? 0) > 0;
-  // A cancel fails the job's chain or chord and the earlier jobs that it resumes, which cannot be undone. If it has
-  // none of these, there is no need to wait and see whether the revoke is part of a pause.
+  // Ending the job as revoked also fails its chain or chord, and the earlier jobs that it resumes. That could not be
+  // undone if the revoke turned out to be part of a pause, so such a job first waits GRACE_MS for the `paused` flag. A
+  // job with none of these needs no wait.
   if (!hasPredecessors && message.chord === null && (message.chain?.length ?? 0) === 0) return { kind: 'revoked' };
   const revokedAtMs = record?.revokedAtMs ?? Date.now();
   if (record?.revokedAtMs == null) await store.setRecord(id, { revokedAt: String(revokedAtMs) });

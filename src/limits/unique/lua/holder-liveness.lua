@@ -18,7 +18,9 @@ local function liveness_of(holder, is_unsure)
   end
   local has_expired = holder.expires and holder.expires < clock
   if has_expired or redis.call('ZSCORE', key_revoked(prefix), holder.id) then
-    -- A score in the future means that the message is waiting for its ETA or for a limit, so the task is not running.
+    -- The task is expired or revoked, so it keeps its unique key only if it is already running. It may be running if it
+    -- was acknowledged at its start (`early`), or if its score in `unacked_index` is in the past. A future score means
+    -- that the message still waits for its ETA or for a limit.
     local score = holder.tag and redis.call('ZSCORE', KEYS[2], holder.tag)
     return (holder.early or (score and tonumber(score) <= clock)) and 'ending' or 'gone'
   end

@@ -33,8 +33,8 @@
 local prefix = ARGV[1]
 local holders_key = key_uniques(prefix)
 local DAY = 86400
--- The current time. It advances by a microsecond for each call in a batch, so that no two calls have the same
--- timestamp.
+-- Redis' time in Unix seconds. `each_call` adds a microsecond for each task call in a batch, so that their timestamps
+-- show which came first.
 local clock = tonumber(now)
 
 -- Decodes a record, or returns nil if it is corrupt. Only the first MessagePack value is read, because earlier releases
@@ -49,8 +49,8 @@ local function load_holder(name) return decode(redis.call('HGET', holders_key, n
 local function save_holder(name, holder) redis.call('HSET', holders_key, name, cmsgpack.pack(holder)) end
 local function load_last(name) return decode(redis.call('GET', key_unique(prefix, name))) end
 
--- Returns the record name for a single run. The leading colon avoids collisions with unique keys, because no task name
--- starts with a colon.
+-- Returns the name under which the records of one run of task `id` are stored, separately from those of its unique key.
+-- The name cannot collide with a unique key: those begin with a task name, which never starts with a colon.
 local function run_name(id, key) return ':' .. id .. ':' .. key end
 
 -- Splits ARGV[2...] into calls with the fields in `names` (an empty value becomes nil), runs `handle` for each call,

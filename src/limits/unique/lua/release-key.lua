@@ -19,8 +19,8 @@ end
 -- later. The caller sets `at`, `stored` and `goes_on` in `last` (see records.lua).
 local function remember_last(name, holder, last)
   last.id, last.tag, last.ahead, last.ended = holder.id, holder.tag, holder.ahead, clock
-  -- Keep the record longer the longer ago this call was sent, because its duplicates spend about as long in the queue
-  -- as it did.
+  -- Choose the record's TTL. It must outlive the duplicates of this call that are still queued, and they will wait
+  -- about as long as this call did. So keep it for a minute plus twice the time since this call was sent, up to a day.
   local seconds = math.min(60 + 2 * math.max(0, clock - holder.since), DAY)
   seconds = math.ceil(math.max(seconds, (holder.ahead or 0) - clock))
   redis.call('SET', key_unique(prefix, name), cmsgpack.pack(last), 'EX', seconds)

@@ -23,8 +23,9 @@ local function begin(call)
   remember_last(name, holder, { at = at, stored = call.stored or '', goes_on = call.is_joined_run })
   hand_over(name, holder)
   if call.is_joined_run then
-    -- An earlier run with the same task id may have left a record that it has finished. Delete it, so that duplicates
-    -- wait for this run.
+    -- The task has just given up its unique key, but its duplicates share its outcome ('join' mode) and must wait for
+    -- it. Record the run under a separate name for them. First delete any "finished" record that an earlier run with
+    -- the same task id left, or they would take this run as finished.
     redis.call('DEL', key_unique(prefix, run_name(call.id, name)))
     save_holder(run_name(call.id, name), holder)
   end

@@ -48,8 +48,9 @@ end
 local function check_holder(call, name, holder)
   if call.predecessor == holder.id then return 'gone' end
   if holder.list then
-    -- The call that holds the key is still queued: no worker has received it yet. It loses the key to this call if this
-    -- call is older, if the mode is 'after', or if no live worker consumes its queue.
+    -- The call that has the unique key (`holder`) is still in its queue, whereas a worker has already received `call`.
+    -- Give the key to `call` if it was sent first, if the duplicate mode is 'after', or if no live worker consumes the
+    -- other call's queue. `ahead` records for how long the overtaken call may still arrive.
     local must_yield = call.mode == 'after' or call.since < holder.since
     local consumers_key = key_consumers(prefix, holder.queue)
     if must_yield or (not call.is_unsure and redis.call('ZCOUNT', consumers_key, clock, '+inf') == 0) then
@@ -59,8 +60,9 @@ local function check_holder(call, name, holder)
   end
   local liveness = liveness_of(holder, call.is_unsure)
   if liveness ~= 'unseen' then return liveness end
-  -- The key is free if a search did not find its holder's message. If the holder has this call's task id, assume so
-  -- without a search, which would only find this call's own message.
+  -- The call that has the unique key (`holder`) has no message in `unacked`, so the worker must search the queues for
+  -- it. If it has done so without success (`call.missing`), the key is free. If both calls have the same task id, free
+  -- the key without a search: a search by id would only find this call's own message.
   if holder.id == call.id or call.missing == token_of(holder) then return 'gone' end
   if call.found == token_of(holder) then
     holder.seen = clock
@@ -99,8 +101,9 @@ local function reply_for_past_holder(call, holder, last)
   return (has_joined and join(call, call.of, last)) or (is_covered and join(call, last.id, last)) or nil
 end
 
--- In 'after' mode: the 'wait' replies given so far in this batch, by delivery tag. If a newer call in the batch
--- supersedes a waiting one, that reply is changed to a rejection before the worker sees it.
+-- In 'after' mode, only the newest duplicate waits to run next. This maps delivery tags to the 'wait' replies given so
+-- far in this script run. If a newer duplicate follows in the same batch, the older one's reply is changed to a
+-- rejection before the worker sees it.
 local unparked = {}
 
 -- In 'after' mode, only the newest call waits to run after the task that holds the key. Records this call as that one
@@ -156,15 +159,18 @@ local function enter(call)
   call.since = (is_holder and holder.since) or tonumber(call.sent_at) or (waiter and waiter.since) or clock
   call.ahead = (is_holder and holder.ahead) or (last and last.ahead)
 
-  -- With `until: 'started'`, a retry or a redelivered call has already started once, and no longer needs the key.
+  -- With `until: 'started'`, a task gives up its unique key when it first starts. A retry or a redelivery of it
+  -- therefore runs without the key. In 'join' mode, duplicates still wait for its outcome, so point the record of its
+  -- run to the new message.
   if call.until_started and not is_holder and not waiter and (call.continues or call.is_redelivered) then
     local name = run_name(call.id, call.key)
     local run = call.mode == 'join' and load_holder(name)
     if run then save_holder(name, holder_from(call, run)) end
     return run_reply
   end
-  -- A call must not be treated as a duplicate of itself. That could happen when it is redelivered because its worker
-  -- died before the acknowledgment, or when the task has replaced itself.
+  -- Set `continues`, which skips the duplicate check, if this message carries on a task that already had the unique
+  -- key. It may be a redelivery after a worker died before the acknowledgment, or the replacement of a task that called
+  -- `replace`. Without this, the task would be rejected as a duplicate of itself.
   local was_last = last and last.id == call.id
   call.continues = call.continues
     or (call.is_redelivered and was_last and (last.tag or call.tag) == call.tag)
@@ -172,8 +178,9 @@ local function enter(call)
   local reply = not is_holder and not call.continues and reply_for_past_holder(call, holder, last)
   while not reply and holder and holder.tag ~= call.tag do
     reply = reply_for_holder(call, holder)
-    -- If the key belongs to an earlier attempt of this task (this is a retry or a resumed job), take over its record,
-    -- including the call that waits to run afterwards (`next`).
+    -- Stop if the call must wait or is a duplicate (`reply`). Also stop if the unique key belongs to an earlier attempt
+    -- of this same task (a retry or a resumed job): the call then inherits the key, and the call that waits to run
+    -- afterwards (`next`). Otherwise the key's owner is gone, so check the call that is next in line.
     if reply or (call.continues and (holder.id == call.id or holder.id == call.predecessor)) then break end
     holder = holder.next
   end

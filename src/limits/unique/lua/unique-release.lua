@@ -16,7 +16,9 @@ local function release(call)
   if waiter then delete_waiter(call, field) end
   local name, holder = held_by(call)
   if holder then
-    -- In 'after' mode, or if the task was terminated, calls sent during the run are not duplicates and must still run.
+    -- Calls with this unique key that were sent up to the time `at` will count as duplicates of this run. Normally that
+    -- is now. In 'after' mode, or if the task was terminated, calls sent during the run must still run, so it is the
+    -- time at which this call was sent.
     local at = (call.mode == 'after' or call.run == 'terminated') and holder.since or clock
     if call.run then remember_last(name, holder, { at = at, stored = call.stored or '' }) end
     hand_over(name, holder)
@@ -27,8 +29,9 @@ local function release(call)
       save_holder(call.key, other)
     end
   end
-  -- Wake the calls that wait for the key, unless this call was only a duplicate. Check `call.run` too: if this script
-  -- is repeated after a lost reply, the key is already released and `holder` is nil.
+  -- Tell the worker to recheck the calls that wait for the unique key, if this call had the key (`holder`) or has run.
+  -- `call.run` matters when the script is repeated after a lost reply: the first attempt has already released the key,
+  -- so `holder` is nil, but the waiting calls have not been rechecked yet.
   local is_awaited = (holder or call.run) and redis.call('EXISTS', key_waiting_unique(prefix, call.key)) == 1
   return { is_awaited and 'awaited' or 'done' }
 end

@@ -8,8 +8,9 @@
 --- @include "limits/unique/lua/records.lua"
 
 local FIELDS = { 'key', 'id', 'tag', 'queue', 'list', 'expires', 'head', 'tail' }
--- Workers of earlier releases do not check whether the message of a retry that holds a key still exists. They assume so
--- until the time in the key's `kept` field, which is set this far ahead.
+-- While a task waits for its retry, it keeps its unique key. Workers of earlier releases do not check whether the
+-- retry's message still exists: they respect the key until the time in its `kept` field. For them, `kept` is set this
+-- many seconds ahead.
 local TRUSTED_SECONDS = 600
 
 -- Reads the record of the call that holds a key. Uses pcall, so that the message is sent even if the read fails.
@@ -37,7 +38,8 @@ end
 return each_call(FIELDS, function(call)
   local sent_at = string.format('%.6f', clock)
   local name, record, former = record_for(call, sent_at)
-  -- The message was already sent: the client is repeating the call after a lost reply.
+  -- If the unique key's record already has this delivery tag, this message was pushed before, and the client is
+  -- repeating the script because it lost the reply. Do not push it twice.
   if former and former.tag == call.tag then return { 'done' } end
   local pushed = redis.pcall('LPUSH', call.list, call.tail and call.head .. sent_at .. call.tail or call.head)
   if type(pushed) == 'table' then return { 'error', pushed.err } end
