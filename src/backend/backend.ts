@@ -45,7 +45,7 @@ export interface Backend {
   readonly isEnabled: boolean;
   /** Key-value store for small strings, such as checkpoints. */
   readonly values: KeyValue;
-  /** Counts the finished header tasks of chords. */
+  /** Tracks which tasks of a chord's header have finished, and decides which worker sends the chord's body. */
   readonly chords: Chords;
   /**
    * The backend's Redis connection, or null if results are not in Redis. Jobs (long-running tasks that can be paused

@@ -61,7 +61,8 @@ export class MetaCodec {
     this.#extended = options.extended ?? SETTINGS.result_extended.default;
     this.#compress = options.compress ?? null;
     this.#maxBytes = options.maxBytes ?? SETTINGS.celeriac_max_message_bytes.default;
-    // Skip the time zone lookup for UTC. Getting an offset from Intl is slower than all the rest of encoding a record.
+    // Store UTC as undefined, so that `#complete` does not look up its offset for every result. That lookup uses Intl,
+    // and is slower than all the rest of encoding a result.
     this.#timeZone = options.timeZone === 'UTC' ? undefined : (options.timeZone ?? undefined);
     this.#now = options.now ?? Date.now;
   }
@@ -70,8 +71,9 @@ export class MetaCodec {
   encode(record: ResultRecord, serializer = this.#serializer): string | Buffer {
     const data = encodeMeta(this.#complete(record), serializer, this.#now());
     if (this.#compress !== null) return this.#compress(data);
-    // JSON output is ASCII and stays a string, which is cheaper to write to the socket. Other formats become a Buffer
-    // so that their length is in bytes.
+    // The writer uses `.length` as the size in bytes. That is correct for our JSON, which is pure ASCII, so JSON stays
+    // a string (cheaper to write to the socket). Other text formats may contain multi-byte characters, and become a
+    // Buffer.
     return typeof data === 'string' && serializer !== 'json' ? Buffer.from(data) : data;
   }
 
@@ -110,8 +112,9 @@ export class MetaCodec {
   }
 
   /**
-   * Number of leading bytes that hold the array length in the output of `encodePart` (only msgpack has one). The
-   * prefixes that detect duplicates are encoded as shorter arrays, so comparisons must skip these bytes.
+   * Number of leading bytes to skip when an encoded chord result (`[1, id, state, result]`) is compared with an encoded
+   * prefix (`[1, id]`) to detect a duplicate. msgpack stores the array's length in the first byte, which differs
+   * between the two. 0 for other serializers.
    */
   get partHeadBytes(): number {
     return this.#serializer === 'msgpack' ? 1 : 0;
@@ -142,7 +145,9 @@ export class MetaCodec {
       const { data } = encodePayload(fields, this.#serializer);
       return typeof data === 'string' ? Buffer.from(data) : data;
     };
-    // The array format of a custom serializer is unknown, so only an identical encoding counts as a duplicate.
+    // A duplicate is normally recognized by the leading bytes that encode the task id. With a custom serializer we
+    // cannot know which bytes those are, so the whole encoding serves as the prefix, and only identical results count
+    // as duplicates.
     if (findCustomSerializer(this.#serializer) !== undefined) {
       const member = encode(1, taskId, state, result ?? null);
       return { member, prefix: member, successPrefix: member };
@@ -191,7 +196,8 @@ export class MetaCodec {
   #detectSerializer(payload: Buffer): string {
     if (findCustomSerializer(this.#serializer) !== undefined) return this.#serializer;
     const first = payload[0] ?? 0;
-    // 0x80 starts a pickle. In msgpack it would be an empty map, and a meta is never empty.
+    // A pickle starts with 0x80. In msgpack the same byte means an empty map, but a result meta always has fields, so
+    // it must be a pickle.
     if (first === 0x80) return 'pickle';
     if ((first & 0xf0) === 0x80 || first === 0xde || first === 0xdf) return 'msgpack';
     // Text that starts with `{` is JSON, and other text may be YAML. If YAML is the configured serializer, it parses
@@ -206,7 +212,8 @@ export class MetaCodec {
       const { extended: _, ...rest } = record;
       complete = rest;
     }
-    // For UTC, `#timeZone` is undefined and `encodeMeta` fills in `date_done`. Only other zones need it set here.
+    // Set `date_done` here only for a finished task that has none yet, and only if the configured time zone is not UTC.
+    // For UTC (`#timeZone` is undefined), `encodeMeta` adds the current time itself.
     if (this.#timeZone === undefined || record.dateDone !== undefined || !READY_STATES.has(record.state))
       return complete;
     const now = this.#now();
@@ -228,7 +235,8 @@ export function assertResultSerializer(serializer: string, what: string): void {
   const contentType = contentTypeOf(serializer);
   if (contentType !== undefined && STRUCTURED.has(contentType)) return;
   if (findCustomSerializer(serializer) !== undefined) return;
-  // For an unknown serializer, this throws the same error as an unknown name in `accept_content`.
+  // Called only to validate the name: `acceptSet` throws an "unknown serializer" error if no such serializer exists. If
+  // it returns, the serializer exists but is unsuitable for results, which the next line reports.
   acceptSet([serializer]);
   throw new ConfigError(`${what} "${serializer}" cannot encode results: use json, yaml, msgpack or pickle`);
 }

@@ -63,7 +63,9 @@ function transportMaxRetries(config: Config): number {
 }
 
 function exponential(maxRetries: number, baseMs: number, maxMs: number, random: () => number): RetryPolicy {
-  // Only half of each delay is random. Celery uses full jitter, so its delay can be zero.
+  // Each delay is an exponentially growing base plus a random 0 to 100% of that base. The base is capped at `maxMs /
+  // 2`, so that the sum stays within `maxMs`. Differs from Celery, which randomizes the whole delay, so that it can be
+  // zero.
   const pauses = { startMs: baseMs, factor: 2, maxMs: maxMs / 2, jitter: 1 };
   return policy(maxRetries, (retry) => backoffMs(pauses, retry, random));
 }

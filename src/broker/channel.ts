@@ -323,8 +323,9 @@ export class Channel {
   }
 
   #deliver(deliveries: Delivery[]): void {
-    // From now on a task may block the event loop. Renew the worker's lease from a separate thread, so that other
-    // workers do not consider it dead.
+    // The worker proves that it is alive by regularly renewing a deadline (its lease) in Redis. The tasks delivered
+    // here may block the event loop, so do the renewals in a separate thread from now on. Otherwise other workers could
+    // declare this one dead and requeue its messages.
     this.#membership.renewInThread();
     this.#options.deliver(deliveries);
   }
@@ -345,7 +346,8 @@ export class Channel {
     this.#holds.rejoined(instance);
     this.#options.onTakenOver?.((delivery) => delivery.instance !== instance && !this.isBroadcast(delivery));
     this.#options.onRejoined?.();
-    // If Redis lost its data, the limit definitions are gone too and must be rewritten.
+    // This worker had to register again, possibly because Redis lost its data. The definitions of concurrency and rate
+    // limits would then be gone too, so let `maintain` write them again.
     void this.#background.once('Restoring limits', async () => this.waiting?.maintain());
   }
 
@@ -357,8 +359,8 @@ export class Channel {
       runsTasks: true,
       connection: { target, options: connection },
       onRejoined: () => this.#rejoined(),
-      // Fetching stops while this worker's lease (its liveness deadline) appears expired. An idle fetcher would not
-      // notice the renewal by itself.
+      // Called when the worker's lease (its liveness deadline in Redis) was renewed only after it had run out. No
+      // messages are fetched without a valid lease, so wake the fetcher, which would otherwise keep sleeping.
       onRenewedLate: () => this.#fetcher?.recheck(),
       onRenewal: (isFailing) => this.#outage.renewed(isFailing),
       onLost: (fields) => this.#holds.lost(fields),

@@ -53,8 +53,9 @@ export class ConsumedQueues {
       if (this.#find(queue.name) !== undefined) return;
       await bindings.declare(queue);
       const names = [...this.sources.consumed, queue.name];
-      // Add the queue to this worker's record in Redis before consuming it. After a crash, other workers use that
-      // record to find the private lists into which this worker had popped messages.
+      // Register the new queue in Redis before popping from it. Popped messages first land in a list private to this
+      // worker, one per source list. If the worker crashes, other workers find those lists only through the registered
+      // names, so a message in an unregistered one would be lost.
       await membership.setQueues(names, this.sources.listsOf(names));
       this.#declarations = [...this.#declarations, queue];
       this.sources.set(names);

@@ -23,7 +23,8 @@ export async function openDjangoCache(
   const { url, keyPrefix } = readCacheUrl(choice);
   const transportOptions = config.resultBackendTransportOptions;
   const celeryPrefix = transportOptions['global_keyprefix'];
-  // Unset the redis_* settings, which apply only to Celery's own Redis backend.
+  // The cache is accessed through our Redis result backend, which would apply Celery's redis_* settings (password,
+  // timeouts ...). Those describe a different server than Django's cache, so set them to null.
   const redisSettings = Object.keys(config).filter((name) => name.startsWith('redis'));
   const cacheConfig: Config = {
     ...config,
@@ -41,7 +42,7 @@ export async function openDjangoCache(
   const results: ResultStore = {
     displayUrl: cache.displayUrl,
     groups: cache.groups,
-    // Always use pickle, even if the task sets its own serializer.
+    // Django's cache unpickles every value that it reads, so use pickle even if the task sets its own serializer.
     store: (record, storeOptions) => cache.store(record, { ...storeOptions, serializer: 'pickle' }),
     fetchMany: (taskIds) => cache.fetchMany(taskIds),
     forget: (taskId) => cache.forget(taskId),

@@ -62,15 +62,17 @@ export class Poller extends AwaitedResults<TaskMeta> {
   async #readDue(): Promise<void> {
     this.#timerAt = Infinity;
     this.#isReading = true;
-    // Include tasks that are almost due, to reduce the number of reads.
+    // Also read tasks whose next poll is less than a quarter of their polling interval away, so that they share this
+    // query instead of causing another one moments later.
     const now = performance.now();
     const due = [...this.#polls.values()].filter(({ dueAt, pauseMs }) => dueAt <= now + pauseMs / 4);
     try {
       const metas = await this.#fetchMany(due.map(({ awaited }) => awaited.id));
       due.forEach((poll, at) => this.#handleRead(poll, metas[at] as TaskMeta | Error));
     } catch (error) {
-      // A failed read rejects a wait only if the task has never been read (`poll.last` is null). Otherwise the last
-      // state is reused and polling continues through the outage, as a wait on the Redis backend would.
+      // The backend could not be read. If a task was read successfully before, reuse its last state (`poll.last`) and
+      // keep polling, so that the caller's wait survives the outage, as it would on the Redis backend. If this was the
+      // task's first read, reject the wait with the error.
       for (const poll of due) this.#handleRead(poll, poll.last ?? (error as Error));
     }
     this.#isReading = false;

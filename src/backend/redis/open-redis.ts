@@ -38,8 +38,9 @@ export async function openRedisBackend(
   for (const warning of target.warnings)
     logger.warn(`${choice.kind === 'redis' ? 'result_backend' : choice.setting}: ${warning}`);
   const { retryForever = false } = options;
-  // If the server rejects the connection, a worker keeps retrying until it is fixed, as it does for the broker. A
-  // client fails immediately.
+  // `retryForever` is true in a worker. If Redis refuses the connection (a wrong password, for example), a worker keeps
+  // reconnecting until an operator fixes it, as it does for the broker. A process that only sends tasks fails
+  // immediately.
   const connection = {
     ...connectionOptions(config, target),
     retryRefusals: retryForever,
@@ -54,8 +55,9 @@ export async function openRedisBackend(
       timeoutMs: config.celeriacWaitForReplicasTimeout * 1000,
     }),
     openSubscriber: () => {
-      // Waiting for a result needs both connections (SUBSCRIBE, then GET), so open them in parallel. A connection error
-      // can be ignored here, because the GET reports it.
+      // A wait for a result sends SUBSCRIBE on the subscriber connection, and then GET on the main one. Start opening
+      // the main connection now, so that the GET does not have to wait for it. If that fails, the GET reports the
+      // error.
       redis.connect().catch(() => undefined);
       return openSubscriber(target, connection);
     },
@@ -113,8 +115,8 @@ async function compressorOf(
     return await resultCompressor(name);
   } catch (error) {
     if (!(error instanceof EncodeError)) throw error;
-    // Python reads both compressed and uncompressed results, so a compression that is unavailable here need not be
-    // fatal.
+    // The configured compression is not available in this process. Continue without it rather than fail: Python reads
+    // uncompressed results too, whatever its `result_compression` is.
     logger.warn(`result_compression: ${error.message}. Results are stored uncompressed`);
     return null;
   }

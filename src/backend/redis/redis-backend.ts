@@ -83,7 +83,8 @@ export class RedisBackend implements Backend {
     });
     const retryContext: RetryContext = { redis, retry: retryPolicy(config), signal: this.#closing.signal };
     this.values = new RedisKeyValue(redis, retryContext);
-    // A saved chord header can also be read as a group result, so its TTL is at least that of results.
+    // A chord's header is saved under the same key as a group result, and users can restore it as one. So it gets the
+    // longer of the chord TTL and the result TTL (0 means no expiry).
     const headerExpiresSeconds =
       chordExpires === 0 || this.#expiresSeconds === 0 ? 0 : Math.max(chordExpires, this.#expiresSeconds);
     this.groups = new RedisGroups({
@@ -98,7 +99,8 @@ export class RedisBackend implements Backend {
       redis: resultWrites,
       keys,
       codec,
-      // Retry as long as for results, because the chord's body never runs if a header task is not counted.
+      // Use the retry policy of result writes (unlimited in a worker). If the worker gave up recording that a header
+      // task has finished, the chord's body would never run.
       retryContext: { ...retryContext, retry: writeRetry },
       expiresSeconds: chordExpires,
       headerExpiresSeconds,
@@ -166,8 +168,8 @@ export class RedisBackend implements Backend {
   }
 
   async fetch(taskId: string): Promise<TaskMeta> {
-    // `keys.task` throws for an invalid id. Check before batching, so that a bad id does not fail the other reads in
-    // its batch.
+    // Called only to validate the id: `keys.task` throws if it is empty or not a string. Concurrent reads are combined
+    // into one MGET, and throwing there would fail the reads of other callers too.
     this.#options.keys.task(taskId);
     return this.#cache.get(taskId) ?? this.#decode(taskId, await this.#reader.add(taskId));
   }
@@ -204,7 +206,8 @@ export class RedisBackend implements Backend {
     await this.#writer.close(this.#options.closeTimeoutMs);
     this.#closing.abort();
     const { redis } = this.#options;
-    // A graceful close waits for replies, which never arrive while the connection is down.
+    // `redis.close()` waits for the replies to pending commands, so it would hang while Redis is disconnected. In that
+    // case, destroy the connection first.
     if (!redis.isReady) redis.destroy();
     await Promise.all([this.#waiter.close(), redis.close()]);
   }

@@ -76,8 +76,8 @@ export class RedisChords implements Chords {
     for (;;) {
       const status = await this.#adder.add(toAdd);
       if (status !== 'busy') return status as AddPartReply;
-      // Another worker has the lock for sending the chord's body, and is sending it or has died. Poll until it finishes
-      // or the lock expires.
+      // 'busy' means that all header tasks have finished, but another worker has the lock for sending the chord's body.
+      // That worker may die before it sends the body, so keep asking until it has finished or its lock has expired.
       const { signal } = this.#options.retryContext;
       await sleep(BUSY_PAUSE_MS, signal);
       if (signal.aborted) throw new BackendError(`chord ${groupId} not completed: the result backend is closed`);
@@ -97,11 +97,13 @@ export class RedisChords implements Chords {
       )) as Buffer[];
       for (let i = 0; i < reply.length; i += step) {
         const { taskId, state, result } = await codec.decodePart(reply[i] as Buffer);
-        // The same task id can appear twice in a header (a frozen signature used twice), and both count. So duplicates
-        // are detected by task id and header index (the score in the sorted set).
+        // Build a key for dropping duplicate results. The task id alone is not enough: a header can list the same id
+        // twice (a frozen signature used twice), and the body needs both results. So the key also has the task's index
+        // in the header, which is its score in the sorted set.
         const partKey = partKeys === null ? `${taskId}:${String(reply[i + 1])}` : partKeys(taskId);
         const known = parts.get(partKey);
-        // Workers before Celery 5.7 store a redelivered task twice if its outcomes differ. Prefer the successful one.
+        // Python workers before Celery 5.7 store two results for one header task if it ran twice with different
+        // outcomes. Keep the first one, unless it is not a success and the later one is.
         if (known === undefined || (known.state !== SUCCESS && state === SUCCESS))
           parts.set(partKey, { groupId, groupIndex: null, taskId, state, result });
       }

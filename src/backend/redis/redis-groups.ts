@@ -32,7 +32,8 @@ export class RedisGroups implements Groups {
     const key = keys.group(groupId);
     const value = codec.encodeValue({ result: tuple });
     const store: RedisCommand = expiresSeconds === 0 ? ['SET', key, value] : ['SETEX', key, expiresSeconds, value];
-    // Celery was observed to publish a saved group just like a result, so do the same.
+    // Celery's Redis backend also publishes a saved group on the channel named after its key, as it does for a result.
+    // Do the same for compatibility.
     await withRetries(`group ${groupId} not stored`, retryContext, () =>
       redis.transaction([store, ['PUBLISH', key, value]]),
     );

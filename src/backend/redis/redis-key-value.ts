@@ -61,7 +61,8 @@ export class RedisKeyValue implements KeyValue {
     const marker = `${key}:${randomUUID()}`;
     await this.#run(`${key} not written`, async (fullKey) => {
       await APPEND_ONCE.run(this.#redis, fullKey(key), fullKey(marker), texts, keep, expiresSeconds);
-      // The marker only keeps a retry from appending twice. If deleting it fails, it expires after an hour.
+      // The script created the marker key so that a retry after a lost reply would not append the strings twice. The
+      // reply has arrived, so delete the marker. A failure is harmless, because the marker expires after an hour.
       this.#redis.command('DEL', fullKey(marker)).catch(() => undefined);
     });
   }

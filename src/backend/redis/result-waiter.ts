@@ -102,7 +102,8 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
       try {
         await this.#subscriber.unsubscribe(...channels.slice(i, i + CHUNK));
       } catch (error) {
-        // A leftover subscription is harmless, because its messages are ignored.
+        // The channel stays subscribed, which is harmless: `#onMessage` ignores messages for tasks that no caller is
+        // waiting for.
         if (!this.isClosed()) logger.debug('unsubscribing from results failed', { error });
       }
     }
@@ -172,8 +173,9 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
     try {
       meta = await this.#options.decode(payload);
     } catch (error) {
-      // The published message cannot be decoded. If the value stored under the key cannot be either (for example, it
-      // has a custom type that is not registered here), fail the wait instead of hanging.
+      // The published message cannot be decoded, so read the task's result key. If that value cannot be decoded either
+      // (for example, it has a custom type that is not registered here), reject the wait, which would otherwise hang.
+      // If it can, the message was not a real result, so log it and keep waiting.
       const stored = await this.#storedError(awaited.id);
       if (!this.isAwaited(awaited)) return;
       if (stored !== undefined) {
@@ -198,7 +200,8 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
       const [meta] = await this.#options.fetchMany([id]);
       return meta instanceof Error ? meta : undefined;
     } catch {
-      // Redis is unreachable. All awaited tasks are read again after the reconnect.
+      // Redis is unreachable, so keep waiting. `#readAgain` reads the results of all awaited tasks after the reconnect,
+      // and reports an undecodable one then.
       return undefined;
     }
   }

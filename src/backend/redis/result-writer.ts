@@ -144,8 +144,8 @@ export class ResultWriter {
     }
     return new Promise<void>((resolve, reject) => {
       const { key, value, expiresSeconds, isReady, isSuccess, onlyIfWaiting, taskId, state } = write;
-      // List the fields explicitly. This runs for every task, and a spread would cost as much as the rest of the
-      // function.
+      // Copy the fields one by one instead of using `...write`. This runs for every task, and the spread would double
+      // the function's run time.
       const waiting: PendingWrite = {
         key,
         value,
@@ -220,7 +220,9 @@ export class ResultWriter {
    */
   async #pump(): Promise<void> {
     while (this.#queue.length > 0) {
-      // Use nextTick rather than a microtask, so that all writes triggered by the last reply join the same batch.
+      // When Redis replies to a batch, many promise continuations run and may queue new results. nextTick fires after
+      // all of them, so those results are sent as one batch. A microtask would resume this loop after only the first
+      // few.
       await new Promise<void>((resolve) => process.nextTick(resolve));
       this.#sending = this.#nextBatch();
       if (this.#sending.length === 0) break;
@@ -316,8 +318,9 @@ export class ResultWriter {
   }
 
   /**
-   * Decodes the stored value and returns true if it must be kept. Otherwise, saves its SHA1 on the record so that the
-   * next attempt overwrites it.
+   * Called when the Lua script could not tell the task's state from the value already in Redis. Decodes that value, and
+   * returns true if it must not be overwritten. Otherwise saves its SHA1 in `waiting`, which tells the script on the
+   * next attempt that this exact value may be overwritten.
    */
   async #shouldKeepStored(waiting: PendingWrite, stored: Buffer): Promise<boolean> {
     try {
@@ -325,8 +328,8 @@ export class ResultWriter {
       if (status === SUCCESS || (waiting.onlyIfWaiting && !WAITING_STATES.has(status))) return true;
     } catch (error) {
       if (waiting.onlyIfWaiting) return true;
-      // An unreadable value is not worth protecting, so overwrite it. Differs from Celery, whose store_result fails
-      // here every time.
+      // The existing value cannot be decoded, so it cannot be a SUCCESS that must be kept. Overwrite it. Differs from
+      // Celery, whose store_result raises the decoding error on every attempt, and so never stores the new result.
       this.#options.logger.warn(`${labelOf(waiting)} overwrites a stored value that can't be read`, { error });
     }
     waiting.seenSha1 = createHash('sha1').update(stored).digest('hex');

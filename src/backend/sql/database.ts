@@ -27,7 +27,8 @@ export class DriverError extends Error {
   readonly kind: DatabaseErrorKind;
 
   constructor(kind: DatabaseErrorKind, cause: unknown) {
-    // When a host name has several addresses, Node's connection error has a code but an empty message.
+    // Fall back to the error code if there is no message. When a host name resolves to several addresses and all fail,
+    // Node's connection error has a code but an empty message.
     super(String(fieldOf(cause, 'message') || fieldOf(cause, 'code')), { cause });
     this.kind = kind;
   }
@@ -84,7 +85,8 @@ export class Database {
     const { signal } = this.#closing;
     const operation = Symbol(what);
     const onRetry = (attempts: number, reason: string): void => {
-      // Log only from the second failure. A single one is routine, such as a deadlock or a closed idle connection.
+      // In a worker, log the start of an outage when an operation fails for the second time. A single failure (a
+      // deadlock, or an idle connection that the server closed) is routine and usually fixed by the first retry.
       if (attempts !== 2 || !retryForever) return;
       this.#stuck.add(operation);
       this.#outageLog.begin(reason);

@@ -26,11 +26,12 @@ const DIALECT: Dialect = {
   begin: sql`BEGIN`,
   forUpdate: sql`FOR UPDATE`,
   stored: (_table, column) => sql`${column}`,
-  // Use VALUES(), because MariaDB lacks the row alias syntax that MySQL 8 recommends.
+  // `VALUES(column)` refers to the value being inserted. MySQL 8 deprecates it in favor of row aliases, but MariaDB
+  // does not support those.
   given: (column) => sql`VALUES(${column})`,
   onDuplicate: (_key, values, when) =>
     sql`ON DUPLICATE KEY UPDATE ${list(values.map(([name, value]) => sql`${name} = IF(${when}, ${value}, ${name})`))}`,
-  // Only MariaDB has sequences.
+  // Only MariaDB has sequences. On MySQL this query returns no rows, so `nextOf` is never used there.
   findSequence: ({ path }) =>
     sql`SELECT 1 FROM information_schema.TABLES WHERE TABLE_TYPE = 'SEQUENCE'
       AND TABLE_SCHEMA = COALESCE(${path.at(-2) ?? null}, DATABASE()) AND TABLE_NAME = ${path.at(-1) ?? null}`,
@@ -50,8 +51,8 @@ const BYTES_PER_VALUE = 32;
  */
 export function mysqlDriver(target: ServerTarget): Driver {
   const { tls, host = '', displayUrl } = target;
-  // `verify-full` cannot work if the host is an IP address: mysql2 would then check the certificate against the name
-  // "localhost".
+  // Reject the TLS mode `verify-full` (the only one that leaves `checkServerIdentity` unset) if the host is an IP
+  // address. mysql2 would check the server's certificate against the name "localhost" instead of that address.
   if (tls !== null && tls.checkServerIdentity === undefined && isIP(host) !== 0) {
     throw new ConfigError(`${displayUrl}: on MySQL, verify-full needs a host name; with an address, write verify-ca`);
   }
@@ -84,7 +85,8 @@ class MysqlConnection implements Connection {
       this.close();
       await this.#connect(null);
     }
-    // Use READ COMMITTED, as Django does. REPEATABLE READ takes gap locks, which would make workers deadlock.
+    // Use READ COMMITTED, as Django does. MySQL's default, REPEATABLE READ, also locks the gaps between index entries,
+    // so workers that insert results concurrently would deadlock.
     await this.query('SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED', []);
     await this.query('SET autocommit = 1', []);
     const { rows } = await this.query('SELECT @@max_allowed_packet AS bytes', []);

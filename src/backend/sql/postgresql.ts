@@ -74,8 +74,8 @@ class PostgresqlConnection implements Connection {
 
   async query(text: string, values: readonly Value[]): Promise<QueryResult> {
     if (this.#client === null) throw new Error('the connection was closed');
-    // Pass Dates as UTC strings. pg would send local time with an offset, and a column without a time zone drops the
-    // offset.
+    // Pass Dates as UTC strings. pg would send them as local time with an offset. A column without a time zone ignores
+    // the offset, and would store local time where Python expects UTC.
     const inUtc = values.map((value) => (value instanceof Date ? value.toISOString() : value));
     const { rows, fields } = await this.#client.query<Row>(text, inUtc);
     return { rows, columns: fields.map(({ name }) => name) };
@@ -117,8 +117,9 @@ class PostgresqlConnection implements Connection {
 function classifyError(error: unknown): DatabaseErrorKind {
   const state = fieldOf(error, 'severity') === undefined ? '' : String(fieldOf(error, 'code'));
   if (state === '42P01' || state === '3F000') return 'no table';
-  // Invalid data, constraint violations, exceeded limits and trigger exceptions are permanent. The exception is a
-  // unique violation (23505): the generated row id was already in use, and a retry gets the next one from the sequence.
+  // These error classes (invalid data, constraint violation, exceeded limit, exception in a trigger) would recur on
+  // every retry. Only a unique violation (23505) is worth retrying: it means that the auto-generated row id was already
+  // in use, and the retry gets the next id from the sequence.
   if (/^(?:22|23|54|P0)/u.test(state)) return state === '23505' ? 'transient' : 'refused';
   return /^(?:28|3D|42)/u.test(state) ? 'denied' : 'transient';
 }

@@ -23,7 +23,8 @@ import type { FileTarget } from './url.ts';
 
 const DIALECT: Dialect = {
   ...ON_CONFLICT,
-  // Quote with backticks, because SQLite treats a double-quoted unknown column name as a string literal.
+  // Quote identifiers with backticks. If a double-quoted column does not exist, SQLite silently treats its name as a
+  // string literal instead of reporting an error.
   quote: '`',
   placeholder: () => '?',
   // BEGIN IMMEDIATE locks the whole file, so no row locks are needed.
@@ -67,8 +68,9 @@ class SqliteConnection implements Connection {
       await this.#whenUnlocked((file) => file.exec(text));
       return { rows: [], columns: [] };
     }
-    // Prepare once and retry the same statement. A statement that hit a lock stays in progress, and blocks COMMIT,
-    // until it has run to completion.
+    // Prepare the statement outside the loop that retries its execution while the file is locked. SQLite regards a
+    // statement that failed with SQLITE_BUSY as still running, and refuses to COMMIT until that same statement has
+    // completed. Preparing a new one for each retry would leave the old one running.
     const statement = await this.#whenUnlocked((file) => file.prepare(text));
     const columns = statement.columns().map(({ name }) => name);
     const rows = await this.#whenUnlocked(() => statement.all(withNaiveTimes(values)) as Record<string, unknown>[]);
@@ -78,7 +80,8 @@ class SqliteConnection implements Connection {
   close(): void {
     const file = this.#file;
     this.#file = null;
-    // Roll back explicitly, because the file stays open and locked until its statements are garbage collected.
+    // `close()` alone does not end a transaction: libsql keeps the file open until all prepared statements are garbage
+    // collected. Roll back first, or the file would stay locked for other processes until then.
     if (file?.inTransaction === true) file.exec('ROLLBACK');
     file?.close();
   }

@@ -67,7 +67,7 @@ export class DjangoChords implements Chords {
   }
 
   async setSize(): Promise<void> {
-    // `begin` has already stored the size.
+    // Nothing to do: `begin` stored the number of header tasks when it inserted the chord's counter row.
   }
 
   async addToSize(): Promise<void> {
@@ -78,8 +78,9 @@ export class DjangoChords implements Chords {
     for (;;) {
       const reply = await this.#adder.add(part);
       if (reply !== 'complete' || (await this.#options.locks.acquire(part.groupId, token))) return reply;
-      // Another worker has the lock for sending the chord's body, and is sending it or has died. Poll until it finishes
-      // or the lock expires.
+      // This was the last header task, but another worker (running a second delivery of it) has the lock for sending
+      // the chord's body. That worker may die before it sends the body, so keep trying until it has finished or its
+      // lock has expired.
       await pause(BUSY_PAUSE_MS);
     }
   }
@@ -107,8 +108,8 @@ export class DjangoChords implements Chords {
       const find = sql`SELECT id FROM ${COUNTERS} WHERE group_id = ${groupId}`;
       return (await database.read(`chord ${groupId} not read`, (query) => query(find))).rows.length > 0;
     };
-    // Renew the lock after the database read. In the other order, the lock could expire while the read waits out a
-    // database outage.
+    // The order matters. During a database outage, `exists` retries for a long time. A lock that was renewed before
+    // that could have expired by the time this method returns true.
     return (await exists()) && (await locks.acquire(groupId, token));
   }
 
@@ -157,9 +158,10 @@ export class DjangoChords implements Chords {
     if (counter === null) return null;
     let unready: Promise<string[]> | undefined;
     const unreadyIds = (): Promise<string[]> => (unready ??= this.#unready(query, counter.taskIds));
-    // A Python worker decrements the counter without recording for which task. So a task that was redelivered, or is
-    // not listed in the counter row, may already have been counted. Handle those last: comparing the counter with the
-    // number of unfinished tasks then shows whether they were.
+    // `counter.count` is the number of header tasks still to finish. celeriac marks each task that it counts, but a
+    // Python worker only decrements the number. So a task that was redelivered, or is not listed in the row, may have
+    // been counted without a mark. Process those tasks last, and decrement for them only if the counter exceeds the
+    // number of unmarked tasks that have no final result.
     const mayBeCounted = (part: ChordPart): boolean => part.isRedelivered === true || !counter.has(part.taskId);
     const last = new Set<ChordPart>();
     let isRecounted = false;

@@ -45,12 +45,13 @@ export class DjangoRows implements RowFormat {
       status: record.state,
       ...contentOf(this.#codec.encodeResult(record, serializer), now),
       date_started: record.state === STARTED ? now : null,
-      // Always stored. Differs from django-celery-results 2.6, which drops the traceback unless `result_extended` is
-      // set.
+      // The traceback is always stored. Differs from django-celery-results 2.6, which stores it only if
+      // `result_extended` is set.
       traceback: fitToColumn(record.traceback),
       meta: encode({ children: record.children ?? [] }),
       task_name: fitToColumn(extended?.name, 255),
-      // Prefer argsrepr and kwargsrepr, because the sender may have used them to hide secrets.
+      // Store the message's display strings (`argsrepr`, `kwargsrepr`) if it has them. A sender sets those to mask
+      // secrets in the real arguments, which should then stay out of the database.
       task_args: encode(extended?.argsrepr ?? extended?.args),
       task_kwargs: encode(extended?.kwargsrepr ?? extended?.kwargs),
       worker: fitToColumn(extended?.worker, 100),
@@ -95,7 +96,8 @@ export class DjangoRows implements RowFormat {
     const text = stringColumn(row, column);
     if (text === null || text === '') return null;
     const data = Buffer.from(text, stringColumn(row, 'content_encoding') === 'binary' ? 'base64' : 'utf8');
-    // `content_type` can be empty if the application created the row before the task ran.
+    // If the application created the row before the task ran, `content_type` can be empty. Assume the configured result
+    // serializer then.
     return this.#codec.decode(data, stringColumn(row, 'content_type') || this.#codec.contentType, state);
   }
 }

@@ -37,7 +37,8 @@ export async function openTables(
   const codec = new CellCodec(config);
   const format = isDjango ? new DjangoRows(codec, config.resultExtended) : new SqlalchemyRows(codec, config);
   const { displayUrl } = target;
-  // Differs from Celery: a worker retries results forever, regardless of `result_backend_max_retries`.
+  // A worker (`retryForever`) retries database writes without limit, so that an outage does not lose the results of
+  // finished tasks. Differs from Celery, which stops after `result_backend_max_retries`.
   const retry = retryForever ? unlimitedRetries(MAX_PAUSE_MS) : retryPolicy(config);
   const { noTableAdvice } = format;
   const database = new Database({ driver: driverOf(target), displayUrl, logger, retry, retryForever, noTableAdvice });

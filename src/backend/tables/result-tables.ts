@@ -99,7 +99,8 @@ export class ResultTables implements ResultStore {
     for (const taskId of taskIds) checkedId(taskId, 'task');
     return Promise.all(
       taskIds.map(async (taskId) => {
-        // An id that contains NUL cannot be stored, and PostgreSQL would reject the query.
+        // Report an id that contains a NUL character as PENDING, without a query. No row can have such an id, and
+        // PostgreSQL would fail a query that contains it.
         const row = taskId.includes('\0') ? null : await this.#reader.add(taskId);
         return row === null
           ? pendingMeta(taskId)
@@ -134,8 +135,9 @@ export class ResultTables implements ResultStore {
   async #store(record: ResultRecord, options: StoreOptions = {}): Promise<void> {
     const { taskId, state } = record;
     checkedId(taskId, 'task');
-    // `shape()` returns the same cached promise to every call, so concurrent `store` calls resume here in the order
-    // they were made.
+    // This `await` does not reorder the states of a task. `shape()` (the table's column list) returns the same cached
+    // promise to every caller, so concurrent `store` calls continue, and queue their writes, in the order they were
+    // made.
     const { columns } = await this.tasks.shape();
     const cells = this.#options.format.taskRow(record, columns, options.serializer);
     await this.#writer.add({ taskId, state, cells, onlyIfWaiting: options.onlyIfWaiting ?? false });

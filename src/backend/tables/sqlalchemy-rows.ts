@@ -78,8 +78,9 @@ export class SqlalchemyRows implements RowFormat {
   }
 
   groupRow(groupId: string, tuple: ResultTuple, taskColumns: ReadonlySet<string>): Cells {
-    // A task table without a `children` column belongs to Celery 5.6. That version returns the unpickled value as is,
-    // so the pickle must contain a GroupResult object instead of the plain tuple.
+    // Store the group in the format of the Celery version that created the tables. Celery 5.7 (whose task table has a
+    // `children` column) expects the serialized tuple. Celery 5.6 unpickles the value and returns it to the application
+    // unchanged, so it needs a pickled GroupResult object.
     const result = taskColumns.has('children') ? this.#encode(tuple) : dumpPickle(new PickledResult(tuple));
     return { taskset_id: groupId, result, date_done: new Date() };
   }
@@ -125,7 +126,8 @@ export class SqlalchemyRows implements RowFormat {
     const data = row[column] ?? null;
     if (data === null) return null;
     if (!Buffer.isBuffer(data)) throw new DecodeError(`the column ${column} of a stored result is not binary`);
-    // Check the length too, because a lone 0x80 byte is an empty map in msgpack, not a pickle.
+    // A value that starts with 0x80 is a pickle, which Celery 5.6 writes whatever serializer is configured. The
+    // exception is a single 0x80 byte, which is msgpack for an empty map.
     if (data[0] === PICKLE_MARK && data.length > 1) return readPickle(data, state);
     return this.#codec.decode(data, this.#codec.contentType, state);
   }

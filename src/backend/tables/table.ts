@@ -105,8 +105,9 @@ export class Table {
       });
       await query(sql`INSERT INTO ${name} (${list(names)}) VALUES ${list(tuples)} ${onDuplicate}`);
     };
-    // An upsert that lets the database generate `id` uses up a sequence value even if it only updates, and the 32-bit
-    // column could run out. So look up the existing rows first, and pass their ids explicitly.
+    // Write existing rows and new rows in separate statements, and give the existing ones their current `id`. Otherwise
+    // the database would draw a new auto-increment id for every row, even one that it then only updates, and the 32-bit
+    // `id` column could overflow.
     const keyOf = (row: Cells): string => row[key] as string;
     const known = await this.find(query, rows.map(keyOf), list([ID, this.#key]));
     const { nextId } = shape;

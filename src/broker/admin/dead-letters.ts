@@ -160,7 +160,8 @@ export class DeadLetters {
         if ((await RELEASE_DEAD_LETTER.run(redis, id, keys, letter, lists)).existed) released.push(entry.id);
       }
     } finally {
-      // A failed DEL is harmless: the key expires after a day.
+      // Delete the temporary hash in which the script cached its replies (so that a call resent after a lost connection
+      // does not run twice). If the DEL fails, the hash expires after a day.
       if (calls > 0) await redis.command('DEL', answers).catch(() => undefined);
     }
     return released;
@@ -180,8 +181,8 @@ export class DeadLetters {
     }
     const { redis, keys } = this.#port();
     const newest = (await redis.command('XREVRANGE', keys.quarantine, '+', '-', 'COUNT', 1)) as [string, unknown][];
-    // Stop at the entry that is newest now. A requeued message that fails again is appended to the stream, and would be
-    // read again.
+    // Read only up to the dead letter that is the newest right now. A message that we requeue may fail again and be
+    // appended to the same stream, and without an end point this loop would requeue it over and over.
     for await (const entry of newest.length === 0 ? [] : this.#read('XRANGE', '-', newest[0]?.[0] as string)) {
       if (choice === 'all' || belongsTo(choice.queue, entry)) yield entry;
     }

@@ -192,12 +192,14 @@ class Migration {
       count: PAGE_SIZE,
       bytes: PAGE_BYTES,
     });
-    // Each message gets a version 7 UUID as its field in `unacked`. These sort by time, so a worker that restores the
-    // messages after a crash keeps their order.
+    // While a message is being moved, it is kept in the source's `unacked` hash under the `field` generated here. If
+    // this process crashes, a worker puts those messages back into the queue. Version 7 UUIDs sort by creation time,
+    // which lets that worker restore them in their original order.
     const read = messages.map((message, i) => ({ field: uuidv7(), list, message, position: behind + i + 1 }));
     const wanted = await this.#select(queue, read);
-    // If workers took some of the messages first, the positions have changed. Return without advancing, to read the
-    // page again.
+    // If fewer messages were sent than selected, workers have consumed some since the page was read, and the offset
+    // into the list is out of date. Leave the cursor unchanged and return true, so that the caller reads this page
+    // again.
     if ((await this.#send(wanted, (transfers) => transfers.take(queue, list, wanted))) < wanted.length) return true;
     const gone = new Set(this.#transfers === null ? [] : wanted.map(({ message }) => message));
     const remaining = messages.filter((message) => !gone.has(message));
@@ -268,7 +270,8 @@ class Migration {
     const transfers = this.#transfers;
     const outgoing = transfers === null ? wanted : await take(transfers);
     const outcomes = await this.#publish(outgoing).catch(async (error: unknown) => {
-      // Some messages may have reached the destination. Requeue all of them anyway: a duplicate is better than a loss.
+      // The write to the destination failed, and we cannot tell which messages arrived. Put all of them back into their
+      // source queues: a duplicate is better than a lost message.
       await transfers?.requeue(outgoing);
       throw error;
     });
@@ -291,7 +294,8 @@ class Migration {
     return this.#destination.pipeline(
       messages.map(({ queue, raw, envelope }) => {
         const step = priorityStep(envelope.properties['priority'], prioritySteps);
-        // Assign a new delivery tag, because Python workers treat copies that share a tag as one message.
+        // Give the message a new delivery tag. Python workers store unacknowledged messages by tag, so two copies with
+        // the same tag would overwrite each other there.
         const text = readdress(raw, newDeliveryTag(), renamed);
         return ['LPUSH', keys.list(this.#nameAtDestination(queue), step), Buffer.from(text, 'latin1')];
       }),

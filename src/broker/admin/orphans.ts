@@ -40,7 +40,8 @@ export async function findOrphans(options: OrphanOptions): Promise<Orphan[]> {
   const [boundMailboxes, boundReplies] = [await members(redis, mailboxes), new Set(await members(redis, replies))];
   const lists = await scanLists(redis, `${escapeGlob(keys.prefix)}*.reply.${escapeGlob(controlExchange)}.pidbox`);
   const lengths = await lengthsOf(redis, lists);
-  // A live client reads its replies and removes its binding during this wait, so it is not mistaken for an orphan.
+  // Reply bindings and reply lists were recorded above, and are read again after this wait. A live client reads its
+  // replies and removes its binding in the meantime, so only what is still there afterwards counts as abandoned.
   await wait();
   const nodes = await alive();
   const stillBound = (await members(redis, replies)).filter((member) => boundReplies.has(member));

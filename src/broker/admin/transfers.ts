@@ -62,8 +62,9 @@ export class Transfers {
       onRenewal: () => undefined,
       onLost: (fields) => this.#warnLost(fields.length),
     });
-    // Keep the id that this process first registered with, although it gets a new one if it is declared dead. Workers
-    // have then requeued its messages, and Redis rejects the next call with the old id, which aborts the migration.
+    // Use this process's first id for all Redis calls, even if `#membership` later registers under a new one. That
+    // happens when workers have declared this process dead and requeued the messages it was moving. Redis then rejects
+    // calls with the old id, which aborts the migration, as intended.
     this.#instance = this.#membership.instance;
     this.#calls = new IdempotentCalls({ redis, keys, logger, instance: this.#instance, closed: this.#closed.signal });
   }

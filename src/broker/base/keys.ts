@@ -182,8 +182,8 @@ export class BrokerKeys {
   }
 
   /**
-   * Sorted set of a queue's wait lists (see `waitList`), scored by the time at which the next message in each may
-   * start.
+   * Sorted set that indexes the lists in which a queue's messages wait for a concurrency or rate limit. Each list is
+   * scored by the time at which its next message may start.
    */
   waitLists(queue: string): string {
     return this.#own(`lines:${this.escapeQueue(queue)}`);
@@ -195,7 +195,8 @@ export class BrokerKeys {
   }
 
   /**
-   * Hash that maps each task that a worker process is running to the limit keys (see `running`) that it counts against.
+   * Hash that records, for each task that a worker process is running, which concurrency or rate limits the task counts
+   * against.
    */
   permits(instance: string): string {
     return this.#own(`slots:${instance}`);
@@ -209,17 +210,23 @@ export class BrokerKeys {
     return this.#own(`running:${limitKey}`);
   }
 
-  /** String with the earliest time at which the rate limit for this limit key allows another task to start. */
+  /**
+   * String with the earliest time at which a rate limit allows another task to start. `limitKey` names what is limited:
+   * a task or queue, plus the value of the limit's `by` argument.
+   */
   rate(limitKey: string): string {
     return this.#own(`rate:${limitKey}`);
   }
 
-  /** Wait list: the messages of a queue that wait for this limit key, in order. */
+  /**
+   * List of a queue's messages that wait, in order, until a concurrency or rate limit lets them start. `limitKey` names
+   * what is limited: a task or queue, plus the value of the limit's `by` argument.
+   */
   waitList(queue: string, limitKey: string): string {
     return this.#own(`line:${this.escapeQueue(queue)}:${limitKey}`);
   }
 
-  /** Set of the queues in which messages wait for this limit key. */
+  /** Set of the queues that have messages waiting for one concurrency or rate limit (identified by `limitKey`). */
   queuesOf(limitKey: string): string {
     return this.#own(`queues:${limitKey}`);
   }
@@ -237,7 +244,9 @@ export class BrokerKeys {
     return this.#own('kept-checks');
   }
 
-  /** Set of the ids of the worker processes that may have a `permits` hash. */
+  /**
+   * Set of the ids of the worker processes that may be running tasks that count against a concurrency or rate limit.
+   */
   get permitOwners(): string {
     return this.#own('slot-owners');
   }
@@ -250,22 +259,31 @@ export class BrokerKeys {
     return this.#own('opened');
   }
 
-  /** Hash that maps each key of the `unique` option to the task that owns the key. */
+  /**
+   * Hash for tasks with the `unique` option, which prevents duplicate calls. Maps each deduplication key to the task
+   * that currently has it.
+   */
   get uniques(): string {
     return this.#own('uniques');
   }
 
-  /** String that records the last task that owned this unique key. */
+  /** String that records the last task that had the deduplication key `k` (see the `unique` task option). */
   unique(k: string): string {
     return this.#own(`unique:${k}`);
   }
 
-  /** Hash of the messages that wait for this unique key to be released. */
+  /**
+   * Hash of the messages that wait until another task releases the deduplication key `k` (see the `unique` task
+   * option).
+   */
   waitingUnique(k: string): string {
     return this.#own(`waiting-unique:${k}`);
   }
 
-  /** String with the unique key whose release the message in this `unacked` field is waiting for. */
+  /**
+   * String with the deduplication key (of the `unique` task option) that a message waits for. `field` is the message's
+   * field in `unacked`.
+   */
   awaitedUnique(field: string): string {
     return this.#own(`awaited-unique:${field}`);
   }

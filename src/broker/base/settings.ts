@@ -83,14 +83,14 @@ function connectionOptions(
   const retryOnConnect = config.brokerConnectionRetryOnStartup ?? config.brokerConnectionRetry;
   return {
     clientName: query.clientName ?? options.text('client_name') ?? null,
-    // A timeout of 0 would fail every connection attempt, so it is ignored.
+    // A connect timeout of 0 would fail every attempt at once, so use the default timeout instead.
     ...(connectSeconds === 0 ? {} : { connectTimeoutMs: connectSeconds * 1000 }),
     ...(replySeconds === undefined ? {} : { replyTimeoutMs: replySeconds === 0 ? null : replySeconds * 1000 }),
     ...(healthSeconds === undefined ? {} : { healthCheckMs: healthSeconds === 0 ? null : healthSeconds * 1000 }),
     retryOnConnect,
     retryOnLoss: purpose === 'write' || config.brokerConnectionRetry,
-    // If Redis rejects the connection, a worker ('read') keeps retrying, as Celery's does. A process that sends tasks
-    // ('write') gets the error immediately.
+    // If Redis refuses the connection (a wrong password, for example), a worker (`purpose` is 'read') keeps retrying,
+    // like a Celery worker. A process that sends tasks ('write') gets the error immediately.
     retryRefusals: purpose === 'read' && retryOnConnect,
     maxRetries: config.brokerConnectionMaxRetries,
     failover: config.brokerFailoverStrategy ?? 'round-robin',

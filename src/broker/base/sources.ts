@@ -83,9 +83,12 @@ export class Sources {
     const ordered = this.#consumed.filter((queue) => !this.#paused.has(queue));
     const pairs = this.#steps.flatMap((step) => ordered.map((queue) => ({ key: this.#keys.list(queue, step), queue })));
     this.#queues = ordered;
-    // Old mappings are kept, because a message may still arrive from a list that is no longer consumed.
+    // Only add to this map from list key to queue name, and never remove. A blocking pop that is still running on a
+    // canceled queue's list can return a message, whose queue must then be looked up.
     for (const { key, queue } of pairs) this.#queueOf.set(key, queue);
-    // Without round-robin, each list is its own row, so one list is drained before the next is checked.
+    // The fetch script (take.lua) drains groups of lists one group after another, and alternates between the lists
+    // within a group. The second argument is the group size: all queues of one priority for `round_robin`, and
+    // otherwise 1, which gives a strict order.
     this.#lists = toLists(pairs, this.#strategy === 'round_robin' ? Math.max(1, ordered.length) : 1);
   }
 
@@ -135,8 +138,9 @@ export class Sources {
     if (filled.length === 0) return lists;
     const { width } = lists;
     const inboxes = filled.map(([inbox, list]) => ({ key: inbox, queue: this.queueOf(list) }));
-    // The TAKE script reads the keys in rows of `width`, so pad the last row by repeating an inbox. The duplicate is
-    // harmless: it is empty when it is read again.
+    // The fetch script (take.lua) splits the keys into groups of `width` lists, one group per priority. Pad the inboxes
+    // to a multiple of `width`, so that the groups after them stay aligned. Repeating an inbox is harmless, because it
+    // is empty by the second read.
     while (inboxes.length % width !== 0) inboxes.push(inboxes[0] as { key: string; queue: string });
     const rest = lists.keys.map((key, i) => ({ key, queue: lists.queues[i] as string }));
     return toLists([...inboxes, ...rest], width);

@@ -53,7 +53,8 @@ export class Requesters {
     );
     let removed = 0;
     for (const [i, [member, requester]] of due.entries()) {
-      // The requester sent a new request during the check, so it is alive.
+      // `track` replaced this map entry while we waited for Redis, which means that the client has sent another
+      // remote-control command. It is alive, so keep its reply binding.
       if (this.#tracked.get(member) !== requester) continue;
       if (bound[i] !== 1) this.#tracked.delete(member);
       else if (!requester.isSuspect) requester.isSuspect = true;

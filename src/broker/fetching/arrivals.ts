@@ -69,8 +69,9 @@ export class Arrivals {
     if (filled.size === 0 || filled.size > free) return 0;
     const arrivals: Arrival[] = [];
     for (const [inbox, { list, message }] of filled) {
-      // Leave the messages to the TAKE script if the content of this inbox is unknown, or if the inbox dates from
-      // before this process registered again under a new id.
+      // Give up the fast path (return 0) in two cases: we do not know which message this inbox (the private list that
+      // BLMOVE fills) contains, or the inbox belongs to an id that this process had before it was declared dead and
+      // registered again. The regular fetch then handles these inboxes.
       if (message === undefined || inbox !== inboxes.of(list)) return 0;
       const valid = intake.validate(message);
       if (valid instanceof Error || valid.isRewritten) return 0;
@@ -78,8 +79,9 @@ export class Arrivals {
       const queue = sources.queueOf(list);
       const claim = new Claim(unacked, envelope.properties['delivery_tag'] as string);
       if (!USABLE_AS_FIELD.test(claim.field) || !mayStartAtOnce(envelope, queue)) return 0;
-      // This message was requeued while its task is still running here. Both copies would have the same field in
-      // `unacked`, so the first run's ack could delete the new copy.
+      // A message with the same delivery tag is still being handled here: it was requeued while its task ran, and has
+      // come back. The fast path would store both under the same field of `unacked`, so the first run's ack could
+      // delete the new copy. Leave it to the regular fetch script.
       if (intake.inFlight.has(claim.field)) return 0;
       arrivals.push({ inbox, claim, delivery: new Delivery(claim, claim.field, queue, raw, envelope) });
     }

@@ -102,8 +102,9 @@ export class BlockingWaits {
     for (const watch of watches) watch.pending ??= this.#pop(watch);
     const wasWoken = this.filled.size > 0 || (await this.#options.wakeup.wait(ms));
     this.#wanted = [];
-    // Cancel the other pops only after the message is delivered. If one returns a message before it is canceled, that
-    // message is requeued.
+    // The wait ended early, and the worker has too few free slots for the messages that the remaining BLMOVEs could
+    // return, so cancel them. `setImmediate` lets the caller deliver the message that has arrived first. If another
+    // BLMOVE returns a message in between and no slot is free, that message is requeued.
     if (wasWoken && free <= this.#watches.size) setImmediate(() => void this.#unblock(this.#unwanted()));
     return !wasWoken && areOpen() && watches.every((watch) => watch.blockingMs > 0);
   }
@@ -163,7 +164,8 @@ export class BlockingWaits {
       if (watch.pending === undefined) continue;
       pending.push(watch.pending);
       if (watch.blockingMs === 0 || typeof watch.clientId !== 'number') continue;
-      // If CLIENT UNBLOCK is not permitted, or the client id is unknown, the pop simply runs until its timeout.
+      // Interrupt the BLMOVE from another connection. Errors are ignored: if the Redis user may not run CLIENT UNBLOCK,
+      // the BLMOVE just ends at its own timeout, as it does when its client id is unknown.
       this.#options.commands.command('CLIENT', 'UNBLOCK', watch.clientId).catch(() => undefined);
     }
     await Promise.all(pending);
@@ -189,13 +191,13 @@ export class BlockingWaits {
 
   async #pop(watch: Watch): Promise<void> {
     const { list, port } = watch;
-    // The destination key is looked up again for each pop. It contains this process's id, which changes if the process
-    // has to register again.
+    // `inbox` is the private list that BLMOVE moves messages into. Its key contains this process's id, which changes if
+    // the process is declared dead and registers again, so the loop below looks it up again before each BLMOVE.
     let inbox = this.#options.inboxOf(list);
     try {
       await port.connect();
-      // Yield first, so that the previous task's result is written before the next pop if that task has already
-      // finished.
+      // Wait one event loop iteration before sending BLMOVE. If the task that was just delivered finishes immediately,
+      // its result is then sent to Redis first, and is not delayed by this command.
       await new Promise((resolve) => setImmediate(resolve));
       if (watch.clientId === undefined) watch.clientId = await clientIdOf(port);
       while (this.#wanted.includes(watch) && !watch.isDropped && this.#options.mayPop()) {
@@ -217,8 +219,9 @@ export class BlockingWaits {
         return;
       }
     } catch (error) {
-      // Possible causes: the connection broke, the Redis user may not run BLMOVE, or the key is not a list (the next
-      // TAKE logs that).
+      // BLMOVE failed: the connection broke, the Redis user may not run it, or the key is not a list. Debug level is
+      // enough, because the regular fetch (take.lua) reports a key of the wrong type. Unless Redis replied with an
+      // error, the BLMOVE may still move a message, so keep checking its destination until it must have timed out.
       this.#options.logger.debug(`Waiting on ${JSON.stringify(list)} was cut short`, { error });
       await this.#pollUntilTimeout(inbox, watch, error instanceof RedisReplyError ? 0 : watch.blockingMs);
     } finally {

@@ -83,8 +83,8 @@ export class FanoutConsumer implements Holder {
     });
     await subscriber.connect();
     const patterns = [...this.#subscriptions.keys()];
-    // Use SUBSCRIBE for names without wildcards, because Redis ACLs allow PSUBSCRIBE only for an exactly matching
-    // pattern.
+    // Use PSUBSCRIBE only for names with wildcards. A Redis ACL rule such as `&prefix*` allows SUBSCRIBE to any
+    // matching channel, but allows PSUBSCRIBE only with that literal pattern, so plain names work with more ACLs.
     await subscriber.subscribe(...patterns.filter((pattern) => !isGlob(pattern)));
     await subscriber.psubscribe(...patterns.filter((pattern) => isGlob(pattern)));
   }
@@ -205,7 +205,8 @@ export class FanoutConsumer implements Holder {
 
   #dropOverflow(queue: string): void {
     this.#dropped += 1;
-    // Drops come in floods, so log only the first and then every thousandth.
+    // Once the buffer is full, every further broadcast is dropped. To avoid flooding the log, report only the first
+    // drop and then every thousandth.
     if (this.#dropped % 1000 !== 1) return;
     this.#options.logger.error(
       `${MAX_PENDING} broadcasts are waiting for a slot: new broadcasts of queue "${queue}" are dropped (${this.#dropped} so far). ` +
@@ -255,7 +256,8 @@ function isRedelivered(raw: string): boolean {
     const info = decodeEnvelope(raw).properties['delivery_info'];
     return typeof info === 'object' && info !== null && (info as Record<string, unknown>)['redelivered'] === true;
   } catch {
-    // Let a malformed message through. The worker reports the error when it decodes the message.
+    // The message cannot be decoded. Treat it as not redelivered, so that it is passed to the worker, which reports the
+    // decoding error.
     return false;
   }
 }

@@ -49,8 +49,8 @@ export class Fetcher {
   #isParkedNext = true;
   #isRefillNext = true;
   /**
-   * True if the last iteration's wait timed out with a blocking pop on every list, so the next TAKE call can be
-   * skipped.
+   * True if a blocking pop on every queue has just timed out. The queues are then known to be empty, so the next
+   * iteration skips the script call that fetches a batch.
    */
   #areListsEmpty = false;
   #mustReconcile = true;
@@ -126,8 +126,9 @@ export class Fetcher {
    */
   rejoined(unacked: Unacked): void {
     this.#intake.unacked = unacked;
-    // Cancel running pops. They would move messages into lists of the old id, which no worker would empty if this one
-    // crashed.
+    // Cancel the BLMOVEs that are in progress. They move messages into private lists named after this process's old id,
+    // which is no longer registered. If this process crashed, no other worker would know about those lists, and their
+    // messages would be lost.
     void this.#waits.unblock();
     this.recheck();
   }
@@ -203,7 +204,8 @@ export class Fetcher {
           `Cannot take messages: ${reason}. Trying again in ${(pauseMs / 1000).toFixed(1)} s`,
         );
         this.#mustReconcile = true;
-        // The backoff ends early if the worker reconnects or registers again.
+        // Wait on `#wakeup` instead of a plain timer, so that a reconnect or a new registration of this worker (both
+        // call `recheck`) triggers the retry at once.
         await this.#wakeup.wait(pauseMs);
       }
     }
@@ -241,14 +243,17 @@ export class Fetcher {
       const hasFairQueues = waiting !== undefined && waiting.fairQueues.size > 0;
       if (!areListsEmpty)
         taken = await this.#lists.take(demand, hasFairQueues ? (queue) => !waiting.fairQueues.has(queue) : undefined);
-      // A fully busy worker prefetches due ETA messages only if it has just prefetched from the queues too, which means
-      // that they are long. Otherwise another worker can probably start those messages sooner.
+      // Decide whether the next iteration takes due ETA messages first. With a free slot, it does. With all slots busy,
+      // it does only if this iteration prefetched from the queues, which happens only when they have a backlog. Without
+      // a backlog, another worker is probably idle and can start those messages sooner.
       this.#isParkedNext = demand.free > 0 || taken > 0;
       if (sorted > 0) return;
     }
-    // Getting fewer messages than there are free slots means that the queues are empty.
+    // If this iteration got fewer messages than the worker has free slots, the queues are now empty, so block until a
+    // message arrives.
     if (taken < demand.free) await this.#waitForMessages(demand.free - taken);
-    // No slot is free and the queues are too short to prefetch from, so wait for a slot.
+    // All slots are busy and nothing was prefetched (the fetch script leaves short queues to other workers). Fetching
+    // again would give the same result, so wait until a task finishes.
     else if (taken === 0) await this.#waitForDemand(demand);
   }
 
@@ -262,7 +267,8 @@ export class Fetcher {
   }
 
   async #waitForMessages(free: number): Promise<void> {
-    // The messages that were just delivered may have filled all slots.
+    // `free` was computed before this iteration's messages were delivered, so check again. With no free slot, a
+    // blocking pop would take a message that this worker cannot start.
     if (this.#options.demand().free <= 0) return;
     const { blocked, polled, takeInMs } = this.#lists.idlePlan();
     const wait = this.#waits.wait(blocked, Math.min(this.#parked.dueInMs, this.#waitLists.dueInMs, takeInMs), free);

@@ -107,8 +107,9 @@ export class FromLists {
     });
     await this.#intake.accept(unacked, batch, 'hidden');
     const hasSkipInInbox = this.#recordSkips(reply.crowded, lists, new Map(inboxes), refill);
-    // Requeue messages that a blocking pop returned but TAKE did not take, because the worker is full or does not want
-    // their task.
+    // Blocking pops have moved messages into this worker's private lists (`inboxes`). The script may have left some
+    // there, because there were more than free slots or because this worker skips their task. Other workers cannot see
+    // them there, so put them back into their queues.
     if (inboxes.length > demand.free || hasSkipInInbox) await this.#inboxes.requeue(inboxes);
     return batch.length;
   }

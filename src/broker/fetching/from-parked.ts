@@ -54,8 +54,9 @@ export class FromParked {
     const { redis, keys, sources } = this.#options;
     const { unacked } = this.#intake;
     const queues = sources.rotated((this.#round += 1));
-    // Reset the poll time before the call, not after. An ETA message stored during the call may be missing from the
-    // reply, and a later reset would overwrite the poll time that `pollBy` set for it.
+    // Clear the next poll time before the Redis call, not after it. While the call is in flight, this worker may store
+    // a new ETA message and schedule a poll for it with `pollBy`. Clearing afterwards would erase that poll, and since
+    // the reply may not include the new message, it would start late.
     this.#pollAt = Infinity;
     const { taken, secondsToNext } = await TAKE_DUE.run(
       redis,

@@ -93,8 +93,9 @@ export class Intake {
       deliveries.push(delivery);
       if (valid.isRewritten) rewritten.add(delivery);
     }
-    // If validation repaired a message, store the repaired version before delivering it. Otherwise a delay for an ETA
-    // or a limit would leave the original in `unacked`, where a Python worker could try to restore it.
+    // Validation repaired some messages (for example, by adding missing headers), but `unacked` still has the
+    // originals. Write the repaired versions there before delivering. The worker may leave a message in `unacked` to
+    // wait for an ETA or a limit, and a Python worker would fail when it tried to restore the malformed original.
     if (rewritten.size > 0) await unacked.reveal(deliveries, rewritten);
     if (state === 'hidden' && rewritten.size === 0) this.#deliverAndReveal(unacked, deliveries);
     else this.#deliver(deliveries);
@@ -108,7 +109,8 @@ export class Intake {
   async reconcile(): Promise<void> {
     const { redis, keys, logger, onLost } = this.#options;
     const { unacked } = this;
-    // Load the script now. Otherwise its first call would need a second attempt, which a blocking task could delay.
+    // Run REVEAL with no messages, only to get it into Redis's script cache. Its real calls are sent just before tasks
+    // start. If one failed with NOSCRIPT, the client could not resend it while a task blocks the event loop.
     await REVEAL.run(redis, repeatable(keys), keys, unacked.instance, []);
     const fields = (await redis.command('ZRANGE', keys.held(unacked.instance), 0, -1)) as string[];
     const { lost, unknown } = this.inFlight.compare(unacked.instance, fields);
@@ -154,8 +156,8 @@ export class Intake {
     logger.critical(
       `Can't decode message of queue "${queue}": ${printable(reason)}. Its ${sizeOf(message)} bytes are kept in ${keys.quarantine}`,
     );
-    // Track the message until it has left `unacked`, so that `reconcile` does not deliver it as one that was never
-    // received.
+    // Register the invalid message as in flight until it has been moved from `unacked` to the dead letters. Otherwise
+    // `reconcile` could find it in Redis, conclude that this process never received it, and process it a second time.
     const delivery = new Delivery(unacked, field, queue, '');
     this.inFlight.add(delivery);
     delivery.deadLetter(reason).catch((error: unknown) => logger.error('Could not store a dead letter', { error }));

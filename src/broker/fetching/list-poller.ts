@@ -36,7 +36,7 @@ export class ListPoller {
     try {
       if (Number(await redis.command('EXISTS', ...lists)) > 0) onFound();
     } catch (error) {
-      // Debug level is enough, because the next TAKE call gets the same error and logs it.
+      // Log at debug level only. The fetch loop reads the same lists, so it gets the same error and reports it.
       logger.debug('Polling the queues failed', { error });
     } finally {
       this.#isPolling = false;

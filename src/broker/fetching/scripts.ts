@@ -41,7 +41,7 @@ export const TAKE = defineScript({
     args: [
       JSON.stringify({
         ...request,
-        // JSON cannot represent Infinity.
+        // The limit may be Infinity, which JSON.stringify would turn into null, so cap it at a finite number.
         maxMessageBytes: Math.min(request.maxMessageBytes, Number.MAX_SAFE_INTEGER),
         width: lists.width,
       }),

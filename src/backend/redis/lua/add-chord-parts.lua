@@ -35,9 +35,11 @@ local function add(i)
   local owner = other_owner(c, legacy, token)
   if owner == 'failed' then return 'done' end
   if owner == 'done' then
-    -- A chord with this id has already finished. This header task is either a late duplicate, or the first of a new run
-    -- whose size is not stored yet (a Python client sets it only with its last task). Delete the previous run's results
-    -- so that they are not counted.
+    -- The lock key says 'done', so an earlier chord with this group id has finished. This header task is either a late
+    -- duplicate from that run, or the first task of a new run (whose size may be missing, because a Python client
+    -- stores it only with its last task). If no task has been counted since (`d` is absent), delete the old results so
+    -- that they do not count toward the new run. A stored size proves that a new run has begun, so 'done' is then
+    -- removed too.
     if redis.call('EXISTS', d) == 0 then redis.call('DEL', j, ids) end
     if size then redis.call('DEL', c) end
     owner = size and other_owner(c, legacy, token)
@@ -82,11 +84,14 @@ for i = 1, #KEYS / 8 do
   local ok, reply = pcall(add, i)
   if not ok then
     local reason = type(reply) == 'table' and reply.err or tostring(reply)
-    -- These errors block all writes, so fail the whole call. The caller retries it later.
+    -- These errors mean that Redis currently accepts no writes at all, not that this chord is broken. Fail the whole
+    -- script, so that the worker retries the batch later instead of marking the chord as failed.
     for _, word in ipairs({ 'READONLY', 'OOM', 'MISCONF', 'LOADING', 'NOREPLICAS' }) do
       if string.find(reason, word, 1, true) then return redis.error_reply(reason) end
     end
-    -- The chord's counters are corrupt. Take the completion lock, so that exactly one caller marks the chord as failed.
+    -- Any other error means that this chord's keys hold invalid data, so the chord must be marked as failed. Every
+    -- header task will hit the same error. Reply 'refused' only to the caller that gets the chord's lock, so that the
+    -- failure is reported once.
     local c, legacy, token = KEYS[8 * i - 3], KEYS[8 * i - 1], ARGV[5 + 7 * (i - 1) + 3]
     local lock_read, owner = pcall(other_owner, c, legacy, token)
     if lock_read and owner then

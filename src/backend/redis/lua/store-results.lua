@@ -28,7 +28,8 @@ local replies = {}
 local function status_of(head)
   local status = string.match(head, '^%s*{%s*"status"%s*:%s*"([^"\\]*)"')
   if status then return status end
-  -- msgpack: a map of up to 15 or up to 65535 members, then the string "status", then a string of up to 31 bytes
+  -- Not JSON, so try msgpack. The patterns match a map header (for up to 15, or up to 65535 keys), then the key
+  -- "status", then a string of up to 31 bytes. That string's first byte is 160 plus its length.
   local rest = string.match(head, '^[\128-\143]\166status([\160-\191].*)') or
     string.match(head, '^\222..\166status([\160-\191].*)')
   if rest then return string.sub(rest, 2, string.byte(rest) - 159) end
@@ -58,7 +59,8 @@ for i = 1, count do
     local set
     if ttl == '0' then set = redis.pcall('SET', key, value) else set = redis.pcall('SETEX', key, ttl, value) end
     if set.err then
-      -- A replica rejects every write. Fail the whole call, so that the connection looks for the new master.
+      -- READONLY means that this server has become a replica after a failover. Return the error for the whole script,
+      -- not just for this result: the client reconnects to find the new master when a command fails with READONLY.
       if string.find(set.err, 'READONLY', 1, true) then return redis.error_reply(set.err) end
       reply = { 'refused', set.err }
     else

@@ -10,7 +10,8 @@ local stream_key, id, message = KEYS[2], ARGV[3], ARGV[4]
 
 return once(function()
   allow_when_full(stream_key)
-  -- LLEN raises an error if a key is not a list, so the script fails before it changes anything.
+  -- Check that every target key is a list (LLEN raises an error otherwise). Redis does not roll back a failed script,
+  -- so a failure in the LPUSH loop would leave the message in some queues and still among the dead letters.
   for i = 3, #KEYS do redis.call('LLEN', KEYS[i]) end
   if #redis.call('XRANGE', stream_key, id, id) == 0 then return { 0 } end
   for i = 3, #KEYS do redis.call('LPUSH', KEYS[i], message) end

@@ -9,7 +9,8 @@
 --- @include "redis/lua/full-memory.lua"
 
 local next_key, current_key, lock_key = KEYS[1], KEYS[2], KEYS[3]
--- The sets must outlive the lock of a worker that dies mid-search, so that another worker can repeat the search.
+-- TTL of the two sets of search strings, much longer than the lock's. If a worker dies mid-search, its strings are
+-- still there when its lock expires, and the next worker searches for them again.
 local keep_seconds = 3600
 
 allow_when_full(next_key)

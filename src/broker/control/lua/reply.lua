@@ -5,6 +5,7 @@
 
 if redis.call('SISMEMBER', KEYS[1], ARGV[1]) == 0 then return false end
 redis.call('LPUSH', KEYS[2], ARGV[2])
--- Expire the list, because the requester may die before reading it.
+-- Give the reply list a TTL. If the client that sent the command dies before reading the reply, the list would
+-- otherwise stay forever.
 redis.call('EXPIRE', KEYS[2], ARGV[3])
 return true

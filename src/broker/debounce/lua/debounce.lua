@@ -13,7 +13,8 @@ local name_key, parked_key, index_key, unacked_key, list_key = KEYS[1], KEYS[2],
 local id, tag, entry, wait, max_wait, expected, listed = unpack(ARGV)
 
 local last = last_call()
--- The same delivery tag means that the client resent this call after a lost reply.
+-- If the stored call has this call's delivery tag, the script has already run: the client lost the reply and sent it
+-- again. Report success without changing anything.
 if last and last.tag == tag then return 1 end
 local is_parked = last and last.is_parked
 local is_listed = last and list_key and not is_parked and redis.call('LPOS', list_key, listed, 'RANK', -1)
@@ -23,7 +24,8 @@ local since = id == expected and last.since or now
 local due = now + wait
 if max_wait ~= '' then due = math.min(due, since + max_wait) end
 due = string.format('%.6f', due)
--- Do a write that needs memory first, so that a Redis at maxmemory rejects the script before anything is deleted.
+-- Store the new message before deleting the one that it replaces. At maxmemory, Redis rejects a script only if its
+-- first write needs memory. Starting with a delete would let the script bypass that limit.
 redis.call('HSET', unacked_key, tag, entry)
 set_owner(index_key, parked_key, tag, due)
 if is_parked then delete_entries(unacked_key, index_key, parked_key, last.tag) end

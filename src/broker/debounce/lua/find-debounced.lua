@@ -9,6 +9,8 @@
 local last = last_call()
 if not last then return nil end
 if last.is_parked then return { last.id, 1 } end
--- Earlier celeriac releases do not store `due`, so a missing value counts as not due yet.
+-- The message is no longer in the set of delayed messages. If it is not due yet, a stopping worker may have moved it to
+-- the queue's list, where the caller will look for it. Earlier celeriac releases do not store `due`, so treat a missing
+-- value as not due yet.
 if (last.due or math.huge) > tonumber(now) then return { last.id, 0 } end
 return nil

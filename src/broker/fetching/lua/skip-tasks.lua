@@ -4,10 +4,11 @@
 
 -- Maximum number of messages inspected per call. This takes Redis about half a millisecond.
 local MAX_SCANNED = 200
--- This many messages at the front of a list are always inspected, because requeued messages are pushed there.
+-- A scan normally jumps ahead to where the previous one stopped. This many messages at the front of the list are
+-- inspected first, because requeued messages are pushed there and the jump would miss them.
 local FRONT = 20
--- Limits for a mark, the message at which a scan resumes: how deep in the list to search for it, and its maximum size
--- in bytes.
+-- A scan resumes at a "mark": the last message that the previous scan skipped. These limit how many list items LPOS
+-- searches for the mark, and the size in bytes of a message that may serve as one.
 local MAX_MARK_DEPTH, MAX_MARK_BYTES = 100000, 65536
 
 -- Returns true if the message's task is in `names`. A string search costs a tenth of JSON parsing, so the message is

@@ -16,9 +16,10 @@
 --- @include "broker/fetching/lua/is-later.lua"
 --- @include "broker/fetching/lua/skip-tasks.lua"
 
--- Messages that will wait in Redis for an ETA or a limit do not occupy the worker, so up to this many extra ones are
--- taken per call. Otherwise a worker with concurrency 1 would set aside one message per call, and a task behind a
--- million ETA messages would wait for hours.
+-- A message with a future ETA, or of a task that usually waits for a concurrency or rate limit, will be put aside in
+-- Redis instead of run. Up to this many of each kind are popped without counting against the worker's free slots.
+-- Otherwise a worker with concurrency 1 would put aside only one message per call, and a task queued behind a million
+-- ETA messages would wait for hours.
 local MAX_PARKED, MAX_LIMITED = 100, 400
 
 local function decode_or_empty(json)
@@ -93,7 +94,8 @@ end
 
 for offset = 0, list_count - width, width do
   local lengths, queued = measure_row(offset)
-  -- The pop size starts at one and doubles, so that a run of huge messages hits the byte limit early.
+  -- Pop in rounds of 1, 2, 4 ... messages, and check the byte limit between rounds. A single large RPOP could return
+  -- far more than `maxBytes` if the messages are huge.
   local wanted, step = wanted_of(queued), 1
   while wanted > 0 and bytes < request.maxBytes do
     local count, without_slot_before = math.min(wanted, step), without_slot
@@ -102,8 +104,9 @@ for offset = 0, list_count - width, width do
     for column = 1, width do
       local missing = quotas[column] and quotas[column] - take_from(offset + column, quotas[column]) or 0
       if missing > 0 then
-        -- The list returned too few messages, because the rest belong to tasks that this worker skips. Treat it as
-        -- empty, and take the shortfall from the other lists.
+        -- This list gave fewer messages than its share, because the others in it belong to tasks that this worker
+        -- leaves in the queue. Treat the list as empty for the rest of the call, and take the missing number from the
+        -- other lists.
         wanted, queued, lengths[column] = wanted + missing, queued - lengths[column], 0
       end
     end
