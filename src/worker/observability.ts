@@ -25,7 +25,7 @@ export async function startProbes(
 ): Promise<Probes | undefined> {
   const { celeriacHealthPort: healthPort, celeriacMetricsPort: metricsPort, celeriacProbeHost: host } = config;
   if (healthPort === null && metricsPort === null) return undefined;
-  // Import these lazily to keep startup fast for workers that do not use them.
+  // Load the metrics and probe modules only here, so that a worker with neither port configured starts faster.
   const [{ WorkerMetrics }, { Probes: ProbeServer }] = await Promise.all([
     import('./metrics/metrics.ts'),
     import('./probes/probes.ts'),

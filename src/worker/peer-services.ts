@@ -205,7 +205,8 @@ export class PeerServices {
     const { app, channel } = this.#options;
     let isLogged = false;
     this.#subscriber?.on('retrying', (_delayMs, _attempt, error) => {
-      // Log only if the main broker connection is up. A full outage is already logged by that connection.
+      // The pub/sub connection for remote control is failing to connect, which blocks startup. Log that once, and only
+      // if the main broker connection is up. If both are down, the main connection already logs the outage.
       if (isLogged || !channel.redis.isReady) return;
       app.logger.error(
         `The worker is not ready: Redis accepts some of its connections, but not the one for remote control: ${error?.message ?? 'the server closes it'}`,

@@ -44,7 +44,8 @@ export class ShutdownGuard {
   }
 
   #failed(error: unknown): void {
-    // Report only the first error. Skipped steps also fail once the connection is closed, which is not worth logging.
+    // Report only the first failed shutdown step, and none once Redis counts as unreachable. The steps that were then
+    // abandoned all fail when the connection is closed, and their errors add nothing.
     if (this.#isUnreachable || this.#hasFailed) return;
     this.#hasFailed = true;
     this.#onError(error);

@@ -96,7 +96,8 @@ export async function startWorker(app: Celeriac, options: StartWorkerOptions = {
 
 /** Validates the arguments at run time, since JavaScript callers can pass any value. @throws ConfigError */
 function checkArguments(app: unknown, options: unknown): void {
-  // `instanceof` would fail for an app created by another copy of this package.
+  // Recognize the app by its properties. `instanceof` would reject an app that was created by another installed copy of
+  // celeriac.
   if (!isObjectNotArray(app) || !('config' in app) || !('queues' in app))
     throw new ConfigError('startWorker: the first argument must be your app, as new Celeriac(...) makes it');
   if (!isObjectNotArray(options))

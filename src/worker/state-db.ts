@@ -40,7 +40,8 @@ export class StateDb {
   start(): void {
     const now = Date.now() / 1000;
     for (const [id, revokedAt] of this.#read()) {
-      // Convert wall-clock time to the monotonic clock. The result is negative for revokes from before the last reboot.
+      // The file has wall-clock times, but the set of revoked ids uses the monotonic clock, so convert each time by its
+      // age. That clock starts at boot, so a revoke from before the last reboot gets a negative time.
       this.#revoked.add(id, monotonicSeconds() - (now - revokedAt));
     }
     try {

@@ -40,7 +40,9 @@ export class UnfinishedTasks {
     await consumer()?.gates.idle();
     await gates.idle();
     const waiting = [...rateLimits.remove(() => true), ...state.unreserveAll()];
-    // If a revoked task's ID has dropped out of the revoked set, requeuing would let the task run. Discard it instead.
+    // A waiting task may have been revoked so long ago that its ID has dropped out of the set of revoked IDs, which is
+    // limited in age and size. Only this request's `isRevoked` flag still shows the revoke, so the task would run if it
+    // were requeued. Discard it instead.
     const isForgotten = ({ isRevoked, headers }: Request): boolean => isRevoked && !state.isRevoked(headers);
     const ending = waiting.filter(isForgotten).map(async (request) => {
       await consumer()?.settlement.settle(request, { kind: 'discarded', reason: 'revoked' });
@@ -57,8 +59,8 @@ export class UnfinishedTasks {
     const { dispatcher, events, pool, state } = this.#options;
     dispatcher.abandon();
     const active = [...state.active, ...state.starting];
-    // Send `task-cancelled` before other workers can take the messages, because monitors show the state from the last
-    // event.
+    // Send `task-cancelled` before the messages are requeued. Monitors show the state from the last event, so if it
+    // came after the events of the next worker that runs the task, they would show that run as cancelled.
     for (const request of active) if (request.isRunning) events.cancelled(request);
     for (const request of active) pool.abort(request, new WorkerShutdownError());
     await Promise.all([
@@ -75,7 +77,8 @@ export class UnfinishedTasks {
   /** Requeues all requests that are waiting for a slot, except `except`. They are not marked as redelivered. */
   async requeueReserved(except: Request | undefined): Promise<void> {
     const { channel, state } = this.#options;
-    // Keep broadcasts, because every worker already has its own copy.
+    // Do not requeue broadcast messages: every other worker has already received its own copy, and this copy is meant
+    // for this worker.
     await this.#requeueUnmarked(
       state.unreserveAll((request) => request === except || channel.isBroadcast(request.delivery)),
     );

@@ -139,7 +139,8 @@ export class Worker {
     if (!redis.isReady) return undefined;
     const { keys, prioritySteps } = this.#parts.broker;
     this.#queueWatch ??= new QueueWatch({ redis, keys, prioritySteps, instance: () => this.#parts.channel.instance });
-    // If the connection drops, this query hangs for the whole outage, so it is raced against a timeout.
+    // If the connection drops now, the query does not fail but waits until Redis is back. Give up after a timeout, so
+    // that the other metrics are still served.
     const stats = this.#queueWatch.collect(queues).catch(() => undefined);
     return Promise.race([stats, sleep(QUEUE_STATS_TIMEOUT_MS).then(() => undefined)]);
   }
@@ -201,7 +202,8 @@ export class Worker {
    * runs.
    */
   async #unlessStopped<T>(step: Promise<T>): Promise<T> {
-    // Prevent an unhandled rejection if the step fails after it was abandoned.
+    // If the worker stops first, nothing awaits `step` anymore. This handler keeps a later failure of it from becoming
+    // an unhandled rejection.
     step.catch(() => undefined);
     const result = await Promise.race([step, this.#stopRequested.promise]);
     if (this.isStopping) throw new WorkerShutdownError();
@@ -223,8 +225,8 @@ export class Worker {
 
   async #stop(mode: StopMode, sig: NodeJS.Signals | null): Promise<void> {
     const { background, broker, channel, dispatcher, gates, pool, unfinished } = this.#parts;
-    // Record the shutdown in Redis, so that running tasks are not blamed if the process is killed now. This is not
-    // awaited, because Redis may be unreachable.
+    // Record in Redis that this worker is shutting down. If it is killed before it finishes, other workers then do not
+    // count that as a crash caused by its running tasks. This is not awaited, because Redis may be unreachable.
     channel.recordStop().catch(() => undefined);
     await emitShuttingDown(this, mode === 'warm' ? 'warm' : 'cold', sig, this.#logger);
     this.#stopController.abort();
@@ -247,7 +249,8 @@ export class Worker {
     if (mode !== 'cold') await Promise.race([finished, this.#forceStop.promise]);
     this.#exitReport.log();
     await guard.run(unfinished.abortRunning());
-    // Requeue again, for messages that were still being decoded during the first requeue.
+    // Requeue the waiting tasks a second time. Messages that were still being decoded during the first call above have
+    // joined them since.
     await guard.run(unfinished.requeueOnShutdown());
     await pool.stop(sig ?? undefined);
     await guard.run(this.#parts.peers?.stopListening());
@@ -274,13 +277,15 @@ export class Worker {
   /** Waits for any startup step in progress, so that the shutdown can remove what that step writes to Redis. */
   async #waitForJoin(guard: ShutdownGuard): Promise<void> {
     if (!this.#hasStarted) {
-      // A startup step may be retrying a Redis call. Stopping the channel cancels those retries.
+      // Startup may be retrying a failed Redis call indefinitely. `stopTaking` cancels those retries, so that the wait
+      // below can end.
       void this.#parts.channel.stopTaking();
-      // Nothing has been written to Redis yet, so there is no need to wait for a connection.
+      // Startup has not finished and Redis is not connected, so nothing has been written that needs cleaning up. Close
+      // the connections instead of waiting for Redis.
       if (!this.#parts.channel.redis.isReady) this.#abandon();
     }
-    // Use a timeout: the startup may be waiting for an additional connection that Redis keeps rejecting, although the
-    // main connection works.
+    // Wait for the startup steps, but only for a limited time. `guard` gives up only if the main Redis connection is
+    // down, whereas startup may be stuck on a second connection that Redis keeps refusing.
     await guard.run(Promise.race([this.#joining?.catch(() => undefined), sleep(SHUTDOWN_REDIS_TIMEOUT_MS)]));
   }
 
@@ -306,7 +311,8 @@ export class Worker {
 
   /** Runs before the first message is fetched. Throws if the worker is stopping, so that it fetches nothing. */
   async #prepare(): Promise<void> {
-    // This connection sends retries and follow-up tasks. Open it now, because Redis may reject new connections later.
+    // Open the app's own broker connection, which sends retries and follow-up tasks, now instead of on first use. By
+    // then Redis may be refusing new connections, and a finished task could not send them.
     if (!this.isStopping) this.#app.broker.connect().catch(() => undefined);
     if (!this.isStopping) await this.#parts.peers?.prepare();
     if (!this.isStopping)
@@ -320,7 +326,8 @@ export class Worker {
     const { onShutdownRequest } = this.#options;
     this.#logger.warn(reason);
     if (onShutdownRequest !== undefined) onShutdownRequest();
-    // Do not await the stop: it waits for the current control command to finish, which would deadlock.
+    // Start the shutdown without awaiting it. This runs inside the handler of the `shutdown` control command, and the
+    // shutdown waits for that handler to return, so the two would deadlock.
     else this.stop('warm').catch((error: unknown) => this.#logger.critical('The worker could not stop', { error }));
   }
 }

@@ -164,8 +164,9 @@ export class JobSuccession {
         return { kind: 'ended', outcome: task as TaskMeta, continues: takeover.continues };
       }
       default: {
-        // Check whether any worker has received the old job's message yet. Only that message contains its follow-up
-        // tasks, and possibly its arguments.
+        // The job to be resumed is neither running nor finished. If no worker has received its message yet, wait for
+        // that (up to MAX_UNSEEN_MS). The new job inherits the old one's follow-up tasks and missing arguments, and
+        // only that message contains them.
         const isUnseen =
           stored.record?.shelvedAt == null && (await this.#ports.store.messageIfValid(stored.id)) === null;
         const hasState = !(task instanceof Error) && task.status !== 'PENDING';
@@ -196,7 +197,9 @@ export class JobSuccession {
     const { store } = this.#ports;
     const old = { stored, hasEnded, message: await store.messageIfValid(stored.id) };
     const successor = await nameSuccessor(store, old, { id: request.id, takesProgress: true, isSent: true });
-    // Meanwhile the old job has started running, or another job has resumed it. Wait, and let the next check decide.
+    // Redis did not record this job as the one that resumes the old job: since its state was read, the old job has
+    // started running or another job has resumed it. Postpone this job. It is checked again when its message comes
+    // back.
     if (successor?.id !== request.id) return { kind: 'waits', forId: stored.id };
     const continues = [...(await this.#resumeSkipped(request, skipped)), ...successor.continues];
     await markResumed(store, old, request.headers.task, request.id);

@@ -22,7 +22,8 @@ export async function appMetricsText(own: Registry): Promise<string> {
     .filter((name) => own.getSingleMetric(name) === undefined);
   const timeoutController = new AbortController();
   const timeout = sleep(TIMEOUT_MS, timeoutController.signal).then(() => '');
-  // Before version 13, prom-client returns the text, or throws, synchronously.
+  // The app may use its own, older prom-client. Before version 13, this call returns the text or throws synchronously,
+  // so the async wrapper turns both into a promise.
   const textOf = async (name: string): Promise<string> => register.getSingleMetricAsString(name);
   const texts = await Promise.all(names.map((name) => Promise.race([textOf(name).catch(() => ''), timeout])));
   timeoutController.abort();

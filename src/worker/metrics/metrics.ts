@@ -51,7 +51,8 @@ export class WorkerMetrics {
   /** Returns the worker's and the app's metrics in Prometheus text format. */
   async text(): Promise<string> {
     this.#ports.tally.initCounters(this.#ports.taskNames());
-    // Query the queues once up front, because several gauges use the result.
+    // The queue gauges are set here instead of in their own `collect` callbacks, so that one Redis query serves all of
+    // them.
     await this.#updateQueueGauges();
     return (await this.#registry.metrics()) + (await appMetricsText(this.#registry));
   }
@@ -95,7 +96,8 @@ export class WorkerMetrics {
       },
     });
     const durations = (of: (numbers: TaskStats) => Histogram) => () =>
-      // Omit tasks that never ran on this worker, because each histogram adds twenty time series.
+      // Export duration histograms only for tasks that have run on this worker. An empty histogram would still add
+      // twenty time series per task name.
       [...tally.tasks].map(([name, numbers]) => [name, of(numbers)] as const).filter(([, { count }]) => count > 0);
     this.#histogram(
       'celery_task_duration_seconds',

@@ -84,7 +84,8 @@ export class QueueWatch {
     const liveConsumers = consumers.map((found) =>
       Array.isArray(found) ? found.filter((_, i) => i % 2 === 0 && Number(found[i + 1]) > now).map(String) : [],
     );
-    // Instance ids sort by creation time, so these are the workers that joined before this one.
+    // Each queue is reported by its oldest consumer whose metrics are being scraped. Find the live consumers that are
+    // older than this worker: worker ids (`instance`) sort by creation time.
     const before = [...new Set(liveConsumers.flat())].filter((other) => other < instance);
     await SET_MEMBER_FIELD.run(redis, keys, keys.member(instance), SCRAPED_AT_FIELD, now);
     const scrapedAt = await redis.pipeline([

@@ -81,7 +81,8 @@ export class ForeignTasks {
    */
   async leave(delivery: Delivery, task: string): Promise<boolean> {
     const { channel } = this.#options;
-    // A broadcast cannot be left for other workers, because each worker receives its own copy.
+    // Return false, so that the caller rejects the message, if no worker has the task or if it is a broadcast.
+    // Requeuing a broadcast would not help, because every worker has already received its own copy.
     if (channel.isBroadcast(delivery) || this.#isKnownUnregistered(delivery.queue, task)) return false;
     this.#skip(delivery, task);
     return this.#requeueBatcher.add(delivery);

@@ -66,8 +66,10 @@ export class Heart {
 
   #tick(): void {
     const now = performance.now();
-    // If the event loop was blocked, send a heartbeat now. Meanwhile a helper thread (control/fallback-responder.ts) sent
-    // heartbeats that announced the unscaled interval, so monitors expect the next one soon.
+    // With many workers, a heartbeat is sent only every few ticks. But send one now if this tick is late (1.5
+    // intervals), which means that the event loop was blocked. During the block, a helper thread
+    // (control/fallback-responder.ts) sent heartbeats that announced one per tick, so monitors would consider the
+    // worker offline if it waited longer.
     const isLate = now - this.#tickedAt > 1500 * this.#options.intervalSeconds;
     this.#tickedAt = now;
     this.#ticksLeft -= 1;

@@ -62,7 +62,8 @@ function mergeReply({ clock, learn, logger }: MingleOptions, node: string, reply
 export function readRevoked(revoked: unknown): Map<string, number> {
   const times = new Map<string, number>();
   if (revoked === null || revoked === undefined) return times;
-  // A plain list has no timestamps. NaN marks the time as unknown, so the ids count as revoked now.
+  // Celery 5.7 and celeriac reply with a plain list of ids, without the times at which they were revoked. Use NaN for
+  // the unknown time; `Revokes.learn` replaces it with the current time.
   if (Array.isArray(revoked)) {
     for (const id of revoked) if (typeof id === 'string') times.set(id, NaN);
     return times;

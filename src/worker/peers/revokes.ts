@@ -48,7 +48,9 @@ export class Revokes {
    */
   async keep(ids: readonly string[]): Promise<void> {
     const { backend, store, logger, state } = this.#options;
-    // Exclude tasks that are running here, because the backend shows them as waiting if they have not stored STARTED.
+    // Store REVOKED only for tasks that have not started. `onlyIfWaiting` checks that by the stored state, but a
+    // running task still looks PENDING there unless it tracks STARTED. So also leave out the tasks that are running in
+    // this worker.
     const running = new Set(Array.from(state.active, ({ id }) => id));
     const waiting = ids.filter((id) => !running.has(id));
     const stored = waiting.map(async (id) => {
@@ -82,8 +84,9 @@ export class Revokes {
     const now = monotonicSeconds();
     for (const [id, given] of revoked) {
       if (state.revoked.has(id)) continue;
-      // The time comes from another host's monotonic clock, so use the current time if it is expired or in the future
-      // (see mingle.ts).
+      // `given` is the time of the revoke on the other worker's monotonic clock, which is not comparable with ours if
+      // it runs on another host. If the time is unknown, in the future or so old that the id would expire at once, use
+      // the current time: keeping an id too long is safer than running a revoked task.
       const time = given <= now && given > now - state.revoked.expiresSeconds ? given : now;
       state.revoked.add(id, time);
       added.push([id, now - time]);

@@ -110,7 +110,8 @@ export class TaskDiscovery {
     this.#pendingQuery = undefined;
     if (signal.aborted) return;
     if (await memory.shouldDiscover('joined', JOIN_DELAY_MS / 1000)) await this.discover();
-    // Another worker is already sending the query, so wait for its results.
+    // Only one worker asks the others for their queues and tasks, and this time it is another one. Give it time to
+    // store the replies in Redis, from where `updateIsAlone` reads them.
     else await sleep(QUERY_WAIT_MS, signal);
     await this.updateIsAlone();
   }

@@ -22,7 +22,8 @@ const POOLS: ReadonlyMap<string, PoolName> = new Map([
   ['threads', 'threads'],
   ['prefork', 'prefork'],
   ['processes', 'prefork'],
-  // Celery's green-thread pools map to `async`, which serves the same purpose.
+  // Accept the names of Celery's green-thread pools, so that existing settings work. Like them, `async` runs many
+  // I/O-bound tasks in one process.
   ['eventlet', 'async'],
   ['gevent', 'async'],
 ]);

@@ -46,8 +46,8 @@ function blockedSeconds(): number {
 function watch(): void {
   const now = performance.now();
   const current = Atomics.load(shared, BEAT);
-  // If this thread's own timer was late too, the whole process was suspended, which does not count as a blocked event
-  // loop.
+  // This function runs every 500 ms. If it has not run for 5 s, the whole process was suspended, including this thread.
+  // Restart the measurement, so that /livez does not report the pause as a blocked event loop in the worker.
   const wasStopped = now - watchedAt > 5000;
   watchedAt = now;
   if (current === beat && !wasStopped) return;
@@ -68,7 +68,8 @@ function readyz(): [status: number, text: string] {
 async function serveMetrics(response: ServerResponse): Promise<void> {
   await new Promise<void>((resolve) => {
     const timer = setTimeout(() => {
-      // Clear the list of waiters, so that the next HTTP request asks the worker again.
+      // The main thread has not sent the metrics in time. It is asked only when `waiting` goes from empty to one
+      // request, so empty the list, or later HTTP requests would never ask it again.
       waiting = [];
       resolve();
     }, METRICS_TIMEOUT_MS);
@@ -76,7 +77,7 @@ async function serveMetrics(response: ServerResponse): Promise<void> {
       clearTimeout(timer);
       resolve();
     });
-    // Concurrent HTTP requests share a single metrics request to the worker.
+    // Only the first waiting HTTP request asks the worker's main thread for the metrics. The others share its reply.
     if (waiting.length === 1) report({ kind: 'metrics' });
   });
   if (metrics === undefined) respond(response, 503, 'the worker is too busy to report its metrics');
@@ -151,7 +152,8 @@ parentPort?.on('message', (command: ProbeCommand) => {
     server.closeAllConnections();
   }
   clearInterval(watching);
-  // Let the thread exit. Deno's `parentPort` has no `close`.
+  // Stop the message port from keeping this thread alive, so that the thread exits. `unref` is used because Deno's
+  // `parentPort` has no `close`.
   parentPort?.unref();
 });
 
@@ -164,7 +166,8 @@ function raisePriority(): void {
     const thread = readlinkSync('/proc/thread-self').split('/').at(-1);
     setPriority(Number(thread), constants.priority.PRIORITY_HIGH);
   } catch {
-    // The priority is optional. Without it, responses are only slower under load.
+    // Raising the priority needs Linux and special privileges. Without it, the probes still work but respond more
+    // slowly under load.
   }
 }
 

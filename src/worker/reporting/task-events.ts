@@ -76,7 +76,8 @@ export class TaskEvents {
   }
 
   failed(request: Request, exception: string, traceback: string | null): void {
-    // A forcibly terminated run has no traceback, so the exception is sent in its place.
+    // A run that was stopped from outside, for example by its hard time limit, has no traceback. Send the exception
+    // text in that field instead.
     this.#send(request, 'task-failed', { exception, traceback: traceback ?? exception });
   }
 

@@ -21,7 +21,8 @@ export async function endFailed(
 ): Promise<void> {
   const { delivery, type } = request;
   const isDeadLetter = type.deadLetterQueue !== null || request.isPoison;
-  // The failure history is written before the ack and on the same connection, so Redis processes it first.
+  // Add the task to the failure history in Redis, from which it can be run again. The write is not awaited: it uses the
+  // same connection as the ack below, so Redis still stores it before the message is removed.
   ports.recordFailure?.(request, exceptionRepr(exception), isDeadLetter ? null : firstAttemptOf(request));
   if (!isDeadLetter) return endHold(request, action, ports);
   const isHeld = !request.isAcknowledged;

@@ -28,8 +28,9 @@ export async function runHooksOrFail(
   await storeFailure(request, { exception: stored.exception, traceback: stored.traceback }, ports);
   const second = await finish(request, { kind: 'hook-failure' });
   const action = request.type.acksOnFailure ? 'ack' : 'drop';
-  // Keep the message as a dead letter only if the task itself failed. If only its hook did, either the successful
-  // result is stored or the retry is already sent.
+  // If the task itself failed, dispose of its message as for any failure, which may keep it as a dead letter to be run
+  // again later. If only a hook threw, just remove the message: the task has succeeded or its retry is already sent, so
+  // it must not be run again.
   if (ending.kind === 'failure') await endFailed(request, action, stored.exception, ports);
   else await endHold(request, action, ports);
   reportFailure(request, stored, ports);

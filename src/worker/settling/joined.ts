@@ -25,7 +25,8 @@ export async function settleJoined(request: Request, outcome: TaskMeta, ports: S
   else if (status === REVOKED) ports.events.revoked(request.type, request.id, 'duplicate', null);
   else {
     const exception = readWireException(result) ?? toWireException(new TaskRevokedError('duplicate'));
-    // Mark the failure as expected, because the original task has already logged the error.
+    // The task whose failure this duplicate shares has already logged the error. `isExpected` logs the copy at info
+    // level instead of as a second error.
     reportFailure(request, { exception, traceback, isExpected: true }, ports);
   }
 }

@@ -26,7 +26,8 @@ export function crashesAfter(
   { signal, suspects, pid }: LostOutcome,
   { maxCrashes, stopSignal }: SettlementPorts,
 ): Crashes | null {
-  // An exit caused by a stop signal is not a crash, because systemd may send it to all of a worker's processes.
+  // Do not count the child's death as a crash of the task if the worker is stopping or the child got a stop signal such
+  // as SIGTERM. systemd may send that signal to all of a worker's processes, which is not the task's fault.
   const isStopped = stopSignal.aborted || STOP_SIGNALS.some((name) => name === signal);
   return maxCrashes === 0 || isStopped ? crashes : addCrash(crashes, String(pid), suspects);
 }

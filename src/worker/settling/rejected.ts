@@ -25,7 +25,8 @@ export async function reject(
   const exception = toWireException(error);
   const text = raisedRepr(exception);
   logger.warn(sentences.taskRejected(request.name, request.id, text), request.logFields);
-  // Celery sends task_postrun before it turns the rejection into a failure.
+  // Send `taskPostrun` with the state REJECTED before the failure is stored and `taskFailure` is sent. This is the
+  // order in Celery.
   if (signals.taskPostrun.isListened) await ports.finish(request, { kind: 'over', state: 'REJECTED' });
   if (requeue) return endHold(request, 'requeue', ports);
   await storeFailure(request, { exception, traceback: null, children }, ports);

@@ -20,8 +20,9 @@ export function settledOf({ lateError }: Request, end: RequestOutcome, maxCrashe
     case 'rejected':
       return { status: end.requeue ? 'other' : 'failed' };
     case 'failure': {
-      // An outcome with a trace was already reported by the instrumentation. Outcomes created by the pool, such as for
-      // a memory limit, have no trace.
+      // Include the error only if instrumentation such as Sentry has yet to see it. `trace` is set if the run was
+      // instrumented, and the error was then reported when the handler threw. A failure that the pool creates, such as
+      // for an exceeded memory limit, has no `trace`. Errors listed in `throws` are left out.
       if (end.trace !== undefined || end.isExpected) return { status: 'failed' };
       const { excType, excArgs, excModule: module } = end.exception;
       return { status: 'failed', error: new PythonError(excType, excArgs, { module }) };

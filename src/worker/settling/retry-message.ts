@@ -32,7 +32,8 @@ export async function sendRetry(
   const own = type.definition.options;
   const { args, kwargs } = nextArguments(plan, body, type.definition.parameters);
   const message = buildTaskMessage({
-    // Keep a custom `argsrepr` or `kwargsrepr`, which producers use to hide sensitive arguments from logs.
+    // Producers hide sensitive arguments from logs by setting their own `argsrepr` or `kwargsrepr`. Copy such a value,
+    // because null would generate a new one that shows the real arguments.
     argsrepr: isCustomRepr(headers.argsrepr, new Tuple(body.args), config) ? headers.argsrepr : null,
     kwargsrepr: isCustomRepr(headers.kwargsrepr, body.kwargs, config) ? headers.kwargsrepr : null,
     reprLevels: config.taskReprMaxlevels,
@@ -50,7 +51,7 @@ export async function sendRetry(
     timeLimit: options.timeLimit === undefined ? headers.timelimit.hard : options.timeLimit,
     softTimeLimit: options.softTimeLimit === undefined ? headers.timelimit.soft : options.softTimeLimit,
     rootId: headers.rootId,
-    // As observed in Celery, the retry of a root task has the task itself as its parent.
+    // A task without a parent becomes the parent of its own retry. Retry messages recorded from Celery do the same.
     parentId: headers.parentId ?? headers.id,
     shadow: headers.shadow,
     origin: headers.origin ?? anonNodename(process.pid, hostname()),
@@ -64,7 +65,8 @@ export async function sendRetry(
     chord: body.embed.chord,
     headers: options.headers === undefined ? headers.custom : withPassedHeaders(config, options.headers),
     replyTo: typeof envelope.properties['reply_to'] === 'string' ? envelope.properties['reply_to'] : '',
-    // As observed in Celery, this is null if the producer sent no origin (protocol 1).
+    // Celery's retry messages also have `origin` as a message property. Unlike the header above, it stays null if the
+    // producer sent no origin, as in protocol 1.
     properties: { origin: headers.origin },
   });
   const toExchange = deliveryInfo.exchange !== '' && options.queue === undefined;

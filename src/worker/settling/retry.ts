@@ -40,14 +40,18 @@ export async function sendNext(
     children: [...(outcome.children ?? []), resultTuple(request.id)],
   };
   const storing = storeState(request, state, ports);
-  // For a job, wait for this write, because the next attempt updates the same job record. The retry is sent even if the
-  // write fails.
+  // For a job (a task that can be paused and resumed), finish storing RETRY before sending the retry. Storing it clears
+  // the record of which worker runs the job, and must not erase what the next attempt writes there. The retry is sent
+  // even if the write fails.
   if (jobs?.isRunning(request.delivery) === true) await Promise.allSettled([storing]);
-  // The RETRY write is issued first, so that it cannot overwrite the next attempt's result. The send does not wait for
-  // that write, because during a backend outage the retry would then exist only in this process.
+  // Send the retry while RETRY is still being stored. That write was started first, so it cannot overwrite the next
+  // attempt's result. Waiting for it would be risky: during an outage of the result backend, the retry would exist only
+  // in this process, and be lost if it died.
   const [sent, stored] = await Promise.allSettled([sendRetry(request, outcome), storing]);
   if (sent.status === 'rejected') return sent;
-  // Send `task-received` for the delayed retry here. The worker that receives it will not (see `isReportedBySender`).
+  // For a retry with an ETA, send its `task-received` event from here, before `task-retried`. Monitors show the state
+  // from the last event, and should show RETRY while the task waits. The worker that later receives the message skips
+  // the event (see `isReportedBySender`).
   if (sent.value.eta !== null) ports.events.received(request.type, sent.value);
   if (stored.status === 'rejected') throw stored.reason;
   return null;

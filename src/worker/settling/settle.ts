@@ -91,7 +91,8 @@ export class Settlement {
     try {
       const releasing = ports.cleanupHooks.ending(request, outcome);
       if (releasing !== undefined) await releasing;
-      // Success is the most common outcome, so it is handled inline to save a promise.
+      // Success, the most common outcome, is handled below in this function, because calling another async function
+      // would cost an extra promise per task.
       if (outcome.kind !== 'success') {
         await this.#settleOther(request, outcome);
         return;
@@ -119,7 +120,8 @@ export class Settlement {
     } finally {
       ports.jobs?.forget(request.delivery);
       if (isInstrumented()) await ports.report?.(request, settledOf(request, outcome, ports.maxCrashes));
-      // Send `taskPostrun` even after an error, so that receivers that saw the run start also see it finish.
+      // This is in `finally` so that `taskPostrun` is sent even if storing the outcome threw. Receivers that got
+      // `taskPrerun` for this run rely on it to see the run finish.
       const state = POSTRUN_STATE[outcome.kind];
       if (state !== undefined && request.startedAt !== null && signals.taskPostrun.isListened)
         await ports.finish(request, { kind: 'over', state });

@@ -96,7 +96,7 @@ function extended({ headers, body, envelope, delivery }: Request, worker: string
     worker,
     retries: headers.retries,
     queue: deliveryInfoOf(envelope, delivery.queue).routingKey,
-    // These are empty strings if the message lacks the header, and are then stored as null.
+    // A missing `argsrepr` or `kwargsrepr` header is parsed as an empty string. Store it as null.
     argsrepr: headers.argsrepr || null,
     kwargsrepr: headers.kwargsrepr || null,
     periodicTaskName: textOrNull(headers.custom['periodic_task_name']),

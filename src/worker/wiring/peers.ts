@@ -38,8 +38,8 @@ export function createPeerServices(parts: Wired, types: ReadonlyMap<string, Task
 
 export function createFallbackResponder(parts: Wired): FallbackResponder | undefined {
   const { nodename, withoutHeartbeat = false, heartbeatIntervalSeconds = HEARTBEAT_SECONDS } = parts.options;
-  // These pools run tasks in other processes or threads, so a task cannot block the event loop that sends heartbeats
-  // and answers `ping`.
+  // The fallback responder sends heartbeats and answers `ping` while a task blocks the worker's event loop. These pools
+  // run tasks in other processes or threads, so they do not need it.
   if (parts.options.pool === 'prefork' || parts.options.pool === 'threads') return undefined;
   const { accept } = decodeOptions(parts);
   const intervalSeconds = withoutHeartbeat ? null : heartbeatIntervalSeconds;

@@ -41,8 +41,8 @@ export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRunti
       try {
         await backend().store({ ...record, extended: extendedMetaOf(request) });
       } catch (error) {
-        // The handler may have added a non-serializable value to its arguments. In that case, store the state without
-        // the extended fields.
+        // The `result_extended` fields include the task's arguments, and the handler may have put a non-serializable
+        // value into those objects. In that case, store the state without the extended fields.
         if (!(error instanceof EncodeError)) throw error;
         await backend().store(record);
       }
@@ -51,8 +51,8 @@ export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRunti
     jobKeys: jobKeys(app.config),
     assertStorable: (request, value) => assertStorable(app, request, value),
     sendEvent: async (type, fields) => {
-      // Serialize the fields now, so that a non-serializable value throws in the task instead of only being logged
-      // later.
+      // Serialize the fields only to validate them, so that a non-serializable value throws an error in the calling
+      // task. The event publisher would just log the error and drop the event.
       dumps(fields);
       events().sendCustom(type, fields);
       await Promise.resolve();

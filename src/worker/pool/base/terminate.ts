@@ -38,7 +38,8 @@ export class Terminator {
    */
   terminate(request: Request, signum: number): void {
     const { pool, clock, graceSeconds, isRunning } = this.#options;
-    // Only the first signal starts the grace period. SIGKILL always kills immediately.
+    // A task can be terminated more than once. Only the first request starts the timer that kills it after the grace
+    // period. SIGKILL skips the grace period, even in a later request.
     const isNew = request.signum === null;
     request.signum = signum;
     if (!isRunning(request)) return;

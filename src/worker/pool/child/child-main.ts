@@ -63,11 +63,14 @@ port.listen((frame) => {
       calls.handleReply(frame);
       break;
     case FRAME.exit:
-      // A thread leaves the worker's signal to the handlers in the main thread, as Node.js does.
+      // `frame.head` is the signal that stopped the worker, such as SIGTERM. A child process runs the app's handlers
+      // for it before exiting. A thread does not, because Node.js runs signal handlers only in the main thread.
       void shutDown(port.isThread ? undefined : STOP_SIGNALS.find((signal) => signal === frame.head));
       break;
     case FRAME.terminate:
-      // The signal may have arrived before this frame.
+      // The worker is terminating this child's task with a signal. The app's signal handlers are normally postponed
+      // until the tasks have finished (see `deferSignalHandlers` below), so reinstall them. If the signal has already
+      // arrived and was postponed, raise it again so that it takes effect.
       for (const signal of restoreSignalHandlers()) process.kill(process.pid, signal);
       break;
     case FRAME.ping:
@@ -79,9 +82,11 @@ port.listen((frame) => {
 });
 process.on('unhandledRejection', (reason) => handleUncaught('Unhandled rejection', reason));
 process.on('uncaughtException', (error) => handleUncaught('Uncaught exception', error));
-// Ignore SIGINT. If it is sent to all processes, the worker handles it and decides when its children stop.
+// Ignore SIGINT in a child process. If it is sent to all of the worker's processes, the child must not die in the
+// middle of a task: the worker gets the signal too, and decides when its children stop.
 if (!port.isThread) onSignal('SIGINT', () => undefined);
-// This includes threads, because Deno delivers signals to them.
+// Postpone the app's handlers for stop signals such as SIGTERM until this child's tasks have finished, because many
+// such handlers exit the process. This is done in threads too, because Deno, unlike Node.js, delivers signals to them.
 deferSignalHandlers(STOP_SIGNALS, (signal) => {
   deferredSignal = signal;
   retireIfSignalled();
@@ -106,7 +111,7 @@ async function start(given: ChildInit): Promise<void> {
     if (!port.isThread && app.config.celeriacCollectWhenIdle) collectWhenIdle();
     await signals.workerProcessInit.send({ sender: null }, logger);
     const memory = maxMemoryKibibytes === null ? null : memoryCheck(maxMemoryKibibytes, memoryReader());
-    // Only the pool's first child logs this warning, to avoid duplicates.
+    // Every child would log the same warning about the memory limit, so only the first does (its name ends in `-1`).
     if (typeof memory?.warning === 'string' && name.endsWith('-1')) logger.warn(memory.warning);
     const parts = { app, logger, calls };
     runner = new ChildRunner({
@@ -191,7 +196,8 @@ async function flushAndExit(code: number, signal?: NodeJS.Signals): Promise<void
   isExiting = true;
   await Promise.all([flushTelemetry(), customLogger && flushCustomLogger(customLogger)]);
   await withTimeout(FLUSH_TIMEOUT_MS, port.flushed());
-  // Skip the handlers after a crash, because the child's tasks would continue meanwhile.
+  // Run the app's handlers for stop signals such as SIGTERM, which were postponed until now. Skip them after a crash:
+  // they can take seconds, during which the crashed child's tasks would keep running.
   if (code === 0) await runDeferredHandlers({ exitCode: code, signal, warn: (message) => logger?.warn(message) });
   process.exit(code);
 }

@@ -124,8 +124,8 @@ export class ChildRunner {
     const { queue, soft, hooks, adopted } = loads(head) as RunHead;
     let outcome: RunOutcome;
     let run: ChildRun | undefined;
-    // Tell the worker that the task is starting. If this child dies before that message is sent, the task has certainly
-    // not run, so the pool gives it to another child.
+    // Tell the worker that the task is about to start. If this child dies and the worker has not received this frame,
+    // it knows that the handler never ran, and gives the task to another child instead of failing it.
     this.#options.send({ kind: FRAME.begun, seq, head: '', body: '' });
     try {
       const read = this.#read(raw);

@@ -86,7 +86,8 @@ export class AsyncPool implements Pool {
     requireDescriptors(this.name, 0);
     this.#scopes = new RunScopes();
     this.#watch.start();
-    // This pool starts no children, so emit the process init signal for the worker's own process.
+    // Celery sends `worker_process_init` in each process that runs tasks. In this pool, that is the worker's own
+    // process.
     await signals.workerProcessInit.send({ sender: null }, this.#logger);
   }
 
@@ -106,7 +107,8 @@ export class AsyncPool implements Pool {
     if (needsEndCallbacks(definition)) this.#hooked.set(request, { context, scope });
     const limits = timeLimitsOf(request);
     const since = this.#clock.now();
-    // The handler runs synchronously until its first await. That time is measured below to detect a blocked event loop.
+    // Start the handler. It runs synchronously until its first await, so the `stepped` calls below can measure how long
+    // it blocked the event loop.
     const ended =
       limits.hard === null && limits.soft === null
         ? scope.runInAsyncScope(runTask, null, definition, context, args, kwargs)
@@ -176,7 +178,8 @@ export class AsyncPool implements Pool {
 
   async stop(): Promise<void> {
     this.#watch.stop();
-    // There is nothing to kill here: promises cannot be canceled, so the worker itself waits for running tasks.
+    // Unlike the pools with child processes, this pool cannot kill running tasks, because they are promises in this
+    // process. Waiting for them or aborting them is left to the worker, so only the shutdown signal is sent here.
     await signals.workerProcessShutdown.send({ sender: null, pid: process.pid, exitcode: 0 }, this.#logger);
   }
 

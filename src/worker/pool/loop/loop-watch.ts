@@ -64,8 +64,8 @@ export class LoopWatch {
     const idleMs = idle - this.#idleMs;
     this.#idleMs = idle;
     if (late < BLOCKED_MS || now < this.#reportedUntil) return;
-    // If the loop was mostly idle and the timer was still late, the whole process was paused rather than blocked by a
-    // task.
+    // The timer fired late. A task that blocks the event loop keeps it busy, so if the loop was idle for most of the
+    // delay, no task is to blame: the whole process was suspended.
     if (idleMs > late / 2) {
       this.#options.logger.warn(
         `This process was suspended for ${(late / 1000).toFixed(1)}s: its container or machine was paused, or had no CPU for it`,

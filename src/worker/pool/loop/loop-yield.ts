@@ -48,7 +48,8 @@ export class LoopYield {
   #next(): void {
     this.#waiting.shift()?.();
     if (this.#waiting.length === 0) return;
-    // This microtask runs after the handler that was just resumed has reached its first await.
+    // The call above lets one waiting handler start. Decide about the next one in a microtask, which runs after that
+    // handler has reached its first await, so that the time for which it blocked the event loop is counted.
     queueMicrotask(() => {
       if (this.#isBlockLong()) setImmediate(() => this.#resume());
       else this.#next();

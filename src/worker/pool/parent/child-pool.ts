@@ -175,7 +175,8 @@ export class ChildPool implements Pool {
 
   async finish(request: Request, ending: Ending): Promise<HookFailure | null> {
     const run = this.#runOf.get(request);
-    // Hooks run in the task's child, so they are skipped if that child has died.
+    // Hooks such as `onSuccess` run in the child process or thread that ran the task, so they are skipped if it has
+    // died.
     if (run?.child === undefined || run.child.state === 'gone' || !run.hasHooks) return null;
     const finishing = deferred<HookFailure | null>();
     run.finishing = finishing;
@@ -191,7 +192,8 @@ export class ChildPool implements Pool {
     if (run === undefined || !this.#runs.delete(run.seq)) return;
     this.#limits.end(run);
     if (run.hasHooks) run.child?.send({ kind: FRAME.release, seq: run.seq, head: '', body: '' });
-    // If the hooks are still running, they have exceeded their time limit, so kill their child.
+    // `finishing` is set while the child runs the task's hooks, such as `onSuccess`. The worker releases a request
+    // before they return only if they have exceeded the hard time limit, so kill the child to stop them.
     if (run.finishing !== undefined && run.child !== undefined) this.#discard(run.child);
     this.#slots.vacate(run);
   }
@@ -339,8 +341,8 @@ export class ChildPool implements Pool {
           throw new RangeError(`a frame of kind ${frame.kind}`);
       }
     } catch (error) {
-      // An invalid frame means that task code wrote to the IPC channel, so no further frame from this child can be
-      // trusted.
+      // celeriac's own code in the child sends only valid frames, so task code must have written to the channel between
+      // the child and the worker. Later frames could be corrupt too, so kill the child.
       this.#options.logger.error(`Process '${child.name}' pid:${child.pid} sent an invalid message; it is killed`, {
         error,
       });
@@ -353,8 +355,8 @@ export class ChildPool implements Pool {
     if (run === undefined || run.child !== child || run.isOver) return;
     const outcome = decodeOutcome(frame);
     this.#supervisor.recordSuccess(child);
-    // If the hard time limit fired before this outcome arrived, the child is already being killed, so the timeout takes
-    // precedence.
+    // If the hard time limit expired just before the task finished, its child is already being killed. Report the
+    // timeout instead of the outcome that still arrived.
     this.#complete(run, run.forcedOutcome?.kind === 'timeout' ? run.forcedOutcome : outcome);
   }
 

@@ -94,7 +94,8 @@ export class ChildSlots {
   #send(run: Run, child: Child): void {
     const { supervisor, limits, maxTasksPerChild } = this.#options;
     const { request, seq, hasHooks } = run;
-    // Update the pid, because the run may have moved to another child since it was assigned.
+    // Update the pid that `inspect active` reports for the task. The child that was first assigned may have died and
+    // been replaced by this one.
     request.workerPid = child.pid;
     limits.begin(run, child);
     const head = this.#heads.of(request, timeLimitsOf(request).soft, hasHooks);

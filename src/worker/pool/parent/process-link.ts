@@ -88,14 +88,15 @@ function connect(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: n
       kill('SIGKILL');
     }
   });
-  // Ignore write errors: they occur when the child has died, and its exit is reported below.
+  // A write to the child fails only if it has died. Ignore the error, because the `exit` listener below reports the
+  // death.
   toChild.on('error', () => undefined);
   fromChild.on('end', () => (isReadToEnd = true));
   fromChild.on('error', () => undefined);
   fromChild.on('close', () => {
     isClosed = true;
-    // Kill the child, because it cannot report outcomes without this socket. If it is already exiting, its exit code is
-    // not affected.
+    // The socket from the child has closed. If the child is still alive, it can no longer report its tasks' outcomes,
+    // so kill it. If the socket closed because the child is already exiting, the SIGKILL does not change its exit code.
     if (exit === undefined) killGroup(child, 'SIGKILL');
     else reportExit();
   });
@@ -108,8 +109,9 @@ function connect(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: n
     const reason = signal === 'SIGKILL' && !isKilled ? kills.explain() : undefined;
     exit ??= { exitCode, signal, ...(reason === undefined ? {} : { reason }) };
     if (isClosed) reportExit();
-    // Wait for the child's last frames before reporting its exit. Use a timeout, because a subprocess of the child may
-    // keep the socket open.
+    // The child has exited, but its socket may still hold unread frames, such as a task's outcome. Report the exit when
+    // the socket closes. Give up after a timeout, because a process that the child started may have inherited the
+    // socket and keep it open.
     else drainTimer = setTimeout(reportExit, lostWaitSeconds * 1000);
   });
   return {
@@ -136,7 +138,7 @@ function killGroup(child: ChildProcess, given: NodeJS.Signals): void {
   try {
     if (child.pid !== undefined) process.kill(-child.pid, signal);
   } catch {
-    child.kill(signal); // Windows has no process groups.
+    child.kill(signal); // Signalling the group fails on Windows, which has no process groups.
   }
 }
 

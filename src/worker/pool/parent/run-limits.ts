@@ -48,7 +48,8 @@ export class RunLimits {
       mebibytes: memoryMebibytes,
       exceeded: (used) => {
         run.forcedOutcome = outOfMemory(run.request, `${Math.ceil(used)} MiB`);
-        // Kill the child immediately, even if it has other runs. Waiting for them could exhaust the machine's memory.
+        // The child process is over this task's memory limit. Kill it at once, even if it is also running other tasks:
+        // while they finished, it could use up the machine's memory.
         child.kill('SIGKILL');
       },
     });

@@ -110,7 +110,8 @@ export class Supervisor {
   resize(size: number): void {
     this.#size = size;
     const members = this.members.filter(({ state }) => state === 'starting' || state === 'ready');
-    // When shrinking, retire the children that are still starting first, then the idle ones.
+    // If the pool shrinks, stop the surplus children that are doing the least: first those that are still starting,
+    // then idle ones, then those with the fewest tasks.
     const leaving = members
       .sort((one, other) => weight(one) - weight(other))
       .slice(0, Math.max(0, members.length - size));
@@ -141,7 +142,8 @@ export class Supervisor {
    */
   restart(): Promise<void> {
     if (this.#restarting === undefined) return this.#restart();
-    // The restart in progress may have loaded the modules before they changed, so queue another one after it.
+    // A restart is meant to load changed code, but the one in progress may have loaded the modules before the latest
+    // change. Run another restart after it. All requests that arrive meanwhile share that one.
     this.#queuedRestart ??= this.#restarting.promise
       .catch(() => undefined)
       .then(() => {
@@ -273,8 +275,8 @@ export class Supervisor {
     this.#children.delete(child);
     if (child.failure !== undefined && !this.#isStopping) {
       logger.error(`Process '${child.name}' pid:${child.pid} of pool ${pool} could not start: ${child.failure}`);
-      // Do not back off if the child was started for a single task: that task's heap limit may just be too small to
-      // load the modules.
+      // A failed start normally delays the launch of further children. Do not count a `dedicated` child, which was
+      // started for one task with that task's heap limit: the limit may just be too small to load the app's modules.
       if (child.role !== 'dedicated') this.#failed(child.failure);
     } else if (!child.isExitExpected && !this.#isStopping) {
       logger.error(

@@ -48,7 +48,8 @@ function connect(thread: Worker, handlers: LinkHandlers): ChildLink {
     handlers.exit(exit);
   };
   thread.on('message', (frame: unknown) => {
-    // Ignore messages that are not frames, because some libraries post their own messages to the parent thread.
+    // Libraries that a task uses may post their own messages to the parent thread. Ignore anything that is not in the
+    // pool's message format (a frame).
     if (!isFrame(frame)) return;
     if (frame.kind === FRAME.ready || frame.kind === FRAME.failed) {
       isLoaded = true;
@@ -62,18 +63,20 @@ function connect(thread: Worker, handlers: LinkHandlers): ChildLink {
       isOutOfHeap: (error as NodeJS.ErrnoException | null)?.code === 'ERR_WORKER_OUT_OF_MEMORY',
     };
   });
-  // `isReadToEnd` is always true, because Node.js delivers all of a thread's messages before its exit event.
+  // `isReadToEnd` tells the pool that no message from the child was lost. For a thread that is always so, because
+  // Node.js delivers all its messages before the `exit` event.
   thread.on('exit', (exitCode) => reportExit({ exitCode, signal: null, isReadToEnd: true, ...cause }));
   return {
     pid: process.pid,
     send: (frame) => thread.postMessage(frame),
     kill: (signal) => {
-      // `terminate()` cannot interrupt a native call such as `execSync`; the thread stops only when the call returns.
-      // So do not wait for it, and report the exit immediately.
+      // Stop the thread without waiting for it, and report its exit to the pool right away (below). `terminate()`
+      // cannot interrupt a native call such as `execSync`, so the thread may keep running until that call returns.
       if (isLoaded) void thread.terminate();
       else {
-        // Let the thread finish loading first. Terminating it while it loads modules would leak their file descriptors
-        // until the process exits.
+        // The thread is still loading modules, and terminating it now would leak their file descriptors until the
+        // process exits. The `message` listener above terminates it once it has loaded. This timer is the fallback if
+        // it never does.
         setTimeout(() => void thread.terminate(), LOADING_MS).unref();
         thread.unref();
       }

@@ -34,7 +34,10 @@ export const FRAME = {
   ping: 8,
   /** Changes a run's soft time limit. The head is the new limit in seconds from the run's start, or null. */
   soft: 9,
-  /** Accompanies a signal that terminates the child's task, so that the child does not defer the signal's handlers. */
+  /**
+   * Sent together with an OS signal that terminates the child's task. The child normally postpones the app's signal
+   * handlers until its tasks have finished; after this frame, it lets them run at once.
+   */
   terminate: 10,
 
   /** Reports that the child has started and can run tasks. */
