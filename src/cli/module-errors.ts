@@ -9,7 +9,8 @@ const packageDir = fileURLToPath(new URL('..', import.meta.url));
  */
 export function userStackFrames({ stack = '' }: Error): string {
   const lines = stack.split('\n');
-  // Stop at the first celeriac frame. The frames from there on only loaded the user's module.
+  // Cut the stack at the first frame inside the celeriac package. That frame and the ones below it only show how
+  // celeriac imported the user's module, which does not help to locate the error.
   const end = lines.findIndex((line) => line.includes(packageDir));
   const frames = lines
     .slice(0, end === -1 ? undefined : end)

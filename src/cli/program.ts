@@ -48,8 +48,8 @@ export async function createProgram(args: readonly string[] = []): Promise<Comma
       stopWithParent();
       if (envFile) {
         loadEnvFile(envFile, process.env);
-        // Make the path absolute. `--reload` reads the file again later, when `--workdir` may have changed the
-        // directory.
+        // Store the env file's path as an absolute path, before `--workdir` changes the directory below. `--reload`
+        // reads the file again on each restart, when a relative path would no longer find it.
         global.setOptionValueWithSource('envFile', resolve(envFile), 'cli');
       }
       readVariables(global);
@@ -89,7 +89,8 @@ function trimArgument(argument: unknown): unknown {
 }
 
 function useCeleryExitCodes(command: Command, args: readonly string[]): void {
-  // As in Celery, running the CLI without a subcommand prints the help and is not an error.
+  // Without a subcommand, commander prints the help to stderr and fails. Celery does not treat that as an error, so for
+  // the top-level command, print the help to stdout and exit with 0.
   const isRoot = command.parent === null;
   command.configureOutput({
     writeErr: (text) => (isRoot && text.startsWith('Usage:') ? process.stdout : process.stderr).write(text),

@@ -69,7 +69,8 @@ function readOptions(
     const kind = known[name];
     if (isNone(value)) return [name, null];
     if (!kind || value === undefined) return [name, value];
-    // `amount` is the type for non-negative numbers. Every option of that type is a duration in seconds.
+    // Let numeric options be written as durations, such as `10m`. This is safe because every option of type `amount` (a
+    // non-negative number) is measured in seconds.
     const unit = kind === amount ? 'seconds' : undefined;
     const checked = readLenient(kind, value, unit);
     if (checked === undefined) warnings.push(invalidValueMessage(name, kind, value, `${origin}: ${key}`, unit));
@@ -90,7 +91,8 @@ function invalidValueMessage(
   function advice(): string {
     if (isNone(value)) return '; leave it out for the default';
     if (typeof value !== 'string') return '';
-    // For a secret, give only hints that do not reveal any part of the value.
+    // The hints below can quote parts of the value, which would leak a secret into the error message. For a secret
+    // setting, use only `jsonHint`, whose texts are fixed.
     if (isSecretName(name)) return jsonHint(value);
     if (/number/u.test(expected) && /^\s*-?\d+(?:,\d+)+(?:\.\d+)?\s*$/u.test(value)) {
       return '; write a point before fractions, and nothing between thousands';

@@ -69,7 +69,8 @@ export function resolveConfig(sources: ConfigSources = {}): Config {
 
   const chosen: Values = new Map([...module, ...explicit, ...variables, ...cli]);
   if (cli.has('broker_url')) {
-    // `-b` on the command line also overrides the app's separate broker URLs for reading and writing.
+    // `broker_read_url` and `broker_write_url` take precedence over `broker_url`. Drop them unless they also come from
+    // the command line, because they would make `-b` ineffective.
     for (const name of ['broker_read_url', 'broker_write_url'] as const) if (!cli.has(name)) chosen.delete(name);
   }
   const hasBroker = chosen.has('broker_url') || chosen.has('broker_read_url') || chosen.has('broker_write_url');
@@ -152,7 +153,8 @@ function readSettings(source: unknown, origin: string, warnings: string[], isSha
     else if (fallbackName === undefined) unknown.push([key, value]);
     else fallbacks.push([key, fallbackName, value]);
   }
-  // As in Celery, an old (pre-4.0) name is used only if the new name is not set.
+  // Warn about setting names from before Celery 4, such as CELERYD_CONCURRENCY. As in Celery, their values still apply
+  // (below), unless the setting is also given under its current name.
   const old = fallbacks.filter(([key]) => BY_OLD_NAME.has(key.trim()));
   if (old.length > 0) {
     const renamed = old.map(([key, name]) => `"${key}" (now "${name}")`);

@@ -43,7 +43,8 @@ export function unloadedEnvFileWarnings(folder: string, env: Environment): strin
       CELERIAC_VARIABLE.test(name) && env[name] === undefined ? [name] : [],
     );
   } catch {
-    // Most projects have no `.env` file, and an unreadable one is not meant for this process.
+    // There is no readable `.env` file, so there is nothing to warn about. The user did not ask to load it, so this is
+    // not an error.
     return [];
   }
   return unset.length === 0 ? [] : [`.env sets ${unset.join(', ')}, but was not read; to use it, add --env-file .env`];

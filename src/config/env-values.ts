@@ -39,7 +39,8 @@ export function parseQuantity(text: string, unit?: string): number | undefined {
     return text.split('*').reduce((product, factor) => product * Number(factor.replaceAll('_', '')), 1);
   }
   if (unit === 'seconds') return parseDuration(text);
-  // Only convert sizes with a suffix, because a plain number is already in `unit`.
+  // Parse a size only if it has a suffix, as in `200MB`. `parseByteSize` would read a plain number as bytes, although
+  // for a KiB setting it means KiB.
   return (unit === 'bytes' || unit === 'KiB') && /[a-z]/iu.test(text) ? parseByteSize(text, unit) : undefined;
 }
 

@@ -116,16 +116,19 @@ function toSettingName(variable: string): string {
 
 function unknownVariableWarning(variable: string): string | undefined {
   const old = BY_OLD_NAME.get(variable);
-  // Do not warn about the variables of Celery's init scripts, such as CELERYD_OPTS and CELERYBEAT_PID_FILE.
+  // Celery's init scripts define their own variables with these prefixes, such as CELERYD_OPTS and CELERYBEAT_PID_FILE.
+  // They are not mistakes, so warn only if the name is that of a pre-4.0 setting.
   if (old === undefined && /^CELERY(?:D|BEAT)_/iu.test(variable)) return undefined;
   if (OTHER_VARIABLES.has(variable) || OPTION_VARIABLES.test(variable)) return undefined;
   if (UNSUPPORTED_SETTING.test(toSettingName(variable))) {
     return `the variable ${variable} has no effect: celeriac connects using CELERY_BROKER_URL and CELERY_RESULT_BACKEND`;
   }
-  // Detect a `_LOG_LEVEL` or `_LOG_FILE` suffix where Celery's option is one word (`--loglevel`).
+  // Catch the misspelling of CELERY_WORKER_LOGLEVEL as CELERY_WORKER_LOG_LEVEL, and likewise for LOGFILE and PIDFILE:
+  // check whether the name is valid without its last underscore.
   const joined = variable.replace(/_(?=(?:LEVEL|FILE)$)/u, '');
   if (OPTION_VARIABLES.test(joined)) return `the variable ${variable} is ignored; did you mean ${joined}?`;
-  // Detect a CELERIAC_ prefix on one of Celery's settings, which keep their CELERY_ prefix in celeriac.
+  // Catch names such as CELERIAC_WORKER_QUEUES. Only celeriac's own settings use the CELERIAC_ prefix. Options and
+  // settings that come from Celery keep CELERY_, so suggest that name.
   const celeryVariable = variable.toUpperCase().replace(/^CELERIAC_/u, 'CELERY_');
   if (/^CELERY_(?:WORKER|BEAT)_/u.test(celeryVariable) && OPTION_VARIABLES.test(celeryVariable)) {
     return `the variable ${variable} is ignored; did you mean ${celeryVariable}?`;

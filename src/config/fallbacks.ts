@@ -39,8 +39,9 @@ function redisFromParts(env: Env): string | null {
   const [host, db, username, password] = ['REDIS_HOST', 'REDIS_DB', 'REDIS_USERNAME', 'REDIS_PASSWORD'].map((name) =>
     read(env, name),
   ) as [string, string, string, string];
-  // In Kubernetes, a Service named "redis" sets REDIS_PORT=tcp://10.0.0.1:6379 in every container. Do not treat that as
-  // the user's configuration.
+  // If Kubernetes has a Service named "redis", it sets REDIS_PORT=tcp://10.0.0.1:6379 in every container. The user did
+  // not set that value, so it alone must not select a Redis. Its port number is used only if another REDIS_* variable
+  // is set.
   const [, linked] = /^tcp:\/\/.*:(\d+)$/u.exec(read(env, 'REDIS_PORT')) ?? [];
   const port = linked === undefined ? read(env, 'REDIS_PORT') : '';
   if (!host && !port && !db && !password) return null;

@@ -33,12 +33,14 @@ const TIMEDELTA = /(?:datetime\.)?timedelta\(([^()]*)\)/uy;
 
 /** Parses `text` leniently. Returns undefined if it is invalid or ambiguous. */
 export function parseLenientJson(text: string): unknown {
-  // Unescape quotes that were escaped for a shell but reached us with their backslashes, as in `{\"a\": 1}`.
+  // If the text starts like `{\"a\": 1}`, its quotes were escaped for a shell, but no shell removed the backslashes.
+  // Remove them here.
   const plain = /^\s*[[{]\s*\\"/u.test(text) ? text.replaceAll('\\"', '"') : text;
   try {
     return new Reader(plain).all();
   } catch {
-    // This also catches the stack overflow from input that is nested too deeply.
+    // The text is invalid. Or it is nested so deeply that the recursive parser overflowed the stack, which is treated
+    // the same way.
     return undefined;
   }
 }

@@ -136,7 +136,8 @@ function locate(spec: string, cwd: string): string | null {
     throw new ConfigError(`${spec} is not the address of a file`, { cause });
   }
   const paths = [path, ...EXTENSIONS.map((extension) => path + extension)];
-  // Also try the name as a dotted Python module path, such as `proj.celeryconfig`.
+  // Celery users write module names with dots, so for `proj.celeryconfig` also try `proj/celeryconfig` with each
+  // supported extension.
   if (/^\w+(?:\.\w+)+$/u.test(spec)) {
     paths.push(...EXTENSIONS.map((extension) => resolve(cwd, spec.replaceAll('.', '/') + extension)));
   }
@@ -165,7 +166,8 @@ const UNSUPPORTED_FILES: Readonly<Record<string, string>> = {
 
 function read(file: string, warnings: string[]): unknown {
   recordFile(file);
-  // `extname('.env')` is empty, so match that file name separately.
+  // `extname` returns an empty string for a file named just `.env`. Use the name as its extension, so that it gets the
+  // `.env` error message from UNSUPPORTED_FILES.
   const extension = (extname(file) || /\.env$/iu.exec(file)?.[0] || '').toLowerCase();
   if (Object.hasOwn(UNSUPPORTED_FILES, extension)) throw new ConfigError(`${file} ${UNSUPPORTED_FILES[extension]}`);
   try {
@@ -205,7 +207,8 @@ function parseJson(text: string, warnings: string[]): unknown {
     const at = Number(/at position (\d+)/u.exec(message)?.[1] ?? text.indexOf(excerpt) + excerpt.length / 2);
     const what = message.replace(/(?:, (?:\.{3})?".*| (?:in JSON )?at position .*)$/su, '');
     const line = lineAt(text, at);
-    // Include the previous line when looking for a hint, because a trailing comma may be at its end.
+    // Search the failing line and the one before it for a common JSON mistake. For a trailing comma, the parser reports
+    // the closing bracket, which is usually on the line after the comma.
     const near = text
       .split('\n')
       .slice(Math.max(0, line - 2), line)
@@ -239,9 +242,9 @@ function duplicateKeyWarnings(json: string): string[] {
 }
 
 function parseYaml(given: string): unknown {
-  // YAML does not treat non-breaking spaces (copied from web pages) as whitespace, and does not allow tabs for
-  // indentation, so replace both. Tabs are replaced only if no line is indented with spaces, because their width is
-  // ambiguous otherwise.
+  // Repair two kinds of indentation that YAML rejects: non-breaking spaces (from text copied off web pages) and tabs.
+  // Convert tabs only if no line is indented with spaces. If a file mixes both, it is unknown how many spaces a tab
+  // stands for.
   const isTabIndented = !/^ +[^\s#]/mu.test(given);
   const text = given
     .replaceAll('\u00A0', ' ')

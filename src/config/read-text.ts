@@ -22,7 +22,8 @@ export function decodeText(bytes: Buffer): string | { readonly invalidLine: numb
   } catch {
     return { invalidLine: lineOf(bytes.toString('latin1'), firstInvalidByte(bytes)) };
   }
-  // UTF-16 without a byte order mark also decodes as valid UTF-8, so detect it by its NUL characters.
+  // ASCII text saved as UTF-16 without a byte order mark is also valid UTF-8, with a NUL next to every character, so
+  // the decoder accepted it. Report text with a NUL as invalid.
   const zero = text.indexOf('\0');
   return zero === -1 ? text.replace(/\r\n?/gu, '\n') : { invalidLine: lineOf(text, zero) };
 }

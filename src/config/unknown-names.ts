@@ -26,7 +26,7 @@ export const UNSUPPORTED_SETTING =
  * `acks_late`.
  */
 export function nearestSetting(name: string): SettingName | undefined {
-  // `broker` is the name of this argument in Celery's app constructor.
+  // Python users know `broker` from `Celery(broker=...)`. The setting behind that argument is `broker_url`.
   if (name === 'broker') return 'broker_url';
   const [shortest] = SETTING_NAMES.filter((known) => known.endsWith(`_${name}`)).sort((a, b) => a.length - b.length);
   const nearest = shortest ?? nearestName(name, SETTING_NAMES);
@@ -61,8 +61,9 @@ export function reportUnknown(
         `${origin}: the setting "${key}" has no effect: celeriac connects using broker_url and result_backend`,
       );
     } else if (plain === 'visibility_timeout') {
-      // Celery's documentation sets `visibility_timeout` in three places, but the broker reads only the transport
-      // option.
+      // Celery's documentation tells users to set `visibility_timeout` at the top level as well as in the transport
+      // options, so it is common here. Warn instead of failing. Only the value in `broker_transport_options` affects
+      // the broker.
       warnings.push(`${origin}: the setting "${key}" has no effect: set it in broker_transport_options`);
     } else if (isUpper) {
       const nearest = key.startsWith('CELERY') ? nearestSetting(plain) : undefined;

@@ -65,7 +65,8 @@ async function request<T>(method: string, route: string, body?: string): Promise
     signal: AbortSignal.timeout(TIMEOUT_MS),
   }).catch(() => null);
   const payload: unknown = await response?.json().catch(() => undefined);
-  // If the manager is down, a reverse proxy may still respond, but its error page is not JSON.
+  // No response, or a response that is not JSON, means that the manager is down. The manager's API always replies with
+  // JSON, so any other body is the error page of a reverse proxy in front of it.
   if (response === null || payload === undefined) {
     outage.set('manager');
     throw new ApiError(0, 'The manager is not responding.');

@@ -113,8 +113,9 @@ export class JobArchive {
       imported.push({ key: keys[name] as string, kind, expiresAtMs, items });
     }
     const isNew = await WRITE_VALUES.run(store.redis, Object.values(keys), imported);
-    // Add the job to the index used for listing even if its keys already existed, because an earlier import may have
-    // crashed after writing them.
+    // Add the job to the index (the sorted sets from which jobs are listed) even if its keys already existed. An
+    // earlier import may have crashed between writing the keys and this step, and the job would then be missing from
+    // lists.
     const job = await reader.one(id);
     if (job !== null) await store.index.put([{ ...indexEntryOf(job), createdMs: created }]);
     return isNew;
@@ -157,7 +158,8 @@ export class JobArchive {
         expires_at: restMs < 0 ? null : now + restMs,
       };
     }
-    // The job has expired but has not been removed from the index yet.
+    // None of the job's keys exists anymore. They have expired, and only the job's id was left in the index, so there
+    // is nothing to export.
     if (Object.keys(values).length === 0) return null;
     return JSON.stringify({ job_id: id, created, values });
   }

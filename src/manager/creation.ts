@@ -73,8 +73,8 @@ export async function createJob(
     user_id: userOf(userId ?? metadata['user_id']),
   };
   if (!(await store.create(id, meta, messageOf(taskName, sendOptions), etaMs))) {
-    // The id may be taken although no job can be read, for example because a deleted job leaves a marker. The status is
-    // then `unknown`.
+    // The id is already in use. The error normally carries the status of the existing job, but there may be none to
+    // read: a deleted job leaves a marker in Redis that still blocks its id. Report `unknown` then.
     throw new JobConflictError(`job ${id} already exists`, (await reader.one(id))?.status ?? 'unknown');
   }
   const entry = indexEntry(id, meta, status);

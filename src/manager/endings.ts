@@ -43,7 +43,8 @@ export class JobFinalizer {
    * called, so that none is ever called twice.
    */
   async failLost(id: string): Promise<void> {
-    // Do nothing if the job has been resumed as a new job since its dead worker was detected.
+    // A user may have resumed the job after its worker was found dead. The work then continues as a new job, whose id
+    // is in `resumedAs`, so do not store a failure.
     if ((await this.#ports.store.readOne(id)).record?.resumedAs != null) return;
     const text = `Worker of job ${id} is gone, and its message was acknowledged.`;
     const error = new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });

@@ -132,8 +132,9 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
 /** Returns the entry that represents a job in the job index. */
 export function indexEntryOf(job: Job): IndexEntry {
   const { jobId: id, jobType, userId, taskName } = job;
-  // A job whose worker died shows as failed, but that failure is not stored yet. Index the job as running, so that the
-  // periodic check of running jobs (unfinished.ts) finds it and stores the failure.
+  // If the job's worker died, `job.status` is `failed`, but that is only derived on reading and is not stored in Redis
+  // yet. Keep the job under `running` in the index. The periodic check in unfinished.ts, which stores the failure,
+  // would never see a job that is indexed as failed.
   const status = job.isLost ? 'running' : job.status;
   return {
     id,

@@ -21,7 +21,8 @@ export async function knownMessage(store: JobStore, backend: Backend, id: string
   if (task === undefined || task instanceof Error) return null;
   const { name, args, kwargs, queue } = task.extra;
   const taskName = textOrNull(name);
-  // Arguments that could not be serialized are stored as a display string, from which they cannot be restored.
+  // The message can be rebuilt only if the result has the task's name and its actual arguments. If the worker could not
+  // serialize the arguments, it stored a printed form of them (a string), which cannot be turned back into values.
   if (taskName === null || !Array.isArray(args) || !isObjectNotArray(kwargs)) return null;
   const queueName = textOrNull(queue);
   return messageOf(taskName, { args, kwargs, ...(queueName === null ? {} : { queue: queueName }) });

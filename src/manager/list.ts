@@ -127,8 +127,9 @@ export class JobList {
     const { id, score } = position;
     if (jobs.at(-1)?.jobId === id) return `${score}_${id}`;
     const { last: next } = await index.walk(sets.slice(0, 1), { after: position, pageSize: 1, maxScanned: 1 });
-    // The job at `position` is not on the page, so hide its id. If the next job has a different creation time, the time
-    // alone is enough as a cursor. Otherwise, add the shortest id prefix that sorts between the two jobs.
+    // The last scanned job was filtered out of the page and may belong to another user, so the cursor must not contain
+    // its full id. Jobs are ordered by creation time (`score`), then by id. If the next job has another creation time,
+    // the time alone marks the position. Otherwise append the shortest prefix of the id that tells the two jobs apart.
     if (next === null || Number(next.score) !== Number(score)) return `${score}_`;
     let length = 1;
     while (id.slice(0, length) === next.id.slice(0, length)) length += 1;

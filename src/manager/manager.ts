@@ -133,7 +133,8 @@ export class JobManager {
     const job = await this.getJob(id);
     if (isFinishedOrResumed(job)) throw conflict(job, 'paused');
     await store.setPause(id, job.taskName ?? '');
-    // Read the job again, because it may have finished or been resumed since the check above.
+    // The job may have finished or been resumed between the check above and setting the pause flag. Read it again, and
+    // in that case remove the flag and report a conflict.
     const after = await this.#reindex(id);
     if (!isFinishedOrResumed(after)) return after;
     await store.delete(store.keys.pause(id));
@@ -176,13 +177,13 @@ export class JobManager {
       return job;
     }
     await store.cancel(id);
-    // Read the job's stored state only after marking it as canceled. From then on it cannot be paused or resumed, so
-    // the decisions below cannot be based on stale data.
+    // Read the job again now that it is marked as canceled in Redis. That mark blocks any further pause or resume, so
+    // unlike the first read, this one cannot be outdated by either while the code below acts on it.
     const { record } = await store.readOne(id);
     const now = await this.getJob(id);
     if (now.status === 'completed' || now.status === 'failed') {
-      // The job completed or failed just before it was marked as canceled. That mark may have overwritten its final
-      // status, so write the status again.
+      // The job completed or failed just before `store.cancel`, which may have overwritten its stored status with
+      // `cancelled`. Restore the real status, then start over to handle it as a finished job.
       const { status, startedAt, completedAt } = now;
       await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowIso() });
       return this.cancelJob(id);
@@ -192,14 +193,15 @@ export class JobManager {
       await this.cancelJob(next);
       return this.getJob(id);
     }
-    // A concurrent resume has chosen the id of the new job (`next`) but not created that job yet. Mark the id as
-    // canceled, so that the new job never runs.
+    // Resuming a job first stores the id of the new job that will continue it (`next`), and then creates that job. A
+    // concurrent resume is between these two steps. Mark the new id as canceled in advance, so that the new job never
+    // runs.
     if (next !== null) await store.cancel(next);
     const isStopped = record?.shelvedAt != null || job.state === PAUSED || job.isLostStopping;
     if (next !== null || isStopped) await finalizer.cancelStopped(id);
     else {
-      // Revoke the task. The worker that is running it, or that later takes it from the queue, completes the
-      // cancellation.
+      // The job is running or its message is still queued, so revoke its task. The worker that runs it, or that later
+      // receives the message, completes the cancellation.
       await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: null });
       await this.app.control.revoke(id, { terminate: true });
     }

@@ -64,7 +64,8 @@ export class JobReader {
     const liveInstances = await this.#liveInstances(stored);
     const jobs: (Job | null)[] = [];
     let bytes = 0;
-    // Decode the results one at a time to limit memory use, because a compressed result can expand a lot.
+    // Decode the task results one after another, not with `Promise.all`. A small compressed result can be huge once
+    // decompressed, and this way only one is in memory at a time.
     for (const one of stored) {
       const { task, isOmitted } = await this.#listedTask(one);
       const job = jobOf({ stored: one, task, liveInstances, nowMs: Date.now() });
@@ -104,8 +105,9 @@ export class JobReader {
     if (furtherBytes === null && !isResultCompressed) return { task: await this.#taskOf(stored), isOmitted: false };
     const state = isResultCompressed ? undefined : stateIn(further);
     if (state !== undefined) return { task: stateOnlyMeta(stored.id, state), isOmitted: true };
-    // The result is compressed, or only its first bytes were read and they do not show the task state. Fetch and decode
-    // the whole result. If it is too large for a job list, keep only its state.
+    // The job's status needs the task's Celery state, which could not be read from the stored bytes directly: the
+    // result is compressed, or it is large and its first bytes do not contain the state. Fetch and decode the whole
+    // result. If it is too large for a job list, keep only the state.
     const [task = new Error('it could not be read')] = await this.#ports.backend.fetchMany([stored.id]);
     const isOmitted =
       furtherBytes !== null || (!(task instanceof Error) && jsonText(task.result).length > MAX_LISTED_RESULT_BYTES);

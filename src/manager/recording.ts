@@ -31,13 +31,15 @@ export function startRecording(app: Celeriac): () => Promise<void> {
   recorder.start();
 
   const stopping = new AbortController();
-  // Ignore errors here, because an API request that reads the history reports the same error to its client.
+  // Querying the history loads the newly recorded events into its in-memory copy, so that API requests have little left
+  // to load. Errors can be ignored: an API request would run into the same error and report it.
   const refresh = (): Promise<unknown> => app.history.coverage().catch(() => undefined);
   if (config.celeriacHistoryMaxBytes > 0)
     void refresh().then(() => periodic(REFRESH_SECONDS, stopping.signal, refresh, () => undefined));
   return () => {
     stopping.abort();
-    // Use a timeout, because the final write would otherwise block for as long as Redis is unavailable.
+    // On stopping, the recorder writes its buffered events to Redis. Limit the wait, because that write would block the
+    // shutdown for as long as Redis is down.
     return withTimeout(STOP_MS, recorder.stop());
   };
 }

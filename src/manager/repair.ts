@@ -75,7 +75,8 @@ export class Repair {
         pauseMs = await work();
         failure.isLogged = false;
       } catch (error) {
-        // Log only the first of consecutive errors, and none during shutdown, when the connection is closed on purpose.
+        // The work is retried every second, so log only the first error of a series. Log nothing after `stop`
+        // (`#stopping` is then undefined), because closing the Redis connection makes the work in progress fail.
         if (!failure.isLogged && this.#stopping !== undefined)
           this.#logger.warn('maintenance of the job index failed', { error });
         failure.isLogged = true;

@@ -70,8 +70,8 @@ export class Resumption {
     const { store, app, backend } = this.#ports;
     return this.#retryOnChange(id, 'resumed', async (snapshot) => {
       const { job, stored } = snapshot;
-      // The job was asked to pause but is still running. Withdraw the pause request if possible. Otherwise return null,
-      // which makes `#retryOnChange` read the job again.
+      // The job was asked to pause but has not stopped yet, so resuming only means withdrawing that request. If that is
+      // not possible, return null: `#retryOnChange` then reads the job again, and it may have stopped by then.
       if (job.isPauseRequested) return canWithdrawPause(stored) ? this.#unpause(id) : null;
       if (stored.record?.isUnpaused === true && isActive(job)) return id;
       const next = await this.#existingSuccessor(snapshot);
@@ -83,9 +83,9 @@ export class Resumption {
       let message = await store.message(id);
       const mayWait = job.status === 'paused' && job.state !== PAUSED && job.state !== 'REVOKED';
       if (mayWait && (message === null || !app.registry.has(message.task))) {
-        // The job shows as paused, but no celeriac worker may have stopped it: its message may still be queued, or a
-        // Python worker may keep retrying it until the pause ends. In both cases, clearing the pause flag lets the job
-        // continue.
+        // The job shows as paused, but no worker has stored the PAUSED state. Its message may still be in the queue, or
+        // a Python worker may keep retrying it while the pause flag is set. Either way the original message still
+        // exists, so clear the flag and let it run instead of sending a new job.
         const unpaused = await this.#unpause(id);
         if (unpaused !== null) return unpaused;
       }
@@ -125,7 +125,8 @@ export class Resumption {
       if (!canRestart) throw conflict(job, 'restarted');
       const rerun = await this.#lastRerun(stored);
       if (rerun?.isFinished === false) {
-        // The job was already restarted, for example by a request whose response was lost.
+        // An earlier call has already restarted this job, for example a request whose response was lost. Return the job
+        // that it created, and send that job's message if the earlier call crashed before doing so.
         await sender.ensureSent(rerun.id);
         return rerun.id;
       }
@@ -144,22 +145,24 @@ export class Resumption {
    */
   async #lastRerun({ record }: StoredJob): Promise<Rerun | null> {
     const { find } = this.#ports;
-    // The id of the job that a restart created is in `restartedAs` if the old job had finished. If the old job was
-    // paused, the id is in `resumedAs`, and `restarts` is true.
+    // Find the id of the new job that the last restart created. If the old job had finished, the id is in
+    // `restartedAs`. If it was paused, the new job replaced it as in a resume, so the id is in `resumedAs` and the flag
+    // `restarts` is set.
     const id = record?.restartedAs ?? (record?.restarts === true ? record.resumedAs : null);
     if (id === null) return null;
     const first = await find(id);
     if (first === null) return record?.isRestartSent === true ? { id, isFinished: true } : null;
     let latest = first;
-    // The new job may itself have been paused and resumed, so follow the links to the latest job.
+    // The job created by the restart may itself have been paused and resumed, and each resume creates another job.
+    // Follow `resumedAs` to the newest one, whose status shows whether the restarted run is still going on.
     while (latest.status === 'resumed' && latest.resumedAs !== null) {
       const next = await find(latest.resumedAs);
       if (next === null) break;
       latest = next;
     }
     const isRecent = Date.now() - (parseTimestamp(first.createdAt) ?? 0) < SAME_RESTART_MS;
-    // If the job that the previous restart created was canceled, allow another restart immediately, without waiting for
-    // `SAME_RESTART_MS`.
+    // `isFinished` permits another restart. A completed or failed run permits it only `SAME_RESTART_MS` after it was
+    // created, so that a retried request does not run the job twice. A canceled run permits it immediately.
     const isFinished = latest.status === 'cancelled' || (FINAL_STATUSES.has(latest.status) && !isRecent);
     return { id: isFinished ? id : latest.jobId, isFinished };
   }
@@ -180,8 +183,9 @@ export class Resumption {
     act: (snapshot: JobSnapshot) => Promise<string | null>,
   ): Promise<string> {
     for (let retries = 0; ; retries += 1) {
-      // Read `stored` before `job`. If a worker starts the job between the two reads, `stored` is then the outdated
-      // one. `nameSuccessor` detects that and creates no new job, so this loop retries.
+      // The order of these two reads matters. If a worker starts the job between them, the raw Redis data (`stored`) is
+      // the outdated one. Before a new job is created, `nameSuccessor` compares `stored` with Redis, notices the change
+      // and makes this loop retry. An outdated `job` would go unnoticed.
       const stored = await this.#ports.store.readOne(id);
       const job = await this.#ports.getJob(id);
       const newId = await act({ job, stored });
@@ -215,15 +219,17 @@ export class Resumption {
     const { jobId: oldId } = job;
     const old = { stored, message, hasEnded: FINAL_STATUSES.has(job.status) && !job.isLost };
     const isResume = verb === 'resumed';
-    // A finished job can be resumed at most once, but it can be restarted any number of times.
+    // A finished job can be restarted any number of times, so each such restart gets its own new job id (`nameRerun`).
+    // In all other cases, exactly one new job may continue the old one (`nameSuccessor`).
     const isRerun = old.hasEnded && !isResume;
     const previous = rerun === null ? null : (stored.record?.restartedAs ?? null);
     const successor = isRerun
       ? { id: await store.nameRerun(oldId, randomUUID(), previous), isSent: false, continues: [] }
       : await nameSuccessor(store, old, { id: randomUUID(), takesProgress: isResume, isSent: false });
     if (successor === null || successor.isSent) return null;
-    // `id` may have been chosen by another manager that is resuming or restarting the same job, or that crashed while
-    // doing so. Continuing is safe, because both would create the same job under this id.
+    // The new job's id is not necessarily the UUID proposed above. If another manager has already stored an id on the
+    // old job, because it is handling the same operation or crashed while doing so, that id is returned. Continuing is
+    // safe, because `store.create` below succeeds for only one of them.
     const { id, continues } = successor;
     const now = nowIso();
     const origin = isResume ? { resumed_from: oldId, resumed_at: now } : { restarted_from: oldId };
@@ -262,8 +268,9 @@ export class Resumption {
       return isSameVerb ? id : null;
     }
     await store.index.put([indexEntry(id, meta, status)]);
-    // A restart runs the task from the beginning, so the new job must have no checkpoint. It may have one if its id was
-    // chosen by an earlier resume, which copied the old job's checkpoint and then crashed.
+    // A restart runs the task from the beginning, so delete any checkpoint under the new job's id. One can exist if an
+    // earlier resume reserved this id, copied the old job's checkpoint to it and crashed. This restart then got the
+    // same id, because it was already stored on the old job.
     if (!isResume) await store.forgetProgress(id);
     await sender.send(id, () => sendAgain(app, id, next, etaMs === null ? null : new Date(etaMs)));
     await store.setRecord(oldId, isRerun ? { isRestartSent: '1' } : { isResumeSent: '1' });

@@ -84,7 +84,8 @@ export class UnfinishedJobs {
       );
       await this.#sendEach(
         [...existing.filter(({ isResumeMissed }) => isResumeMissed), ...(await this.#checkResumed(existing))],
-        // A conflict means that another manager has already resumed or canceled the job.
+        // Complete the interrupted resume. Ignore JobConflictError, which means that another manager has resumed or
+        // canceled the job in the meantime.
         (id) => finishResume(id).catch(ignoreConflict),
         'it was resumed, but this manager cannot send the new job',
       );
@@ -146,7 +147,8 @@ export class UnfinishedJobs {
           this.#ports.logger.error(`job ${id} waits: ${reason}`, { error });
           this.#unsendable.add(id);
         }
-        // The broker is unreachable, so the remaining jobs would only wait and fail too.
+        // If the broker is unreachable, skip the remaining jobs, because each send would wait and then fail in the same
+        // way. A later check tries them again.
         if (error instanceof BrokerConnectionError) return;
       }
     }
@@ -169,10 +171,12 @@ export class UnfinishedJobs {
       await finalizer.cancelStopped(id);
       return true;
     }
-    // The celeriac worker that is still running this job will record the final status itself.
+    // The job was canceled, but a celeriac worker (`instance`) is still running it. That worker records the final
+    // status when the task has stopped.
     if (status === 'cancelled' && stored.record?.instance != null) return false;
-    // Store the final status in the job's own `meta` key, because the task result that it comes from expires sooner.
-    // Skip jobs with missing or corrupt data.
+    // The final status was derived from the Celery task result, which expires before the job does. Copy it to the job's
+    // `meta` key in Redis so that it is not lost. Skip this if that key is missing or some of the job's data is
+    // unreadable.
     if (job.problems.length > 0 || stored.meta === null) return false;
     await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowIso() });
     return true;

@@ -86,7 +86,8 @@ function parse(json: string): Crashes | null {
   try {
     return crashesOf(JSON.parse(json));
   } catch {
-    // Another program may have written a value that is not standard JSON, such as Python's NaN.
+    // The message comes from Redis and may have been written by Python, whose JSON allows values such as NaN that
+    // `JSON.parse` rejects. Treat that as having no crash counts.
     return null;
   }
 }

@@ -149,7 +149,8 @@ export class ErrorRegistry {
         restored.add(error);
         return error as TaskError;
       } catch {
-        // The constructor rejected these arguments. Fall back to the generic error, as Celery does.
+        // The registered class's constructor threw when given the stored arguments. Fall back to the generic TaskError
+        // below, as Celery falls back to a generic Exception.
       }
     }
     return new TaskError(exception, traceback);

@@ -11,7 +11,8 @@ export function asFirstAttempt(raw: string): string {
   const headers = lastMember(raw, scanMembers(raw, 0).members, 'headers');
   if (headers === undefined || !isObjectAt(raw, headers.valueStart)) return raw;
   const { members, end } = scanMembers(raw, headers.valueStart);
-  // Add missing headers too. Protocol 1 has these fields in the body, and headers override the body.
+  // Also add the headers that the message does not have. In Celery's message protocol 1, `retries`, `eta` and `expires`
+  // are in the body, which is not edited here. Headers of the same name take precedence over the body.
   const missing = Object.entries(RESET_HEADERS).filter(([name]) => lastMember(raw, members, name) === undefined);
   const added = missing.map(([name, value]) => `"${name}": ${value}`).join(', ');
   const at = members.at(-1)?.valueEnd ?? end - 1;
@@ -20,7 +21,8 @@ export function asFirstAttempt(raw: string): string {
     return member === undefined ? [] : [{ start: member.valueStart, end: member.valueEnd, text }];
   });
   if (added !== '') edits.push({ start: at, end: at, text: members.length === 0 ? added : `, ${added}` });
-  // Apply the edits from last to first, so that the offsets of the remaining edits stay valid.
+  // Apply the edits starting from the end of the JSON text. An edit can change the text's length, which would shift the
+  // offsets of any edit behind it.
   return edits
     .toSorted((a, b) => b.start - a.start)
     .reduce((text, edit) => text.slice(0, edit.start) + edit.text + text.slice(edit.end), raw);

@@ -24,7 +24,8 @@ export function readdress(raw: string, tag: string, renamed: ReadonlyMap<string,
     }),
   ];
   let text = raw;
-  // Apply the edits from last to first, so that the offsets of the remaining edits stay valid.
+  // Replace the values starting from the end of the JSON text. A replacement can change the text's length, which would
+  // shift the offsets of any value behind it.
   for (const [member, value] of edits.toSorted(([a], [b]) => (b?.valueStart ?? 0) - (a?.valueStart ?? 0))) {
     if (member === undefined || value === undefined) continue;
     text = text.slice(0, member.valueStart) + asciiString(value) + text.slice(member.valueEnd);

@@ -50,7 +50,8 @@ export function markRedelivered(raw: string): string {
       ? insertMember(properties.members, properties.end, '"delivery_info": {"redelivered": true}')
       : setFlag(raw, deliveryInfo, 'properties.delivery_info');
 
-  // Apply the later edit first, so that the offsets of the other edit stay valid.
+  // Both edits refer to offsets in the original text. Apply the one nearer the end first, because an edit shifts all
+  // text behind it.
   return headersEdit.start > propertiesEdit.start
     ? apply(apply(raw, headersEdit), propertiesEdit)
     : apply(apply(raw, propertiesEdit), headersEdit);

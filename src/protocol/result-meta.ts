@@ -114,7 +114,8 @@ export function encodeMeta(record: ResultRecord, serializer = 'json', nowMs = Da
   if (groupId) meta['group_id'] = groupId;
   if (parentId) meta['parent_id'] = parentId;
   if (extended !== undefined) addExtended(meta, extended);
-  // A task id that arrived as a Python UUID is written back as one only in JSON. Other serializers have no UUID type.
+  // If a Python client sent the task id as a UUID object, `idToWrite` restores that type, because the client compares
+  // the result's id with its own. Do this only for JSON, since msgpack and YAML have no UUID type.
   meta['task_id'] = serializer === 'json' ? idToWrite(record.taskId) : record.taskId;
   return encodePayload(meta, serializer).data;
 }

@@ -221,7 +221,8 @@ export function customHeaders(headers: Record<string, unknown>): Record<string, 
   for (const name in headers) {
     if (KNOWN_HEADERS.has(name) || !Object.hasOwn(headers, name)) continue;
     custom ??= {};
-    // Define the property instead of assigning it, so that a header named `__proto__` cannot change the prototype.
+    // `setOwn` is a safe assignment. Header names come from the message, and a plain assignment to a header named
+    // `__proto__` would replace the object's prototype.
     setOwn(custom, name, headers[name]);
   }
   return custom ?? NO_HEADERS;

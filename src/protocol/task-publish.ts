@@ -95,7 +95,8 @@ export function buildTaskMessage(given: TaskMessageInput): TaskMessage {
   // These two error messages are the same as Celery's.
   if (!Array.isArray(args)) throw new TypeError('task args must be a list or tuple');
   if (!isObjectNotArray(kwargs)) throw new TypeError('task keyword arguments must be a mapping');
-  // Celery treats an empty list as "no arguments" and shows it as an empty tuple.
+  // Choose how the `argsrepr` header shows the arguments: as a Python list, `[1, 2]`, or as a tuple, `(1, 2)`. Empty
+  // arguments are always `()`, because Celery replaces an empty list with an empty tuple.
   const argsShown = input.argsAsList === true && args.length > 0 ? args : new Tuple(args);
   const countdown = input.countdown ?? 0;
   const eta = countdown === 0 ? timeString(input.eta) : after(nowMs, countdown, 'countdown');

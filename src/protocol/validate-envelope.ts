@@ -36,7 +36,9 @@ export interface ValidMessage {
  */
 export function validateEnvelope(message: Uint8Array | string): ValidMessage {
   const text = typeof message === 'string' ? message : decodeUtf8(message);
-  // Measure the depth in the text, because a duplicate key can hide a deep value from the parsed result.
+  // Check the JSON nesting depth on the raw text, not on the parsed value. If an object repeats a key, parsing keeps
+  // only the last value, but Python still has to parse the dropped one and fails if that is nested too deeply. Counting
+  // brackets first skips this scan for ordinary messages.
   if (count(text, '{') + count(text, '[') > MAX_DEPTH) skipValue(text, 0, { maxDepth: MAX_DEPTH });
   const parsed = loadsAnyDepth(text);
   const isRewritten = isPlainObject(parsed) && (parsed['headers'] ?? null) === null;
@@ -57,8 +59,9 @@ function checkProperties({ delivery_info: info, delivery_tag: tag, priority }: E
   if (info !== undefined && !isPlainObject(info))
     throw new DecodeError('envelope has a delivery_info that is not an object');
   if (!(tag as string).isWellFormed()) throw new DecodeError('envelope has a delivery tag that is not valid Unicode');
-  // On infinity, `int()` raises an error that kombu does not expect while restoring the message, and the message is
-  // lost. A decimal, which is an extended type, can be infinite too.
+  // To restore a message, kombu calls `int(priority)`. For infinity that raises OverflowError, which kombu does not
+  // catch, so the message is lost. Also reject a priority that was decoded from a `__type__` object, because a Decimal
+  // can be infinite too.
   const isExtended =
     typeof priority === 'object' && priority !== null && !Array.isArray(priority) && !isPlainObject(priority);
   if (isExtended || priority === Infinity || priority === -Infinity)

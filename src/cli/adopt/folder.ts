@@ -87,7 +87,8 @@ export class AdoptedFolder {
   #write(name: string, text: string): void {
     const path = join(this.#path, name);
     mkdirSync(dirname(path), { recursive: true });
-    // Write to a temporary file and rename it, because a partially written file would later look like a user's edit.
+    // Write to a temporary file and rename it, so that a crash cannot leave a partial file. The next `adopt` would see
+    // that its hash differs from the one in adopt.lock, and would keep it as a file that the user has edited.
     writeFileSync(`${path}.tmp`, text);
     renameSync(`${path}.tmp`, path);
   }
@@ -102,7 +103,8 @@ export class AdoptedFolder {
         return lock as unknown as Lock;
       }
     } catch {
-      // Invalid JSON is most likely a merge conflict. The error below reports it.
+      // The lock file is not valid JSON, most likely because of Git merge conflict markers. Fall through to the error
+      // below.
     }
     throw new CommandError(
       EX_CANTCREAT,

@@ -72,7 +72,8 @@ export function pythonObjectsIn(value: unknown): string[] {
  */
 export function inspectPythonApp(app: string, python = defaultPython()): PythonApp {
   const { error, status, signal, stdout, stderr } = spawnSync(python, ['-', app, ...SETTING_NAMES], {
-    // Pass the script on stdin, not by path: the interpreter may be a wrapper that runs Python in a container.
+    // Pass the script on stdin (`python -`), not by path. The interpreter may be a wrapper that runs Python in a
+    // container, where the script's path does not exist.
     input: readFileSync(join(import.meta.dirname, 'describe_app.py')),
     env: { ...process.env, PYTHONDONTWRITEBYTECODE: '1' },
     encoding: 'utf8',

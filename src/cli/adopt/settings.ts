@@ -60,7 +60,8 @@ export function adopt(app: PythonApp): Adoption {
 
   const tasks = app.tasks.map((task) => ({
     ...task,
-    // Python has already evaluated the defaults, so `api_key=settings.API_KEY` would expose the actual secret.
+    // Replace parameter defaults that look like secrets with a placeholder. Python reports evaluated values, so for
+    // `def task(api_key=settings.API_KEY)` the actual key would end up in the generated TypeScript files.
     parameters: task.parameters.map((each) =>
       hasSecret(each.default, each.name) ? { ...each, default: SECRET } : each,
     ),

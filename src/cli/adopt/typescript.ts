@@ -145,7 +145,8 @@ function handlerParameters(task: PythonTask): { parameters: string[]; params: st
       return { code: `${name}: Array<${parameter.type}>`, param: `*${parameter.name}`, isRead: false };
     return { code: withDefault(name, parameter), param: parameter.name, isRead: snakeCase(name) === parameter.name };
   });
-  // The handler receives `**kwargs`, and keyword-only parameters after `*args`, as one object.
+  // The generated function cannot declare `**kwargs`, or keyword-only parameters that follow `*args`, one by one. It
+  // gets a single last parameter, `keywords`, which holds them as an object.
   const collected = task.parameters.filter((parameter) => !own.includes(parameter));
   if (collected.length > 0) {
     const [type = 'Record<string, unknown>'] = keywordsType(collected);

@@ -72,8 +72,8 @@ export async function loadCommandApp(
     },
   };
   const opened = await open(source);
-  // If no option or environment variable specifies the broker, search the working directory for an app module and use
-  // that app, because it may configure a broker.
+  // Without `-A`, `--broker` or a broker URL in the environment, the command would connect to the default Redis on
+  // localhost. The project's app may configure another broker, so search the working directory for it and prefer it.
   const isBrokerSpecified =
     spec !== undefined || options.broker !== undefined || opened.app.config.brokerUrl !== DEFAULT_BROKER;
   return (isBrokerSpecified ? undefined : await openProject(source)) ?? opened;

@@ -112,7 +112,8 @@ export function jsonDict(text: string): Record<string, unknown> {
  * such a number probably means something else.
  */
 export function dateTime(text: string): Date {
-  // Accept two unambiguous deviations from ISO 8601: a one-digit hour (`7:05`), and a space before the time zone.
+  // Rewrite two common variants to strict ISO 8601 before parsing: pad a one-digit hour (`7:05`), and remove a space
+  // before the time zone (`12:00 +01:00`).
   const written = text
     .trim()
     .replace(/^(\S+)[T\s]+(?=\d:)/iu, '$1T0')
@@ -173,7 +174,7 @@ export function futureDateTime(text: string): Date {
 }
 
 function relativeDateTime(text: string, direction: 1 | -1): Date {
-  // A duration must have a unit, because a bare number such as 20261231 could be a date.
+  // Treat the text as a duration only if it has a unit, as in `1h`. A bare number such as 20261231 is parsed as a date.
   const distance = /[a-z]\s*\d*$/iu.test(text) ? parseQuantity(text, 'seconds') : undefined;
   const shifted = new Date(Date.now() + direction * (distance ?? NaN) * 1000);
   return Number.isNaN(shifted.getTime()) ? dateTime(text) : shifted;

@@ -36,8 +36,8 @@ function converterFor(start: Buffer, name: string): Converter {
   }
   const encoding = encodingOf(start);
   if (encoding === 'utf-8') {
-    // A zero among the first two bytes indicates UTF-16 without a byte order mark, where each ASCII character has a
-    // zero byte. Reject such input.
+    // Reject UTF-16 that has no byte order mark, which `encodingOf` takes for UTF-8. UTF-16 stores each ASCII character
+    // with a zero byte, so such input has a zero among its first two bytes.
     if (start.subarray(0, 2).includes(0)) throw notText;
     return (chunk) => chunk;
   }

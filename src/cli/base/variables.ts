@@ -68,7 +68,8 @@ function cleanValue(option: Option, text: string): string {
 }
 
 function parseValue(command: Command, option: Option, variable: string, text: string): unknown {
-  // Any value of a negating variable such as NO_COLOR turns the option off (see no-color.org).
+  // For a `--no-...` option, any value of its variable disables the feature, even `0`. That is the convention for
+  // NO_COLOR (see no-color.org).
   if (option.negate) return false;
   if (option.isBoolean()) {
     const value = flag.fromText(text);

@@ -73,7 +73,8 @@ export function beatCommand(): Command {
 }
 
 async function runBeat(extra: readonly string[], command: Command): Promise<void> {
-  // Read the options again, because environment variables may have filled in some of them after parsing.
+  // Read the current options: those of this command, the global ones, and the values that were filled in from
+  // environment variables after the command line was parsed.
   const flags = command.optsWithGlobals<BeatFlags & GlobalOptions>();
   const { logfile, pidfile, executable } = flags;
   const { app, source } = await loadCommandApp(command, {
@@ -106,7 +107,8 @@ async function serve(app: Celeriac, beat: Beat, logger: RootLogger): Promise<voi
   try {
     await Promise.race([stopSignal, beat.run()]);
   } catch (error) {
-    // The CLI prints every error. Unexpected errors, unlike configuration errors, are also written to the log.
+    // The rethrown error is printed to stderr, but does not reach the log file. So also log it here, unless it only
+    // reports an invalid setting.
     if (!(error instanceof ConfigError)) logger.critical('beat has failed', { error });
     throw error;
   } finally {

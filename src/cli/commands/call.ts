@@ -77,8 +77,8 @@ async function warnIfUnserved(app: Celeriac, result: AsyncResult): Promise<void>
     const reason = await app.canvas.results.whyPending?.(result);
     if (reason !== undefined) warn(`${result.id}: ${reason}`);
   } catch {
-    // The app has been closed in the meantime, or Redis is unreachable. The main wait for the result reports that
-    // error.
+    // This check only prints a hint, so ignore its errors. Either the result has arrived and the app is closed, or
+    // Redis is unreachable, which the command's own wait for the result reports.
   }
 }
 

@@ -78,7 +78,8 @@ function listCommand(): Command {
       const nextCursor = await withDeadLetters(command, async (app) => {
         let last = '';
         let left = query.limit;
-        // Fetch one extra entry to find out whether there is another page.
+        // Fetch one dead letter more than the limit. If it exists, there is another page, and the last listed id is the
+        // cursor.
         for await (const letter of app.deadLetters.each({ ...query, limit: query.limit + 1 })) {
           if (left === 0) return last;
           if (isJson) summaries.push(summaryOf(letter));
@@ -245,7 +246,8 @@ async function describe(letter: DeadLetter, maxBytes: number): Promise<string[]>
   try {
     envelope = decodeEnvelope(letter.message.toString());
   } catch {
-    // The envelope is malformed, so show the raw bytes. The `reason` line already describes the problem.
+    // The message is not a valid kombu JSON envelope, so it has no headers or body to show. Print its raw bytes
+    // instead. The `reason` line above already says what is wrong with it.
     return [...lines, `message: ${formatBytes(letter.message)}`].map(printable);
   }
   lines.push(

@@ -26,14 +26,16 @@ export function devCommand(): Command {
     .addHelpText('after', '\nExamples:\n  $ celeriac dev\n  $ celeriac -A ./tasks.mjs dev --port 8100 -Q mails\n')
     .action(async (workerArgs: string[], _parsed: DevFlags, command: Command) => {
       const flags = command.optsWithGlobals<DevFlags>();
-      // Choose the port once, so that the console keeps its address across restarts.
+      // Find a free port now and pass it to the web console explicitly. The console restarts on every file change, and
+      // would otherwise get a different port each time.
       const consolePort = await (flags.port === undefined
         ? freePort(DEFAULT_PORT).catch(() => freePort(0))
         : freePort(flags.port));
       const globals = globalArgs(command.parent);
       const manager = ['manager', '--open-access', '--host', HOST, '--port', String(consolePort), '-l', 'error'];
       process.exitCode = await runReloading({
-        // The console starts first and stops last, so that it records the events of every task.
+        // Services start in this order and stop in reverse. The console is therefore listening whenever the worker
+        // runs, and misses no task events.
         services: [
           { name: 'console', args: [...globals, ...manager] },
           { name: 'worker', args: [...globals, 'worker', '-E', '-l', 'info', ...workerArgs] },

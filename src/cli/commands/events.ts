@@ -56,7 +56,8 @@ export function eventsCommand(): Command {
         '  $ celeriac -A ./tasks.mjs events --camera ./camera.mjs:shoot --frequency 10\n',
     )
     .action(async (_parsed: EventFlags, command: Command) => {
-      // Read the options again, because environment variables may have filled in some of them after parsing.
+      // Read the current options: those of this command, the global ones, and the values that were filled in from
+      // environment variables after the command line was parsed.
       const flags = command.optsWithGlobals<EventFlags>();
       if (flags.json === true && flags.dump !== true) throw new CommandError(EX_USAGE, 'error: --json requires --dump');
       if (flags.detach === true && flags.camera === undefined)
@@ -127,7 +128,8 @@ async function runCamera(app: Celeriac, spec: string, flags: EventFlags): Promis
   await signalled(['SIGINT', 'SIGTERM'], app.logger);
   stopController.abort();
   await snapshotLoop;
-  // Take a final snapshot, so that the camera sees the events that arrived since the last one.
+  // Call the user's `--camera` function once more before exiting, so that it sees the events that arrived after its
+  // last periodic call.
   await camera(state);
   await receiver.stop();
 }

@@ -83,8 +83,8 @@ function usesTypeScript(projectDir: string, manifest: Manifest | undefined): boo
 
 function writeFiles(projectDir: string, project: ProjectInfo): void {
   for (const [name, text] of projectFiles(project)) {
-    // Skip compose.yaml if the project has a Compose file under any name, because Docker would prefer the new file to
-    // it.
+    // Docker Compose accepts several file names and prefers compose.yaml. Do not create that file if the project has a
+    // Compose file under any of the names, because Docker would then ignore the existing one.
     const names = name === 'compose.yaml' ? COMPOSE_FILES : [name];
     const existing = names.find((each) => existsSync(join(projectDir, each)));
     // The "wx" flag prevents overwriting a file that another process has created since the check above.
@@ -123,9 +123,11 @@ function nextSteps(folder: string, projectDir: string, { isTypeScript }: Project
       return true;
     }
   };
-  // Suggest installing the running copy of celeriac by path, because it may have come from a local folder or from git.
+  // If the new project cannot resolve celeriac, suggest `npm install <folder of this running copy>`. Installing by
+  // package name could give different code, because this copy may have come from a local folder or from git.
   const missing = lacks('celeriac') ? [fileURLToPath(new URL('../../..', import.meta.url))] : [];
-  // tsx is a regular dependency, not a development dependency, because the worker needs it to run TypeScript.
+  // A TypeScript project also needs tsx. The suggested `npm install` has no `--save-dev`, because the project's worker
+  // loads the `.ts` files through tsx in production too.
   if (isTypeScript && lacks('tsx')) missing.push('tsx');
   const steps = [
     ...(resolve(folder) === process.cwd() ? [] : [`cd ${folder}`]),

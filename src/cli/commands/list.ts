@@ -49,7 +49,8 @@ async function readBindings(command: Command): Promise<Row[]> {
   const { app } = await loadCommandApp(command, {}, { isRequired: false });
   const queues = app.queues.select({ nodename: '' });
   return withBroker(app, 'read', async (redis, { keys }) => {
-    // As in Celery, the app's own queues are declared first, so they are always listed.
+    // Write the bindings of the app's own queues to Redis before reading, as Celery does. Otherwise a queue that no
+    // worker or client has used yet would be missing from the list.
     const known = new Bindings(redis, keys, app.queues.exchangeTypes);
     for (const queue of queues) if (queue.isBroadcast !== true) await known.declare(queue);
     const rows: Row[] = [];

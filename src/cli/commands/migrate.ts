@@ -54,7 +54,8 @@ export function migrateCommand(): Command {
       const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
       const { quiet = false } = command.optsWithGlobals<GlobalOptions>();
       if (flags.forever === true) for (const warning of await settingsWarnings(app)) warn(`warning: ${warning}`);
-      // The first signal lets the in-flight message finish. A later signal terminates the process.
+      // The first SIGINT or SIGTERM stops the migration after the message that is being transferred. A second signal
+      // terminates the process.
       const stopController = new AbortController();
       void signalled(['SIGINT', 'SIGTERM'], app.logger).then(() => stopController.abort());
       const advice = queueListWarning(flags.queues, (name) => app.queues.has(name));

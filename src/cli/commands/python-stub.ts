@@ -64,7 +64,8 @@ function pythonStub(app: Pick<Celeriac, 'name' | 'config'>, tasks: readonly Stub
     ['control_exchange', controlExchange, 'celery'],
     ['event_exchange', eventExchange, 'celeryev'],
   ].filter(([, value, defaultValue]) => value !== defaultValue);
-  // Copy only the key prefix, because other transport options may contain passwords.
+  // Of the transport options, write only `global_keyprefix` into the generated module. The other options may contain
+  // passwords.
   const prefixes = Object.entries({
     broker_transport_options: app.config.brokerTransportOptions['global_keyprefix'],
     result_backend_transport_options: app.config.resultBackendTransportOptions['global_keyprefix'],

@@ -127,8 +127,8 @@ export async function broadcastAndPrint(app: Celeriac, request: RemoteRequest, c
   if (replies.length === 0) throw new CommandError(EX_UNAVAILABLE, 'Error: No nodes replied within time constraint');
   const names = replies.flatMap((reply) => Object.keys(reply));
   const nodes = new Set(names);
-  // Warn about duplicate node names, which occur when containers share a host name. Celery does the same in
-  // flatten_reply (app/control.py).
+  // Warn if several replies carry the same node name, which happens when containers share a host name. Celery does the
+  // same in flatten_reply (app/control.py).
   if (showsCount && nodes.size < names.length) {
     const shared = [...nodes].filter((node) => names.indexOf(node) !== names.lastIndexOf(node));
     const text = `several workers share the name ${shared.map(printable).join(', ')}: give each a unique name with -n, or a unique host name`;

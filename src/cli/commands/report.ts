@@ -28,8 +28,8 @@ async function serverWarnings(app: Celeriac): Promise<string[]> {
     const warning = evictionWarning(await serverInfo(redis));
     return warning === undefined ? [] : [warning];
   } catch {
-    // Ignore connection errors. The report is about the settings, and other commands check whether the broker is
-    // reachable.
+    // Redis cannot be queried, so there are no warnings about it. Do not fail: the rest of the bug report (versions and
+    // settings) is useful without Redis.
     return [];
   } finally {
     redis.destroy();

@@ -141,7 +141,8 @@ async function rerunMatching({ history }: Celeriac, given: TaskFilter, isForced:
   if (latest.state !== 'FAILURE')
     throw new CommandError(EX_USAGE, 'error: only failed tasks can be rerun: omit --state');
   if (!isForced) await confirm(`This will run ${total} failed ${pluralize(total, 'task')} again.`, 'Are you sure?');
-  // Exclude tasks that failed after the count was taken, because the user did not confirm those.
+  // Rerun only the tasks that failed no later than the newest one counted above. More tasks may have failed while the
+  // prompt was open, and the user has not confirmed those.
   return history.rerunAll({ ...given, until: new Date(latest.atMs) });
 }
 

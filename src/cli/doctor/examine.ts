@@ -53,8 +53,8 @@ export async function examine(app: Celeriac, replyTimeoutSeconds: number): Promi
       ? await otherBackendFindings(app)
       : await withServer(results, async (redis) => {
           const facts = await serverFacts(redis, 'results');
-          // Skip the server checks if the result backend is on the broker's server. They do not depend on the database
-          // number, so the broker's checks have covered them.
+          // If results are stored on the same Redis server as the broker, even in another database, do not check the
+          // server's configuration again. That would repeat the findings that were reported for the broker.
           const isSameServer =
             results.displayUrl === target.displayUrl || (facts.info.runId !== null && facts.info.runId === brokerRunId);
           const serverIssues = isSameServer ? [] : serverFindings(facts);

@@ -55,7 +55,8 @@ function heapFindings({ memoryBytes, heapLimitBytes }: MachineFacts): Finding[] 
 function poolFindings({ pool, concurrency, cpus, memoryBytes, processBytes }: MachineFacts): Finding[] {
   if (pool !== 'prefork' && pool !== 'threads') return [];
   const findings: Finding[] = [];
-  // Add one for the worker's main process.
+  // Estimate the total memory: one copy of the app for each child process or thread, plus one for the worker's main
+  // process.
   const needed = (concurrency + 1) * processBytes;
   const children = `${concurrency} ${pool === 'prefork' ? 'processes' : 'threads'}`;
   if (memoryBytes !== null && needed > memoryBytes) {

@@ -28,7 +28,8 @@ export async function permissionFindings(
     if (!(error instanceof RedisReplyError)) throw error;
     errors.push(error);
   }
-  // These keys never have a TTL, so PERSIST tests write permission without changing anything.
+  // Test write permission with PERSIST. Redis checks it as a write command, but it only removes a TTL, and these keys
+  // never have one, so nothing changes.
   const written = [keys.unacked, keys.unackedIndex, ...lists];
   const replies = await redis.pipeline([
     ['HLEN', keys.unacked],
@@ -46,7 +47,8 @@ export async function permissionFindings(
  */
 export async function resultPermissionFindings(redis: RedisPort, keys: ResultKeys): Promise<Finding[]> {
   const key = keys.task(randomUUID());
-  // The task id is random, so no client receives the published message.
+  // Try the commands on the result key of a random task id, so that they have no effect: the key does not exist, and no
+  // client subscribes to its channel. PERSIST stands in for a write.
   const replies = await redis.pipeline([
     ['PERSIST', key],
     ['GET', key],

@@ -62,8 +62,9 @@ function formatFields(fields: Readonly<Record<string, unknown>>, event: Received
  */
 function shown(key: string, value: unknown, event: ReceivedEvent): string {
   if (key === 'loadavg' && Array.isArray(value)) return `[${value.map((load) => float(load)).join(', ')}]`;
-  // `freq` is an integer only in the event that a worker sends in response to the `heartbeat` control command. Unlike
-  // regular heartbeats, that event has no `active` field.
+  // Python prints `freq` (the heartbeat interval) as a float, such as `2.0`. The exception is the event sent in
+  // response to the `heartbeat` control command, where it is an integer. That event is recognized by its missing
+  // `active` field.
   if (key === 'freq' && event['active'] === undefined) return pythonStr(value);
   return ['freq', 'runtime', 'local_received', 'utcoffset'].includes(key) ? float(value) : pythonStr(value);
 }
@@ -75,7 +76,8 @@ function float(value: unknown): string {
 /** Formats a Unix timestamp like Python's `str()` of a UTC datetime. */
 function formatTimestamp(seconds: number): string {
   const whole = Math.floor(seconds);
-  // Scale only the fractional part. Scaling the whole timestamp would lose the last digit of precision.
+  // Split off the whole seconds before converting to microseconds. Multiplying the full timestamp by 1e6 would add a
+  // floating-point rounding error that can change the last digit.
   const microseconds = Math.round((seconds - whole) * 1e6);
   const date = new Date((whole + Math.floor(microseconds / 1e6)) * 1000);
   if (Number.isNaN(date.getTime())) return String(seconds);

@@ -140,7 +140,8 @@ function selectedInfo({ state, selected }: ScreenModel): string {
 
 /** Applies colors to a row. This is the last step, because escape codes would distort the width calculations. */
 function paint({ hasColor, selected, page: shown, height }: ScreenModel, row: string, at: number): string {
-  // Replace control characters, so that event data cannot move the cursor.
+  // Replace control characters with spaces. The row contains text from events, such as task names and arguments, and
+  // the terminal would execute any escape sequence in that text.
   const text = row.replace(/[^ -~\xa0-\uffff]/g, ' ');
   if (!hasColor) return text;
   if (at === 0 || (at === height - 1 && shown !== null)) return styleText('bold', text);

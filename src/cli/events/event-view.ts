@@ -55,7 +55,8 @@ export class EventView {
     const onKey = (text: string | undefined, key: Key): void => this.#press(key.name ?? text ?? '', key, text);
     const onResize = (): void => this.#draw();
     output.write(ENTER_SCREEN);
-    // Restore the terminal even if the process crashes.
+    // ENTER_SCREEN switches to the terminal's alternate screen and hides the cursor. Undo that in an `exit` handler
+    // too, because a crash skips the `finally` block below.
     const leave = (): void => void output.write(LEAVE_SCREEN);
     process.once('exit', leave);
     const timer = setInterval(onResize, REDRAW_MS);

@@ -29,7 +29,8 @@ export async function detach(options: DetachOptions): Promise<boolean> {
   if (respawnReason === 'detach') return false;
   if (options.pidfile !== undefined) assertPidfileAvailable(options.pidfile);
   const log = openLog(options.logfile);
-  // Remove npm's environment variables, so that the background process does not stop when npm exits.
+  // A celeriac process that finds npm's environment variables stops when its parent exits (parent-watch.ts). Remove
+  // them, because the background process must outlive this process and npm.
   const withoutNpmVariables = Object.fromEntries(NPM_VARIABLES.map((name) => [name, undefined]));
   const child = respawn(
     'detach',

@@ -61,7 +61,8 @@ export class FollowedFiles {
   }
 
   #recorded(): JournalEntry[] {
-    // The text after the last newline is empty, or an entry that is still being written.
+    // The app's processes append one JSON line per loaded file to the journal. Drop the text after the last newline: it
+    // is either empty or a line that is still being written.
     const lines = readFileSync(this.#journal, 'utf8').split('\n').slice(0, -1);
     return [...new Set(lines)].map((line) => JSON.parse(line) as JournalEntry);
   }

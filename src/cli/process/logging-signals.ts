@@ -16,7 +16,8 @@ export type LoggingOptions = Omit<LoggingPayload, 'sender'>;
 export async function setUpLogging(options: LoggingOptions, create: () => RootLogger): Promise<RootLogger> {
   const { setupLogging, afterSetupLogger } = signals;
   const payload = { sender: null, ...options };
-  // There is no logger yet, so buffer the errors of receivers and log them afterwards.
+  // The receivers of `setupLogging` run before the logger exists, because one of them may supply it. Collect the errors
+  // that they throw, and log them once the logger has been created.
   const errors: [message: string, fields: LogFields][] = [];
   const responses = setupLogging.isListened
     ? await setupLogging.send(payload, { error: (message, fields = {}) => errors.push([message, fields]) })

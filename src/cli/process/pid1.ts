@@ -14,7 +14,8 @@ import { SHELLS } from './parent-watch.ts';
  */
 export function pid1Warning(status = readStatus()): string | undefined {
   const name = field(status, 'Name');
-  // A process that blocks SIGTERM also counts as handling it, because it waits for the signal by other means.
+  // Check SIGTERM's bit in two signal masks: SigCgt (signals with a handler) and SigBlk (blocked signals). The kernel
+  // does not drop a blocked signal, and the process can fetch it with a call such as sigwait.
   const handlesTerm = ['SigCgt', 'SigBlk'].some((set) => (BigInt(`0x${field(status, set) || '0'}`) & TERM) !== 0n);
   if (!SHELLS.test(name) || handlesTerm) return undefined;
   return (

@@ -54,7 +54,8 @@ export function assertPidfileAvailable(given: string, pid = process.pid): void {
   const path = resolveSymlinks(resolve(given));
   const ownerPid = isSpecial(path) ? null : readPid(path);
   if (ownerPid === null) return;
-  // A file with this process's own PID is stale: a restarted container often reuses the same PID.
+  // Refuse to start if the file names another running process. If it names this process, an earlier run left it behind,
+  // because a restarted container often gets the same PID.
   if (ownerPid !== 'broken' && ownerPid !== pid && isAlive(ownerPid)) {
     throw new CommandError(
       EX_CANTCREAT,
@@ -79,7 +80,8 @@ function removeStale(path: string, ownerPid: number | 'broken', pid: number): vo
     rmSync(renamedPath);
   } catch (cause) {
     rmSync(renamedPath, { force: true });
-    // ENOENT and EEXIST mean that another process has removed the stale file or created its own.
+    // Another process may be starting at the same time. ENOENT means that it removed the stale file first, and EEXIST
+    // that it has created its own pidfile. Neither is an error here.
     if (!['ENOENT', 'EEXIST'].includes(codeOf(cause))) throw unwritable(path, cause);
   }
 }
@@ -92,7 +94,8 @@ function readPid(path: string): number | 'broken' | null {
     if (codeOf(error) === 'ENOENT') return null;
     throw new CommandError(EX_CANTCREAT, `ERROR: cannot read the pidfile ${path}: ${fileErrorReason(error)}`);
   }
-  // A missing trailing newline means that the file was only partially written.
+  // Accept the PID only if a newline follows it. Without one, the write was interrupted and digits may be missing, so
+  // the file counts as broken.
   const [, digits] = /^\s*(\d+)\s*\n/u.exec(text) ?? [];
   return digits === undefined || Number(digits) === 0 ? 'broken' : Number(digits);
 }

@@ -29,7 +29,8 @@ export function stopWithParent(): void {
 }
 
 export function reportReady(): void {
-  // Sending fails if the parent has just died. The empty callback discards that error.
+  // `process.send` fails if the `--reload` parent has just died. Pass an empty callback to discard that error, which
+  // Node.js would otherwise emit as an unhandled `error` event.
   if (isReloaded) process.send?.(READY, undefined, undefined, () => undefined);
 }
 
@@ -58,7 +59,8 @@ async function isRefused(host: string, port: number): Promise<boolean> {
     await once(socket, 'connect');
     return false;
   } catch (error) {
-    // A name with several addresses fails with an AggregateError.
+    // If the host resolves to several addresses, as `localhost` does (IPv4 and IPv6), Node.js tries each and wraps
+    // their errors in an AggregateError.
     const errors: unknown[] = error instanceof AggregateError ? error.errors : [error];
     return errors.some((each) => (each as NodeJS.ErrnoException).code === 'ECONNREFUSED');
   } finally {

@@ -76,10 +76,12 @@ class Reloader {
     for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT'] as const) onSignal(signal, () => this.#exit(signal));
     onSignal('SIGHUP', () => (this.#hasHangup = true));
     removeEarlyStop();
-    // This process does not load the app, but libraries loaded with `node --import` may have signal handlers. Postpone
-    // those until after shutdown. Log nothing, because the child processes already do.
+    // A library preloaded with `node --import` may have installed a signal handler that exits this process before its
+    // children have stopped. Postpone such handlers until after the shutdown. The empty callback suppresses the warning
+    // about this, because the children log the same one.
     deferSignalHandlers(STOP_SIGNALS, () => undefined);
-    // `.env` is watched even without `--env-file`, because many apps read it themselves.
+    // Also restart when package.json or the env file changes. Without `--env-file`, watch `.env`, because many apps
+    // load that file themselves.
     const settingsFiles = ['package.json', this.#options.envFile ?? '.env'].map((file) => resolve(file));
     while (!this.#isExiting) {
       const files = new FollowedFiles(this.#journal, settingsFiles);
@@ -123,7 +125,8 @@ class Reloader {
     });
     void exited.then((status) => {
       this.#running.splice(this.#running.indexOf(running), 1);
-      // If the first start found no app, the command line is wrong, and no change of a file would help.
+      // If the very first child exited without even finding the app's module, the command line is wrong (a mistyped
+      // `-A`, for example). Editing a file cannot fix that, so exit instead of waiting for a change.
       if (!running.isStopping && !this.#hasRestarted && files.appFile === undefined) this.#isExiting = true;
       if (this.#isExiting) this.#exitCode ??= typeof status === 'number' ? status : EX_FAILURE;
       else if (!running.isStopping) {
@@ -142,9 +145,11 @@ class Reloader {
       return respawn('reload', {
         args,
         env: { ...this.#readVariables(), [JOURNAL_VARIABLE]: this.#journal },
-        // Use a separate process group, so that the child receives Ctrl+C only once, forwarded by this process.
+        // The terminal sends Ctrl+C to the whole process group, and this process also forwards it. Put the child in its
+        // own group, or it would get the signal twice and treat the second as a request for a cold shutdown.
         detached: true,
-        // The child reports over the IPC channel that it is ready, and detects by it that this process has died.
+        // Open an IPC channel. The child sends its READY message over it, and stops when the channel closes because
+        // this process has died.
         stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
       });
     } catch (error) {

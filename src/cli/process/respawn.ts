@@ -10,7 +10,8 @@ const VARIABLE = 'CELERIAC_STARTED_TO';
 
 /** The reason this process was respawned, or undefined if it was started normally. */
 export const respawnReason = process.env[VARIABLE] as RespawnReason | undefined;
-// Delete the variable, so that processes spawned by tasks do not inherit it.
+// Delete the variable after reading it. Otherwise a `celeriac` command that a task spawns would inherit it, and would
+// wrongly consider itself respawned.
 Reflect.deleteProperty(process.env, VARIABLE);
 
 interface RespawnOptions extends SpawnOptions {
@@ -23,8 +24,8 @@ export function respawn(
   { args = process.argv.slice(2), env, ...options }: RespawnOptions,
   node = process.execPath,
 ): ChildProcess {
-  // Drop `--env-file`. The new process already inherits the file's variables, and a relative path may resolve
-  // differently after `--workdir`.
+  // Remove `--env-file <path>` from the arguments. The new process inherits the file's variables anyway, and might not
+  // find a relative path, because `--workdir` may have changed the directory since the file was read.
   const kept = args.filter((word, at, all) => !/^--env-file(?:=|$)/u.test(word) && all[at - 1] !== '--env-file');
   return spawn(node, [...process.execArgv, ...process.argv.slice(1, 2), ...kept], {
     ...options,

@@ -69,7 +69,7 @@ export function stopOnSignals(options: ShutdownOptions): ShutdownHandle {
     if (stage < 2) {
       stage = 2;
       log('worker: Hitting Ctrl+C again will terminate all running tasks!');
-      // Celery omits this line if the shutdown was triggered by Ctrl+C.
+      // Match Celery's output: it does not print "Cold shutdown" if the signal is SIGINT (Ctrl+C).
       if (signal !== 'SIGINT') log('worker: Cold shutdown (MainProcess)');
       const isSoft = softTimeoutSeconds > 0;
       setTimeout(() => exit(EX_FAILURE), softTimeoutSeconds * 1000 + COLD_DEADLINE_MS).unref();

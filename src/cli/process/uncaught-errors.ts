@@ -21,7 +21,8 @@ export function handleUncaughtErrors(logger: RootLogger, beforeExit?: () => void
     if (task === undefined) {
       logger.critical(`${what} outside of any task; this process exits`, { error });
       beforeExit?.();
-      // Flush the log before exiting, because its last line explains the crash.
+      // Wait for the log and the telemetry to be written before exiting. Otherwise the line logged above, which
+      // explains the crash, could be lost.
       void Promise.all([logger.close(), flushTelemetry()]).finally(() => process.exit(1));
       return;
     }

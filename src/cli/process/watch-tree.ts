@@ -41,7 +41,8 @@ export function watchTree(
   const onEvent = (path: string): void => {
     if (!isWatched(path)) return;
     if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) {
-      // If the path was a directory, drop its watcher, so that a recreated directory gets a new one.
+      // The path is a file, or has been deleted. If it was a watched directory, close and forget its watcher. Otherwise
+      // `add` would skip the directory as already watched when it is created again.
       unwatch(path);
       changed(path);
     } else add(path, changed);

@@ -62,7 +62,8 @@ export interface WorkerFlags extends SettingFlags {
 const METHODS: Readonly<Record<string, LogMethod>> = { WARNING: 'warn', FATAL: 'critical' };
 
 export async function runWorker(extra: readonly string[], _parsed: WorkerFlags, command: Command): Promise<void> {
-  // Read the options again, because environment variables may have filled in some of them after parsing.
+  // Read the current options: those of this command, the global ones, and the values that were filled in from
+  // environment variables after the command line was parsed.
   const flags = command.optsWithGlobals<WorkerFlags & GlobalOptions>();
   if (flags.detach === true && (flags.reload === true || respawnReason === 'reload')) {
     throw new CommandError(EX_USAGE, 'error: --reload and --detach cannot be used together');
@@ -95,7 +96,8 @@ export async function runWorker(extra: readonly string[], _parsed: WorkerFlags, 
   if (config.celeriacCollectWhenIdle) collectWhenIdle();
   const source = { ...appSource, include: flags.include };
   await loadTaskModules(app, source);
-  // Log the warnings now, before a bad setting can abort the startup.
+  // Log the warnings about settings before connecting to Redis. If a wrong setting makes the startup fail, one of them
+  // may explain why.
   for (const warning of await settingsWarnings(app)) logger.warn(warning);
   await waitForLocalRedis(config);
   await serve({ app, source, flags, pool, nodename, logger, originals });
@@ -151,7 +153,9 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
   const exit = async (code: number): Promise<void> => {
     try {
       await flush();
-      // Run the app's postponed signal handlers only if the worker has finished stopping. A forced exit skips them.
+      // The app's own SIGTERM and SIGINT handlers were postponed, so that they could not interrupt the shutdown. Run
+      // them now if the worker has stopped completely. Skip them if the exit is forced, by a repeated signal or the
+      // shutdown deadline.
       if (hasStopped) await runAppHandlers(code);
     } finally {
       process.exit(code);
@@ -192,8 +196,8 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
   try {
     const probes = await startProbes(worker, tally, app, logger);
     await worker.start();
-    // If a shutdown began during startup, go no further. `failed` never resolves: the shutdown either exits the process
-    // or rejects it.
+    // If a shutdown began during startup, do not report the worker as ready. Awaiting `failed` blocks until the
+    // shutdown exits the process, or throws if the shutdown fails.
     if (worker.isStopping) await failed;
     probes?.changed();
     logger.info(sentences.ready(nodename));
@@ -205,7 +209,8 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
   } catch (error) {
     if (worker.isStopping) await failed;
     stateDb?.stop();
-    // Stop beat so that it releases its lock, and other beat processes need not wait for the lock to expire.
+    // The worker has failed. Stop the embedded beat (`-B`) so that it releases its leader lock in Redis, if it has one.
+    // Otherwise another beat could take over only after the lock has expired.
     await beat?.stop();
     await flush();
     throw error;
@@ -249,7 +254,8 @@ function warnOfUnusedSettings({ config }: Celeriac, pool: PoolName, logger: Logg
 
 async function purge(app: Celeriac, queues: readonly QueueDeclaration[], originals: Originals): Promise<void> {
   const names = queues.map(({ name }) => name);
-  // `withBroker` waits for a broker that is not up yet, as the worker itself does.
+  // The connection that `withBroker` opens is not used. Opening it retries until Redis is up, so `--purge` waits for
+  // the broker as the rest of the worker's startup does.
   const erased = await withBroker(app, 'write', () => app.control.purge({ queues: names }));
   if (erased > 0) originals.stdout(`purge: Erased ${erased} ${pluralize(erased, 'message')} from the queue.\n\n`);
 }

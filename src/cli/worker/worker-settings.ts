@@ -83,8 +83,9 @@ export function readSettings(given: readonly string[], namespace: 'worker' | 'be
 
 function readSetting(text: string, namespace: string): [string, unknown] {
   const at = text.indexOf('=');
-  // As in Celery, names are case-insensitive, and `_x` means `worker_x` or `beat_x`, depending on the command. A type
-  // prefix such as `(int)` in the value is accepted and ignored, because the settings table defines the type.
+  // Normalize the name as Celery does: ignore case, and read dots as underscores. A leading `_` stands for the
+  // command's prefix (`worker_` or `beat_`), which the lookup below tries. Celery also allows a type before the value,
+  // as in `name=(int)5`. That is stripped at the end, because each setting has a known type.
   const key = text.slice(0, at).trim().toLowerCase().replaceAll('.', '_').replace(/^_/u, '');
   if (at < 1) {
     const advice = /\.[cm]?[jt]s$/iu.test(text) ? `specify the module of your app with -A ${text}` : 'write name=value';

@@ -4,7 +4,8 @@ import { amount, count, dict, flag, name, nullable, text } from '../kinds.ts';
 import { EMPTY_DICT, SECONDS, row } from '../row.ts';
 
 export const BEAT = {
-  // CELERY_BEAT_SCHEDULE cannot be used here, because Celery uses that variable for the file name of `celery beat -s`.
+  // This setting's variable would normally be CELERY_BEAT_SCHEDULE. Celery already uses that name for the `beat
+  // --schedule` option (a file path), so the variable has the CELERIAC_ prefix instead.
   beat_schedule: row(dict, EMPTY_DICT, 'Periodic tasks by name.', { env: 'CELERIAC_BEAT_SCHEDULE' }),
   beat_scheduler: row(
     name,

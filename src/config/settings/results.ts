@@ -31,7 +31,8 @@ export const RESULTS = {
     dict,
     EMPTY_DICT,
     'Options for the result backend: global_keyprefix, master_name, sentinel_kwargs, result_chord_ordered, retry_policy ...',
-    // Accept the broker's transport options too, because Python projects often use one dict for both settings.
+    // The known options include those of `broker_transport_options`. Python projects often assign the same dict to both
+    // settings, and its broker options would otherwise cause warnings about unknown options here.
     {
       options: {
         ...TRANSPORT_OPTIONS,

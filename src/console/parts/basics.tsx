@@ -200,7 +200,8 @@ export function TextFilter({
   hint?: string;
 }) {
   const input = useRef<HTMLInputElement>(null);
-  // The input is uncontrolled, because each refresh of the view would otherwise discard what the user is typing.
+  // Write the value to the input only when it changes in the URL, instead of passing a `value` prop. The view
+  // re-renders after each poll of the API, and the prop would then overwrite what the user is typing.
   useLayoutEffect(() => {
     if (input.current !== null) input.current.value = value;
   }, [value]);

@@ -82,7 +82,8 @@ function computeLayout(tasks: readonly CanvasTask[]): {
   positions: Point[];
   arrows: string[];
 } {
-  // Name the nodes by index, because dagre uses node names as object keys and a task id can be any string.
+  // Identify the graph's nodes by array index instead of task id. The layout library dagre uses node names as object
+  // keys, and a task id can be any string, even `__proto__`.
   const indexes = new Map(tasks.map(({ id }, index) => [id, String(index)]));
   const graph = new dagre.graphlib.Graph().setGraph({
     rankdir: 'LR',

@@ -8,13 +8,15 @@ import { link, type Route } from '../route.ts';
 
 export function TaskView({ id }: Route) {
   const taskHistory = useApi<Api<'PastTaskDocument'>>(path`history/tasks/${id}`);
-  // Poll less often, because the `why` route searches Redis for the task and is the most expensive request.
+  // Poll the `why` route (where the task is, and what it waits for) only every 15 seconds. It scans the queues in Redis
+  // for the task's message, which is expensive.
   const why = useApi<Whereabouts>(path`tasks/${id}/why`, 15_000);
   const task = taskHistory.data?.task;
   const name = task?.name ?? why.data?.task_name ?? 'Task';
   const state = task?.state ?? why.data?.state ?? 'PENDING';
   const awaited = awaitedIn(why.data);
-  // A task that has not been sent yet has no history, so load its canvas from the history of a task that it waits for.
+  // The graph of related tasks comes from recorded events. A task that has not been sent yet, such as a chord's
+  // callback, has no events. Use the history of the first task that it waits for, which is in the same canvas.
   const awaitedHistory = useApi<Api<'PastTaskDocument'>>(
     task === undefined && awaited[0] ? path`history/tasks/${awaited[0].task_id}` : null,
   );

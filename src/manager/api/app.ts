@@ -85,12 +85,13 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
   app.use(
     helmet({
       contentSecurityPolicy: { directives: { 'upgrade-insecure-requests': null, 'img-src': ["'self'", 'data:'] } },
-      // HSTS forces HTTPS on the whole domain for a year, so leave that decision to the domain's owner.
+      // Do not send the Strict-Transport-Security header. It would make browsers insist on HTTPS for a year, for every
+      // service on this domain, which is a decision for the domain's owner.
       strictTransportSecurity: false,
     }),
   );
-  // Responses are specific to the caller and can change at any time, so they must not be shared or reused without
-  // revalidation.
+  // Responses depend on who is authenticated and can change at any time. `private` keeps proxies from serving one to
+  // another user, and `no-cache` makes browsers revalidate before reusing one.
   app.use((_request: Request, response: Response, next: NextFunction) => {
     response.set('Cache-Control', 'private, no-cache');
     next();
@@ -101,10 +102,11 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
   const document = openApiDocument();
   const publicRouter = Router();
   const health = operationRoutes(context, PUBLIC_OPERATIONS);
-  // Mount the health checks before the rate limiter, because a probe would treat a 429 response as unhealthy.
+  // Mount the health checks before the rate limiter, so that they are never limited. A load balancer or Kubernetes
+  // would take a 429 response to mean that the manager is unhealthy.
   publicRouter.use('/', health).use('/api/v1', health);
-  // Limit public routes by IP address in this router only, so that they do not use up the quota of authenticated
-  // callers.
+  // The documentation pages need no login, so rate-limit them by IP address. The limiter is on this router, not on the
+  // app, so that authenticated API requests are limited only per user, even if many users share an address.
   publicRouter.use(perAddress);
   for (const base of ['/', '/api/v1']) {
     publicRouter.use(base, pageRoutes());
@@ -113,7 +115,8 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
       .get((_request: Request, response: Response) => void response.json(document))
       .all(notAllowed('GET'));
   }
-  // Test the path once, so that other requests are not matched against each public route.
+  // Enter the router for unauthenticated routes only if the path matches PUBLIC_PATHS. All other requests skip its rate
+  // limiter and cost one regex test instead of one per route.
   app.use((request, response, next) =>
     PUBLIC_PATHS.test(request.path) ? publicRouter(request, response, next) : next(),
   );
@@ -124,8 +127,9 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
       setPrincipal(request, await authenticator.authenticate(headers));
     } catch (error) {
       if (!(error instanceof UnauthenticatedError)) throw error;
-      // Count only failed authentication against the IP address's rate limit. A client that guesses keys therefore
-      // cannot lock out a valid user at the same address.
+      // Authentication failed, so count the request against its IP address, which slows down guessing of keys. Requests
+      // with valid credentials never reach this limiter, so a guessing client cannot lock out users at the same
+      // address.
       perAddress(request, response, () => next(error));
       return;
     }
@@ -194,7 +198,8 @@ function measure(metrics: ApiMetrics) {
     const startedAt = performance.now();
     response.on('finish', () => {
       const route = request.route as { path?: unknown } | undefined;
-      // Do not use unmatched paths as metric labels, because clients could create an unlimited number of them.
+      // Label the metric with the route pattern (`/jobs/:id`), or `none` if no route matched. With the actual path,
+      // clients could create any number of Prometheus time series.
       const name = typeof route?.path === 'string' ? route.path : 'none';
       metrics.observe(request.method, name, response.statusCode, (performance.now() - startedAt) / 1000);
     });

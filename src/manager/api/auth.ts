@@ -97,7 +97,8 @@ export class Authenticator {
       throw new UnauthenticatedError('an API key or a token is needed');
     }
     const digest = digestOf(credentials);
-    // Compare against every key without stopping early, to prevent timing attacks.
+    // Compare the credentials with every configured API key, even after a match, so that the response time does not
+    // reveal which key matched.
     let found: Principal | null = null;
     for (const key of this.#keys) if (timingSafeEqual(key.digest, digest)) found = key.principal;
     if (found !== null) return found;
@@ -125,8 +126,8 @@ export class Authenticator {
         status: 503,
       });
     }
-    // RFC 7519, 4.1.3: a token with an `aud` claim is valid only for those audiences, so reject it if we have none
-    // configured.
+    // A token with an `aud` claim may be accepted only by a service that the claim names (RFC 7519, 4.1.3). If no
+    // audience is configured, the manager cannot tell whether it is meant, so it rejects the token.
     if (audience === null && payload.aud !== undefined)
       throw invalidToken(`it names an audience ("aud"), and ${AUDIENCE_SETTING} is not set`);
     if (audience !== null && ![payload.aud].flat().includes(audience))
@@ -159,14 +160,17 @@ function invalidToken(reason: string, cause?: unknown): UnauthenticatedError {
  */
 function isJwksUnavailable(cause: unknown): boolean {
   if (cause instanceof errors.JWKSTimeout || cause instanceof errors.JWKSInvalid) return true;
-  // jose throws its base error class for a non-200 response. A connection failure is not a `JOSEError` at all.
+  // The jose library has no specific error class for the remaining fetch failures. A non-200 response throws the
+  // generic `JOSEError` itself, and a connection failure is not a `JOSEError` at all. Invalid tokens throw subclasses
+  // with their own codes.
   return !(cause instanceof errors.JOSEError) || cause.code === errors.JOSEError.code;
 }
 
 function credentialsIn({ authorization, 'x-api-key': key }: IncomingHttpHeaders): string | null {
   const given = textOrNull(key);
   if (authorization === undefined) return given;
-  // Reject requests with two credentials as ambiguous, since one of them may be invalid.
+  // Reject a request that has both `X-API-Key` and `Authorization`. Checking only one of them would silently accept the
+  // request even if the other is invalid.
   if (given !== null) throw new UnauthenticatedError('give an API key or a token, not both');
   const [, token] = /^Bearer +(\S+)$/iu.exec(authorization) ?? [];
   if (token === undefined) throw new UnauthenticatedError('the header Authorization must be "Bearer" and a token');

@@ -55,7 +55,8 @@ async function readAll(request: Request, source: Readable, limit: number): Promi
         request.unpipe();
         source.destroy();
       }
-      // Discard the rest of the body until the connection closes.
+      // The client may still be uploading. Keep reading and discarding its data, so that it does not block while
+      // sending and can receive the error response.
       request.resume();
       reject(error);
     };

@@ -26,14 +26,14 @@ export function cors(origins: readonly string[]): RequestHandler {
       return;
     }
     response.set({ 'Access-Control-Allow-Origin': origin, 'Access-Control-Expose-Headers': EXPOSED_HEADERS });
-    // Only preflight requests are handled below. Browsers send them without credentials, so they must skip
-    // authentication.
+    // Pass ordinary requests on. A preflight (OPTIONS with `Access-Control-Request-Method`) is answered below instead,
+    // because browsers send it without credentials and it would fail authentication.
     if (request.method !== 'OPTIONS' || requestedMethod === undefined) {
       next();
       return;
     }
-    // Also allow any header that the browser asks for, because tracing tools add their own harmless headers to every
-    // request.
+    // Besides the API's own headers, allow whichever ones the preflight lists. Tracing tools add headers such as
+    // `traceparent` to every request of a page, and the browser would block the request if one were not allowed.
     const headers = requestedHeaders === undefined ? ALLOWED_HEADERS : `${ALLOWED_HEADERS}, ${requestedHeaders}`;
     response
       .set({ ...PREFLIGHT_HEADERS, 'Access-Control-Allow-Headers': headers })

@@ -17,7 +17,8 @@ const START = `SwaggerUIBundle({ url: 'openapi.json', dom_id: '#page', validator
 export function pageRoutes(): Router {
   const router = Router();
   router.get('/docs', (request: Request, response: Response) => {
-    // Remove the trailing slash, because the page's relative asset URLs only resolve from `/docs`.
+    // Redirect `/docs/` to `/docs`. The page refers to its assets as `docs/...`, which the browser would resolve to
+    // `/docs/docs/...` after a trailing slash.
     if (request.path.endsWith('/')) response.redirect(308, `${request.baseUrl}/docs`);
     else if (existsSync(FILES)) response.type('html').send(HTML);
     else

@@ -91,7 +91,8 @@ export function problemOf(error: unknown, conflictsAs400 = false): Problem | nul
             : error instanceof ConfigError || error instanceof EncodeError || error instanceof DecodeError
               ? 400
               : null;
-  // Replace the message of connection errors, so that server addresses are not exposed to clients.
+  // Status 503 means that Redis is unreachable. The message of such an error contains the server's address, which API
+  // clients must not see, so send a fixed text.
   const detail = status === 503 ? 'Redis cannot be reached now' : error.message;
   return status === null ? null : problem(status, detail, { code: error.code });
 }

@@ -30,8 +30,8 @@ const IDLE_CHECK_MS = 50;
 
 const SERVER_OPTIONS = {
   /**
-   * Longer than the 60 s idle timeout of load balancers. If we closed first, a request could be sent on a closing
-   * connection.
+   * How long an idle keep-alive connection stays open. It exceeds the usual 60 s of load balancers, so that they close
+   * it first. Otherwise they could send a request on a connection that this server is just closing.
    */
   keepAliveTimeout: 75_000,
   headersTimeout: 30_000,
@@ -67,7 +67,8 @@ export async function serve(
   try {
     await api.start();
   } catch (error) {
-    // Report why the start failed, even if the cleanup fails too.
+    // Close the server again. Ignore errors of this cleanup, so that they do not replace the startup error that is
+    // rethrown below.
     await stopAll().catch(() => undefined);
     throw error;
   }
@@ -100,7 +101,8 @@ async function listen(server: Server, host: string, port: number): Promise<void>
 async function stop(server: Server, closeStreams: () => void): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));
   closeStreams();
-  // Keep-alive connections stay open after their last response, so close them as they become idle.
+  // `server.close` waits for all connections, and a keep-alive connection stays open after its request has finished.
+  // Keep closing the connections that have become idle, and close all remaining ones after STOP_MS.
   const idleCheck = setInterval(() => server.closeIdleConnections(), IDLE_CHECK_MS);
   const timer = setTimeout(() => server.closeAllConnections(), STOP_MS);
   await closed;

@@ -34,7 +34,8 @@ export class JobStreams {
 
   async stream(job: Job, request: Request, response: Response): Promise<void> {
     if (FINAL_STATUSES.has(job.status) && request.get('last-event-id')?.endsWith(FINAL_SUFFIX) === true) {
-      // Status 204 tells an `EventSource` to stop reconnecting.
+      // The client has already received the job's final state, and is here only because a browser's `EventSource`
+      // reconnects whenever a stream ends. Status 204 tells it to stop.
       response.status(204).end();
       return;
     }

@@ -37,8 +37,8 @@ export class System {
    */
   async isQueue(name: string): Promise<boolean> {
     if (this.#configured.has(name) || (await this.workers.queues()).has(name)) return true;
-    // The cached `inspect` replies miss a worker that has just started, so also check the queues that celeriac workers
-    // have registered in Redis.
+    // The check above uses cached `inspect` replies, which lack a worker that has just started. Each celeriac worker
+    // also lists its queues in Redis when it starts, so check those too.
     return (await this.#memberQueues()).includes(name);
   }
 
@@ -55,9 +55,11 @@ export class System {
   async queues(): Promise<QueueState[]> {
     const [members, consumed, bound] = await Promise.all([
       this.#memberQueues(),
-      // A late or malformed reply from one worker must not prevent the other queues from being listed.
+      // Ask the workers which queues they consume. If that broadcast times out or a reply is malformed, continue with
+      // the queues known from the other sources.
       this.workers.cachedQueues().catch(() => []),
-      // The Redis user may lack the ACL permission to scan keys.
+      // Find further queues by scanning Redis for kombu's binding keys. Continue without them if that fails, because
+      // the Redis user may not be allowed to run SCAN.
       this.#bound.names().catch(() => []),
     ]);
     const served = new Set([

@@ -24,8 +24,9 @@ export function serveUpgrades(server: Server, app: Express): void {
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
     response.assignSocket(socket);
-    // `finish` fires only if the app sent an ordinary HTTP response, which rejects the upgrade. If the upgrade is
-    // accepted, the WebSocket route detaches the socket from the response.
+    // If the app answers with an ordinary HTTP response, such as 401, the upgrade is refused, so close the socket once
+    // that response is sent. For an accepted upgrade `finish` never fires, because the WebSocket route detaches the
+    // socket from the response.
     response.on('finish', () => socket.end());
     app(request, response);
   });

@@ -28,7 +28,8 @@ export function withSubProtocol(headers: IncomingHttpHeaders): IncomingHttpHeade
 
 export class JobSockets {
   readonly #manager: JobManager;
-  // Messages from clients are ignored, so a small `maxPayload` is enough.
+  // The server only sends, and ignores what clients send. `maxPayload` is small so that a client cannot make it buffer
+  // a large message.
   readonly #server = new WebSocketServer({
     noServer: true,
     maxPayload: 1024,

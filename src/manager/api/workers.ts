@@ -62,7 +62,8 @@ export class Workers {
       readonly local_received: number;
     }) => void this.#lastHeartbeat.set(hostname, at);
     const onOnline = (event: Parameters<typeof onHeartbeat>[0]) => {
-      // A worker that restarted under the same name may have different tasks, so drop its cache entry.
+      // A worker that has restarted under the same name may run new code. Forget its cached tasks and queues, so that
+      // they are fetched again.
       this.#infoByNode.delete(event.hostname);
       onHeartbeat(event);
     };
@@ -75,7 +76,8 @@ export class Workers {
       { routingKey: 'worker.#' },
     );
     this.#receiver.start().catch((error: unknown) => {
-      // `stop` may be called before Redis has replied, and the resulting error is expected.
+      // If `stop` is called while the subscription is still being set up, the setup fails. That is expected, so log the
+      // error only outside a shutdown.
       if (!this.#isStopping) this.#app.logger.warn('Cannot subscribe to worker heartbeats', { error });
     });
   }
@@ -125,8 +127,9 @@ export class Workers {
     }
     await this.#refresh();
     if (isKnown()) return null;
-    // List the live workers afresh, not from a cache. One may have just started and not been inspected yet. It might
-    // have the task, so no warning is given then.
+    // No inspected worker has the task. Before warning, get the current list of live workers, bypassing the cache of
+    // `names()`. If one of them has not replied to `inspect` yet, for example because it has just started, it might
+    // have the task, so return no warning.
     const liveNodes = await this.#liveNodes();
     const alive = liveNodes.length > 0 ? liveNodes : await this.names();
     if (alive.length === 0) return `no worker is online to run ${task}`;
@@ -144,8 +147,9 @@ export class Workers {
   async #find(): Promise<readonly string[]> {
     const found = await this.#liveNodes();
     if (found.length > 0) return found;
-    // Fall back to a ping, which finds workers that have heartbeats disabled or have not sent one since we started
-    // listening.
+    // No worker was found through heartbeats or through its registration in Redis. Broadcast a ping as a last resort.
+    // It finds Python workers that run with `--without-heartbeat`, or that have sent no heartbeat since this manager
+    // started.
     const replies = await withTimeout(BROADCAST_TIMEOUT_MS, this.#app.control.ping({ timeout: REPLY_TIMEOUT_SECONDS }));
     return replies.flatMap((reply) => (isObjectNotArray(reply) ? Object.keys(reply) : [])).sort();
   }

@@ -24,7 +24,8 @@ export async function xzDecompress(data: Buffer, maxBytes: number): Promise<Buff
       output.write(chunk.value);
     }
   } finally {
-    // The decoder handles one stream at a time, so an abandoned stream would block all later ones.
+    // Cancel the stream if reading ended early, for example at the size limit. The WebAssembly decoder is shared and
+    // handles one stream at a time, so an unfinished stream would block every later decompression.
     if (!isDone) await reader.cancel().catch(() => undefined);
   }
 }

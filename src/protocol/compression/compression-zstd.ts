@@ -69,7 +69,8 @@ export async function zstdDecompress(data: Buffer, maxBytes: number): Promise<Bu
   const size = declaredSizeOf(data);
   if (size > maxBytes) throw new DecodeError(`zstd content decompresses to more than ${maxBytes} bytes`);
   const content = (await loadCodec()).decompress(data, size);
-  // For a truncated frame, Node.js returns partial output instead of throwing.
+  // Compare with the size in the frame header to detect truncated input. Node.js does not throw in that case, and
+  // returns the part that it could decompress.
   if (content.length !== size) throw new DecodeError('zstd content is not of the size that its frame declares');
   return asBuffer(content);
 }

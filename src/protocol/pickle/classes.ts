@@ -36,7 +36,7 @@ export const CLASSES: ReadonlyMap<string, Converter> = new Map<string, Converter
   ['builtins.frozenset', set],
   ['builtins.bytes', byteString],
   ['builtins.bytearray', byteString],
-  // Pickle protocol 2 writes bytes as a Latin-1 string.
+  // Pickle protocol 2 has no opcode for bytes, so Python writes them as the call `_codecs.encode(text, 'latin1')`.
   [
     '_codecs.encode',
     (parts) => (parts.arg(1) === 'latin1' ? Buffer.from(text(parts.arg(0)), 'latin1') : invalidArguments()),
@@ -57,7 +57,8 @@ export const CLASSES: ReadonlyMap<string, Converter> = new Map<string, Converter
   ['zoneinfo.ZoneInfo._unpickle', namedZone],
   ['pytz._UTC', utc],
   ['pytz.FixedOffset', (parts) => new TimeZone(integer(parts.arg(0)) * 60)],
-  // A pytz zone that is attached to a datetime has that datetime's UTC offset as its second argument.
+  // pytz pickles a zone as `_p(name)`. If the zone belongs to a datetime, the second argument is that datetime's UTC
+  // offset in seconds, and is used as a fixed offset.
   ['pytz._p', (parts) => (parts.arg(1) === undefined ? namedZone(parts) : new TimeZone(integer(parts.arg(1))))],
   ['dateutil.tz.tz.tzutc', utc],
   ['dateutil.tz.tz.tzoffset', (parts) => fixedZone(field(parts.state(), '_offset'))],
@@ -106,8 +107,8 @@ function offsetAt(naive: IsoDateTime, zone: TimeZone, fold: boolean): number {
   return Math.round((wallTime - (fold ? second : first)) * 1000);
 }
 
-// Python stores the `fold` flag in the high bit of the month (datetime) or of the hour (time), so that bit is masked
-// out.
+// In Python's packed format, the high bit of the month byte (datetime) or hour byte (time) holds the `fold` flag, which
+// marks a local time that repeats when the clocks go back. `readDate` and `readClock` mask it out with 0x7f.
 function readDate(packed: Buffer): IsoDate {
   return { year: packed.readUInt16BE(0), month: packed.readUInt8(2) & 0x7f, day: packed.readUInt8(3) };
 }

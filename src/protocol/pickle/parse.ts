@@ -42,7 +42,8 @@ export class Name {
   readonly name: string;
 
   constructor(module: string, name: string) {
-    // Pickle protocol 2 uses the module names of Python 2.
+    // Pickle protocol 2 writes the Python 2 names of the built-in modules. Map them to Python 3's `builtins`, so that a
+    // class has the same name in every protocol.
     this.module = module === '__builtin__' || module === 'exceptions' ? 'builtins' : module;
     this.name = name;
   }

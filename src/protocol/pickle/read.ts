@@ -78,7 +78,8 @@ class Reader {
   read(node: Node, depth: number): unknown {
     this.#spend(node);
     if (typeof node !== 'object' || node === null) return node;
-    // Copy the bytes, because a slice would keep the whole message in memory.
+    // Return a copy. The parser's Buffer is a slice of the whole pickle, and would keep all of it from being garbage
+    // collected.
     if (Buffer.isBuffer(node)) return Buffer.from(node);
     if (depth > MAX_DEPTH) {
       throw new DecodeError(`the pickle contains itself, or is nested more than ${MAX_DEPTH} levels deep`);
@@ -164,7 +165,8 @@ function unwrapAppAttr(call: Call): Call {
 /** Returns the qualified name `module.Name` of a callee, truncated so that it can be used in an error message. */
 function pathOf(callee: Node): string {
   if (callee instanceof Name) return `${callee.module.slice(0, 200)}.${callee.name.slice(0, 200)}`;
-  // A class method is pickled as `getattr(class, name)`.
+  // Python pickles a reference to a class method, such as `ZoneInfo._unpickle`, as the call `getattr(class, name)`.
+  // Return `module.Class.method` for it.
   if (callee instanceof Call && callee.callee instanceof Name && pathOf(callee.callee) === 'builtins.getattr') {
     const [owner, method] = callee.args;
     if (owner instanceof Name && typeof method === 'string') return `${pathOf(owner)}.${method.slice(0, 200)}`;

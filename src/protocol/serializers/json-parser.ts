@@ -199,8 +199,8 @@ class JsonParser {
     if (text[this.#at] === '0') this.#at += 1;
     else if (this.#skipDigits() === 0) this.#fail('a value', start);
     const end = this.#at;
-    // An incomplete fraction or exponent, as in `1.` or `1e`, is not consumed. The caller then rejects it as unexpected
-    // input.
+    // Read the optional fraction and exponent. If one has no digits, as in `1.` or `1e`, move back so that the number
+    // ends before it. The caller then fails on the leftover `.` or `e`.
     if (text.charCodeAt(this.#at) === DOT) {
       this.#at += 1;
       if (this.#skipDigits() === 0) this.#at = end;

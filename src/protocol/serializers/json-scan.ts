@@ -169,7 +169,8 @@ function skipKey(text: string, pos: number): number {
 }
 
 function skipString(text: string, pos: number): number {
-  // Use a loop instead of one regular expression, because V8 overflows its stack on a string with millions of escapes.
+  // Step through the string one escape or run of plain characters at a time. A single regular expression for the whole
+  // string would overflow V8's stack if the string has millions of escapes.
   pos = expect(text, pos, QUOTE);
   for (;;) {
     const code = text.charCodeAt(pos);

@@ -88,7 +88,7 @@ function decodeUuid(value: unknown): Uuid {
 }
 
 function decodeDecimal(value: unknown): Decimal {
-  if (typeof value === 'boolean') return new Decimal(value ? '1' : '0'); // bool is an int in Python
+  if (typeof value === 'boolean') return new Decimal(value ? '1' : '0'); // Python's Decimal(True) is 1
   if (typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint') return new Decimal(value);
   throw new DecodeError('__value__ of type decimal must be a string or a number');
 }

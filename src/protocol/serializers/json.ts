@@ -141,7 +141,8 @@ function escapeUnits(units: string): string {
 
 function encodeString(text: string): string {
   if (!/[^ !#-[\]-~]/.test(text)) return `"${text}"`;
-  // `JSON.stringify` uses the same escapes as Python, so only the remaining non-ASCII characters need escaping.
+  // Python's `json.dumps` writes only ASCII. `JSON.stringify` already escapes quotes, backslashes and control
+  // characters as Python does, so only the non-ASCII characters remain to be written as `\uXXXX`.
   return JSON.stringify(text).replace(/[^ -~]+/g, escapeUnits);
 }
 
@@ -176,7 +177,8 @@ function encodeNonArray(value: object, ancestors: object[]): string {
   if (types.isBoxedPrimitive(value)) return encode(value.valueOf(), ancestors);
   assertEncodable(value);
   const record = value as Record<string, unknown>;
-  // Collect the parts and join them once, because concatenation would allocate a string at every step.
+  // Build the object's JSON from an array that is joined once. Appending with `+=` would allocate an intermediate
+  // string for every key and value.
   const parts: string[] = [];
   for (const key of Object.keys(record)) {
     const item = record[key];

@@ -22,7 +22,8 @@ let packr: Packr | undefined;
 export function packMsgpack(value: unknown): Buffer {
   const ancestors: object[] = [];
   try {
-    // A default Packr writes record extensions that Python cannot read.
+    // Turn off `useRecords`. By default, msgpackr writes objects in its own "record" extension type instead of as
+    // standard maps, and Python cannot read that.
     packr ??= new (msgpackr().Packr)({ useRecords: false, variableMapSize: true });
     return packr.pack(toPlain(value, ancestors));
   } catch (error) {

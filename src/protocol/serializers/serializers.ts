@@ -172,7 +172,7 @@ function decodeText(data: Buffer, contentEncoding: string): string | Buffer {
       return data.toString('latin1');
     case 'latin-1':
     case 'latin1':
-    case 'iso-8859-1': // TextDecoder would treat these names as windows-1252
+    case 'iso-8859-1': // not via TextDecoder, which decodes these as windows-1252, unlike Python
       return data.toString('latin1');
     default:
       try {

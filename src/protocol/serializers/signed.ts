@@ -93,8 +93,8 @@ const hasExpired = ({ validTo }: X509Certificate): boolean => Date.parse(validTo
 
 /** Returns the signer id of a certificate: the values of the issuer's name, followed by the serial number. */
 function signerId({ issuer, serialNumber }: X509Certificate): string {
-  // `issuer` has one name component per line, with ` + ` between multiple values. A plus sign inside a value is
-  // escaped.
+  // Node.js formats `issuer` as `KEY=value` pairs, one per line, or several on a line joined by ` + `. Extract only the
+  // values. A plus sign inside a value is escaped with a backslash, so it does not end the value.
   const values = [...issuer.matchAll(/=((?:\\.|[^\\\n])*?)(?: \+ |\n|$)/gsu)].map(([, value = '']) => unescaped(value));
   return `${values.join(' ')} ${BigInt(`0x${serialNumber}`)}`;
 }

@@ -37,7 +37,8 @@ export function dumpYaml(value: unknown): string {
     const { head, lines } = write(value, ancestors);
     if (head === '') return `${lines.join('\n')}\n`;
     if (head === '!!set') return `${[head, ...lines].join('\n')}\n`;
-    // A document that is only a plain scalar gets the end marker `...`, because the scalar has no closing delimiter.
+    // If the whole document is one unquoted scalar, such as `42`, end it with YAML's document end marker `...`, as
+    // PyYAML does. Values that start with a quote, tag or bracket need no marker.
     const end = /^["'![{]/.test(head) ? [] : ['...'];
     return `${[head, ...indented(lines), ...end].join('\n')}\n`;
   } catch (error) {

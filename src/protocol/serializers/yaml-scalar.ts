@@ -80,7 +80,7 @@ function toFloat(text: string): number {
   let sum = 0;
   let base = 1;
   for (const part of size.split(':').reverse()) {
-    sum += Number(part) * base; // add in PyYAML's order, to get the same rounding
+    sum += Number(part) * base; // base 60 (1:30.5); add from the right, so that it rounds as in PyYAML
     base *= 60;
   }
   return sign * sum;

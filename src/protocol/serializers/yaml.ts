@@ -143,8 +143,8 @@ class YamlConstructor {
       if (isMerge) {
         const { pairs, count } = this.#mergedPairs(item.value);
         size += count;
-        // `#mergedPairs` lists the mappings of `<<: [a, b]` in reverse. Later pairs override earlier ones, so `a` takes
-        // precedence, as YAML requires.
+        // The merge key `<<: [a, b]` copies the pairs of `a` and `b` into this mapping, and YAML says that `a` wins on
+        // a conflict. Pairs added later override earlier ones, so `#mergedPairs` returns those of `b` first.
         for (const pair of pairs) merged.push(pair);
       } else {
         own.push([keyText(this.#constructKey(key)), item.value]);
@@ -161,7 +161,8 @@ class YamlConstructor {
   }
 
   #constructKey(key: Node | null): unknown {
-    // A bare `=` is the "default value" key of YAML 1.1. PyYAML reads it as a string, but only when it is a key.
+    // In YAML 1.1, an unquoted `=` has a special meaning ("default value"), and `construct` would reject it. PyYAML
+    // accepts it as the string "=" if it is a mapping key, so do the same.
     if (yaml().isScalar(key) && key.tag === undefined && key.type === 'PLAIN' && key.value === '=') return '=';
     return this.construct(key).value;
   }

@@ -93,7 +93,7 @@ function describePath(ancestors: readonly object[], error: unknown): string {
     try {
       path += stepTo(trail[depth] as object, trail[depth + 1]);
     } catch {
-      path += '.?'; // a getter threw
+      path += '.?'; // a getter threw, so the name of this step is unknown
     }
   }
   return path;

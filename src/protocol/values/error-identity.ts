@@ -200,7 +200,8 @@ function argsOf(thrown: object, parameters: readonly string[] | undefined): read
   const args = read(thrown, 'excArgs');
   if (Array.isArray(args)) return args as unknown[];
   const message = read(thrown, 'message');
-  // Drop trailing parameters, such as `options`, that the constructor did not store as properties.
+  // Recover the constructor's arguments from the error's properties of the same names. Ignore trailing parameters
+  // without such a property, such as `options`. If any other is missing, use the message as the only argument.
   const kept = parameters?.slice(0, parameters.findLastIndex((name) => Object.hasOwn(thrown, name)) + 1) ?? [];
   if (kept.length > 0 && kept.every((name) => Object.hasOwn(thrown, name)))
     return kept.map((name) => read(thrown, name));

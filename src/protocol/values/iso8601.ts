@@ -66,7 +66,8 @@ function withTime(dayMs: number, text: string): IsoInstant | null {
   if ((hour > 23 && !isNextMidnight) || minute > 59 || second > 59) return null;
 
   const localMs = dayMs + hour * 3_600_000 + minute * 60_000 + second * 1000;
-  // Add the fraction last, so that the result is rounded only once and is the closest number to the exact microsecond.
+  // Add the microseconds last, after all whole milliseconds including the UTC offset. That addition is the only one
+  // with a floating-point rounding error, so the result is as close as possible to the exact time.
   if (zulu !== undefined) return { epochMs: localMs + micros / 1000, hasOffset: true, offsetMinutes: 0 };
   if (sign === undefined) return naive(localMs + micros / 1000);
   const offsetHour = Number(offsetHourText);
@@ -125,7 +126,8 @@ function utcDay(year: number, monthIndex: number, day: number): number {
  */
 export function isoformat(epochMs: number, offsetMinutes: number | null = 0): string {
   if (offsetMinutes === 0 && epochMs > 0 && epochMs < YEAR_10000_MS && Number.isInteger(epochMs)) {
-    // Fast path for the common case: adapt the output of `toISOString()`, such as 2026-01-02T03:04:05.678Z.
+    // Fast path for whole milliseconds in UTC: convert the output of `toISOString()`, such as 2026-01-02T03:04:05.678Z,
+    // to Python's format. Reuse the previous result if the instant is the same.
     if (epochMs === latest.epochMs) return latest.text;
     const iso = new Date(epochMs).toISOString();
     const text = epochMs % 1000 === 0 ? `${iso.slice(0, 19)}+00:00` : `${iso.slice(0, 23)}000+00:00`;
@@ -145,7 +147,8 @@ export function isoformat(epochMs: number, offsetMinutes: number | null = 0): st
  * defaults to UTC. A value that is not a valid timestamp is returned unchanged.
  */
 export function toAwareIsoString<Time extends string | number | null>(time: Time): Time | string {
-  // Fast path: nearly all senders already use the `+00:00` form.
+  // Fast path: a time that ends in `+00:00`, as it does from nearly all senders, already has an offset and is returned
+  // without parsing.
   if (typeof time !== 'string' || time.endsWith('+00:00')) return time;
   const instant = parseIso8601(time);
   return instant === null ? time : isoformat(instant.epochMs, instant.offsetMinutes ?? 0);
@@ -171,8 +174,8 @@ const MAX_CACHED_OFFSETS = 1000;
  * @throws RangeError if the runtime does not know the zone
  */
 export function zoneOffsetMinutes(timeZone: string, epochMs: number): number {
-  // Zone names are case-insensitive and can come from messages. Use a lowercase key, so that different spellings cannot
-  // grow the cache without bound.
+  // Cache the formatter under the lowercase zone name. `Intl` ignores case and the name can come from a message, so a
+  // sender could otherwise grow the cache without bound by varying the case.
   const key = timeZone.toLowerCase();
   let zone = zones.get(key);
   if (zone === undefined) {

@@ -52,7 +52,8 @@ export function decimalOfNumber(value: number): string {
     scaled *= 2; // doubling is exact, and the loop runs at most 1074 times
     halvings += 1;
   }
-  // value = scaled / 2^halvings = scaled * 5^halvings / 10^halvings
+  // Now value = scaled / 2^halvings. Multiplying both parts by 5^halvings gives (scaled * 5^halvings) / 10^halvings,
+  // which is an exact decimal with these digits.
   const digits = BigInt(scaled) * 5n ** BigInt(halvings);
   return normalizeDecimal(`${digits}E-${halvings}`) ?? String(value);
 }

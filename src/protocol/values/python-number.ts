@@ -21,8 +21,8 @@ export function isTooLongInt(value: bigint): boolean {
 /** Formats a finite number like Python's `repr` of a float: `3.0`, `1e+16`, `1e-07`, `-0.0`. */
 export function floatRepr(value: number): string {
   const magnitude = Math.abs(value);
-  // Python uses exponent notation from 1e16 and below 1e-4, whereas JavaScript does from 1e21 and below 1e-6. The
-  // digits are the same.
+  // Python switches to exponent notation at 1e16 and below 1e-4, but JavaScript only at 1e21 and below 1e-6, so apply
+  // Python's thresholds here. Both languages print the same significant digits.
   if (magnitude >= 1e16 || (magnitude < 1e-4 && magnitude !== 0)) {
     const text = value.toExponential();
     const last = text.length - 1;

@@ -76,7 +76,7 @@ export function opaqueRepr(value: unknown): string {
   try {
     return typeof value === 'object' && value !== null ? objectRepr(value) : String(value);
   } catch {
-    return '<unrepresentable object>'; // a getter threw
+    return '<unrepresentable object>'; // a getter of the value threw
   }
 }
 
@@ -205,7 +205,7 @@ function dictRepr(value: object, ancestors: object[]): string {
   try {
     entries = dictEntries(value);
   } catch {
-    return '<unrepresentable object>'; // a getter threw
+    return '<unrepresentable object>'; // a getter of the value threw
   }
   return `{${entries.map(([key, item]) => `${repr(key, ancestors)}: ${repr(item, ancestors)}`).join(', ')}}`;
 }
@@ -274,7 +274,8 @@ function objectRepr(value: object): string {
 
 function datetimeRepr(date: Date): string {
   const iso = date instanceof DateTime ? date.isoformat() : null;
-  // A DateTime exposes its offset and microseconds only through `isoformat()`, so parse that string.
+  // A DateTime (a Date that keeps Python's UTC offset and microseconds) exposes those only through `isoformat()`, so
+  // parse that string to get them. A plain Date is shown in UTC.
   const fields = iso === null ? fromInstant(date.getTime(), 0, 0) : parseIsoDateTime(iso);
   if (fields === null) return '<invalid Date>';
   const clock = clockFields(fields, 2);

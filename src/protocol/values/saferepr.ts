@@ -82,8 +82,8 @@ export function saferepr(
     if (next.done === true) {
       frames.pop();
       ancestors.delete(frame.container);
-      // The container is complete, so append its closing bracket without `...`, even if the length limit has been
-      // reached.
+      // All items of this container have been printed. If the length limit is used up, append the closing bracket
+      // directly, because `print` would write `, ...` as if items had been left out.
       if (left !== null && left <= 0) text += frame.close;
       else print(frame.close);
     } else if (next.value.kind === 'separator') {
@@ -120,7 +120,7 @@ function containerOf(value: object): Container | null {
       const entries = dictEntries(value);
       return { open: '{', close: '}', name: 'dict', pieces: () => dictPieces(entries) };
     } catch {
-      return null; // a getter threw
+      return null; // a getter of the object threw, so print it without its contents
     }
   }
   return null;

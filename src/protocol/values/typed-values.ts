@@ -253,7 +253,8 @@ export function shareType(type: abstract new (...args: never[]) => object, name:
   Object.defineProperty(type.prototype, mark, { value: true });
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
-      // User subclasses inherit this method, but must keep the standard `instanceof` behavior.
+      // A user's subclass inherits this method, and `this` is then the subclass. Use the standard prototype check for
+      // it. Otherwise every instance of the base type would count as an instance of the subclass.
       if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
       return typeof value === 'object' && value !== null && mark in value;
     },

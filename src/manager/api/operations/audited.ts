@@ -47,8 +47,8 @@ export async function audited(
       outcome: String(problemDocument?.status ?? 500),
       detail,
     };
-    // If Redis was unavailable when the request arrived, only log the audit entry. Writes to the audit stream in Redis
-    // would pile up in memory until Redis is back.
+    // `hasStarted` is false if Redis was already down when the request arrived. In that case write the audit entry to
+    // the log only. A write to the audit stream would wait in memory until Redis is back, one for every failed request.
     if (hasStarted) await audit.record(entry);
     else audit.log(entry);
     throw error;

@@ -32,8 +32,8 @@ export function consoleRoutes(): Router {
     let content: ReturnType<typeof withCompressed> | undefined;
     router.get(path, async (request: Request, response: Response) => {
       const [requestPath = ''] = request.originalUrl.split('?');
-      // Add the trailing slash. The page uses relative URLs for its assets and the API, so that it works under any path
-      // prefix.
+      // If the console is mounted under a prefix, redirect `/prefix` to `/prefix/`. The page loads its assets and calls
+      // the API by relative URLs, and without the slash the browser would resolve them outside the prefix.
       if (path === '/' && !requestPath.endsWith('/')) {
         response.redirect(308, `./${requestPath.slice(requestPath.lastIndexOf('/') + 1)}/`);
         return;

@@ -29,20 +29,22 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
   const body = Object.fromEntries(Object.entries(rawBody).filter(([, value]) => value !== null)) as Body;
   const key = request.get('idempotency-key');
   const { store } = await manager.parts();
-  // Look up the idempotency key before validating. A repeated request must return the job that it created, even if
-  // validation would fail now because the job's expiry has passed or its workers have stopped.
+  // If an earlier request with the same `Idempotency-Key` header created a job, return that job. Do this before the
+  // checks below, which could fail for a retry although they passed the first time: `expires` may have passed, or the
+  // workers may have stopped.
   const earlier = key === undefined ? null : await findClaim(store, { principal, key, body: rawBody });
   if (earlier !== null && (await manager.findJob(earlier.jobId)) !== null)
     return replayCreation(context, earlier.jobId, body);
-  // The job that this idempotency key created has been deleted. Delete the key too, so that the new job gets a new id.
-  // With the same id, the old job's message, which may still be queued, would be mistaken for the new job's.
+  // An earlier request with this `Idempotency-Key` created a job that has since been deleted. Remove the job id stored
+  // for that header value, so that the job created below gets a fresh id. The deleted job's message may still be
+  // queued, and with the same id a worker would take it for the new job's message.
   if (earlier !== null && (await store.readOne(earlier.jobId)).meta?.forgotten === true)
     await releaseKey(store, earlier);
   const options = optionsOf(body, principal);
   rejectReservedFields(body);
   assertRunnable(body);
-  // A queue name is used as a Redis key, so an unknown name could point at unrelated data. Only admins may use unknown
-  // queues.
+  // Non-admins may send only to a queue that is configured or that a worker consumes. The message is pushed to the
+  // Redis key with the queue's name, so a free choice of name would let them write to arbitrary keys.
   if (principal.role !== 'admin' && body.queue !== undefined && !(await system.isQueue(body.queue))) {
     throw new ForbiddenError(`no worker consumes the queue ${body.queue}`);
   }
@@ -58,7 +60,9 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
   } catch (error) {
     // A concurrent request with the same idempotency key created the job first.
     if (error instanceof JobConflictError) return replayCreation(context, claim.jobId, body);
-    // Release the idempotency key after a 4xx error, so that the client can correct the request and reuse the key.
+    // The request itself was invalid (4xx), so no job was created. Delete the job id that this request stored for its
+    // `Idempotency-Key`. Otherwise a corrected request with the same header would be refused for having a different
+    // body.
     if (!claim.isRepeated && (problemOf(error)?.status ?? 500) < 500) await releaseKey(store, claim);
     throw error;
   }
@@ -90,7 +94,9 @@ async function created({ manager }: ApiContext, jobId: string, warnings: string[
  */
 function assertRunnable({ metadata, countdown = 0, eta, expires }: Body): void {
   try {
-    // The metadata is sent in the message headers, so kombu must be able to parse it when it requeues the message.
+    // The metadata travels in a message header, and workers reject any message that Python's kombu could not parse and
+    // requeue. Run the same check now on a dummy message, so that the client gets an error instead of a job that never
+    // runs.
     const properties = { delivery_info: {}, delivery_tag: '' };
     validateEnvelope(dumps({ body: '', headers: { [METADATA_HEADER]: metadata ?? {} }, properties }));
   } catch (cause) {

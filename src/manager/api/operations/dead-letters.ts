@@ -27,7 +27,8 @@ export const DEAD_LETTER_OPERATIONS = [
     output: documents.DeadLetterList,
     async handle({ app, input }) {
       const letters: z.output<typeof documents.Letter>[] = [];
-      // Load the messages one at a time to limit memory use, since many were dead-lettered for being too large.
+      // Iterate instead of loading the whole page, and keep only a short preview of each message. A message may be a
+      // dead letter precisely because it is huge, so a page of full messages could exhaust the memory.
       for await (const letter of app.deadLetters.each({ ...input, limit: input.limit + 1 }))
         letters.push(documentOf(letter, app.config));
       const page = letters.slice(0, input.limit);
@@ -46,8 +47,9 @@ export const DEAD_LETTER_OPERATIONS = [
       for (const id of input.ids) {
         const letter = await deadLetters.get(id);
         if (letter === null) continue;
-        // A message without a readable task name could be any task. Check it under the empty name, which passes only if
-        // the settings allow all tasks (`*`).
+        // Requeuing runs the task, so the setting `celeriac_manager_tasks` must allow it. If the task name is
+        // unreadable, the message could be any task. Check the empty name then, which matches only the allow-all
+        // pattern `*`.
         maySend(letter.taskName ?? '');
         ids.push(letter.id);
       }

@@ -117,8 +117,9 @@ export const HISTORY_OPERATIONS = [
       if ((args ?? kwargs) !== undefined && selection.ids?.length !== 1)
         throw new InputError('args and kwargs require exactly one id');
       const ids = await selectTaskIds(app, selection, (taskState) => taskState === 'FAILURE');
-      // When several tasks are rerun, convert a permission error to an InputError. `rerunAll` then lists that task
-      // under `refused` instead of failing the whole request.
+      // `maySend` throws ForbiddenError for a task that `celeriac_manager_tasks` does not allow, which would fail the
+      // whole request with 403. If several tasks are selected, throw InputError instead: `rerunAll` then lists that
+      // task under `refused` and continues with the others.
       const check = (name: string): void => {
         try {
           maySend(name);
@@ -177,7 +178,8 @@ function filterOf({ since, until, ...rest }: z.output<typeof Filter>): TaskFilte
 function parseTime(path: string, given: string | undefined): Date | undefined {
   if (given === undefined) return undefined;
   const age = parseQuantity(given, 'seconds');
-  // An unescaped `+` in the UTC offset is decoded as a space in a query string, so restore it.
+  // In a query string, an unescaped `+` is decoded as a space, so `12:00+01:00` arrives as `12:00 01:00`. Put the `+`
+  // back.
   const atMs =
     age === undefined ? parseIso8601(given.replace(/ (?=\d\d:\d\d$)/u, '+'))?.epochMs : Date.now() - age * 1000;
   if (atMs !== undefined) return new Date(atMs);

@@ -86,8 +86,8 @@ export const JOB_OPERATIONS = [
     path: '/jobs/{id}',
     summary: `${ACTIONS.cancel}. With forget=true: delete everything that is stored about a finished job`,
     access: 'owner',
-    // The query decides whether this request cancels or deletes the job. If the query is invalid, there is no action to
-    // audit, so the request is rejected here, before all other checks.
+    // The action name for the audit log depends on the query: `forget=true` deletes the job, and otherwise it is
+    // canceled. This function runs before the other checks, so an invalid query fails here with 400 and is not audited.
     jobAction: ({ query }) => (read(DeleteQuery, { ...query }, 'the query').forget === 'true' ? 'forget' : 'cancel'),
     input: DeleteQuery,
     output: JobDocument,
@@ -150,8 +150,9 @@ async function show({ request, job }: JobCall) {
   const text = JSON.stringify(toJson(job), jsonReplacer);
   const tag = `"${createHash('sha256').update(text).digest('base64url').slice(0, 27)}"`;
   const headers = { ETag: tag };
-  // Check `If-None-Match` manually, because Express never responds with 304 to clients that send `Cache-Control:
-  // no-cache`, as Node's `fetch` does.
+  // Compare the ETag here instead of relying on Express. Express skips the comparison if the request has
+  // `Cache-Control: no-cache`, which Node's `fetch` adds to conditional requests, so such clients would never get a
+  // 304.
   const ifNoneMatch = request.get('if-none-match') ?? '';
   const isNotModified =
     ifNoneMatch === '*' || ifNoneMatch.split(',').some((item) => item.trim().replace(/^W\//u, '') === tag);
@@ -186,8 +187,8 @@ async function list({ manager, request, input }: Call<z.output<typeof ListQuery>
  */
 async function runAgain({ manager, request, id, job, maySend }: JobCall, verb: 'resume' | 'restart') {
   const { store } = await manager.parts();
-  // Restarting a job or resuming a failed one starts new work, so check the task permission again. A paused job only
-  // continues work that was already allowed.
+  // Restarting a job, or resuming a failed one, runs its task anew, so check that `celeriac_manager_tasks` still allows
+  // the task. Resuming a paused job needs no check, because it only continues a run that was already allowed.
   if (verb === 'restart' || job.status === 'failed') {
     const taskName = (await store.messageIfValid(id))?.task ?? job.taskName;
     if (taskName !== null) maySend(taskName);

@@ -67,7 +67,8 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     input: NoInput,
     output: documents.ActionResult,
     async handle({ app, id }) {
-      // The name is used as a Redis key, so check that it is a known queue before deleting anything.
+      // Purging deletes the Redis key with the queue's name. Respond with 404 unless the name is a known queue, so that
+      // a request cannot delete an unrelated key.
       if (!(await app.control.listQueues({ timeout: INSPECT_TIMEOUT })).some(({ name }) => name === id)) return null;
       const count = await app.control.purge({ queues: [id] });
       return { message: `${pluralize(count, 'message')} deleted from ${id}.` };
@@ -113,7 +114,8 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
       );
       const done = limitReplies.map(({ ok }) => textOrNull(ok)).find((ok) => ok !== null);
       if (done !== undefined) return { message: `Changed ${done}.` };
-      // Ignore replies from Python workers, which do not know the `limit` command and report a KeyError.
+      // No worker confirmed the change, so report why. Python workers have no `limit` command and always reply with a
+      // KeyError. Skip those replies to find the error from a celeriac worker.
       const reason = limitReplies.map(({ error }) => String(error)).find((error) => !error.includes('KeyError'));
       throw new InputError(reason ?? 'no celeriac worker replied, and only a worker can change a limit');
     },
