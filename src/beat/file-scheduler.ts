@@ -91,7 +91,8 @@ export class FileScheduler implements Scheduler {
     let next = this.#earliest();
     for (; next !== undefined && next.checkAt <= now; next = this.#earliest()) {
       const { isDue, nextSeconds } = this.#checkDue(next, now);
-      // Schedule the next check at least 1 ms ahead, so that this loop checks each entry only once per tick.
+      // This loop runs until no entry has a `checkAt` of `now` or earlier. Move `checkAt` at least 1 ms ahead, or a
+      // schedule that returns 0 seconds would be picked again forever.
       const checked = { ...next, checkAt: now + Math.max(1, nextSeconds * 1000) };
       this.#plan.set(next.entry.name, checked);
       if (isDue) due.push(checked);
@@ -100,7 +101,8 @@ export class FileScheduler implements Scheduler {
       const sending: Promise<void>[] = [];
       for (const planned of due) {
         sending.push(this.#send(planned, now));
-        // Yield to the event loop after each send, so that the messages reach the queue in order.
+        // The sends run concurrently, so one could overtake another. Give each a turn of the event loop before starting
+        // the next, so that the messages reach the queue in order.
         await new Promise((resolve) => setImmediate(resolve));
       }
       await Promise.all(sending);
@@ -146,7 +148,8 @@ export class FileScheduler implements Scheduler {
     this.#sentSinceWrite += 1;
     const { beatSyncEvery } = this.#app.config;
     const isSyncDue = beatSyncEvery > 0 && this.#sentSinceWrite >= beatSyncEvery;
-    // If the send completed after `close()`, no further tick will write the file, so write it now.
+    // A later tick normally writes the file. Write it now if `beat_sync_every` is reached, if a run has been unsaved
+    // for too long, or if beat was closed during this send and will not tick again.
     if (isSyncDue || this.#isClosed || now - this.#unwrittenSince >= MAX_WRITE_DELAY_MS) this.#write();
   }
 
@@ -194,7 +197,8 @@ export class FileScheduler implements Scheduler {
     try {
       return scheduleBaseTime(schedule, lastRunAt, now, this.#context);
     } catch {
-      // The schedule's error is logged later, when `#checkDue` calls the schedule again.
+      // A user-defined schedule threw. Do not log that here: `#checkDue` calls the same schedule next and logs its
+      // error.
       return lastRunAt;
     }
   }

@@ -38,7 +38,8 @@ export async function listEntries(app: Celeriac): Promise<EntryOverview[]> {
   return readEntries(app).map(({ name, task, schedule }) => {
     const { lastRunAt = now, totalRunCount = 0 } = runs?.get(name) ?? {};
     const { isDue, nextSeconds } = schedule.isDue(lastRunAt, now, scheduleContext(app.config));
-    // The next run of an interval schedule is unknown without its last run. Crontab and solar schedules do not need it.
+    // An interval counts from the last run, so its next run is unknown if beat's file is unreadable or lacks this
+    // entry. Crontab and solar schedules run at fixed times, which are known without that file.
     const isKnown = runs?.has(name) === true || schedule.toJSON()['__type__'] !== 'interval';
     return {
       name,

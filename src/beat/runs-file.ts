@@ -30,7 +30,8 @@ export class RunsFile {
   #isShared = false;
 
   constructor(path: string, logger: Logger) {
-    // Resolve the path now, because a task in the same process may change the working directory.
+    // Make the path absolute now. Beat may run inside a worker, where a task could change the working directory and a
+    // relative path would then point to another file.
     this.#path = resolve(path);
     this.#logger = logger;
   }
@@ -52,7 +53,8 @@ export class RunsFile {
       throw new ConfigError(`beat: cannot read ${this.#path}: ${fileErrorReason(cause)}`, { cause });
     }
     if (bytes.length === 0) {
-      // An empty file may have been created in advance to set its permissions, or left by a power failure.
+      // An empty file is not an error: an operator may have created it in advance to set its permissions, or a power
+      // failure may have truncated it.
       this.#logger.warn(`beat: ${this.#path} is empty; all schedules start over`);
       return null;
     }
@@ -65,8 +67,9 @@ export class RunsFile {
     const text = decodeText(bytes);
     const stored = typeof text === 'string' ? parse(text) : null;
     if (stored !== null) return stored;
-    // A file without our format name belongs to another program and must not be touched. The exception is a file of
-    // only NUL bytes, which a power failure can leave behind: it counts as damaged.
+    // The file could not be parsed. If it lacks the text "celeriac-beat", which all our files contain, it belongs to
+    // another program and must not be renamed or overwritten. A file of only NUL bytes is the exception: a power
+    // failure can do that to our own file, so it counts as damaged.
     if (!bytes.includes(FORMAT) && bytes.some((byte) => byte !== 0)) {
       throw new ConfigError(
         `beat: ${this.#path} is not a beat schedule file and was left unchanged: choose another file for the last runs` +

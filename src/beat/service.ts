@@ -58,7 +58,8 @@ export class Beat {
     const { stopTimeoutMs = 5_000 } = this.#options;
     if (this.#running !== undefined && !this.#stopping.signal.aborted) this.#app.logger.info(sentences.beatStopping());
     this.#stopping.abort();
-    // Ignore errors here, because the caller of `run()` receives them.
+    // Wait for the loop to end, for at most `stopTimeoutMs`. If the loop failed, ignore its error here, because the
+    // promise from `run()` already rejects with it.
     await Promise.race([this.#running?.catch(() => undefined), sleep(stopTimeoutMs)]);
     clearTimeout(this.#keepAlive);
     this.#remoteControl?.stop();
@@ -70,13 +71,14 @@ export class Beat {
     if (this.#stopping.signal.aborted) return;
     const { logger } = this.#app;
     const { signal } = this.#stopping;
-    // Keep the process alive with a timer: `sleep()` is unref'd, and there may be no open connection yet.
+    // This timer does nothing except keep Node.js from exiting between ticks. The timers of `sleep()` are unref'd, and
+    // no Redis connection may be open yet.
     this.#keepAlive = setTimeout(() => undefined, Infinity);
     logger.info(sentences.beatStarting());
     logger.debug(sentences.beatTicking(this.#scheduler.maxIntervalSeconds));
     await this.#emitInitSignals();
-    // Count startup as a tick, so that the `inspect ping` health check also detects a beat that hangs before its first
-    // real one.
+    // Beat stops answering `celery inspect ping` when its last tick is too old. Start that clock now, so that a beat
+    // that hangs before its first tick fails the health check too.
     this.#tickedAt = performance.now();
     this.#openRemoteControl();
     await this.#scheduler.open();

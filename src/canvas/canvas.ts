@@ -97,7 +97,8 @@ export function chain<const Tasks extends readonly SignatureOrTask[]>(...tasks: 
 export function chain(...tasks: readonly unknown[]): unknown {
   const list = toSignatureList(tasks);
   const [only] = list;
-  // As in Celery, `chain(a)` wraps `a` unchanged, while `chain([a])` applies the rules of `pipe`.
+  // A single signature, `chain(a)`, is wrapped as it is, like in Celery. All other forms, including `chain([a])`, are
+  // joined with the rules of Celery's `|`, which for example flatten nested chains.
   if (tasks.length === 1 && only !== undefined && tasks[0] === only) return new Chain([only]);
   return pipeAll(list);
 }

@@ -94,18 +94,19 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     const first = tasks.pop();
     // An empty chain sends nothing and returns an empty result. Celery returns None.
     if (last === undefined || first === undefined) return new Group([], {}, this.app).freeze();
-    // If the last step is a chord, attach the callbacks to its body. Workers before Celery 5.7 reject callbacks
-    // anywhere else on a chord.
+    // The chain's callbacks (`link`) belong to its last step. If that step is a chord, attach them to its body, because
+    // Python workers before Celery 5.7 raise an error for callbacks on the chord itself.
     if (last instanceof Chord && last.body !== null) (last as Chord).body = withCallbacks(last.body, { link });
     else if (listOf(link).length > 0) last.options['link'] = [...listOf(last.options['link']), ...listOf(link)];
     if (tasks.some((task) => task instanceof Chord)) await this.#assertChordsAllowed();
     const more = options['chain'];
     const chain = Array.isArray(more) ? [...(more as unknown[]), ...tasks] : tasks;
-    // `parent_id` is deliberately not passed on: the first step's parent is always the task that sends it. The body of
-    // a chord keeps the chord's parent.
+    // Send only the first step; the remaining steps travel in its `chain` option. The chain's `parent_id` is
+    // deliberately left out, so the first step's parent is the task that is sending it, if any. (A chord's body, in
+    // contrast, keeps the chord's parent.)
     const sent = await first.dispatch([], {}, { ...options, chain });
-    // With a single step, return the result of sending it. If that step is a group, this result lists the tasks that
-    // were actually sent.
+    // Return the result of the last step, which `results[0]` holds because the list is reversed. If the first step was
+    // the only one, use the result of sending it instead: for a group, that lists the tasks that were actually sent.
     return tasks.length === 0 ? sent : (results[0] as ResultBase);
   }
 
@@ -228,8 +229,9 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
         const isFirst = steps.length === 0;
         let task = unrollSingle(step);
         if (isEmptyGroup(task) && !(isFirst && next === null)) continue;
-        // Split a chord's body into separate steps only when working on copies. Without `clone`, as in `freeze()`,
-        // these are the caller's own tasks, which get ids but must keep their structure.
+        // If this step is a chord whose body is a chain, rewrite `chord(header, a | b)` as the steps `chord(header,
+        // a)`, `b`. Do that only when working on copies: `freeze()` passes the caller's own signatures, which get ids
+        // but must keep their structure.
         const tail = clone && task instanceof Chord ? unrollChordBody(task as Chord) : null;
         if (tail !== null) {
           steps.push(...tail);
@@ -245,8 +247,8 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
         if (task instanceof Group && next !== null) {
           tasks.pop();
           const bodyResult = results.pop() as ResultBase;
-          // The new chord takes the task id of its body, unless the body's result is a group result. Celery does the
-          // same.
+          // A group followed by another step becomes a chord with that step as its body. As in Celery, the chord takes
+          // the body's task id, unless the body's result is a group result (it has `memberTuples`).
           const own = next.result.memberTuples === undefined ? { task_id: next.result.id } : {};
           task = new Chord(task, next.task, { ...own, root_id: ids.rootId ?? null }, this.app);
           next = nextAfter(tasks.at(-1), results.at(-1), bodyResult, next.result);
@@ -287,7 +289,8 @@ function nextAfter(
   if (task === undefined) return null;
   let node: ResultBase | null = result ?? null;
   while (node !== null && node.parent !== bodyResult) node = node.parent;
-  // Detach the body's result, or it would appear twice in the result tree.
+  // `node` is the later step's result whose parent is the body's old result. Clear that link: the caller links `node`
+  // to the new chord's result, and the body would otherwise appear twice among its ancestors.
   if (node !== null) node.parent = null;
   return { task, result: node ?? known };
 }

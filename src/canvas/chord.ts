@@ -202,7 +202,9 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     const { header } = this;
     const { taskAllowErrorCbOnChordHeader } = isCanvasApp(this.app) ? this.app.canvas.config() : NO_SETTINGS;
     if (taskAllowErrorCbOnChordHeader) {
-      // Celery's clone(immutable=True) sets an option named `immutable`, not the signature's flag. This does the same.
+      // With `task_allow_error_cb_on_chord_header`, each header task gets a copy of the errback too. Celery copies it
+      // with clone(immutable=True), which only sets a send option named `immutable` and does not make the signature
+      // immutable. This copy does the same.
       for (const task of header instanceof Group ? [header as Signature] : header) {
         task.linkError(asSignature(errback, this.app).clone([], {}, { immutable: true }));
       }
@@ -226,8 +228,9 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     body.splitBodies();
     const bodyResult = body.freeze({ taskId: taskId ?? randomUUID(), groupId, rootId });
     body.slim();
-    // Header tasks must not inherit these options: the rest of a chain follows the body, and the header tasks belong to
-    // this chord, not to an enclosing one.
+    // Remove two options that belong to the body only. `chain` lists the steps to run after this chord, and every
+    // header task would otherwise start them. `chord` names the body of an enclosing chord, whereas the header tasks
+    // must lead to this chord's body.
     delete headerOptions['chain'];
     delete headerOptions['chord'];
     header.options['task_id'] = groupId;
@@ -244,7 +247,8 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     } else if (chords.begin !== undefined) {
       await chords.begin(groupId, headerResult.asTuple());
     } else if (headerResult.results.some((result) => result.memberTuples !== undefined)) {
-      // The header contains nested groups. Save its structure, which is needed to assemble the results for the body.
+      // The header contains nested groups. Header results are collected in a flat list, so save the header's structure,
+      // from which the worker that sends the body rebuilds the nested lists.
       await groups.save(headerResult.id, headerResult.asTuple(), { isHeader: true });
     }
     bodyResult.parent = await header.dispatch(args, kwargs, { task_id: groupId, ...headerOptions, ...delay });

@@ -161,8 +161,8 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
       {},
       this.app,
     );
-    // This group may have been the body of an earlier chord. Remove those chord options, because its tasks now form the
-    // header of the new chord.
+    // The copied tasks may still have the options that tied them to another chord, if this group was that chord's body.
+    // Remove those options, because the tasks now form the header of a new chord and must report to that one.
     header.forget(['chord', 'group_id', 'group_index']);
     return header.pipe(asSignature(next, this.app) as never);
   }
@@ -221,7 +221,9 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   ): Promise<void> {
     const { chord = null, group_index: _, ...options } = given;
     const body = chord ?? prepared.at(-1)?.signature.options['chord'] ?? null;
-    // Store the chord size before sending the first task. Celery stores the same number, but only before the last task.
+    // If this group is a chord's header, store how many results the chord must wait for. Do that before sending any
+    // task, so that the number is there when the first one finishes. Celery stores the same number just before sending
+    // the last task.
     if (body !== null && !this.#endsHeaderChain()) {
       const size = prepared.reduce((sum, { signature }) => sum + signature.chordSize(), 0);
       const backend = await this.port().results.backend();

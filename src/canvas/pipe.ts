@@ -23,7 +23,8 @@ export function pipe(left: Signature, right: Signature): Signature {
 export function pipeAll(tasks: readonly Signature[]): Signature {
   let whole: Signature = new Chain([]);
   for (const task of tasks) {
-    // This function created the chain and has not shared it, so it is safe to modify in place.
+    // `pipe` copies the whole chain on every call, so append a plain task in place instead. That is safe because this
+    // function created `whole` and no other code has a reference to it.
     if (whole instanceof Chain && isPlainStep(whole as Chain, task)) (whole as Chain).tasks.push(task.clone());
     else whole = pipe(whole, task);
   }
@@ -66,7 +67,8 @@ function pipeChain(left: Chain, right: Signature): Signature {
     const { tasks } = copy;
     const chord = new Chord(tasks.pop(), next, {}, left.app);
     const before = tasks.at(-1);
-    // With two consecutive chords, the second is appended to the body of the first.
+    // The chain's trailing group and `next` have just become a new chord. If the step before it is a chord too, append
+    // the new chord to that chord's body instead of adding a step to the chain.
     if (before instanceof Chord) appendToBody(before as Chord, chord);
     else tasks.push(chord);
     return copy;

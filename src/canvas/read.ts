@@ -30,7 +30,8 @@ const KINDS: Readonly<Record<string, Read>> = {
 /** @param where - names the value in error messages. @throws InvalidSignatureError */
 export function readSignature(data: unknown, given?: CanvasApp, where?: string): Signature {
   rejectCommonMistakes(data, where);
-  // A signature from another installed copy of celeriac fails `instanceof`, but its app can still be used.
+  // If node_modules has two copies of celeriac, a signature made by the other copy fails `instanceof Signature` and
+  // ends up here to be parsed like JSON. Keep the app that it was bound to.
   const app = given ?? (isSignatureOfAnyCopy(data) ? data.app : undefined);
   return nested(() => {
     const parts = readSignatureParts(data, where);

@@ -31,14 +31,16 @@ export function taskCanvas(ports: RunningTaskPorts): TaskCanvas {
 
 async function replace(context: TaskContext, given: unknown, { app, hooksOf }: RunningTaskPorts): Promise<Ignore> {
   const { request } = context;
-  // Copy the signature, because the same one may replace many tasks.
+  // `prepareReplacement` writes this task's id and callbacks into the signature. Give it a copy, because user code may
+  // pass the same signature object to `replace()` in many tasks.
   const replacement = prepareReplacement(request, asSignature(given, app).copy(), app);
   await hooksOf(context.name)?.onReplace?.(context, replacement);
   if (request.isEager) {
     const result = await runAsCurrent(context, () => replacement.runEagerly([], {}, {}));
     return replacedBy(await result.get());
   }
-  // The replaced task's children are not reported, because the replacement stores the result under its id.
+  // Send the replacement, and end this task with Ignore, which stores no result. The replacement later stores its own
+  // result under the same id, so the tasks that this task has sent do not appear in that result's `children`.
   await runAsCurrent(context, () => replacement.dispatch([], {}, {}));
   return new Ignore('Replaced by new task');
 }
@@ -52,8 +54,9 @@ function prepareReplacement(request: TaskRequest, given: Signature, app: CanvasA
   if (given instanceof Chain && given.tasks.length === 0)
     throw improperlyConfigured('Cannot replace with an empty chain');
   let replacement = groupToChord(given, app);
-  // Convert a trailing group to a chord so that the chain has one final task. Otherwise callbacks could not be linked,
-  // and an enclosing chord would wait for every member.
+  // The replacement must end in a single task, which takes over the replaced task's callbacks and counts as one task in
+  // an enclosing chord. So if the chain ends in a group, wrap that group in a chord whose body only collects the
+  // results.
   if (replacement instanceof Chain) {
     const { tasks } = replacement as Chain;
     replacement.kwargs['tasks'] = [...tasks.slice(0, -1), groupToChord(tasks.at(-1) as Signature, app)];
@@ -61,13 +64,15 @@ function prepareReplacement(request: TaskRequest, given: Signature, app: CanvasA
   for (const callback of request.callbacks ?? []) replacement.link(callback);
   for (const errback of request.errbacks ?? []) replacement.linkError(errback);
   if (replacement instanceof Chain) {
-    // More tasks may be appended below, so move the chain's callbacks to the task that is last now.
+    // If the replaced task was part of a chain, the rest of that chain is appended to the replacement below. Callbacks
+    // on the replacement chain as a whole would then run too late, so move them to the task that is last now.
     const last = (replacement as Chain).tasks.at(-1);
     const links = listOf(replacement.options['link']);
     if (last !== undefined && links.length > 0) last.options['link'] = [...listOf(last.options['link']), ...links];
     delete replacement.options['link'];
   }
-  // Drop any id from an earlier freeze or send, because callers are waiting for the id of the replaced task.
+  // The replacement must take the replaced task's id, because callers wait for the result under that id. `freeze()`
+  // keeps an existing id, so first drop any that the signature got from an earlier freeze or send.
   replacement.forget(['task_id']);
   replacement.freeze({ taskId: request.id });
   const nesting = { replaced_task_nesting: request.replacedTaskNesting + 1 };
@@ -106,11 +111,12 @@ async function addToChord(
 ): Promise<Signature | ResultBase> {
   if (chord === null || group === null)
     throw new PythonError('ValueError', ['Current task is not member of any chord']);
-  // If the added signature is a group, it is wrapped in a chord below, so that it counts as one header task. Differs
-  // from Celery, where an added group is counted separately and the chord never completes.
+  // The chord's size grows by exactly one below, so a group is wrapped in a chord of its own, whose body counts as that
+  // one task. Differs from Celery, where an added group is counted separately and the chord never completes.
   const signature = asSignature(given, app);
-  // Copy the signature, because it may be added many times. With `lazy`, modify the original as Celery does, because
-  // the caller may send that object later.
+  // The next lines write ids and chord options into the signature, so work on a copy: user code may add the same object
+  // many times. With `lazy` the caller sends the task itself, possibly through the original object, so modify the
+  // original, as Celery does.
   const added = groupToChord(lazy ? signature : signature.copy(), app);
   Object.assign(added.options, { group_id: group, group_index: groupIndex, chord, root_id: rootId });
   added.freeze();

@@ -309,7 +309,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
    * message would otherwise repeat it for every task at every level. Call this only on a copy that is about to be sent.
    */
   slim(): void {
-    // A single task contains no chord, so there is nothing to do.
+    // Chain, Group and Chord override this. A plain task has no nested chords, so there is nothing to do.
   }
 
   /**
@@ -317,7 +317,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
    * sent.
    */
   splitBodies(): void {
-    // A single task contains no chord, so there is nothing to do.
+    // Chain overrides this. A plain task has no steps to rewrite.
   }
 
   /** Returns this signature and all its callbacks, recursively. @internal */

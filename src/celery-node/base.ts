@@ -31,9 +31,11 @@ export class Base {
   get app(): Celeriac {
     if (this.#app !== undefined) return this.#app;
     const app = new Celeriac('celery-node', this.#settings);
-    // Use command-line precedence, so that the arguments of createClient override CELERY_BROKER_URL.
+    // Pass `conf` as command-line settings, which have the highest precedence. Otherwise an environment variable such
+    // as CELERY_BROKER_URL would override the URL that was passed to createClient().
     app.configure({ cli: settingsOf(this.conf), logger: createLogger({ level: this.#logLevel }) });
-    // Validate the settings now instead of when the first message is sent.
+    // Called only because it throws for invalid broker settings. The error then appears here instead of when the first
+    // message is sent.
     brokerSettings(app.config, 'write');
     this.#app = app;
     return app;

@@ -35,7 +35,8 @@ export class AsyncResult {
     const backend = await this.#backend();
     let meta: TaskMeta;
     try {
-      // Always pass a timeout, even Infinity: its timer keeps the process alive, which an idle connection does not.
+      // Pass Infinity instead of no timeout, so that `wait` starts a timer. The backend's idle connection does not keep
+      // Node.js running, so without a timer a script could exit before its result arrives.
       meta = await backend.wait(this.taskId, { timeoutMs: timeout || Infinity });
     } catch (error) {
       if (error instanceof TimeoutError) throw new Error('TIMEOUT', { cause: error });

@@ -31,8 +31,8 @@ export interface SourcedApp {
 export async function openApp({ spec, cwd }: AppSource): Promise<SourcedApp> {
   if (spec === null) return { app: new Celeriac('default'), file: null };
   const { app, file } = await withLoaderHint(loadApp(spec, cwd), cwd);
-  // `loadApp` has checked that the export has the `appMark` symbol, so it is a Celeriac, though possibly from another
-  // installed copy of this package.
+  // The cast is safe: `loadApp` has checked that the export has the `appMark` symbol, which only Celeriac apps have.
+  // `instanceof` would not do, because the app may come from another installed copy of this package.
   return { app: app as unknown as Celeriac, file };
 }
 

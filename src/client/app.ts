@@ -497,7 +497,8 @@ export class Celeriac {
    */
   outlastOutages(): void {
     this.#retriesForever = true;
-    // An existing connection still has the client's retry limit, so stop using it. `close()` closes it later.
+    // A broker connection that is already open was created with limited retries. Forget it, so that the next send opens
+    // one that retries forever. The old one stays in `#closers` and is closed with the app.
     this.#broker = undefined;
   }
 
@@ -554,7 +555,8 @@ export class Celeriac {
     this.#backend = undefined;
     const closers = this.#closers;
     this.#closers = [];
-    // Close in parallel, because each connection waits for its outstanding replies, which is slow at high latency.
+    // Closing a connection waits for its outstanding replies. Close them in parallel, so that these waits do not add up
+    // when Redis is far away.
     await Promise.all(closers.map((close) => close()));
   }
 
@@ -602,7 +604,8 @@ export class Celeriac {
   }
 }
 
-// Keep this line break. The API compatibility check compares the text of this declaration with the released one.
+// Do not reformat the next declaration. A check for breaking API changes compares its text with that of the last
+// release, and would report a different line break as a change.
 // prettier-ignore
 type CommandDefinition =
   [handler: CommandHandler<Celeriac>] | [options: CommandOptions, handler: CommandHandler<Celeriac>];

@@ -59,7 +59,7 @@ export function registerBuiltins(app: BuiltinsApp): void {
   define('celery.chain', ['*args', '**kwargs'], () => {
     throw new PythonError('NotImplementedError', ['chain is not a real task']);
   });
-  // Celery no longer sends this task. It is kept for older producers.
+  // Current Celery clients send a group's tasks themselves. Older ones send this task to do it on a worker.
   defineBound(
     'celery.group',
     GROUP_PARAMS,
@@ -105,7 +105,8 @@ export function registerBuiltins(app: BuiltinsApp): void {
       const seconds = interval ?? config.resultChordRetryInterval;
       await unlockChord(task, { groupId, callback, interval: seconds, maxRetries, results: asList(results) }, ports);
     },
-    // Ack late. Differs from Celery, whose early ack loses the chord's body if the worker dies while sending it.
+    // `acksLate` makes the broker redeliver this task if the worker dies while sending the chord's body. Differs from
+    // Celery, which acknowledges it early, so that the body is never sent in that case.
     { maxRetries: null, ignoreResult: true, acksLate: true },
   );
 }

@@ -52,7 +52,8 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
   } catch (error) {
     const cause = toWireException(error);
     const culprit = await firstFailed(header.results).catch(() => null);
-    // If all tasks are ready and none has failed, the error came from a backend outage, so retry.
+    // All header tasks have finished, yet reading their results threw. If no failed task (`culprit`) is found and the
+    // error is a timeout or a backend error, the result backend is at fault. Retry later instead of failing the chord.
     const isOutage = culprit === null && (error instanceof TimeoutError || error instanceof BackendError);
     if (isOutage) throw task.retry({ exc: error, ...retryOptions });
     const text = exceptionRepr(cause);

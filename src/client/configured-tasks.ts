@@ -32,8 +32,9 @@ export class ConfiguredTasks {
       const { options } = this.annotate(definition);
       const { taskIgnoreResult } = this.#config();
       const own = Object.fromEntries(TASK_SEND_OPTIONS.map((name) => [name, options[name]]));
-      // Always set ignoreResult for a task that this app defines. If it is unset, as when a task is sent by name, the
-      // worker decides.
+      // This app defines the task, so always put an explicit `ignoreResult` in its messages, falling back to the
+      // `task_ignore_result` setting. Messages for tasks that the app does not define may omit it, and the worker's own
+      // settings then apply.
       found = definedOnly({ ...own, ignoreResult: options.ignoreResult ?? taskIgnoreResult });
       this.#sendOptions.set(definition, found);
     }

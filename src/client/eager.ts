@@ -115,7 +115,8 @@ class EagerRun {
       }
       case 'ignored': {
         const replacement = replacementOf(thrown);
-        // The task was replaced. Skip its callbacks, because they moved to the replacement and have already run.
+        // `task.replace()` ends a task by throwing Ignore. In eager mode the replacement has already run, so its value
+        // becomes this task's result. Do not run the callbacks: the replacement inherited them and has run them.
         if (replacement !== undefined) return this.#succeed(replacement.value, false);
         return this.#result('IGNORED', thrown);
       }

@@ -53,7 +53,8 @@ export interface EventHandlers {
 }
 
 type FailedEvent = TaskEvent & { readonly exception: string; readonly traceback: string | null };
-// Method syntax makes the parameter bivariant, so a handler can declare a more specific event type.
+// These types are written as methods because TypeScript checks method parameters loosely (bivariance). With a plain
+// function type, it would reject a handler that declares a more specific event type.
 type TaskListener = { on(event: TaskEvent): void }['on'];
 type Listener = { on(event: ReceivedEvent): void }['on'];
 
@@ -87,8 +88,8 @@ export class AppEvents {
     const { target, connection, fanout } = settings();
     const { routingKey, wakeup = true, onListening } = options;
     return new EventReceiver({
-      // Reconnects are unlimited, but the first connection follows the retry settings, so that a wrong address is
-      // reported.
+      // Once connected, reconnect after any outage without limit. The first connection attempt keeps the configured
+      // retry limit, so that a wrong broker address causes an error instead of an endless wait.
       subscriber: openSubscriber(target, {
         ...withUnlimitedRetries(connection),
         retryOnConnect: connection.retryOnConnect ?? true,

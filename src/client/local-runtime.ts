@@ -36,7 +36,7 @@ export function localRuntime<App extends RuntimeApp>(app: App): TaskRuntime<App>
       const record = { taskId, groupId: group, parentId, state, result: meta, traceback: null, children: [] };
       await (await app.backend()).store(record);
     },
-    // Events are dropped, because no worker is involved that a monitor could observe.
+    // `task.sendEvent()` does nothing here. Monitors attribute events to a worker, and this task runs without one.
     sendEvent: () => Promise.resolve(),
   };
 }

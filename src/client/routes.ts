@@ -59,7 +59,8 @@ export class Routes {
     const route = this.#lookUp(name, options);
     if (route === undefined) return options;
     const merged: Record<string, unknown> = { ...route };
-    // As in Celery's lpmerge, a null or undefined option does not override the route.
+    // The call's own options override the route's, except that null or undefined counts as "not set" and keeps the
+    // route's value. Celery: lpmerge.
     for (const [key, value] of Object.entries(options)) {
       if ((value !== undefined && value !== null) || !(key in route)) merged[key] = value;
     }
@@ -103,8 +104,9 @@ export class Routes {
 /** Parses `task_routes`, which is a single router or a list of routers. Celery: prepare. */
 function readRoutes(setting: unknown): Entry[] {
   if (setting === undefined || setting === null) return [];
-  // Accept a bare list of pairs, such as [['feed.*', 'feeds']]. Celery requires an outer list around it, but it is
-  // unambiguous.
+  // The setting is one router or a list of routers, and a router can itself be a list of [pattern, route] pairs. If the
+  // first item is such a pair, as in [['feed.*', 'feeds']], treat the whole list as one router. Celery would require
+  // another list around it.
   const entries: unknown[] = Array.isArray(setting) && !isPair(setting[0]) ? setting : [setting];
   return entries.map((entry) => {
     if (typeof entry === 'function') return { router: entry as Router };
@@ -134,8 +136,8 @@ function mapRoute(pairs: readonly unknown[]): ByName {
     const [key, value] = pair;
     const route = readRoute(value, `task_routes, ${key instanceof RegExp ? String(key) : JSON.stringify(key)}`);
     if (key instanceof RegExp) {
-      // Anchor the pattern at the start, like Python's `match`. Drop the stateful g and y flags, which would make every
-      // second test fail.
+      // Anchor the pattern at the start, like Python's `re.match`. Drop the g and y flags: with them, `test()`
+      // continues from the end of its previous match, so the same task name would match only every second time.
       patterns.push({ pattern: new RegExp(`^(?:${key.source})`, key.flags.replace(/[gy]/g, '')), route });
     } else if (key.includes('*')) patterns.push({ pattern: globToRegExp(key), route });
     else exact.set(key, route);

@@ -131,12 +131,14 @@ export class Sender {
       );
     }
     const id = options.taskId || randomUUID();
-    // A task that is sent from within another task becomes its child. Celery: Celery.send_task, add_to_parent.
+    // If this code runs inside a task, the new task becomes its child: it gets that task's id as `parent_id`, and
+    // shares its `root_id`. Celery: Celery.send_task, add_to_parent.
     const sender = findCurrentTask();
     const parent = sender?.request;
     const inherited = config.taskInheritParentPriority ? (parent?.deliveryInfo.priority ?? undefined) : undefined;
     const priority = options.priority ?? inherited;
-    // Leave out deliveryMode here. It is resolved later, because its default depends on the queue.
+    // `deliveryMode` is not passed to `buildTaskMessage`. `#envelope` sets it later, because its default depends on the
+    // target queue, which is not resolved yet.
     const { deliveryMode: _, link, linkError, ...fields } = options;
     const message = buildTaskMessage({
       ...(config.celeriacHideArguments ? HIDDEN_ARGUMENTS : {}),
@@ -199,10 +201,11 @@ export class Sender {
     const announced = beforeTaskPublish.isListened
       ? await this.#emitBeforePublish(message, destination, options)
       : options;
-    // Encode first, so that a serialization error is thrown before any Redis command is sent.
+    // Serialize the message before the queue is declared below, so that unserializable arguments throw without anything
+    // being written to Redis.
     const envelope = await this.#envelope(message, destination, announced);
-    // Do not declare a broadcast queue. It is specific to this process, which does not consume it, so its binding would
-    // never be removed.
+    // Declare the target queue, which binds it to its exchange in Redis. Skip a broadcast queue: each process has its
+    // own, and this sender does not consume its one, so that binding would never be removed.
     if (queue !== undefined && queue.isBroadcast !== true && !bindings().isDeclared(queue)) {
       await bindings().declare(queue);
     }

@@ -96,10 +96,12 @@ export class Task<
    * ConfigError or EncodeError if the task cannot be sent; BrokerConnectionError if Redis is unreachable.
    */
   async applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
-    // Reject an array of arguments, a common mistake when porting Python's `apply_async((2, 2))`.
+    // Users who port Python's `apply_async((2, 2))` often pass the arguments as an array instead of `{ args: [2, 2] }`.
+    // `rejectUnknownOptions` throws an error for that.
     if (Array.isArray(options)) rejectUnknownOptions(options);
     const { definition } = this;
-    // Like Celery (Task.typing, __header__), validate the arguments before sending.
+    // Check that the arguments fit the handler's parameters, so that a wrong call throws here instead of failing on a
+    // worker. Celery does the same (Task.typing, __header__).
     if (definition.options.typing && definition.kind === 'function') {
       await withCallHints(definition, options, (args, kwargs) => definition.bind(args, kwargs));
     }

@@ -91,8 +91,8 @@ function isRetry(headers: Headers): boolean {
  */
 function textOf(envelope: Envelope): readonly [head: string, tail?: string] {
   if (isRetry(envelope.headers)) return [encodeEnvelope(envelope)];
-  // Remove any old send time. A paused job that is resumed reuses the headers of its original message, so it may have
-  // one.
+  // The lines below insert a new send-time header, so remove any existing one, or the JSON would have it twice. One can
+  // exist when a paused job is resumed, because the new message copies the original's headers.
   delete envelope.headers[SENT_AT];
   const text = encodeEnvelope(envelope);
   const at = text.indexOf(HEADERS) + HEADERS.length;

@@ -62,7 +62,8 @@ export class UnservedQueues {
     if (queue === undefined) return undefined;
     const served = await (this.#pendingQuery ??= this.#queryConsumedQueues());
     if (served?.has(queue) === true) return undefined;
-    // If the queue is empty, a worker took the task and is too busy to reply, as with Python's solo pool.
+    // No worker that replied consumes the queue. If the queue is empty nevertheless, a worker has taken the task and is
+    // just too busy to reply (as with Python's solo pool), so give no hint.
     if (!(await this.#ports.hasMessages(queue))) return undefined;
     return `it waits in queue ${queue}, which no worker that answers takes from`;
   }
@@ -86,13 +87,14 @@ export class UnservedQueues {
   onFollowUp(result: object): void {
     const [watch, sent] = [this.#watch, this.#sent.get(result)];
     if (watch === undefined || sent === undefined) return;
-    // Only check tasks sent directly to a queue. With a named exchange, the target queues depend on the bindings.
+    // Check only tasks sent directly to a queue, where the exchange is '' and the routing key is the queue's name. With
+    // a named exchange, the bindings in Redis decide which queues get the task.
     const { exchange, routingKey } = this.#destinationOf(sent);
     const queue = exchange === '' ? routingKey : undefined;
     if (queue === undefined || watch.queues.has(queue) || watch.queues.size >= MAX_WATCHED) return;
     watch.queues.add(queue);
-    // If the check fails because Redis is unreachable, forget the queue so that the next task sent to it triggers a new
-    // check.
+    // `watch.queues` ensures that each queue is checked only once. If the check throws, for example because Redis is
+    // unreachable, remove the queue again so that the next task sent to it triggers another check.
     const check = (): void =>
       void this.#warnIfUnserved(sent.task, queue, watch.logger).catch(() => watch.queues.delete(queue));
     setTimeout(check, CHECK_DELAY_MS).unref();
@@ -105,7 +107,8 @@ export class UnservedQueues {
   async #warnIfUnserved(task: string, queue: string, logger: Logger): Promise<void> {
     const isWaiting = async (): Promise<boolean> => this.#watch !== undefined && this.#ports.hasMessages(queue);
     if (!(await isWaiting()) || this.#watch === undefined) return;
-    // If no worker replies, not even this one, remote control is disabled and the consumers are unknown.
+    // `served` is null if no worker replied, not even this one. Remote control must then be disabled, so the consumers
+    // are unknown and no warning is logged.
     const served = await (this.#pendingQuery ??= this.#queryConsumedQueues());
     if (served === null || served.has(queue) || !(await isWaiting())) return;
     logger.warn(

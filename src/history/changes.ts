@@ -67,8 +67,8 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change 
 export function maskedTraceback(text: string): string {
   const half = MAX_TRACEBACK_LENGTH / 2;
   if (text.length <= MAX_TRACEBACK_LENGTH) return maskedText(text, MAX_TRACEBACK_LENGTH);
-  // Start the kept tail at a line break. A cut in mid-line could separate a secret from its name, and secrets are
-  // recognized by name.
+  // Keep the start and the end of a long traceback, and begin the end part at a line break. Secrets are recognized by
+  // their name, as in `token='abc'`, so a cut in mid-line could drop the name and leave the value unmasked.
   const end = text.slice(-half);
   return `${maskedText(text, half)}\n...${maskedText(end.slice(Math.max(0, end.indexOf('\n'))), half)}`;
 }

@@ -44,8 +44,9 @@ export class Tally {
         if (since === undefined) this.#waitingSince.set(id, Math.max(atMs, Date.parse(facts?.eta ?? '') || 0));
         continue;
       }
-      // A RETRY event must not clear the time at which the wait began. That time already belongs to the next attempt,
-      // whose RECEIVED event arrives before the RETRY event.
+      // Any other event ends the task's wait, except RETRY. A worker sends the retry message before it emits the RETRY
+      // event, so the next attempt's RECEIVED event may have come first, and the stored time then belongs to that
+      // attempt.
       if (state !== 'RETRY') this.#waitingSince.delete(id);
       if (state === 'STARTED' && since !== undefined) {
         add(atMs, 'waits', 1);

@@ -37,8 +37,9 @@ export function maskedText(input: string, maxLength: number): string {
   for (const { 0: match, 1: key, 2: keyword, 3: bare, 4: member, index } of text.matchAll(NAME)) {
     if (!isSecretName(key ?? keyword ?? bare ?? member ?? '')) continue;
     if (index >= done) masked += text.slice(done, index + match.length) + MASK;
-    // `done` must never move backward. If a secret is inside a string (in a URL query, for example), `endOfValue`
-    // misreads the quotes and can stop in the middle of the next secret.
+    // `done` is the index up to which the text has been copied or masked, so moving it backward would reveal masked
+    // text. That could happen for a name inside a string (in a URL query, for example): `endOfValue` then takes the
+    // closing quote for an opening one, and can stop in the middle of another secret.
     done = Math.max(done, endOfValue(text, index + match.length));
   }
   return masked + text.slice(done);

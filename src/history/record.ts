@@ -72,8 +72,9 @@ const MAX_STEPS = 60;
  */
 export function applyChange(known: TaskRecord | undefined, [id, state, atMs, worker, facts]: Change): TaskRecord {
   const record = known ?? { id, state: 'PENDING', atMs, worker: null, steps: [] };
-  // A PENDING (`task-sent`) event never replaces another state, even if its timestamp is later. The sender's clock may
-  // be ahead of the worker's, and a retry's `task-sent` is emitted before the RETRY event.
+  // The event with the latest timestamp sets the state, except that PENDING (`task-sent`) never replaces another state.
+  // Its timestamp is not comparable: the sender's clock may be ahead of the worker's, and a retry emits `task-sent`
+  // before its RETRY event.
   const isLatest = state === 'PENDING' ? record.steps.length === 0 : atMs >= record.atMs || record.state === 'PENDING';
   Object.assign(record, facts);
   if (isLatest) Object.assign(record, { state, atMs, worker: state === 'PENDING' ? null : worker });

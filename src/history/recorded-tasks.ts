@@ -77,8 +77,8 @@ export class RecordedTasks {
       if (sinceMs !== null && entryMs >= sinceMs) break;
       this.#tasks.delete(id);
     }
-    // Keep gaps (periods without recording) that ended up to 10 s before the oldest entry, because a gap is written to
-    // the stream shortly after it ends.
+    // Drop the gaps (periods without recording) that ended before the oldest remaining stream entry. Allow 10 s of
+    // slack: a gap is written shortly after it ends, so it is slightly older than the entry that contains it.
     this.#gaps = this.#gaps.filter(({ toMs }) => sinceMs !== null && toMs >= sinceMs - 10_000);
   }
 

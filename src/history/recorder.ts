@@ -94,9 +94,10 @@ export class Recorder {
     const bounds = await this.#boundsOnThisServer();
     const tally = new Tally();
     [this.#pending, this.#gaps, this.#droppingSince] = [[], [], null];
-    // A gap (a period without recording) runs from `listenedUntil` to the next `onListening` call. After a reconnect,
-    // events can arrive just before that call, and must not shorten the gap. So an event sets only `lastEventAt`, and
-    // the loop below copies it to `listenedUntil` later.
+    // Each time the subscription starts, the second callback below records the time since `listenedUntil` as a gap (a
+    // period without recording). After a reconnect, events can arrive just before that callback. If they advanced
+    // `listenedUntil` directly, the outage would vanish from the history. So they set only `lastEventAt`, which the
+    // write loop copies later.
     let [listenedUntil, lastEventAt] = [recordedUntil, 0];
     let reason: Gap['reason'] = 'no-recorder';
     const receiver = open(
@@ -109,8 +110,8 @@ export class Recorder {
         [listenedUntil, reason] = [Date.now(), 'disconnected'];
       },
     );
-    // Unsubscribe as soon as the recorder is stopped. If Redis is unreachable, a pending write may block the loop
-    // forever.
+    // Unsubscribe from events as soon as the recorder is stopped, instead of relying on the `finally` below. If Redis
+    // is unreachable, the loop may be stuck in a write and never get there.
     const stopListening = (): void => void receiver.stop();
     this.#stopping.signal.addEventListener('abort', stopListening);
     try {

@@ -81,8 +81,9 @@ export async function continuedJobs(
   const chain = [id];
   for (const old of await store.read(named)) {
     const { meta, record } = old;
-    // An old job whose keys have expired cannot be verified, but is accepted. It may have been paused long ago, while a
-    // caller is still waiting for its result.
+    // Accept an old job if Redis confirms that it was resumed as a job already in `chain`, and its owner matches. Also
+    // accept one whose keys have expired, although it cannot be checked: it may have been paused long ago, and a caller
+    // may still be waiting for the result under its id.
     const isExpired = meta === null && record === null;
     const successorId = record?.resumedAs ?? textOrNull(meta?.resumed_as) ?? '';
     if (isExpired || (chain.includes(successorId) && mayContinue(owner, old))) chain.push(old.id);
@@ -136,7 +137,8 @@ export function mergeArguments(own: Arguments, first: Arguments, names: readonly
   const given = Object.entries(withoutJobKeywords(first.kwargs)).filter(([name]) => isUnset(name));
   if (own.args.length === 0 && first.args.every((_, i) => isUnset(names[i])))
     return { args: first.args, kwargs: { ...Object.fromEntries(given), ...own.kwargs } };
-  // The new message supplies some of the positional parameters, so pass the remaining old values as keyword arguments.
+  // The old positional arguments cannot be reused as a list, because the new message already sets some of those
+  // parameters. Pass the ones that it does not set as keyword arguments instead.
   const byName = first.args.flatMap((value, i): [string, unknown][] => {
     const name = names[i];
     return name !== undefined && isUnset(name) ? [[name, value]] : [];

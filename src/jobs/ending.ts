@@ -32,8 +32,8 @@ export async function closeJob(store: JobStore, id: string, ending: JobEnding): 
   const { status, startedAt, completedAt } = ending;
   const updatedMeta = await store.changeMeta(id, (meta) => ({
     ...meta,
-    // Fill in a missing start time. The worker may have found no meta to store it in, because a manager can write the
-    // meta after a fast job has started.
+    // The worker normally writes `started_at` when the job starts. But a job manager may create `job:meta:<id>` only
+    // after sending the message, so a fast worker may have had no meta to write to. Fill the time in now.
     started_at: meta.started_at ?? startedAt,
     completed_at: completedAt,
     status,
@@ -44,7 +44,8 @@ export async function closeJob(store: JobStore, id: string, ending: JobEnding): 
     await store.delete(store.keys.record(id), store.keys.checkpoint(id), store.keys.results(id));
     return;
   }
-  // Keep the checkpoint of a failed job, because it can still be resumed.
+  // Delete the job's saved progress (its checkpoint and per-item results), unless it failed: a failed job can still be
+  // resumed from there.
   if (status !== 'failed') await store.forgetProgress(id);
   await store.index.put([indexEntry(id, updatedMeta ?? {}, status)]);
 }

@@ -15,9 +15,9 @@ export function factsOf(
   const { meta, record } = stored;
   const state = stateOf(task);
   const isRunnerDead = record?.instance != null && liveInstances !== null && !liveInstances.has(record.instance);
-  // The record (celeriac's hash `celeriac:job:<id>`) proves that the job exists only if it stores a paused job's
-  // message. Otherwise it may be a leftover: a Python manager's cleanup deletes the meta and the result, but not this
-  // hash.
+  // Decide whether the job still exists. `record` (celeriac's hash `celeriac:job:<id>`) counts only if it stores a
+  // paused job's message. Otherwise it may be a leftover: when a Python job manager deletes a job, it removes
+  // `job:meta:<id>` and the result, but does not know about this hash.
   const hasJobData = meta !== null || record?.shelvedAt != null;
   const isStored = hasJobData || state !== null || task instanceof Error || stored.problems.length > 0;
   return {

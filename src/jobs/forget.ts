@@ -27,7 +27,8 @@ export async function forgetJob(store: JobStore, backend: Backend, { id, meta, r
     keys.pause(id),
     keys.log(id),
   ];
-  // The message of a canceled job may still be queued. Leave a tombstone so that no worker runs it.
+  // A canceled job's message may still be queued, and workers learn of the cancellation from `job:meta:<id>`. Deleting
+  // that key would let the job run, so replace it with a minimal one (a tombstone) that only says "cancelled".
   if (readStatus(meta?.status) === 'cancelled') await store.writeTombstone(id, record?.etaMs ?? null);
   else others.push(keys.meta(id));
   await store.delete(...others);
@@ -41,7 +42,8 @@ export async function forgetOldJobs(store: JobStore, backend: Backend, old: OldJ
   for (const status of old.statuses) {
     const set = store.keys.index('status', status);
     for (let offset = 0; ;) {
-      // The index is sorted by creation time. A job that finished before the cutoff was also created before it.
+      // The set is scored by creation time, not by finish time. A job that finished before the cutoff was also created
+      // before it, so this range contains all candidates; their finish times are checked below.
       const range = ['-inf', old.endedBeforeMs, 'LIMIT', offset, PAGE] as const;
       const ids = (await store.redis.command('ZRANGEBYSCORE', set, ...range)) as string[];
       if (ids.length === 0) break;

@@ -87,8 +87,9 @@ export class Members {
     this.#recoveredAt ??= performance.now() - (await uptimeMs(redis));
     const sentAt = performance.now();
     const [time, scores] = await redis.pipeline([['TIME'], ['ZRANGE', this.#keys.members, 0, -1, 'WITHSCORES']]);
-    // Treat a very slow reply as an outage. A stalled Redis did not process the workers' heartbeats either, so live
-    // workers would look dead.
+    // If Redis took this long to reply, it was stalled and could not process the workers' heartbeats either, so live
+    // workers may look dead. Treat that like an outage that just ended: return null (unknown) until they have had time
+    // to renew.
     if (performance.now() - sentAt > STALL_MS) this.#recoveredAt = performance.now();
     if (performance.now() - this.#recoveredAt < this.#leaseMs || !Array.isArray(time) || !Array.isArray(scores))
       return null;

@@ -103,7 +103,8 @@ export function argumentsWithoutJob(kwargs: Fields, asks: (name: string) => bool
   const wanted = CHECKPOINT_KEYWORDS.filter((name) => asks(name));
   const isJob = isJobMessage(headers, kwargs);
   for (const name of CHECKPOINT_KEYWORDS) {
-    // Pass the checkpoint under each name that the handler declares, and drop the other name. If the message is not a
+    // Job managers pass the checkpoint as `resume_from` or `resume_from_checkpoint`. Give it to the handler under
+    // whichever name it declares, and remove the other, which would be an unexpected argument. If the message is not a
     // job and the handler declares neither, the keyword is an ordinary argument and is kept.
     if (wanted.includes(name)) {
       if (checkpoint !== undefined) given[name] = checkpoint;

@@ -22,8 +22,8 @@ export async function pruneIndex(store: JobStore, backend: Backend, signal?: Abo
     }
   };
   await prune(keys.index('all'), Date.now(), (ids) => expiredOf(store, backend, ids));
-  // Also prune the index sets per type, user and task. An expired job no longer says which of them it is in, so scan
-  // for all of them by key prefix.
+  // Now remove the same ids from the sets that list jobs by type, user and task. An expired job's type, user and task
+  // are no longer stored anywhere, so scan all these sets for old ids that are missing from the set of all jobs.
   const oldMs = Date.now() - keys.settings.metaSeconds * 1000;
   for (const by of ['type', 'user', 'task'] as const) {
     for await (const sets of keysWithPrefix(store, keys.index(by, ''), signal)) {

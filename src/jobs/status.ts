@@ -78,12 +78,14 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
   if (facts.isStateCorrupt) return metaStatus ?? 'failed';
   if (state === SUCCESS || state === IGNORED) return 'completed';
   if (state === FAILURE || state === REJECTED) return 'failed';
-  // Cancellation overrides the remaining states, because the task may keep storing states until it stops.
+  // A canceled job may run on for a while and store states such as PROGRESS. Report it as canceled regardless; only a
+  // success or failure (handled above) takes precedence.
   if (metaStatus === 'cancelled') return 'cancelled';
   switch (state) {
     case REVOKED:
       if (isResumed) return metaStatus === 'completed' || metaStatus === 'failed' ? metaStatus : 'resumed';
-      // REVOKED is stored as soon as the task is revoked, but a revoke does not stop a job that is already running.
+      // The REVOKED state is stored as soon as the revoke arrives, but that does not stop a running task. So the job is
+      // still running if a live worker has started it and it has not stopped for a pause.
       if (facts.isStarted && !facts.isShelved && facts.lost === null) return 'running';
       return facts.isMarkedPaused ? 'paused' : 'cancelled';
     case PAUSED:
@@ -91,7 +93,8 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
     case null:
     case PENDING:
     case RECEIVED:
-      // The Celery task state has expired or was never stored. If the job's own keys have a final status, use that.
+      // These states also appear when a finished task's result has expired or was never stored. So if the job's own
+      // Redis keys have a final status (`metaStatus`), use that.
       if (metaStatus !== null && FINAL_STATUSES.has(metaStatus)) return metaStatus;
       if (isResumed) return 'resumed';
       if (facts.isStarted && !facts.isShelved) return startedStatus(facts, isPaused);

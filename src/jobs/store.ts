@@ -87,7 +87,8 @@ export class JobStore {
     const key = this.keys.meta(id);
     const seconds = options.isPersistent === true ? 0 : this.keys.settings.metaSeconds;
     for (let attempts = 0; attempts < MAX_REPLACE_ATTEMPTS; attempts += 1) {
-      // Read raw bytes, so that the compare-and-set also works for a value that is not valid UTF-8.
+      // Read raw bytes, because REPLACE below writes only if Redis still has exactly this value. Decoding invalid UTF-8
+      // to a string would alter it, and the comparison would then fail on every attempt.
       const found = await this.redis.commandBuffers('MGET', key, this.keys.legacyMeta(id));
       const [bytes, legacyBytes] = found as (Buffer | null)[];
       const current = tryReadMeta(key, textOf(bytes));

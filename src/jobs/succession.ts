@@ -71,8 +71,8 @@ export async function markResumed(store: JobStore, old: Predecessor, task: strin
   if (old.hasEnded) return;
   await writeJobStatus(store, old.stored.id, old.message ?? { task, headers: {}, kwargs: {} }, {
     status: 'resumed',
-    // Skip the update if the new job was so fast that it has already finished, which also gave the old job its final
-    // status.
+    // A fast new job may have finished already, which also marks the old job as finished (`completed_at`). Return
+    // undefined in that case, so that `resumed` does not overwrite that final status.
     change: (meta) => (meta.completed_at == null ? { resumed_as: successorId, paused: false } : undefined),
   });
 }

@@ -49,7 +49,8 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     const backend = await this.#ports.backend();
     const own = async (until: AbortSignal | undefined): Promise<Result> => {
       const waiting = backend.wait(this.id, {
-        // Always pass a timeout, even Infinity: its timer keeps the process alive, which an idle connection does not.
+        // Pass Infinity instead of no timeout, so that `wait` starts a timer. The backend's idle connection does not
+        // keep Node.js running, so without a timer a script could exit before its result arrives.
         timeoutMs: timeout * 1000,
         ...(until === undefined ? {} : { signal: until }),
         ...(onUpdate === undefined ? {} : { onUpdate }),
@@ -73,7 +74,8 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     if (whyPending === undefined || timeout <= DIAGNOSIS_LEAD_S || timeout === Infinity) return waiting;
     let reason: Promise<string | undefined> | undefined;
     const diagnose = (): void => {
-      // Catch errors now, because the promise may reject before it is awaited.
+      // `reason` is awaited only after a timeout, or never if the result arrives first. Catch its error now, or it
+      // would be an unhandled rejection.
       reason = whyPending(this).catch(() => undefined);
     };
     const timer = setTimeout(diagnose, (timeout - DIAGNOSIS_LEAD_S) * 1000);

@@ -27,7 +27,8 @@ export async function unlessParentFails<Value>(
   const parents = new ParentWatcher(result, backend, controller.signal);
   const ownResult = own(signal === undefined ? controller.signal : AbortSignal.any([signal, controller.signal])).catch(
     async (error: unknown) => {
-      // If a parent failed too, report the parent's error, because it caused this one.
+      // The wait for this result failed. If an earlier task of its chain or chord had already failed, throw that task's
+      // error instead, because it is the root cause.
       const failed = await parents.alreadyFailed;
       throw failed === undefined ? error : errorOf(failed);
     },
@@ -76,7 +77,8 @@ class ParentWatcher {
     try {
       metas = await this.#backend.fetchMany(ids);
     } catch {
-      // Ignore the backend error here, because the wait for the result itself also reports it.
+      // The parents' states could not be read, so carry on as if none had failed. The error is not lost: the caller
+      // also waits for its own result on the same backend, and that wait reports it.
       return undefined;
     }
     this.#pendingIds = ids.filter((_, index) => !READY_STATES.has(statusOf(metas[index])));

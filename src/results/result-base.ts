@@ -36,7 +36,8 @@ export function checkGetOptions(options: unknown): void {
     throw new TypeError(`timeout must be a number of seconds, not ${String(timeout)}`);
   for (const name of Object.keys(options)) {
     if (GET_OPTIONS.includes(name)) continue;
-    // Reject only likely typos. Other unknown options, such as Python's `interval`, are ignored.
+    // Throw for an unknown option only if it resembles a known one, and so is probably a typo. Others, such as Python's
+    // `interval`, are ignored.
     const meant = /^time.?out/iu.test(name) ? 'timeout' : nearestName(name, GET_OPTIONS);
     if (meant !== null) throw new TypeError(`get() has no option "${name}"; write ${meant}${UNITS[meant] ?? ''}`);
   }

@@ -48,7 +48,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     try {
       return (await Promise.all(this.results.map(wait))) as unknown as Results;
     } finally {
-      // If one result failed, cancel the waits for the others.
+      // `Promise.all` rejects at the first failure but leaves the other `get()` calls waiting, so abort them.
       waits.abort();
     }
   }

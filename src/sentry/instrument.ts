@@ -51,12 +51,13 @@ export class SentryInstrument implements Instrument {
         const hasFailed = outcome.kind === 'failure' || outcome.kind === 'timeout';
         span.setStatus({ code: hasFailed ? STATUS.error : STATUS.ok });
         if (hasFailed && !(outcome.kind === 'failure' && outcome.isExpected)) this.#capture(task, error);
-        // The `settled` hook normally reports the outcome to Sentry's cron monitor. It is never called for an eager
-        // task, so report the outcome here.
+        // Tell Sentry's cron monitor how the task ended. On a worker, the `settled` method below does that. Nothing
+        // calls it for an eager task (one that runs in the caller's process), so do it here.
         if (isEager && (hasFailed || outcome.kind === 'success')) this.#monitors.finish(headers, !hasFailed);
         return end;
       });
-    // An eager run stays in its caller's trace.
+    // A task from the broker continues the trace named in its message headers. An eager task runs inside its caller, so
+    // it is in the right trace already.
     return this.#inScopeOf(task, () => (isEager ? inSpan() : this.#continueTrace(headers, inSpan)));
   }
 
@@ -94,7 +95,8 @@ export class SentryInstrument implements Instrument {
   resume<Result>(headers: Readonly<Headers>, work: () => Promise<Result>): Promise<Result> {
     return this.#sdk.withIsolationScope(() =>
       this.#continueTrace(headers, () => {
-        // Without an active span, Sentry would invent the id of a parent for the messages that `work` sends.
+        // Messages that `work` sends name a parent span in their trace header. No span is active here, so Sentry would
+        // make up an id that matches no span. Use the parent span from the incoming headers instead.
         const scope = this.#sdk.getCurrentScope();
         const context = scope.getPropagationContext();
         if (context.parentSpanId !== undefined)
@@ -140,11 +142,12 @@ export class SentryInstrument implements Instrument {
 
   #capture(task: TaskContext, error: unknown): void {
     const { excType } = describeError(error);
-    // Mark the event as distinct again, so that Sentry does not drop it as a duplicate. The task's code may have
-    // replaced the scope's fingerprint, which contained the first mark.
+    // Sentry drops an event that looks like the previous one, so `markAsDistinct` adds a unique value to the scope's
+    // fingerprint. `#inScopeOf` did that already, but the task's code may have replaced the fingerprint since.
     markAsDistinct(this.#sdk.getIsolationScope());
-    // Sentry ignores an error object that it has already captured. `unreported` avoids that with a copy, but an eager
-    // task's error must stay the same object: it also reaches the caller, which must not report it again.
+    // Sentry ignores an error object that it has already captured, so `unreported` returns a copy if several runs throw
+    // the same object. For an eager task, capture the original: that error also propagates to the caller, and Sentry
+    // should ignore it if the caller reports it again.
     this.#sdk.captureException(task.request.isEager ? error : unreported(error), {
       mechanism: { type: 'celery', handled: false },
       captureContext: GROUPED_BY_TASK.has(excType) ? { fingerprint: ['celery', excType, task.name] } : {},

@@ -16,8 +16,9 @@ export function writeDatetime(epochMs: number, zone: string): Readonly<Record<st
   const instant = Math.floor(epochMs);
   const wallTime = wallTimeAt(instant, zone);
   const local = new Date(wallTime);
-  // When daylight saving time ends, one hour occurs twice, and a zone name refers to its first occurrence. For the
-  // second occurrence, store the UTC offset instead. Otherwise an entry that ran in that hour would be due again.
+  // When daylight saving time ends, one local hour occurs twice, and a local time with a zone name is read back as the
+  // first occurrence. For the second, store the UTC offset instead of the name. Otherwise a task's last run would be
+  // read as an hour too early, and the task would be due again.
   const isFirst = instantOf(wallTime, zone) === instant;
   return {
     __type__: 'datetime',

@@ -72,7 +72,8 @@ export class LeaderLock {
       Math.ceil(aheadSeconds),
     );
     this.#setLeader(otherLockMs === null);
-    // A negative PTTL means that the lock has no expiry. Redbeat never creates such a lock, but we respect it anyway.
+    // Another beat owns the lock, and `otherLockMs` is its PTTL. A negative PTTL means no expiry. Redbeat always sets
+    // one, but if the key lacks it, keep waiting instead of taking over the lock.
     if (otherLockMs !== null)
       return { isLeader: false, lockEndsInSeconds: otherLockMs < 0 ? Infinity : (otherLockMs + 1) / 1000 };
     const found = entries.map(({ key, score, isHash, definition, meta }): PolledEntry => ({
@@ -91,7 +92,8 @@ export class LeaderLock {
   async release(): Promise<void> {
     if (this.lock === null || this.#isLeader !== true) return;
     const { key, token } = this.lock;
-    // Use a plain EVAL, which needs only one command, because the connection is closed right afterwards.
+    // Send the script's source with EVAL. EVALSHA needs a second command if Redis has not cached the script, and the
+    // caller closes the connection before that one could be sent.
     await this.#redis.command('EVAL', RELEASE_LOCK.lua, 1, key, token).catch((error: unknown) => {
       this.#logger.warn(
         `beat: the lock ${key} could not be released and will expire by itself: ${errorMessage(error)}`,

@@ -101,9 +101,10 @@ export function isEntryDue(entry: RedBeatEntry, score: number, now: number, cont
   const { enabled, schedule, lastRunAt } = entry;
   if (!enabled) return { isDue: false, nextSeconds: DISABLED_RECHECK_SECONDS };
   if (lastRunAt === null || lastRunAt <= now) return isScheduleDue(schedule, entry, now, context);
-  // The last run is in the future, so it was recorded by a clock that was ahead of ours, and the due time cannot be
-  // calculated from it. Use the entry's sorted-set score, which `RedBeatStore.rescoreFutureRuns` has corrected. A score
-  // is the last whole second before the due time.
+  // The last run is in the future: it was recorded by a clock that was ahead of ours. Counting from it would delay the
+  // task until our clock catches up. Use the entry's score in redbeat's sorted set instead, which
+  // `RedBeatStore.rescoreFutureRuns` has recalculated for our clock. Scores are rounded down to the second before the
+  // due time, so add one second.
   const dueAt = score + 1000;
   return dueAt > now
     ? { isDue: false, nextSeconds: (dueAt - now) / 1000 }
@@ -147,7 +148,8 @@ function writeSchedule(schedule: Schedule, name: string): Readonly<Record<string
     return Object.fromEntries(CRONTAB_FIELDS.map((field) => [field, fields[field]]));
   if (fields['__type__'] === 'interval')
     return { ...fields, every: new EncodedJson(floatRepr(Number(fields['every']))) };
-  // Reject other schedule types, because a Python beat that took over would crash every time it read the entry.
+  // Python's redbeat cannot decode other schedule types, such as solar. It may share this schedule in Redis and take
+  // over from this beat, and would then crash every time it read the entry.
   throw new ConfigError(`entry "${name}": redbeat supports only intervals and crontabs, not ${schedule.toString()}`);
 }
 

@@ -110,8 +110,8 @@ export class RedBeatScheduler implements Scheduler {
   /** @throws ConfigError or EncodeError if an entry of `beat_schedule` cannot be stored in Redis. */
   open(): Promise<void> {
     this.#statics = readEntries(this.#app).map((entry) => ({ ...entry, enabled: true }));
-    // Serialize the entries now only to report invalid ones early. The first tick stores them, because it can wait out
-    // a Redis outage.
+    // Serialize the entries and discard the output, only so that an invalid one fails at startup. They are written to
+    // Redis in the first tick, because a tick is retried if Redis is unreachable and `open()` is not.
     for (const entry of this.#statics) writeDefinition(entry);
     return Promise.resolve();
   }
@@ -148,8 +148,8 @@ export class RedBeatScheduler implements Scheduler {
     const poll = await this.#leaderLock.poll(this.#now(), this.maxIntervalSeconds);
     if (!poll.isLeader) {
       this.#polledAt = Infinity;
-      // Another beat owns the lock. Try again within a few seconds even if the lock lasts longer, because that beat
-      // releases it when it shuts down.
+      // Another beat owns the lock. Do not simply sleep until the lock expires: its owner deletes it on shutdown, and
+      // this beat should then take over within a few seconds.
       return this.#timeAfter(Math.min(poll.lockEndsInSeconds, this.maxIntervalSeconds, MAX_INTERVAL_SECONDS));
     }
     if (poll.isScheduleLost && this.#statics.length > 0) {
@@ -192,8 +192,8 @@ export class RedBeatScheduler implements Scheduler {
     const { key, dueAt, texts } = found;
     const now = this.#now();
     const read = this.#read(found, now);
-    // A poll returns only one upcoming entry. If that entry is unreadable, still wake up at its due time to find the
-    // entries after it.
+    // The entry is unreadable, so it is skipped. If it is not due yet, still tick again at its due time: the poll
+    // returned only this one future entry, so valid entries that are due soon after it are not known yet.
     if (read === null) return dueAt > now ? dueAt : Infinity;
     const { entry, isDue, nextSeconds } = read;
     return isDue ? this.#run(key, entry, texts as RawEntry, now, nextSeconds) : now + nextSeconds * 1000;
@@ -203,7 +203,8 @@ export class RedBeatScheduler implements Scheduler {
     const change = this.#store.runUpdate(entry, now, entry.totalRunCount + 1, now);
     const outcome = await this.#store.write(key, before, change, this.#leaderLock.lock);
     if (outcome === 'lock-lost') this.#leaderLock.markLost();
-    // The entry was edited concurrently or the lock was lost. Tick again immediately to read the current state.
+    // The run could not be recorded, because another process edited the entry or this beat lost the leader lock. Do not
+    // send the task; tick again immediately to read the current state.
     if (outcome !== 'changed') return now;
     const isSent = await this.#send({ entry, key, before, meta: change.text });
     return isSent ? now + nextSeconds * 1000 : this.#timeAfter(RETRY_SECONDS);
@@ -264,13 +265,14 @@ export class RedBeatScheduler implements Scheduler {
 
   async #close(): Promise<void> {
     for (const { entry } of this.#inFlight) {
-      // Unlike the unsent runs below, this one stays marked as done in Redis. The broker may have received its message,
-      // and the next beat would send it again.
+      // Beat is closing while this run's message awaits the broker's reply. Leave the run marked as done in Redis and
+      // only log it: the broker may have the message, and undoing the mark would make the next beat send it twice.
       this.#app.logger.error(
         `beat: the broker has not replied; it is unknown whether this run of ${entry.name} was sent`,
       );
     }
-    // Start these commands before `redis.close()`, which waits for pending replies unless Redis is unreachable.
+    // Undo the "done" mark of runs that were never sent, and release the lock. Do not await these commands yet, because
+    // they would hang if Redis is unreachable. `redis.close()` waits for their replies only if Redis is reachable.
     const last = [...this.#unsent.map((run) => this.#rollBack(run)), this.#leaderLock.release()];
     await this.#store.redis.close();
     await Promise.all(last);

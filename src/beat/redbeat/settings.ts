@@ -23,8 +23,8 @@ export function redbeatSettings(config: Config): RedBeatSettings {
   const { redbeatRedisUrl: url, redbeatKeyPrefix: prefix, redbeatLockKey: lockKey, redbeatLockTimeout } = config;
   const server = url === null ? target : ownTarget(url, config);
   return {
-    // If redbeat's prefix contains a hash tag (`{...}`), use it instead of the broker's prefix to choose the hash slot
-    // on Redis Cluster.
+    // On Redis Cluster, a connection's `keyPrefix` determines the hash slot that it works in. If redbeat's own prefix
+    // has a hash tag (`{...}`), redbeat's keys are in that tag's slot, so use it instead of the broker's prefix.
     target: hashTagOf(prefix) === null ? server : { ...server, keyPrefix: prefix },
     connection,
     keys: new RedBeatKeys(prefix, lockKey === '' ? null : lockKey),
@@ -33,7 +33,8 @@ export function redbeatSettings(config: Config): RedBeatSettings {
 }
 
 function ownTarget(url: string | readonly string[], config: Config): RedisTarget {
-  // Inherit `broker_use_ssl` only for a TLS URL, because the broker may use TLS while redbeat's server does not.
+  // Redbeat has its own URL here. Fall back to the broker's TLS options (`broker_use_ssl`) only if that URL has a TLS
+  // scheme, because the broker may use TLS while redbeat's server does not.
   const isTls = /^(?:rediss|valkeys|redis\+(?:tls|ssl)):/u.test(String(url));
   return parseRedisTarget(url, {
     setting: settingWithOrigin(config, 'redbeat_redis_url'),

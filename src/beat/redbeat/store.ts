@@ -85,7 +85,8 @@ export class RedBeatStore {
       const score = scoreOf(definition.schedule, runs, now, this.#context);
       return [
         ['HSET', key, 'definition', texts[index] as string],
-        // Use HSETNX for an existing entry, because another beat may have recorded a run since we read `meta`.
+        // Start counting from now if `meta` (the last run) was missing or invalid. Otherwise use HSETNX, which leaves
+        // it alone: another beat may have recorded a newer run since we read it.
         [known === null ? 'HSET' : 'HSETNX', key, 'meta', writeMeta(now, null, this.#context.zone)],
         ['ZADD', this.keys.schedule, score, key],
       ];

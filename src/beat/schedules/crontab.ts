@@ -102,7 +102,8 @@ class Crontab implements Schedule {
     this.#daysOfMonth = new Set(expandField('day_of_month', texts.day_of_month));
     this.#months = new Set(expandField('month_of_year', texts.month_of_year));
     this.#daysOfWeek = new Set(expandField('day_of_week', texts.day_of_week));
-    // Throws for a date that never occurs, such as February 30, so that the error appears now instead of later in beat.
+    // Search for a matching day and discard the result. The search throws for a date that never occurs, such as
+    // February 30, so the error appears when the schedule is defined instead of while beat runs.
     this.#dayAfter(0);
   }
 

@@ -55,13 +55,15 @@ class Interval implements Schedule {
     const unit = UNITS.find(([, size]) => length >= size)?.[1];
     if (!this.#isRelative || unit === undefined) return end;
     const down = (time: number): number => Math.floor(time / unit) * unit;
-    // Use calendar days, which have 23 or 25 hours when daylight saving time changes.
+    // Add the interval to the local time and round down to local midnight. Adding it to the Unix time would be off by
+    // an hour on the days when daylight saving time changes, which have 23 or 25 hours.
     if (unit === DAY) return instantOf(down(wallTimeAt(instant, zone) + length), zone);
     const boundary = down(wallTimeAt(end, zone));
     const [first, second = first] = instantsOf(boundary, zone);
     const latest = second <= end ? second : first;
-    // In zones that set the clock back by half an hour, rounding down can give the time of the previous run. Use the
-    // next boundary in that case.
+    // `latest` is the end of the interval, rounded down to a whole unit. In zones that set the clock back by half an
+    // hour, that can be the previous run's own time, so the task would be due again at once. Use the next whole unit
+    // then.
     return latest > instant ? latest : instantOf(boundary + unit, zone);
   }
 

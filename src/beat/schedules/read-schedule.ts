@@ -72,7 +72,8 @@ function parseScheduleString(text: string): Schedule {
   if (typeof seconds === 'number') return schedule(seconds);
   const period = parseDuration(line.replace(/^every\s+/iu, ''));
   if (period === undefined) return crontab.fromString(text);
-  // Reject a value such as `10:30:00`, because it could mean either a duration or a time of day.
+  // The text parsed as a duration. Reject it if it has colons, as in `10:30:00`, because the user may have meant a time
+  // of day instead of "every ten and a half hours".
   if (line.includes(':')) throw new ConfigError(`"${text}" is not a valid schedule; write ${period}, in seconds`);
   return schedule(period);
 }

@@ -42,8 +42,8 @@ export async function followCancelled(
   }
   const rest = (chain ?? []).filter(isPlainObject);
   if (rest.length === 0 || !ports.backend.isEnabled) return;
-  // The message may be a redelivery of a task that already succeeded. In that case the rest of the chain was already
-  // sent.
+  // Do not mark the rest of the chain as failed if this task is stored as successful. The canceled message was then a
+  // second delivery, and the first run has already sent the next task of the chain.
   if ((await ports.backend.fetch(id)).status === SUCCESS) return;
   await failRest(rest, { exception, traceback: null }, { stores: true, countFailed: countFailed(ports) }, ports);
 }

@@ -33,7 +33,8 @@ export async function countPart(
   inTask: InTask = (work) => work(),
 ): Promise<void> {
   const { id: taskId, groupId, groupIndex, isRedelivered = false } = task;
-  // Counting requires a group id and a result backend. Celery also skips it silently.
+  // A chord's finished tasks are counted in the result backend under the group id. Without either, there is nothing to
+  // count, and Celery also returns silently.
   if (groupId === null || groupId === '' || !ports.backend.isEnabled) return;
   const token = randomUUID();
   let reply: AddPartReply;
@@ -41,7 +42,8 @@ export async function countPart(
     reply = await ports.backend.chords.add({ groupId, groupIndex, taskId, state, result, isRedelivered }, token);
   } catch (error) {
     if (!(error instanceof BackendError)) throw error;
-    // The chord's counters are corrupt, so the chord can never complete.
+    // A BackendError here means that the chord's counters in the backend are corrupt. The chord can never complete, so
+    // mark its body as failed instead of leaving callers waiting.
     await inTask(() => fail(task, new ChordError(`Join error: ${reprOf(error)}`), ports));
     return endQuietly(groupId, token, ports);
   }
@@ -60,11 +62,12 @@ async function complete(task: HeaderTask, groupId: string, token: string, ports:
     await fail(task, failure, ports);
     return chords.end(groupId, token, 'failed');
   }
-  // Results are missing although the counter is full: another worker counted one task twice. Release the chord's lock,
-  // because some header tasks have yet to finish.
+  // The counter says that all header tasks have finished, but some results are missing, so another worker counted one
+  // task twice. Do not send the body yet. Release the lock that entitles this worker to send it, so that the task that
+  // really finishes last can do so.
   if (results === undefined) return chords.end(groupId, token, 'released');
-  // Send the body only while this call still owns the chord's lock. If the lock was lost, a worker that received the
-  // last header task again may be sending the body.
+  // Counting the last header task gave this worker an expiring lock on sending the body. Check that it still owns that
+  // lock. If not, the task may have been redelivered to another worker, and the body would be sent twice.
   if (!(await chords.hold(groupId, token))) return;
   try {
     await asSignature(task.chord, ports.app).dispatch([results], {}, {});
@@ -102,14 +105,15 @@ async function endQuietly(groupId: string, token: string, { backend, logger }: F
  */
 async function readResults(groupId: string, ports: FollowUpPorts): Promise<unknown> {
   const { backend } = ports;
-  // If the header contains nested groups, the sender saved its structure, because a flat list of results would lose the
-  // nesting.
+  // `chords.read` returns a flat list of results. If the header contains nested groups, the chord's sender also saved
+  // the header's structure, so that the body can receive nested lists. Load that structure, if there is one.
   const saved = backend.chords.begin === undefined ? await backend.groups.restore(groupId) : null;
   const header = saved === null ? null : readHeader(saved, ports);
   const parts = await backend.chords.read(groupId);
   const size = await backend.chords.size(groupId);
-  // The stored chord size may be too small: a Python worker overwrites it when a chain in the header continues with a
-  // group. So also compare with the number of tasks in the saved header.
+  // Check that every header task has a result. The stored chord size alone is not reliable: when a chain in the header
+  // reaches a group, a Python worker overwrites it with that group's size, which may be smaller. So also count the
+  // tasks in the saved header.
   if (parts.length < Math.max(size ?? 0, header?.taskIds().length ?? 0)) return undefined;
   if (header !== null) return joinHeader(header, ports);
   const failed = parts.find(({ state }) => PROPAGATE_STATES.has(state));

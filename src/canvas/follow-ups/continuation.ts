@@ -31,8 +31,8 @@ export function isFollowed({ callbacks, chain }: Followers): boolean {
  * @throws InvalidSignatureError, EncodeError or any other send error. Earlier signatures may already have been sent.
  */
 export async function sendFollowers({ id, rootId, embed }: Finished, value: unknown, app: CanvasApp): Promise<void> {
-  // `priority` is null to match messages captured from Celery, where a chain, group or chord task that inherits no
-  // priority has null.
+  // Options for every task sent below. `priority` is an explicit null because Celery's own messages have that for a
+  // chain, group or chord task that inherits no priority.
   const lineage = { parent_id: id, root_id: rootId ?? id, priority: null };
   const { callbacks, chain } = embed;
   const next = chain?.at(-1);

@@ -30,7 +30,8 @@ export async function callErrbacks(request: TaskRequest, failed: Failed, ports: 
   }
   if (sent.length === 0) return;
   const { id, rootId, isEager } = request;
-  // As in messages captured from Celery, errbacks are always sent as one group, even a single errback.
+  // Send the remaining errbacks through the broker, with the failed task's id as their argument. Celery wraps them in a
+  // group even if there is only one, so do the same.
   const group = new Group(sent, {}, app);
   const lineage = { parent_id: id, root_id: rootId ?? id };
   await (isEager ? group.runEagerly([id], {}, lineage) : group.dispatch([id], {}, lineage));
@@ -65,7 +66,8 @@ function isNewStyle({ options, kind, parameters, isMethod }: TaskDefinition, sig
   const isTooMany = args.length > names.length || Object.keys(kwargs).some((name) => !names.includes(name));
   if (immutable || isTooMany) return names.length > 1;
   const open = names.slice(args.length);
-  // Positional arguments can only fill the parameters before the first one that is passed by keyword.
+  // Count the parameters that `(request, error, traceback)` could fill. They are passed by position, so only the
+  // parameters before the first one that the signature already sets by keyword are available.
   const named = open.findIndex((name) => Object.hasOwn(kwargs, name));
   return (named === -1 ? open.length : named) > 1;
 }

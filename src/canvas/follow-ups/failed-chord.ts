@@ -40,7 +40,8 @@ export async function failChord(
   } catch (thrown) {
     const id = isPlainObject(body.options) ? body.options['task_id'] : undefined;
     logger.error(`The body ${String(id)} of a chord could not be marked as failed`, { error: thrown });
-    // Even an invalid body may have a task id that a caller is waiting for.
+    // The body may be too malformed to parse and still have a task id. Store the failure under that id, or a caller
+    // waiting for the chord's result would wait forever.
     if (typeof id === 'string' && id !== '') await store(id, toFailure(error), ports);
   }
 }
@@ -89,7 +90,8 @@ async function failGroup(
     } catch (thrown) {
       ports.logger.error(`The errbacks of task ${id} could not be sent`, { error: thrown });
     }
-    // Celery stores the chord error's traceback with each member, but not with the group.
+    // Match what Celery stores: each member's failure has the ChordError's traceback, while the group's own failure
+    // (stored after this loop) does not.
     await store(id, { ...failed, traceback: toFailure(error).traceback }, ports);
   }
   await store(frozen.id, failed, ports);
@@ -127,7 +129,7 @@ async function failFollowing(
   ports: FollowUpPorts,
 ): Promise<void> {
   const rest = [body.toJSON(), ...listOf(body.options['chain'])];
-  // Like Celery's _fail_chain, this stores no traceback.
+  // Store the failures of these tasks without a traceback, as Celery's _fail_chain does.
   await failRest(rest, { ...failed, traceback: null }, { stores: true, countFailed, stored: new Set(stored) }, ports);
 }
 
@@ -140,14 +142,15 @@ async function callBodyErrbacks(
 ): Promise<void> {
   if (errbacks.length === 0) return;
   const { task, args, kwargs } = body;
-  // The body was never sent, so it has no request. Build one for the errbacks, as Celery does.
+  // An errback receives the request of the task that failed. The body was never sent and has no request, so build one
+  // from its signature, as Celery does.
   const request = createRequest({ id, task, args, kwargs, rootId: null, errbacks });
   await callErrbacks(request, { ...failed, traceback: null }, ports);
 }
 
 async function store(taskId: string, { exception, traceback }: Failed, { backend }: FollowUpPorts): Promise<void> {
-  // As in results captured from Celery, the failed body lists the children of the header task that is running now: the
-  // tasks it has sent so far, including errbacks.
+  // This runs inside the header task that finished last. Celery stores that task's `children` (the tasks it has sent so
+  // far, including errbacks) in the body's failed result, so do the same.
   const children = findCurrentTask()?.request.children ?? [];
   await backend.store({ taskId, state: 'FAILURE', result: exception, traceback, children });
 }

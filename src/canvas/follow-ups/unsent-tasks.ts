@@ -29,10 +29,12 @@ export function unsentTasks(signature: WireRecord, app: CanvasApp): UnsentTask[]
   try {
     const tasks = collectTasks(asSignature(signature, app), true);
     const [own] = ownTask(signature, false);
-    // Report the outer signature as it was received, not in its re-serialized form.
+    // `collectTasks` serializes each parsed signature again, which may change its JSON. For the outermost one, put back
+    // the JSON that was received.
     return tasks.map((task) => (task.id === own?.id ? { ...task, signature } : task));
   } catch {
-    // The signature contains an invalid part, but a caller may still be waiting for its own id.
+    // A signature nested in this one is invalid, so the tasks inside cannot be listed. Still return the outer
+    // signature, because a caller may be waiting for the result under its id.
     return ownTask(signature, true);
   }
 }
@@ -47,10 +49,12 @@ function collectTasks(signature: Signature, counts: boolean): UnsentTask[] {
   return nested(() => {
     if (signature instanceof Chain) return each((signature as Chain).tasks, counts);
     const own = (isPart: boolean): UnsentTask[] => ownTask(signature.toJSON(), isPart);
-    // A chord counts the members of a group individually, not the group itself.
+    // An enclosing chord waits for each member of a group, not for the group itself. So list the group's own id with
+    // `isPart` false, and its members as usual.
     if (signature instanceof Group) return [...own(false), ...each((signature as Group).tasks, counts)];
     if (!(signature instanceof Chord)) return own(counts);
-    // The header tasks are not counted, because this chord's body will not run either.
+    // An enclosing chord waits only for this chord's body. The header tasks get `isPart` false: they would report to
+    // this chord, which is never sent and so is not waiting for them.
     const { tasks, body } = signature as Chord;
     return [...own(false), ...each(tasks, false), ...(body === null ? [] : collectTasks(body, counts))];
   });

@@ -37,7 +37,8 @@ export class Inspect {
     if (replies.length === 0) return null;
     const byNode = flattenReplies(replies, this.#ports.logger()) as Record<string, Reply>;
     if (pattern === null) return byNode;
-    // Filter the replies here too, because workers that do not support patterns reply regardless.
+    // The pattern was sent with the command, but workers that do not support patterns ignore it and reply anyway. Drop
+    // the replies of nodes that do not match.
     return Object.fromEntries(Object.entries(byNode).filter(([node]) => matchesNode(node, pattern, matcher)));
   }
 

@@ -144,13 +144,15 @@ export class Mailbox {
       timer: undefined,
     };
     this.#calls.set(ticket, call);
-    // Avoid an unhandled rejection if a callback throws while the command is still being published.
+    // `done` rejects if the caller's `callback` throws. A fast reply can cause that before the `await done.promise`
+    // below is reached, which Node.js would report as an unhandled rejection without this handler.
     done.promise.catch(() => undefined);
     try {
       const [queue, openingMs] = await this.#serialize(() => this.#open());
       const publishedAt = performance.now();
       await this.#publish(method, args, options, { ticket, queue });
-      // Use the shorter of the two measured round trips, because a brief Redis stall may have inflated one.
+      // Estimate the network latency, which is added to the reply timeout. Opening the reply queue and publishing each
+      // took a round trip to Redis. Use the shorter one, because a brief Redis stall may have inflated the other.
       call.latencyMs = ROUND_TRIPS * Math.min(openingMs, performance.now() - publishedAt);
       this.#restartTimeout(call);
       await done.promise;
@@ -179,7 +181,8 @@ export class Mailbox {
   async #open(): Promise<[queue: ReplyQueue, ms: number]> {
     const { settings, redis } = this.#ports.broker();
     const { keys, target, connection } = settings;
-    // Disable resending, because a pop whose reply was lost has already removed its message.
+    // Replies are read with a blocking pop on a connection of their own. Do not resend that pop after a reconnect:
+    // Redis may already have run it and removed a reply, which repeating it cannot bring back.
     this.#reader ??= openRedis(target, {
       ...connection,
       resend: false,
@@ -196,8 +199,8 @@ export class Mailbox {
   }
 
   async #closeQueue(): Promise<void> {
-    // Keep the reply queue if a new broadcast has started meanwhile. Closing does not interrupt a blocking pop in
-    // progress; the next broadcast reuses that read loop.
+    // This step may have waited for earlier ones, so check again that no broadcast needs the reply queue. A blocking
+    // pop in progress is not interrupted; if a new broadcast starts before it returns, the same `#read` loop continues.
     if (this.#calls.size === 0) await this.#queue?.close();
   }
 
@@ -210,10 +213,12 @@ export class Mailbox {
         const raw = await queue.take(BLOCK_SECONDS);
         this.#readError = null;
         if (raw !== null) await this.#receive(raw);
-        // Refresh the reply queue's registration, because it could expire during a long call.
+        // Workers delete the reply queue of a client whose liveness key in Redis has expired, because they take that
+        // client for dead. `open()` renews the key, so call it every 10 seconds during a long wait for replies.
         if (Date.now() - openedAt > 10_000) {
           openedAt = Date.now();
-          // Do not reopen the queue if the last call has finished and closed it in the meantime.
+          // The last broadcast may have finished and closed the reply queue during the pop above. Renew only if one is
+          // still waiting, or this would register a queue that nothing closes again.
           await this.#serialize(async () => {
             if (this.#calls.size > 0) await queue.open();
           });
@@ -244,7 +249,8 @@ export class Mailbox {
     this.#clock.adjust(clock);
     if (typeof expires === 'number' && expires !== 0 && Date.now() / 1000 > expires) return;
     const call = typeof ticket === 'string' ? this.#calls.get(ticket) : undefined;
-    // Drop the reply if its call has finished or already has enough replies.
+    // Drop a late reply: the broadcast that it answers (identified by `ticket`) has ended, or already has as many
+    // replies as its `limit`.
     if (call === undefined || call.replies.length >= call.limit) return;
     call.replies.push(body);
     try {

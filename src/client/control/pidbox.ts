@@ -85,7 +85,8 @@ export class Pidbox {
     subscriber.onMessage((from, payload) => {
       if (from === channel) this.#receive(payload);
     });
-    // Unlike kombu, avoid PSUBSCRIBE. A Redis ACL allows a pattern only if a rule contains exactly the same pattern.
+    // Subscribe to the exact channel name, whereas kombu uses PSUBSCRIBE. Redis ACLs allow PSUBSCRIBE only if a rule
+    // has literally the same pattern, so a user with a broader channel rule would be refused.
     await subscriber.subscribe(channel);
     subscriber.on('ready', () => void onConnected?.());
   }
@@ -97,7 +98,8 @@ export class Pidbox {
   }
 
   #receive(payload: Buffer): void {
-    // Handlers are never awaited, not even on stop, because a custom command could run forever.
+    // Run the command in the background. Nothing waits for it, not even `stop()`, because a user-defined command that
+    // never finishes would then block the shutdown.
     this.#handle(payload).catch((error: unknown) => {
       this.#options.logger.error(
         `Control message could not be handled: ${error instanceof Error ? error.message : String(error)}`,
@@ -125,7 +127,7 @@ export class Pidbox {
       return {
         error: `TypeError('argument after ** must be a mapping, not ${Array.isArray(args) ? 'list' : typeof args}')`,
       };
-    // Like Celery, reply with the repr of the Python exception.
+    // For an unknown command, a Python worker replies with the repr of its KeyError. Send the same text.
     if (!isKnown) return { error: `KeyError(${pyRepr(method)})` };
     try {
       return (await (commands[method] as Command)(args)) ?? null;
@@ -160,7 +162,8 @@ export class Pidbox {
     try {
       return encodePayload({ [nodename]: reply }, serializer);
     } catch (error) {
-      // A custom command returned a value that cannot be serialized.
+      // A user-defined command returned a value that cannot be serialized. Reply with that error instead, so that the
+      // client does not take this node for unresponsive.
       const text = exceptionRepr(toWireException(error));
       logger.error(`A reply to a control command cannot be serialized: ${text}`);
       return encodePayload({ [nodename]: { error: text } }, serializer);

@@ -28,8 +28,9 @@ export async function withPendingState(
     await Promise.all(records.map((record) => backend.store({ ...record, ...pending })));
     await send();
   } catch (error) {
-    // Restore the old states. The message may have been sent despite the error, if only Redis's reply was lost, so
-    // `onlyIfWaiting` avoids overwriting a state that the new run has stored.
+    // The rerun failed to start, so put the old states back. But if only Redis's reply was lost, the message was sent
+    // and the task may be running. `onlyIfWaiting` keeps this write from overwriting a state that such a run has
+    // stored.
     await Promise.allSettled(records.map((record) => backend.store(record, { onlyIfWaiting: true })));
     throw error;
   }

@@ -54,14 +54,16 @@ const RESULT_NOTE = 'It is sent from its stored result, which has no chain, chor
 
 export async function rerun(ports: Ports, taskId: string, options: RerunOptions): Promise<Rerun> {
   const { redis, historyKeys } = ports;
-  // Without the lock, a second client could reset the result of the run that the first client started.
+  // A rerun resets the task's result to PENDING and then sends it. Lock the task id meanwhile, or a second client
+  // rerunning the same task could erase the result of the run that the first one started.
   const lock = historyKeys.rerunLock(taskId);
   if ((await redis.command('SET', lock, 1, 'NX', 'EX', LOCK_SECONDS)) === null)
     refuse(taskId, 'another client is sending it now');
   try {
     const [storedFailure, stored] = await Promise.all([ports.failures.read(taskId), storedResult(ports, taskId)]);
     const state = stored?.status ?? PENDING;
-    // PENDING is allowed too, because a failed task's result may have been ignored or may have expired.
+    // Accept PENDING as well as FAILURE. The backend reports PENDING when it has no result, which is also the case for
+    // a failed task whose result was ignored or has expired.
     if (state !== FAILURE && state !== PENDING)
       refuse(taskId, `its state is ${state}, and only failed tasks run again`);
     if (storedFailure?.failure.withoutMessage === 'job') refuse(taskId, 'it is a job: use "celeriac jobs restart"');
@@ -86,7 +88,8 @@ async function fromMessage(ports: Ports, failure: Failure, raw: string, options:
       refuse(taskId, 'its arguments cannot be changed, since its message is of protocol 1 or cannot be read here');
     replaceArguments(ports, envelope, body, options);
   }
-  // Use a new delivery tag, because the failed run's entry in `unacked` may still exist under the old one.
+  // Give the resent message a new delivery tag. Workers store a received message in the Redis hash `unacked` under its
+  // tag, and the failed run's copy may still be there, so the two would collide.
   envelope.properties['delivery_tag'] = newDeliveryTag();
   const list = ports.keys.list(queue, priorityStep(envelope.properties['priority'], ports.prioritySteps));
   const message = withoutSentAt(Buffer.from(encodeEnvelope(envelope)));
@@ -131,8 +134,8 @@ async function fromResult(
   if (stored?.status !== FAILURE) refuse(taskId, 'it has been sent again already');
   options.check?.(taskName);
   const queueName = textOrNull(queue);
-  // The original sender may have masked the arguments with a custom `argsrepr`, which a stored result does not keep. So
-  // take the displayed form from the task history.
+  // Logs and events show a task's arguments as `argsrepr`, which the original sender may have customized to mask
+  // secrets. A stored result lacks that text, so take it from the task history instead of printing the real arguments.
   const shown = failure ?? (await ports.recorded(taskId));
   const sendOptions = {
     taskId,

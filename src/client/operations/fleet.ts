@@ -111,7 +111,8 @@ export class Fleet {
     const [byNode, bound] = await Promise.all([
       this.queuesByNode(),
       boundQueues(redis, settings.keys, config).catch((error: unknown) => {
-        // The Redis user may lack permission to scan keys.
+        // Redis refused the command, for example because an ACL forbids SCAN. Continue with the queues that are known
+        // from the settings and the workers.
         if (error instanceof RedisReplyError) return [];
         throw error;
       }),

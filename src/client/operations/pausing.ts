@@ -71,8 +71,8 @@ export async function resumeQueue(
   const store = new PausedQueues(ports.redis, ports.settings.keys);
   const pause = await store.get(queue);
   if (pause === null) return { queue, wasPaused: false, confirmed: [], told: [], unconfirmed: [], silent: [] };
-  // Delete the pause from Redis only after `add_consumer`. It lists the workers to restore, which a second attempt
-  // needs if this resume fails halfway.
+  // The pause stored in Redis lists the workers (Python or older celeriac) that were told `cancel_consumer`. Send them
+  // `add_consumer` before deleting it, so that the list is still there for another attempt if this one fails halfway.
   const others = await addConsumers(await Fleet.open(ports, Math.min(timeout, REPLY_TIMEOUT_SECONDS)), pause);
   await store.delete(queue);
   const own = await confirmations(ports, queue, timeout, (ids) => !ids.includes(pause.id));
@@ -153,8 +153,8 @@ async function addConsumers(
     {},
     Object.keys(cancelled).filter((node) => fleet.hasMailbox(node)),
   );
-  // Send no `add_consumer` to workers that restarted during the pause. The restart undid `cancel_consumer`, and their
-  // new command line may deliberately omit this queue.
+  // A worker whose uptime is shorter than the pause has restarted since it was told `cancel_consumer`. Do not send it
+  // `add_consumer`: it now consumes the queues on its new command line, which may deliberately omit this one.
   const isNew = (reply: unknown): boolean => isObjectNotArray(reply) && Number(reply['uptime']) < pausedSeconds - 2;
   const nodes = Object.keys(cancelled).filter((node) => fleet.hasMailbox(node) && !isNew(stats.get(node)));
   const replies = await Promise.all(nodes.map((node) => fleet.request('add_consumer', cancelled[node], [node])));

@@ -33,8 +33,9 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
       if (followUps.backend.isEnabled)
         await followCancelled({ id, groupId, groupIndex, ...embed }, exception, followUps);
     } catch (error) {
-      // Any error other than an invalid message probably means that the result backend is unreachable. Record it, so
-      // that the remaining messages are skipped instead of each waiting for the backend.
+      // An invalid message affects only itself. Any other error probably means that the result backend is unreachable.
+      // Remember it, so that the remaining messages are purged without updating their chords and chains, instead of
+      // each waiting for the backend.
       if (!(error instanceof InvalidTaskError)) failure = error;
     }
   };

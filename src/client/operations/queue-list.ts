@@ -87,7 +87,7 @@ async function oldestIn(ports: OperationsPorts, places: Places, queue: string): 
   for (const { headers, properties } of envelopes) {
     const tag = String(properties['delivery_tag']);
     const sentMs = sentAtMs(tag);
-    // A message with an ETA counts as waiting only from that time on.
+    // Count a message's age from its ETA if that is later than its send time, because it was not meant to run earlier.
     const etaMs = typeof headers['eta'] === 'string' ? (parseIso8601(headers['eta'])?.epochMs ?? 0) : 0;
     sinceMs = Math.min(sinceMs, Math.max(sentMs ?? (await firstSeenMs(ports, tag)), etaMs));
     isExact &&= sentMs !== null;
@@ -97,7 +97,8 @@ async function oldestIn(ports: OperationsPorts, places: Places, queue: string): 
 
 async function firstSeenMs({ redis, settings }: OperationsPorts, tag: string): Promise<number> {
   const key = settings.keys.firstSeen(tag);
-  // If Redis is full or read-only, the SET fails and the message's age is reported as 0.
+  // Store the current time unless one is stored already, then read the stored time. If Redis is full or read-only, the
+  // SET fails and the GET may find nothing; the message then counts as first seen now, with age 0.
   const [, seen] = await redis.pipeline([
     ['SET', key, Date.now(), 'NX', 'EX', FIRST_SEEN_SECONDS],
     ['GET', key],

@@ -84,8 +84,9 @@ class TaskLocator {
   async locate(): Promise<Located> {
     for (let attempt = 1; ; attempt += 1) {
       const located = await this.#attempt(attempt === MAX_ATTEMPTS);
-      // The task has ended without success, but it may have been resent since, to a queue that the first attempt did
-      // not search. So search once more, in all queues.
+      // A failed or revoked task may since have been sent again under the same id. The first attempt searches only the
+      // configured queues and those of celeriac workers, so it could miss that message. Search once more, in all
+      // queues, before reporting the task as ended.
       const mayBeResent = attempt === 1 && located?.place === 'ended' && located.state !== SUCCESS;
       if (located !== null && !mayBeResent) return located;
       if (attempt === 1 && this.#options.queues === undefined)
@@ -126,7 +127,8 @@ class TaskLocator {
       this.#isRevoked(message),
     ]);
     if (stored.isPaused) return { place: 'paused', waitsFor: { kind: 'job-resume' }, consumers };
-    // The job was resumed under a new id, and its old message will be dropped.
+    // This is a job (a pausable task) that was paused and then resumed under a new id. The message just found is a
+    // leftover that workers will drop, so report the old id as ended.
     if (stored.resumedAs !== null) return { place: 'ended' };
     const isRevoked = stored.state === REVOKED || isInRevoked;
     const isEarly = own.waitsFor?.kind === 'time' && own.waitsFor.until.getTime() > Date.now();
@@ -163,8 +165,8 @@ class TaskLocator {
         const { ahead, ...limit } = position;
         if (limit.concurrency === null && limit.rate === null && limit.name.startsWith('turns/'))
           return { place: 'limited', ahead, waitsFor: { kind: 'turn', key: limit.key } };
-        // The message is listed as waiting for a limit. If that limit has spare capacity or was removed, the real cause
-        // is that no worker has a free slot.
+        // The message is in the list of those that wait for a concurrency or rate limit. If that limit has spare
+        // capacity or was removed, it is not the obstacle, so report that the task waits for a free worker slot.
         const hasCapacity = limit.rate === null && limit.running < (limit.concurrency ?? Infinity);
         return { place: 'limited', ahead, waitsFor: hasCapacity ? { kind: 'slot' } : { kind: 'limit', ...limit } };
       }
@@ -178,8 +180,8 @@ class TaskLocator {
   #fromReports({ all }: WorkerReports, message: Found | undefined, stored: StoredState): Located | null {
     const own = all.filter(({ taskId }) => taskId === this.#id);
     const report = own.find(({ place }) => place === 'running') ?? own[0];
-    // If the backend says that the task is paused or has succeeded, trust it over the worker's reply. A worker keeps
-    // listing a task until its result is stored and its message is acknowledged.
+    // Ignore the worker's reply if the result backend already says that the task is paused or has succeeded. The reply
+    // lags behind: a worker lists a task as running until it has stored the result and acknowledged the message.
     if (report === undefined || stored.isPaused || (stored.state === SUCCESS && report.place === 'running'))
       return null;
     const { place, node, taskName } = report;

@@ -10,11 +10,12 @@ local id, facts, message = ARGV[1], ARGV[2], ARGV[3]
 local max_age_ms, max_tasks, max_bytes = tonumber(ARGV[4]), tonumber(ARGV[5]), tonumber(ARGV[6])
 local now_ms = math.floor(tonumber(now) * 1000)
 
--- Redis enforces `maxmemory` only on a script's first write, and lets deletions pass. So start with this no-op
--- increment, which Redis rejects when it is full, before anything is stored.
+-- Make the script fail here if Redis is out of memory. Redis checks `maxmemory` only until a script's first write,
+-- and allows deletions even when full. If the deletions below came first, the HSET after them would pass unchecked.
+-- Adding 0 changes nothing, but is a write that a full Redis rejects.
 redis.call('HINCRBY', hash, 'bytes', 0)
--- If the hash has only the `bytes` field set above, it is new or Redis has evicted it. Any ids left in the index then
--- point to nothing.
+-- If the hash has only the `bytes` field set above, it is new or Redis has evicted it. Any task ids still in the index
+-- (a sorted set) then refer to failures that no longer exist, so delete the index too.
 if redis.call('HLEN', hash) == 1 then
   redis.call('DEL', index)
 end

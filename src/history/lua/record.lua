@@ -23,8 +23,8 @@ if tonumber(state[2]) >= tonumber(ARGV[2]) then
 end
 redis.call('HSET', recorder, 'batch', ARGV[2], 'lease', now_ms + tonumber(ARGV[3]), 'until', ARGV[4])
 
--- The size totals are valid only if both the recorder hash and the stream exist. If Redis has evicted either key, start
--- over with an empty stream.
+-- The recorder hash keeps running totals of the bytes and tasks in the events stream, for trimming it below. If Redis
+-- has evicted either key, totals and stream no longer match, so start over with an empty stream.
 local total_bytes, total_tasks = tonumber(state[3]), tonumber(state[4])
 if total_bytes == nil or redis.call('EXISTS', events) == 0 then
   redis.call('DEL', events)
@@ -35,7 +35,8 @@ if batch ~= '' then
   total_bytes, total_tasks = total_bytes + #batch, total_tasks + tasks
 end
 
--- Delete at most 100 entries per call, so that Redis is not blocked after a limit has been lowered.
+-- Delete the oldest stream entries while the age, size or task limit is exceeded. Stop after 100 and leave the rest to
+-- later calls, because a limit that was just lowered could otherwise make this script block Redis for long.
 for _ = 1, 100 do
   local oldest = redis.call('XRANGE', events, '-', '+', 'COUNT', 1)[1]
   if not oldest then

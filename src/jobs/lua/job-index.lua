@@ -9,7 +9,8 @@ local statuses = tonumber(ARGV[1])
 for i = statuses + 2, #ARGV, 7 do
   local id, created, status, kind, user = ARGV[i], ARGV[i + 1], ARGV[i + 2], ARGV[i + 3], ARGV[i + 4]
   local task, is_stopping = ARGV[i + 5], ARGV[i + 6] == '1'
-  -- Keep the creation time that was indexed first, so that pagination cursors remain valid.
+  -- If the job is already indexed, keep its existing score (creation time), even if the caller passes another one.
+  -- Clients page through the list by score, so a changed score could make them skip or repeat the job.
   created = redis.call('ZSCORE', KEYS[1], id) or created
   redis.call('ZADD', KEYS[1], created, id)
   for s = 2, statuses + 1 do

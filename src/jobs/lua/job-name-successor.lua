@@ -15,11 +15,13 @@ if not chosen then
   if (redis.call('HGET', KEYS[1], 'instance') or '') ~= ARGV[2] or is_cancelled(KEYS[3]) then return { '', '' } end
   chosen = ARGV[1]
   redis.call('HSET', KEYS[1], 'resumed_as', chosen)
-  -- Only three keys were passed, so the new job starts from the beginning. Store that fact, so that another job manager
-  -- can finish the restart correctly if the caller dies.
+  -- The caller passed no checkpoint keys, which means that the new job starts from the beginning. Store that choice:
+  -- if the caller dies before sending the new job, another job manager sends it and must not add the old checkpoint.
   if #KEYS == 3 then redis.call('HSET', KEYS[1], 'restarts', '1') end
-  -- Delete the pause flag only if the old job has stopped and its message is stored (`held_at` was set). Otherwise the
-  -- old message is still on the broker, and the flag must stop a Python worker that receives it.
+  -- `held_at` is set if the old job has stopped and its message is stored here instead of on the broker. Only then
+  -- delete the pause flag (KEYS[2]). Otherwise a Python worker could still receive the old message, and without the
+  -- flag
+  -- it would run the old job alongside the new one.
   if redis.call('HDEL', KEYS[1], 'held_at') == 1 then redis.call('DEL', KEYS[2]) end
   if redis.call('TTL', KEYS[1]) < 0 then redis.call('EXPIRE', KEYS[1], ARGV[3]) end
 end

@@ -17,7 +17,9 @@ local function is_less(a, b)
 end
 local at = redis.call('ZCOUNT', set, score, '+inf')
 if after_id ~= '' then
-  -- Binary search for the cursor among the ids with the same score, which are in descending order.
+  -- Find the rank at which the page starts: just after `after_id`. Several jobs can share its score, and ZREVRANGE
+  -- lists
+  -- those by descending id, so binary search among them for the first smaller id.
   local low, high = redis.call('ZCOUNT', set, '(' .. score, '+inf'), at
   while low < high do
     local middle = math.floor((low + high) / 2)

@@ -11,12 +11,12 @@ if redis.call('HEXISTS', KEYS[1], 'held_at') == 1 then
 elseif redis.call('HEXISTS', KEYS[1], 'instance') == 1 then
   redis.call('SET', KEYS[2], '1', 'EX', ARGV[1])
 else
-  -- The job is not running, and may be queued for days. Until a worker receives its message, only this flag shows the
-  -- pause, so it must live at least as long as the job's hash (KEYS[1]).
+  -- No worker is running the job (`instance` is unset), and its message may stay queued for days. Only the pause flag
+  -- tells the worker that finally receives it not to start, so the flag must live at least as long as the job's hash.
   local known = redis.call('TTL', KEYS[1])
   redis.call('SET', KEYS[2], '1', 'EX', math.max(ARGV[1], known))
-  -- The job now counts as paused. Store an empty checkpoint, because Python job managers cannot resume a job without
-  -- one.
+  -- A queued job counts as paused at once, before it has saved any progress. Store an empty checkpoint if it has none,
+  -- because Python job managers refuse to resume a job without one.
   redis.call('SET', KEYS[3], ARGV[2], 'NX', 'EX', math.max(ARGV[3], known))
 end
 return 1

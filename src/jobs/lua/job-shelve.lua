@@ -12,9 +12,11 @@ if is_cancelled(KEYS[4]) then return 'cancelled' end
 if redis.call('HDEL', KEYS[1], 'unpaused') == 1 and redis.call('EXISTS', KEYS[2]) == 0 then return 'runs on' end
 redis.call('HSET', KEYS[1], 'message', ARGV[2], 'held_at', ARGV[1])
 redis.call('HDEL', KEYS[1], 'instance', 'worker', 'acks_late', 'message_z', 'ended', 'ended_as', 'ended_at')
--- Set the pause flag without a TTL. celeriac relies on `held_at` instead, but Python job managers read the flag.
+-- Set the pause flag again, now without a TTL, because a pause can last indefinitely. celeriac recognizes a paused job
+-- by the `held_at` field set above, but Python job managers know only this flag.
 redis.call('SET', KEYS[2], '1')
--- Python job managers cannot resume a job that has no checkpoint.
+-- If the job has saved no progress, store the fallback checkpoint from the caller, because Python job managers refuse
+-- to resume a job without one.
 if not has_progress(KEYS[3]) then redis.call('SET', KEYS[3], ARGV[3]) end
 for _, key in ipairs({ KEYS[1], KEYS[3], KEYS[4], KEYS[5] }) do redis.call('PERSIST', key) end
 return 'shelved'

@@ -6,8 +6,9 @@
 
 if redis.call('HEXISTS', KEYS[1], 'held_at') == 1 or redis.call('HEXISTS', KEYS[1], 'resumed_as') == 1 then return 0 end
 redis.call('DEL', KEYS[2])
--- A worker may already have seen the pause flag and be stopping the job. The `unpaused` field makes that worker requeue
--- the message instead of storing it as paused.
+-- Deleting the flag is not enough: a worker may already have seen it and be about to store the job as paused. The
+-- `unpaused` field tells that worker to requeue the message instead. Set it only if the message is still unacknowledged
+-- and so can be requeued: the job acknowledges late, or no worker has started it (`instance` is unset).
 if redis.call('HGET', KEYS[1], 'acks_late') == '1' or redis.call('HEXISTS', KEYS[1], 'instance') == 0 then
   redis.call('HSET', KEYS[1], 'unpaused', '1')
   if redis.call('TTL', KEYS[1]) < tonumber(ARGV[1]) then redis.call('EXPIRE', KEYS[1], ARGV[1]) end

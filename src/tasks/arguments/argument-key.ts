@@ -64,7 +64,8 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
   const paths = namesOf(by).map((name) => {
     const [first = '', ...rest] = name.split('.');
     const position = positionOf(first, order);
-    // As in argument binding, the keyword `tenant_id` matches the parameter `tenantId`.
+    // Look for the argument under its given name, its snake_case form and the parameter's own name, because a Python
+    // caller sends `tenant_id` for the parameter `tenantId`.
     const spellings = [...new Set([first, snakeCase(first), order[position] ?? first])];
     const literal = definition?.parameters.find((parameter) => parameter.name === order[position])?.literal;
     return { name, spellings, place: position, rest, literal };
@@ -93,7 +94,8 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
     for (const path of paths) {
       const part = read(path, args, kwargs);
       if (part instanceof BadKey) return part;
-      // Escape the separator, so that different lists of values never produce the same key.
+      // The parts are joined with commas, so percent-encode `,` and `%` inside them. Otherwise ['a,b', 'c'] and ['a',
+      // 'b,c'] would give the same key.
       parts.push(part.replace(/[%,]/gu, encodeURIComponent));
     }
     const key = parts.join(',');
@@ -133,7 +135,8 @@ function isArgumentsObject(args: Args, spellings: readonly string[]): args is [K
 function toKey(name: string, value: unknown): string | BadKey {
   if (typeof value === 'string') {
     if (value.length > MAX_KEY_LENGTH) return tooLong(name, value);
-    // Replace lone surrogates. UTF-8 cannot encode them, so Redis would return a different string.
+    // Replace lone UTF-16 surrogates with U+FFFD. The key is stored in Redis as UTF-8, which cannot encode them, so the
+    // key read back would otherwise differ from this one.
     return value.toWellFormed();
   }
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return String(value);

@@ -57,8 +57,8 @@ export function compileBinding(
       } else if (takesKeywords) {
         setOwn(keywords, name, kwargs[name]);
       } else {
-        // A minifier renames parameters, so a keyword that matches the original source is rejected here. Python's
-        // message alone would be confusing, so add a hint.
+        // No parameter has this name. If the handler's code looks minified, the likely cause is that the minifier
+        // shortened its parameter names to one or two letters, so add a hint about that to Python's error message.
         const hint = isMinified && name.length > 2 ? minifiedHint(parameters.map((one) => one.name)) : '';
         throw fail(`got an unexpected keyword argument '${name}'${hint}`);
       }

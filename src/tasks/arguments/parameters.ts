@@ -65,8 +65,8 @@ export function readParameters(
   const bind = options.bind ?? false;
   const source = readSource(taskName, handler, options.params !== undefined);
   const context = bind ? source?.[0] : undefined;
-  // A bound handler's first parameter is the task context, not an argument, so skip it. Keep it if it is a rest
-  // parameter (`...args`), which receives both the context and the arguments.
+  // With `bind: true`, the handler's first parameter is the task context, not an argument, so skip it. Keep it if it is
+  // a rest parameter (`...args`), which receives the arguments too.
   const own = source === null ? null : context !== undefined && !context.isRest ? source.slice(1) : source;
   const parameters =
     options.params === undefined
@@ -139,7 +139,8 @@ function fromParamsOption(
       `task "${taskName}": params names ${names.length} of the ${source.length} parameters of its handler`,
     );
   }
-  // A wrapper such as `(...args) => handler(...args)` receives each named parameter as a separate argument.
+  // If the handler's only parameter is `...args`, it is probably a wrapper such as `(...args) => handler(...args)`. The
+  // names in `params` then describe the wrapped function, so do not match them with the wrapper's own source.
   const isWrapper = source?.length === 1 && source[0]?.isRest === true;
   const parameters = names.map((text, index): Parameter => {
     const [, stars = '', name = '', mark = ''] = /^(\*{0,2})([^*?].*?|)(\??)$/su.exec(text) ?? [];

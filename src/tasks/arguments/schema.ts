@@ -49,7 +49,8 @@ export function compileSchema(
       const name = declared.get(given) ?? given;
       if (Object.hasOwn(input, name))
         throw new TypeError(`${functionName}() got multiple values for argument '${given}'`);
-      // No schema declares `__proto__`, and it could cause prototype pollution in code that copies the object.
+      // Reject a keyword argument named `__proto__`. Assigning it below, or in code that copies this object, would
+      // replace the object's prototype with data from the message (prototype pollution).
       if (name === '__proto__') throw new TypeError(`${functionName}() got an unexpected keyword argument '${name}'`);
       input[name] = kwargs[given];
     }

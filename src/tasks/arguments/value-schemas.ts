@@ -46,8 +46,8 @@ function valueSchema<Value>(
       return NEVER;
     }
   });
-  // For a string, report the parse error. For other types, name the expected type, because zod would only report
-  // "Invalid input".
+  // When no member of a union matches, zod only reports "Invalid input". Give a better message: for a string, why it
+  // could not be parsed, and for anything else, the expected type.
   return union([custom<Value>((value) => value instanceof type), fromString], {
     error: ({ input, errors }) =>
       typeof input === 'string'

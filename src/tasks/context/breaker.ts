@@ -41,7 +41,8 @@ export function circuitBreaker(name: string, options: CircuitBreakerOptions = {}
   const createPolicy = async () => {
     const { ConsecutiveBreaker, circuitBreaker: make, handleWhen } = await import('cockatiel');
     const counts = (error: Error): boolean =>
-      // Retry, Ignore, Reject and Pause are control flow, so they do not count as failures of the protected service.
+      // A task throws Retry, Ignore, Reject or Pause to tell the worker what to do next. They do not show that the
+      // protected service is failing, so they do not count toward opening the breaker.
       !isRetry(error) &&
       !isIgnore(error) &&
       !isReject(error) &&
