@@ -65,7 +65,7 @@ export class UnservedQueues {
     // No worker that replied consumes the queue. If the queue is empty nevertheless, a worker has taken the task and is
     // just too busy to reply (as with Python's solo pool), so give no hint.
     if (!(await this.#ports.hasMessages(queue))) return undefined;
-    return `it waits in queue ${queue}, which no worker that answers takes from`;
+    return `it waits in queue ${queue}, which no responding worker consumes`;
   }
 
   /**
@@ -112,7 +112,7 @@ export class UnservedQueues {
     const served = await (this.#pendingQuery ??= this.#queryConsumedQueues());
     if (served === null || served.has(queue) || !(await isWaiting())) return;
     logger.warn(
-      `Task ${task} was sent to queue "${queue}", which no worker that answers consumes. Start a worker with -Q ${queue}. ` +
+      `Task ${task} was sent to queue "${queue}", which no responding worker consumes. Start a worker with -Q ${queue}. ` +
         'If the task has another queue in its Python decorator, run `celeriac adopt`, or add it to task_routes',
     );
   }

@@ -18,8 +18,8 @@ export interface UnackedFacts {
 }
 
 /**
- * Grace period before abandoned messages are reported. Running workers check for dead celeriac workers every 30
- * seconds, and for messages of dead Python workers about every two minutes.
+ * Grace period before abandoned messages are reported. Running workers recover the messages of a dead celeriac worker
+ * within 30 seconds, and check for messages of dead Python workers about every two minutes.
  */
 const GRACE_SECONDS = 180;
 

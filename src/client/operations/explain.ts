@@ -67,7 +67,7 @@ export function describeProgress({ place, queue, looked }: SearchProgress): stri
 function reason({ waitsFor, consumers }: Facts): string {
   switch (waitsFor?.kind) {
     case 'consumer':
-      return ', and no worker that answers consumes this queue';
+      return ', and no responding worker consumes this queue';
     case 'slot':
       return `, and waits for a free slot${consumers === null ? '' : ` on ${consumers.join(', ')}`}`;
     case 'time':

@@ -159,7 +159,7 @@ export const ENTER_UNIQUE = defineBatch({
     if (kind === 'search') return { kind, id: first, queue: second, token: third };
     if (kind === 'wait') return { kind, ...pause, hasWoken: third === '1' };
     if (kind === 'ended') return { kind, ...pause, of: third, isStored: fourth === '1' };
-    throw new TypeError(`unknown answer ${String(kind)}`);
+    throw new TypeError(`unknown reply ${String(kind)}`);
   },
 });
 

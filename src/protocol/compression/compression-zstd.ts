@@ -47,7 +47,7 @@ function loadCodec(): Promise<Codec> {
 
 /** Returns the content size declared in the header of the first frame (RFC 8878, 3.1.1.1). */
 function declaredSizeOf(data: Buffer): number {
-  if (data.length < 6 || data.readUInt32LE(0) !== MAGIC) throw new DecodeError('the content is no zstd frame');
+  if (data.length < 6 || data.readUInt32LE(0) !== MAGIC) throw new DecodeError('the content is not a zstd frame');
   const descriptor = data[4] ?? 0;
   const sizeFlag = descriptor >> 6;
   const isSingleSegment = (descriptor & 0x20) !== 0;

@@ -212,7 +212,7 @@ async function fromThread(name: string): Promise<Credentials> {
 
 function rejectAfter<T>(ms: number, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`no answer within ${ms / 1000} s`)), ms);
+    const timer = setTimeout(() => reject(new Error(`no reply within ${ms / 1000} s`)), ms);
     promise.finally(() => clearTimeout(timer)).then(resolve, reject);
   });
 }

@@ -206,7 +206,7 @@ function explainReply(word: string, message: string): Explanation | null {
     };
   }
   if (/max number of clients/i.test(message)) {
-    return { message: `the server has no room for another client (maxclients): ${message}`, final: false };
+    return { message: `the server has too many clients (maxclients): ${message}`, final: false };
   }
   return null;
 }

@@ -78,7 +78,7 @@ export function evictionWarning(
 ): string | undefined {
   if (policy === null) return undefined;
   const lost = holds === 'tasks' && policy.startsWith('allkeys') ? 'waiting tasks' : 'results and unfinished chords';
-  return `Redis may throw away ${lost} when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`;
+  return `Redis may evict ${lost} when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`;
 }
 
 /**

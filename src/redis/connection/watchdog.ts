@@ -121,7 +121,7 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, ch
       watched.drop(
         new BrokerConnectionError(
           probe?.isAnswered === true
-            ? `no reply for ${Math.round(waitedMs / 1000)} s, but the server answers on a new connection: the old one is dead (did a firewall or load balancer drop it?)`
+            ? `no reply for ${Math.round(waitedMs / 1000)} s, but the server responds on a new connection: the old one is dead (did a firewall or load balancer drop it?)`
             : `no reply for ${(limitMs as number) / 1000} s, the connection is considered dead`,
         ),
       );

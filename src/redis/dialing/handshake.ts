@@ -56,7 +56,7 @@ export function handshake(
     const closed = (): void =>
       fail(new BrokerConnectionError('the server closed the connection (if the port speaks TLS, use rediss://)'));
     const abort = (): void => fail(new BrokerConnectionError('the connection attempt was aborted'));
-    const expire = (): void => fail(new BrokerConnectionError(`no answer within ${timeoutMs / 1000} s`));
+    const expire = (): void => fail(new BrokerConnectionError(`no reply within ${timeoutMs / 1000} s`));
     // Defer the timeout until pending I/O is processed. If this process was blocked, the reply may have arrived without
     // being read yet.
     const timer = setTimeout(() => setImmediate(expire), timeoutMs);

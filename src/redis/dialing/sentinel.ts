@@ -76,7 +76,7 @@ async function querySentinel(
   const { replyTimeoutMs = timeoutMs, connectTimeoutMs = replyTimeoutMs } = settings;
   let timer: NodeJS.Timeout | undefined;
   const expire = (): void => {
-    failure.error = new BrokerConnectionError(`no answer within ${replyTimeoutMs / 1000} s`);
+    failure.error = new BrokerConnectionError(`no reply within ${replyTimeoutMs / 1000} s`);
     client.stream.destroy();
   };
   const client = createClient({

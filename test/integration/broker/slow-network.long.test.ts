@@ -75,7 +75,7 @@ test('a connection that was forgotten is told from a server that stands still', 
 
   line.forgetAll();
   expect(await port.command('INCR', 'n')).toBe(3);
-  expect(losses).toEqual([expect.stringContaining('the server answers on a new connection')]);
+  expect(losses).toEqual([expect.stringContaining('the server responds on a new connection')]);
 });
 
 test('what forgot one connection to a server is looked for on all others, though nobody uses them', async () => {

@@ -116,7 +116,7 @@ test('a server that forgets, its replica, and one that is not there lose work: e
   const replica = await startServer(['--replicaof', '127.0.0.1', String(server.port)]);
   try {
     const found = await findings(appOf(server.url));
-    expect(found).toMatch(/^loses: .*may throw away waiting tasks .*: set maxmemory-policy to noeviction$/mu);
+    expect(found).toMatch(/^loses: .*may evict waiting tasks .*: set maxmemory-policy to noeviction$/mu);
     expect(found).toMatch(/^loses: .*writes nothing to its disk.*: set appendonly to yes$/mu);
     expect(await findings(appOf(replica.url))).toMatch(/^loses: .*read-only replica/mu);
   } finally {

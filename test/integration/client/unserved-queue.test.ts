@@ -22,7 +22,7 @@ test('a time-out names the queue, and only one without a worker', async () => {
   app.task('slow', { bind: true }, (task) => new Promise((resolve) => task.signal.addEventListener('abort', resolve)));
   const alone = await app.sendTask('images.resize');
   await expect(alone.get({ timeout: 2 })).rejects.toThrow(
-    /not ready after 2 s: it waits in queue images, which no worker that answers takes from$/,
+    /not ready after 2 s: it waits in queue images, which no responding worker consumes$/,
   );
   const taken = await app.sendTask('prints.make', { queue: 'prints' });
   await app.broker.command('DEL', 'prints');

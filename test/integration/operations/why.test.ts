@@ -59,7 +59,7 @@ function celeriac(...args: string[]): Promise<{ stdout: string }> {
 test('a task in a queue that nobody consumes or has configured', async () => {
   await send('limits.none', 'first', 0, { queue: 'tpyo' });
   const id = await send('limits.none', 'second', 0, { queue: 'tpyo' });
-  const summary = `Task limits.none[${id}] is in queue "tpyo" with 1 message ahead of it, and no worker that answers consumes this queue.`;
+  const summary = `Task limits.none[${id}] is in queue "tpyo" with 1 message ahead of it, and no responding worker consumes this queue.`;
   expect(await app.why(id)).toMatchObject({
     place: 'queued',
     ahead: 1,

@@ -373,7 +373,7 @@ describe('Sentinel', () => {
     const options = {
       transportOptions: { master_name: 'mymaster', sentinel_kwargs: { password: 'watch', socket_timeout: 1 } },
     };
-    await expect(open(first, { ...options, retryOnConnect: false }).connect()).rejects.toThrow('no answer within 1 s');
+    await expect(open(first, { ...options, retryOnConnect: false }).connect()).rejects.toThrow('no reply within 1 s');
     await open(`${first};${url()}`, options).connect();
     const askedBefore = asked;
     await open(`${first};${url()}`, options).connect();

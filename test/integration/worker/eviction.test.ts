@@ -90,7 +90,7 @@ describe.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'
       await start(app, hostname);
     }
     expect(lines).toContain(
-      `WARNING Redis may throw away results and unfinished chords when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`,
+      `WARNING Redis may evict results and unfinished chords when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`,
     );
     const client = appOf([]);
     await (await client.sendTask('held', { args: ['first'], taskId: 'first' })).get({ timeout: 60 });
@@ -133,7 +133,7 @@ describe.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'
 
 describe('a Redis that evicts any key', () => {
   const warningOf = (policy: string): string =>
-    `Redis may throw away waiting tasks when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`;
+    `Redis may evict waiting tasks when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`;
   const evict = async (policy: string): Promise<void> => {
     await admin.command('CONFIG', 'SET', 'maxmemory-policy', policy);
     await admin.command('CONFIG', 'SET', 'maxmemory', '1gb');

@@ -16,7 +16,7 @@ test('an answer that lies there while this process works is an answer', async ()
   expect(await beats).toBe(true);
 });
 
-test('no answer within a moment is told as that, also to whoever asks later', async () => {
+test('no reply within a moment is told as that, also to whoever asks later', async () => {
   const pulse = pulseOf(() => new Promise(() => undefined));
   expect(await pulse.isAvailable()).toBe(false);
   const askedAt = performance.now();

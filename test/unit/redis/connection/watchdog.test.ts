@@ -86,7 +86,7 @@ test('idle connections are pinged once per interval, busy and absent ones never'
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('a silent connection is dropped as soon as the server answers on a new one', async () => {
+test('a silent connection is dropped as soon as the server responds on a new one', async () => {
   const seen = watch(null, 60_000, 5_000);
   seen.pending = 1;
   for (const now of [0, 4_999]) dog.check(now);
@@ -99,7 +99,7 @@ test('a silent connection is dropped as soon as the server answers on a new one'
   expect(seen.drops).toEqual([]);
   dog.check(22_000);
   expect(seen.drops).toEqual([
-    'no reply for 22 s, but the server answers on a new connection: the old one is dead (did a firewall or load balancer drop it?)',
+    'no reply for 22 s, but the server responds on a new connection: the old one is dead (did a firewall or load balancer drop it?)',
   ]);
 });
 
