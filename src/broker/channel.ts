@@ -50,7 +50,10 @@ export class Channel {
     requeue: (deliveries, end) => this.requeueUnmarked(deliveries, end),
     wake: () => this.poll(),
   });
-  /** Access to the messages that wait for a limit. The worker sets this when it first needs limits. */
+  /**
+   * Access to the messages that wait in Redis for a concurrency or rate limit. Undefined until the worker first
+   * encounters such a limit.
+   */
   waiting: WaitListSource | undefined;
   readonly #options: ChannelOptions;
   readonly #stopping = new AbortController();
@@ -195,7 +198,10 @@ export class Channel {
     this.#fetcher?.demandChanged();
   }
 
-  /** Wakes the fetcher, because the queues may contain a message that no blocking pop would return. */
+  /**
+   * Makes the worker fetch from its queues now instead of waiting in BLMOVE, because they may contain a message that
+   * its blocking pops would not return.
+   */
   poll(): void {
     this.#fetcher?.wake();
   }

@@ -76,8 +76,8 @@ export class Holds {
   ): Promise<T> {
     const unacked = this.#unacked;
     const own = deliveries.filter(({ instance }) => instance === unacked.instance);
-    // Mark all deliveries as finished before the first await, so that no other code acknowledges or requeues one in the
-    // meantime.
+    // `release` marks a delivery as finished in memory, without calling Redis. Do that for all of them before the first
+    // await, so that other code cannot acknowledge or requeue one while this method waits.
     for (const delivery of own) delivery.release();
     for (const delivery of own) if (delivery.isArriving) await delivery.whenHeld();
     const fields = own.map(({ field }) => field);
@@ -91,8 +91,9 @@ export class Holds {
     const { keys, prioritySteps } = this.#options;
     const unacked = this.#unacked;
     for (const { delivery } of pendingAcks) delivery.undoAck();
-    // If an ack failed, the message may still be in `unacked`. Skip it, because pushing a copy would run the task
-    // twice.
+    // Wait for the acks that are in flight, and requeue only the messages whose ack succeeded. After a failed ack, the
+    // message may still be in `unacked`, or another worker has already requeued it. Pushing a copy would then run the
+    // task twice.
     const wereOurs = await Promise.all(pendingAcks.map(({ answer }) => answer.catch(() => false)));
     const ours = pendingAcks.filter((_, i) => wereOurs[i]);
     await Promise.all(

@@ -12,8 +12,8 @@ export interface MetaToStore {
   /** TTL in seconds. 0 means no expiry. */
   readonly expiresSeconds: number;
   /**
-   * If true, a stored state is overwritten only if it shows that the task is not running or finished
-   * (`WAITING_STATES`).
+   * If true, the write is skipped if the stored state shows that the task is running or has finished. Only PENDING,
+   * RECEIVED, RETRY and REJECTED are overwritten.
    */
   readonly onlyIfWaiting: boolean;
   /**

@@ -36,7 +36,10 @@ export interface Dialect extends SqlSyntax {
   readonly begin: Statement;
   /** Suffix for a SELECT that locks its rows until the transaction ends. */
   readonly forUpdate: Statement;
-  /** For use in `onDuplicate`: `stored` refers to a column's current value, and `given` to the value being inserted. */
+  /**
+   * Two SQL expressions for the UPDATE part of an upsert: `stored` is the column's value in the existing row, and
+   * `given` is the value that the INSERT tried to write.
+   */
   stored(table: Name, column: Name): Statement;
   given(column: Name): Statement;
   /**

@@ -37,8 +37,8 @@ const GROUP_ID = new Name('group_id');
 const BUSY_PAUSE_MS = 200;
 
 /**
- * The outcome of counting each header task. Here `complete` only means that the task is the last one; its caller must
- * still acquire the completion lock.
+ * The outcome of counting each finished header task. Here `complete` only means that it is the chord's last task. The
+ * worker must still acquire the chord's lock before it may send the body.
  */
 type Replies = Map<ChordPart, AddPartReply | Error>;
 

@@ -21,7 +21,7 @@ export interface TableLayout {
   readonly mayBeMissing?: boolean;
 }
 
-/** Maximum number of keys per statement. */
+/** Maximum number of task or group ids per SQL statement. */
 export const CHUNK = 500;
 
 const ID = new Name('id');
@@ -57,7 +57,7 @@ export class Table {
     return { columns: new Set(columns), nextId: hasSequence ? dialect.nextOf(sequence) : null };
   }
 
-  /** Returns the rows that have these keys, indexed by key. */
+  /** Returns the rows for these task or group ids (`keys`), indexed by id. Ids without a row are left out. */
   async find(query: Query, keys: readonly string[], columns = sql`*`): Promise<Map<string, Row>> {
     const { name, key } = this.layout;
     const found = new Map<string, Row>();

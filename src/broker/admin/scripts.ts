@@ -24,7 +24,10 @@ export const READ_LIST_PAGE = defineScript({
 });
 
 interface Queued {
-  /** The hash field to store the message under. It must not exist in `unacked` yet. */
+  /**
+   * The name under which the message is stored in the `unacked` hash while it is being moved. It must not be in use
+   * yet.
+   */
   readonly field: string;
   readonly message: Buffer;
   /**

@@ -8,8 +8,8 @@ import type { BrokerKeys } from './keys.ts';
 export type QueueOrderStrategy = 'round_robin' | 'sorted' | 'priority';
 
 /**
- * The consumed lists in the format that the TAKE script expects. `keys` is a grid with `width` lists per row: rows are
- * drained in order, and the lists within a row round-robin. `queues[i]` is the queue of `keys[i]`.
+ * The Redis lists to fetch from, in the format that take.lua expects. `keys` is a grid with `width` lists per row: rows
+ * are drained in order, and the lists within a row round-robin. `queues[i]` is the queue name of `keys[i]`.
  */
 export interface SourceLists {
   readonly keys: readonly string[];
@@ -19,8 +19,8 @@ export interface SourceLists {
 }
 
 /**
- * With up to this many lists, each gets a blocking pop. With more, only lists of the first priority step and lists that
- * have had a message get one.
+ * An idle worker needs one connection per list that it waits on with BLMOVE. With up to this many lists, it waits on
+ * all. With more, it waits only on each queue's highest-priority list and on lists that have had a message.
  */
 const WATCH_ALL = 8;
 /** Maximum number of connections for blocking pops. fetching/list-poller.ts polls the remaining lists. */
@@ -110,9 +110,9 @@ export class Sources {
   }
 
   /**
-   * Returns the lists that must be polled because all `MAX_WATCHED` blocking connections are in use. With fewer in use,
-   * it returns none: the only unwatched lists are then priority lists that never had a message, and the periodic TAKE
-   * script checks those.
+   * Returns the lists that an idle worker must poll, because all `MAX_WATCHED` connections for blocking pops are in
+   * use. With fewer in use, it returns none: the only lists without a blocking pop are then priority lists that never
+   * had a message, and the regular fetch checks those periodically.
    */
   polled(watched: readonly string[]): string[] {
     if (watched.length < MAX_WATCHED) return [];

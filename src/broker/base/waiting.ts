@@ -16,7 +16,10 @@ export interface WaitListSource {
    * because the scheduler must see all messages to choose the next one.
    */
   readonly fairQueues: ReadonlySet<string>;
-  /** Number of messages taken from fair-scheduled queues that are not in a wait list yet. */
+  /**
+   * Number of messages that this worker has popped from queues with fair scheduling, but has not yet handed to the
+   * scheduler's lists in Redis.
+   */
   readonly fairPending: number;
   /**
    * JSON object keyed by the names of tasks that usually have to wait for a limit, or '' if there are none. Fetching

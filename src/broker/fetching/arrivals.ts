@@ -31,8 +31,8 @@ export interface ArrivalsOptions {
 }
 
 /**
- * Matches a delivery tag that can serve as the message's field in `unacked`. Other messages go through the TAKE script,
- * which generates a field.
+ * Matches a delivery tag that can serve as the message's field in `unacked`. A message with any other tag is left to
+ * the regular fetch script (take.lua), which generates a field name.
  */
 const USABLE_AS_FIELD = /^[ -~]{1,250}$/;
 
@@ -59,8 +59,8 @@ export class Arrivals {
   }
 
   /**
-   * Delivers all messages that blocking pops have returned. Delivers none if there are more than `free`, or if any
-   * message must go through the TAKE script instead.
+   * Passes the messages that blocking pops have returned straight to the worker. Passes none if there are more than
+   * `free` (the number of free slots), or if any of them needs the slower path through the fetch script (take.lua).
    *
    * @returns the number of messages delivered
    */

@@ -73,7 +73,10 @@ export class BlockingWaits {
   readonly filled: FilledInboxes = new Map();
   readonly #options: BlockingWaitsOptions;
   readonly #watches = new Map<string, Watch>();
-  /** The watches that the current `wait` call needs. Their pops are reissued when they time out. */
+  /**
+   * The lists, each with its connection, that the current `wait` call is waiting on. Their BLMOVE is sent again
+   * whenever it times out.
+   */
   #wanted: readonly Watch[] = [];
   /**
    * Incremented whenever popped messages are returned to their queues. A pop that sees it change knows that the message

@@ -106,7 +106,10 @@ export class Fetcher {
     else if (!this.#isWaitingForDemand) this.#waits.resume();
   }
 
-  /** Wakes the loop, because the queues may contain a message that no blocking pop would return. */
+  /**
+   * Interrupts the loop's wait, so that it fetches from the queues now. Call it when they may contain a message that
+   * the running blocking pops would not return.
+   */
   wake(): void {
     this.#wakeup.notify();
   }

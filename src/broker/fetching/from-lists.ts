@@ -35,7 +35,10 @@ export interface IdlePlan {
   readonly blocked: readonly string[];
   /** Lists that are polled with EXISTS, because the limit on blocking connections is reached. */
   readonly polled: readonly string[];
-  /** Milliseconds until TAKE must be called to check the lists that are neither blocked on nor polled. */
+  /**
+   * Milliseconds until the next regular fetch, which checks the lists that have no blocking pop and are not polled.
+   * Infinity if there are no such lists.
+   */
   readonly takeInMs: number;
 }
 
@@ -45,8 +48,8 @@ export class FromLists {
   readonly #inboxes: Inboxes;
   #wrongType = new Set<string>();
   /**
-   * Lists in which the last TAKE call left messages that this worker does not want. They get no blocking pop, because
-   * it would return one of those messages.
+   * Lists in which the last fetch left messages that this worker does not want (tasks that only other workers run, or
+   * that are over their rate limit). They get no blocking pop, because it would return one of those messages.
    */
   #listsWithSkips = new Set<string>();
   #isCutShort = false;

@@ -16,7 +16,7 @@ export interface InboxesOptions {
   readonly sources: Sources;
   /** Returns the id under which this process is currently registered in Redis. Inbox keys contain it. */
   readonly instance: () => string;
-  /** Inboxes that may contain a message. */
+  /** The inboxes (this worker's private lists that BLMOVE moves messages into) that may contain a message. */
   readonly filled: FilledInboxes;
   readonly onRequeued: () => void;
 }
@@ -58,7 +58,10 @@ export class Inboxes {
     return [...new Map([...own, ...this.filled()])];
   }
 
-  /** Returns the inboxes of the given lists that may contain a message. */
+  /**
+   * Returns the inboxes (private BLMOVE destinations) for the given queue lists, but only those that may contain a
+   * message.
+   */
   from(lists: readonly string[]): Inbox[] {
     return this.filled().filter(([, list]) => lists.includes(list));
   }

@@ -19,7 +19,10 @@ export interface TakeRequest {
   readonly maxBytes: number;
   /** Maximum size of one message. For a larger message, the reply contains only its size. */
   readonly maxMessageBytes: number;
-  /** Round-robin position: the 1-based column in the grid of lists that the previous call served last. */
+  /**
+   * Where the round-robin over the queues continues: the 1-based position of the queue that the previous call popped
+   * from last.
+   */
   readonly served: number;
 }
 

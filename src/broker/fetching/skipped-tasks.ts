@@ -10,11 +10,15 @@ import type { Delivery } from '../holding/delivery.ts';
  * Maximum number of task names kept per queue. An evicted name costs one extra round trip when that task arrives again.
  */
 const MAX_NAMES = 5000;
-/** Maximum number of delivery tags kept. Tags identify messages in which the TAKE script cannot find a task name. */
+/**
+ * Maximum number of delivery tags kept per queue. A message is skipped by its tag if the fetch script (take.lua) cannot
+ * find a task name in it, as with message protocol 1.
+ */
 const MAX_TAGS = 100;
 /**
- * Saved scan positions expire after this time, because other workers may have requeued more messages than TAKE rechecks
- * at the front of a list.
+ * The fetch script resumes its scan of a list after the last message that it skipped. These saved positions expire
+ * after this time, because other workers may meanwhile have requeued messages that lie before them, of which the script
+ * rechecks only the first few.
  */
 const MARK_TTL_MS = 30_000;
 
@@ -104,8 +108,8 @@ export class SkippedTasks {
   }
 
   /**
-   * Starts skipping a task in a queue. If the task is already listed, TAKE could not find the task name in this
-   * message, so the message is listed by its delivery tag instead.
+   * Makes fetches leave this task's messages in the queue. If the task is already on the skip list, this message got
+   * through because the fetch script could not find the task name in it, so it is listed by its delivery tag instead.
    */
   add({ queue, field }: Pick<Delivery, 'queue' | 'field'>, task: string): void {
     const names = this.#queues.get(queue) ?? { seenAt: 0, tasks: new Set<string>(), tags: new Set<string>() };

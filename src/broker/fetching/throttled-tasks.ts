@@ -16,7 +16,7 @@ export interface ThrottledTasksOptions {
   readonly isBroadcast: (delivery: Delivery) => boolean;
   /** Requeues messages in the given order, without marking them as redelivered. */
   readonly requeue: (deliveries: readonly Delivery[], end: 'front' | 'back') => Promise<void>;
-  /** Wakes the fetcher. */
+  /** Makes the fetch loop stop waiting and check the queues now. */
   readonly wake: () => void;
 }
 
@@ -108,8 +108,9 @@ export class ThrottledTasks {
   }
 
   async #requeueAll(deliveries: readonly Delivery[]): Promise<undefined[]> {
-    // Messages that came from the queue's list return to its front. ETA messages that became due were never ahead of
-    // the others, so they go to the back.
+    // A message that was popped from the queue goes back to the front, where it was. An ETA message that has just
+    // become due (`isDue`) was waiting outside the queue, so it goes to the back, and does not overtake the messages
+    // that are already queued.
     const [taken, due] = [deliveries.filter(({ isDue }) => !isDue), deliveries.filter(({ isDue }) => isDue)];
     await Promise.all([this.#options.requeue(taken, 'front'), this.#options.requeue(due, 'back')]);
     return deliveries.map(() => undefined);

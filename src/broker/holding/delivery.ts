@@ -46,8 +46,8 @@ export class Delivery {
    */
   revealing: Promise<true> | undefined;
   /**
-   * The object that acknowledges or requeues this delivery. For a queue message it is `Unacked`, or a `Claim` that
-   * forwards to `Unacked`.
+   * The object that acknowledges or requeues this message in Redis: normally `Unacked`. For a message that came from a
+   * blocking pop it is a `Claim`, which first waits until the message has been moved into `unacked`.
    */
   #holder: Unacked | Holder;
   readonly #claim: Claim | undefined;

@@ -91,7 +91,8 @@ export class EntryReader {
         await this.#requireLists(lists, checkedLists);
         report.restorable.push({ field, lists, message });
       } catch (error) {
-        // A Redis failure is not the message's fault, so do not report the entry as invalid.
+        // Rethrow Redis errors, because they say nothing about this message. Any other error means that the message is
+        // invalid or cannot be routed, so it is reported as unrestorable, which can make it a dead letter.
         if (error instanceof RedisReplyError || error instanceof BrokerConnectionError) throw error;
         report.unrestorable.push({ field, entry, reason: error instanceof Error ? error.message : String(error) });
       }

@@ -28,7 +28,10 @@ export class IdempotentCalls {
   readonly #options: IdempotentCallsOptions;
   readonly #answersKey: string;
   readonly #outageLog: OutageLog;
-  /** Fields of the reply cache `answers:<instance>` that can be reused, because their call has completed. */
+  /**
+   * Redis caches the reply to each call in a hash field, in case the call is resent. These are the fields whose call
+   * has completed, so that a new call can reuse them.
+   */
   readonly #freeFields: string[] = [];
   #fields = 0;
   #calls = 0;

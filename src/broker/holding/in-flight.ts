@@ -22,8 +22,9 @@ export class InFlight {
    */
   forget(field: string, instance: string): void {
     const delivery = this.#deliveries.get(field);
-    // A tracked delivery that has not been acknowledged or requeued yet is a newer one with the same field, and must
-    // stay.
+    // Delete the tracked delivery only if it has been acknowledged or requeued (`isSettled`). If not, the message was
+    // requeued and fetched again before Redis's confirmation arrived. The map then has the new delivery under the same
+    // field, and that one must stay tracked.
     if (delivery?.instance === instance && delivery.isSettled) this.#deliveries.delete(field);
   }
 

@@ -41,7 +41,10 @@ export interface UnackedOptions {
    * longer owned the message.
    */
   readonly onEnded: (field: string, wasOurs: boolean) => void;
-  /** Called whenever a park call completes, which lowers `Unacked.parking`. */
+  /**
+   * Called whenever Redis has confirmed, or failed, a call that stores an ETA message until it is due. Fetching pauses
+   * while too many such calls are pending, so it may now be able to resume.
+   */
   readonly onParked: () => void;
 }
 
@@ -71,7 +74,10 @@ export class Unacked implements Holder {
     return this.#parking;
   }
 
-  /** Lets Python workers restore these messages. Also stores the new text of the messages in `rewritten`. */
+  /**
+   * Replaces the far-future score that newly fetched messages have in `unacked_index` with the current time, so that
+   * Python workers can restore them if this worker dies. Also stores the repaired text of the messages in `rewritten`.
+   */
   reveal(holds: readonly ValidatedHold[], rewritten?: ReadonlySet<ValidatedHold>): Promise<void> {
     return this.#calls.run(REVEAL, this.instance, holds, rewritten);
   }

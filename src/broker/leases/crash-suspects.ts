@@ -16,7 +16,10 @@ export interface IsolationRun {
   readonly isAlone: boolean;
 }
 
-/** The fields of a worker's `member:<instance>` hash in Redis that `blame` reads. */
+/**
+ * What a worker stores in Redis (in its `member:<instance>` hash) so that, if it dies, other workers can tell whether a
+ * task may have crashed it.
+ */
 export interface RunState {
   readonly state: 'runs' | 'stops';
   /** An `IsolationRun` as JSON while the worker runs a task that is suspected of crashing workers, otherwise ''. */
@@ -42,8 +45,9 @@ export interface Blame {
 export function blame({ state, trial: json }: Partial<RunState>, instance: string, held: number): Blame | null {
   if (state !== 'runs') return null;
   const run = parseIsolationRun(json);
-  // A count of 1 identifies the task as the cause, so use at least 2 unless it is known to have run alone. Tasks that
-  // were acknowledged early may have been running too, and `held` does not count them.
+  // `suspects` is the number of tasks that share the blame for this crash, and 1 means that the task is certainly the
+  // cause. Use 1 only if the task is known to have run alone. Otherwise use at least 2, even if the worker had a single
+  // unacknowledged message, because tasks that were acknowledged before they started may have been running too.
   const suspects = run?.isAlone === true ? 1 : Math.max(2, run?.running.length ?? held);
   return {
     isolatedField: run?.running[0],
@@ -57,7 +61,8 @@ function parseIsolationRun(json = ''): IsolationRun | null {
     const run = JSON.parse(json) as IsolationRun | null;
     return Array.isArray(run?.running) ? run : null;
   } catch {
-    // The field is empty or corrupt. Recovery must continue in both cases.
+    // The value is '' if no task was running in isolation. Treat invalid JSON the same way, because throwing would keep
+    // the dead worker's messages from being requeued.
     return null;
   }
 }

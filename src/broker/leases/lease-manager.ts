@@ -109,7 +109,8 @@ export class LeaseManager {
    */
   get isLeaseValid(): boolean {
     const now = Date.now();
-    // This getter runs several times per message, so read the shared memory only after the cached expiry time has
+    // `#confirmed` is the time of the last renewal, in memory shared with the renewing thread. This getter runs several
+    // times per message, so cache the resulting expiry time, and read the shared memory again only when that has
     // passed.
     if (now >= this.#validUntilMs)
       this.#validUntilMs = Number(Atomics.load(this.#confirmed, 0)) + this.#options.leaseSeconds * 1000;
@@ -150,15 +151,16 @@ export class LeaseManager {
 
   async #renewUnlessThreadDoes(renewal: LeaseRenewal): Promise<void> {
     const intervalMs = this.#options.intervalSeconds * 1000;
-    // The difference is negative if the system clock was set back, hence the absolute value.
+    // Time since the last successful renewal. It would be negative if the system clock was set back, and would postpone
+    // the next check by that much, so use the absolute value.
     const ageMs = Math.abs(Date.now() - Number(Atomics.load(this.#confirmed, 0)));
     const untilLateMs = LATE_AFTER * intervalMs - ageMs;
     if (this.#thread !== undefined && this.#connectionFailure === null && untilLateMs > 0) {
       this.#renewLater(renewal, untilLateMs);
       return;
     }
-    // Warn only if the main connection works. During an outage both are down, and the main connection already logs
-    // that.
+    // The lease thread cannot connect, so warn that the main thread renews the lease in its place. Skip the warning if
+    // the main connection is down too: that is a general Redis outage, which is logged elsewhere.
     if (this.#connectionFailure !== null && this.#options.redis.isReady) this.#logFallback(this.#connectionFailure);
     await renewal.renew();
     this.#renewLater(renewal, intervalMs);
@@ -220,7 +222,8 @@ export class LeaseManager {
         resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MEBIBYTES },
       });
     } catch (error) {
-      // Node's permission model or a system limit can prevent the thread from starting.
+      // `new Worker` throws if Node's permission model forbids threads, or if a system limit is reached. Handle that
+      // like a thread that crashed.
       this.#onThreadFailure(error);
       return;
     }
@@ -255,7 +258,8 @@ export class LeaseManager {
   }
 
   #onReport(report: LeaseReport): void {
-    // Ignore stale reports about the id that this process had before it registered again.
+    // A process that was declared dead registers again under a new id. Ignore the outcome of a renewal that was still
+    // made with the old id, because it says nothing about the current registration.
     if ('instance' in report && report.instance !== this.#lease?.instance) return;
     switch (report.kind) {
       case 'lost':

@@ -53,12 +53,12 @@ export class LeaseRenewal {
         return;
       }
       if (lost.length > 0) this.#report({ kind: 'lost', instance, fields: lost });
-      // The process registered again under a new id during the call, so this reply says nothing about its current
-      // lease.
+      // While we waited for Redis, the process registered again under a new id. This call renewed the old id's lease,
+      // so do not record it as a renewal of the current one.
       if (instance !== this.lease.instance) return;
       const before = Number(Atomics.load(confirmed, 0));
-      // Keep a newer time that the other thread stored during this call, unless it is in the future because the clock
-      // was set back.
+      // Record the time of this renewal. The main thread and the lease thread both write this value, so do not
+      // overwrite a newer one. The exception is a value in the future, which means that the system clock was set back.
       if (before < requestedAtMs || before > Date.now()) Atomics.store(confirmed, 0, BigInt(requestedAtMs));
       if (Date.now() >= before + leaseSeconds * 1000) this.#report({ kind: 'renewed-late', instance });
     } catch (error) {

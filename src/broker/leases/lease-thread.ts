@@ -15,12 +15,14 @@ import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
 const data = workerData as LeaseThreadData;
 const { leaseSeconds, intervalSeconds, heartbeat, blockLimitSeconds: limit } = data;
-// Reconnect forever, with short delays. After an outage the lease has expired, and must be renewed before other workers
-// declare this one dead.
+// Reconnect forever, with short delays. After a long Redis outage every worker's lease has expired, and other workers
+// wait only one lease duration before they declare this one dead and requeue its messages. The renewal must get through
+// before then.
 const redis = openRedis(data.connection.target, {
   ...withUnlimitedRetries(data.connection.options),
   backoff: { startMs: 0, stepMs: 500, maxMs: 2000, jitter: 0.25 },
-  // Probe early, so that a silently dropped connection is replaced before the lease expires.
+  // If Redis does not reply, test the connection after at most a sixth of the lease duration. That leaves time to
+  // replace a silently dropped connection before the lease expires.
   probeAfterMs: Math.min(5000, (leaseSeconds * 1000) / 6),
 });
 const report = (message: LeaseReport): void => parentPort?.postMessage(message);
@@ -44,8 +46,9 @@ const RESPONDER_AFTER_MS = 1000;
 function watchLoop(): void {
   const now = Date.now();
   const current = Atomics.load(heartbeat, 0);
-  // If this thread stalled too, the whole process was suspended (SIGSTOP, machine sleep), and the event loop is not at
-  // fault.
+  // This function runs every second. A gap of over 5 s means that this thread was not running either, so the whole
+  // process was suspended (SIGSTOP, machine sleep). That must not count as a blocked event loop, which would get the
+  // process killed.
   const wholeProcessStopped = now - watchedAt > 5000;
   watchedAt = now;
   if (current !== lastBeat || wholeProcessStopped) {
@@ -58,7 +61,8 @@ function watchLoop(): void {
   if (now - lastBeatAt >= RESPONDER_AFTER_MS) startResponder();
   const blocked = (now - lastBeatAt) / 1000;
   if (blocked <= limit) return;
-  // Write directly to stderr's file descriptor, because the main thread's streams and logger may be blocked.
+  // Write directly to stderr's file descriptor. In a worker thread, `process.stderr` and the logger go through the main
+  // thread, which is blocked.
   try {
     writeSync(
       2,
@@ -67,10 +71,12 @@ function watchLoop(): void {
         `Run CPU-bound tasks with --pool prefork or threads (setting celeriac_loop_block_limit).\n`,
     );
   } catch {
-    // Ignore a closed pipe or a full disk. The process must still be killed.
+    // The write fails if stderr is a closed pipe or the disk is full. Ignore that, so that the process is still killed
+    // below.
   }
   endProcess();
-  // If the process survived the kill, stop renewing, so that other workers recover its messages.
+  // In case the process survives `endProcess`, stop renewing its lease. Other workers then declare it dead and requeue
+  // its messages.
   void stop();
 }
 
@@ -82,8 +88,8 @@ function startResponder(): void {
     name: 'celeriac-deputy',
   });
   responder = started;
-  // If the responder thread fails, only some remote-control replies are missed. The next event loop check starts a new
-  // one.
+  // Ignore errors in the responder thread: an unhandled one would end this thread too, and with it the lease renewals.
+  // Only some remote-control replies are missed, because `watchLoop` starts a new responder within a second.
   started.on('error', () => undefined);
   started.on('exit', () => {
     if (responder === started) responder = undefined;
@@ -107,7 +113,8 @@ async function stop(): Promise<void> {
   clearTimeout(timer);
   void responder?.terminate();
   await redis.close();
-  // Let the thread exit. Deno's `parentPort` has no `close`.
+  // Stop the message port from keeping this thread alive, so that it can exit. `close()` would do that too, but Deno's
+  // `parentPort` does not have it.
   parentPort?.unref();
 }
 
@@ -116,12 +123,14 @@ parentPort?.on('message', (command: LeaseCommand) => {
   else void stop();
 });
 
-// Check the heartbeat every second, so that a blocked event loop is detected without waiting for the next renewal.
+// Check every second whether the main thread's event loop is still running. `tick` checks too, but only once per lease
+// renewal, which can be many seconds apart.
 setInterval(watchLoop, 1000).unref();
 try {
   await redis.connect();
   await tick();
 } catch (error) {
-  // Stopping the worker right after startup closes the connection while it is being opened. That error is expected.
+  // If the worker is stopped right after startup, `stop` closes the connection while it is being opened, and `connect`
+  // rejects. Ignore the error in that case only.
   if (!hasStopped()) throw error;
 }

@@ -234,7 +234,8 @@ export class Membership {
       lists: JSON.stringify(this.#lists),
       bindings: JSON.stringify(bindings),
     });
-    // Write the bindings on every join, because peers remove them when they declare this process dead.
+    // Write this process's own bindings (such as its remote-control mailbox) every time it registers, not just at
+    // startup. If other workers declared it dead in the meantime, they have removed them.
     await this.bind();
     this.#leaseManager.confirm(requestedAtMs);
   }
@@ -254,7 +255,8 @@ export class Membership {
       await this.#join();
       await SET_MEMBER_FIELD.run(redis, keys, answers, OUTLIVED, 1);
     } catch (error) {
-      // No retry is needed here. The next lease renewal finds the registration missing and calls this method again.
+      // Only log the error. The next periodic lease renewal finds that this process is still not registered, and calls
+      // `#rejoin` again.
       logger.error('Could not rejoin', { error });
     }
     this.#leaseManager.update(this.#leaseKeys());

@@ -73,11 +73,12 @@ export class Recovery {
   async run(isCauseKnown = true): Promise<number> {
     const { redis, keys, instance, canTrustLeases = () => true } = this.#options;
     const dead = await DEAD_MEMBERS.run(redis, keys);
-    // Check after the call, because an outage may have delayed the reply.
+    // During a Redis outage no worker can renew its lease, so shortly after one, live workers appear in `dead` too.
+    // Check for that only now, because the call above may itself have waited through an outage.
     if (!canTrustLeases()) return 0;
     let messages = 0;
-    // Skip this process itself. It is listed as dead if it was suspended for too long, and its next lease renewal
-    // handles that.
+    // This process appears in `dead` itself if it was suspended for longer than its lease. It is evidently alive and
+    // still handling its messages, so skip it. Its next renewal extends the lease, or makes it register again.
     for (const member of dead) if (member !== instance) messages += await this.recover(member, { isCauseKnown });
     return messages;
   }
@@ -100,11 +101,12 @@ export class Recovery {
     if (inboxes.length > 0) returned += await REQUEUE_INBOXES.run(redis, inboxes);
     returned += await REQUEUE_ASIDE.run(redis, keys, member);
     const queues = parseList(record.queues);
-    // The dead worker may have been the queue's last celeriac worker. Python workers do not fetch the ETA messages that
-    // celeriac stores in Redis, so return them to the queue.
+    // celeriac keeps messages with a future ETA in Redis outside the queue, where Python workers do not look for them.
+    // If the dead worker was a queue's last celeriac worker, move them back into the queue, so that Python workers can
+    // run them.
     for (const queue of queues) returned += await this.#options.requeueParked(queue);
-    // Deregister the dead worker last. If this process dies earlier, another worker still finds it and finishes the
-    // recovery.
+    // Remove the dead worker's registration only now that its messages are requeued. The registration is how workers
+    // find dead peers, so if this process had died halfway, another worker could have finished the recovery.
     const dead = { bindings: parsePairs(record.bindings) };
     if (await LEAVE.run(redis, keys, { instance: member, queues, lists: allLists, dead })) {
       logger.warn(
@@ -118,16 +120,18 @@ export class Recovery {
     const { redis, keys, entries } = this.#options;
     const heldKey = keys.held(member);
     const rewrite: Rewrite = (raw, field) => {
-      // The worker may have died before it validated the message.
+      // A worker validates a message only after it has moved it into `unacked`, so the dead worker may have left an
+      // invalid one there. Validate it now: this throws for a malformed message, which then becomes a dead letter.
       const valid = validateEnvelope(Buffer.from(raw, 'latin1'));
       const marked = markRedelivered(Buffer.from(valid.raw).toString('latin1'));
       return blamed === null ? marked : changeCrashes(marked, blamed.changeOf(field));
     };
     let returned = 0;
     for (;;) {
-      // Push to the front, newest first, so that the oldest message is consumed next. If the worker died while running
-      // a suspected task in isolation, push that message last, so that a restarted worker takes it first and runs it
-      // alone.
+      // Each message is pushed to the front of its queue, so go from newest to oldest, and the oldest is consumed
+      // first. If the worker died while it ran one task alone to see whether that task causes crashes, push that
+      // message last. It is then at the very front, so a restarted worker takes it before any other task, and can run
+      // it alone again.
       const latest = (await redis.command('ZREVRANGE', heldKey, 0, CHUNK)) as string[];
       const isIsolated = (field: string): number => Number(field === blamed?.isolatedField);
       const fields = latest.toSorted((a, b) => isIsolated(a) - isIsolated(b)).slice(0, CHUNK);
@@ -176,8 +180,9 @@ function parseArray(json: string | undefined): unknown[] {
     const list: unknown = JSON.parse(json ?? '[]');
     return Array.isArray(list) ? list : [];
   } catch {
-    // A corrupt `member` hash must not stop the recovery of the messages in `unacked`. `celeriac recover` can still
-    // find those in the worker's private lists (places/abandoned.ts).
+    // Treat an invalid JSON field in the dead worker's registration as empty, so that its messages in `unacked` are
+    // still requeued. Messages in its private lists, which this field may have named, can be recovered with `celeriac
+    // recover` (places/abandoned.ts).
     return [];
   }
 }

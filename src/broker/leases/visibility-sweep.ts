@@ -58,7 +58,8 @@ export class VisibilitySweep {
 
   async #sweep(): Promise<number> {
     const { redis, keys, visibilityTimeoutSeconds, limit, canTrustLeases } = this.#options;
-    // kombu writes scores using each worker's local clock, so compare with the local clock, as kombu does.
+    // Messages taken before `ceiling` have exceeded the visibility timeout. Use this machine's clock rather than
+    // Redis's, as kombu does, because Python workers timestamp their messages with their own clocks.
     const ceiling = Date.now() / 1000 - visibilityTimeoutSeconds;
     const range = limit === null ? [] : ['LIMIT', 0, limit];
     const listed = (await redis.command(
@@ -69,7 +70,8 @@ export class VisibilitySweep {
       'WITHSCORES',
       ...range,
     )) as string[];
-    // Check after the call, because an outage may have delayed the reply.
+    // During a Redis outage, live workers cannot refresh the timestamps of their messages, so shortly after one those
+    // look timed out too. Check for that only now, because the call above may itself have waited through an outage.
     if (!canTrustLeases()) return 0;
     const scores = new Map<string, string>();
     for (let i = 0; i + 1 < listed.length; i += 2) scores.set(listed[i] as string, listed[i + 1] as string);
@@ -97,8 +99,9 @@ export class VisibilitySweep {
     }
     const listed = [
       ...restorable.map((entry) => ({ ...entry, score: scoreOf(entry.field) })),
-      // Remove index entries whose message is gone. The score check still applies, because a worker may have just taken
-      // the message again.
+      // These fields are in `unacked_index` but have no message in `unacked`. Pass them with no destination lists, so
+      // that the script only removes them from the index. It does so only if the score is unchanged, because a worker
+      // may have just stored a message under the same field again.
       ...missing.map((field) => ({ field, score: scoreOf(field), message: '' as const, lists: [] })),
     ];
     return listed.length === 0 ? 0 : RESTORE_LISTED.run(redis, keys, listed);

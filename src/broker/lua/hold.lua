@@ -20,8 +20,9 @@ local function begin_holds(unacked_key, index_key, held_key, is_hidden)
   local function hold(message, tag, queue_json)
     local entry = '[' .. message .. ', "", ' .. queue_json .. ']'
     local field, tries = tag ~= '' and tag or ':' .. now .. ':' .. #scored, 0
-    -- Copies of one published message share a delivery tag. On a collision any unused field works, because kombu's
-    -- restore reads only the value.
+    -- The field is normally the delivery tag, but that can already be in use, because a message routed to several
+    -- queues has the same tag in each. Then append a suffix until the field is free. Python workers can still restore
+    -- the message, because kombu does not require the field to match the tag.
     while redis.call('HSETNX', unacked_key, field, entry) == 0 do
       tries = tries + 1
       field = tag .. ':' .. now .. ':' .. #scored + tries
@@ -32,9 +33,10 @@ local function begin_holds(unacked_key, index_key, held_key, is_hidden)
   end
 
   local function write_scores()
-    -- Redis stores a sorted set of up to 128 short members as a flat list, and parses every score on each write or
-    -- lookup. Briefly adding one long member converts the set to a skip list permanently. For a batch of 100, this
-    -- makes take and ack a third cheaper.
+    -- An optimization for batches of over 30 messages. Redis stores a sorted set of up to 128 short members in a
+    -- compact encoding, in which every write or lookup parses all scores. Adding a 100-byte dummy member and removing
+    -- it again switches the set to the skip list encoding, and Redis does not switch back. Fetching and acknowledging a
+    -- batch of 100 then costs a third less.
     local long = #scored > 60 and string.rep('-', 100)
     for _, key in ipairs({ index_key, held_key }) do
       if long then redis.call('ZADD', key, now, long) end

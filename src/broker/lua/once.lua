@@ -22,10 +22,11 @@ local function once(perform)
 
   local reply = perform()
   if reply.err then return reply end
-  -- Cache the reply last. Once a script has written, Redis allows further writes even at maxmemory.
+  -- Store the reply after `perform` has run, so that this HSET is not the script's first write. At maxmemory, Redis
+  -- rejects a first write that needs memory, but allows all later ones.
   local is_new = redis.call('HSET', answers_key, answer_field, number .. ':' .. table.concat(reply, ',')) == 1
-  -- join.lua creates this hash when a worker registers. If it was created just now, the caller is not registered and no
-  -- worker would delete the hash, so set a TTL.
+  -- Normally join.lua creates this hash when a worker registers, and schedules its deletion. If the HSET above created
+  -- it, the caller is not a registered worker and nothing would ever delete the hash, so let it expire after a day.
   if is_new and redis.call('HLEN', answers_key) == 1 then redis.call('EXPIRE', answers_key, 86400) end
   return reply
 end

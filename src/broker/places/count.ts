@@ -53,8 +53,8 @@ export async function countAll(
     'dead-letter': [['XLEN', keys.quarantine]],
   };
   const [counts] = (await sum(redis, [wanted])) as [Record<Place, number>];
-  // Messages that wait for an ETA or a limit are stored in `unacked` too, so subtract them to get the number that
-  // workers own.
+  // `counts.held` is the size of `unacked`, which also contains the messages that wait for an ETA (`parked`) or for a
+  // concurrency or rate limit (`limited`). Subtract those to get the number of messages that workers have taken.
   return { ...counts, held: Math.max(counts.held - counts.parked - counts.limited, 0) };
 }
 

@@ -20,8 +20,8 @@ export function readDeadLetterEntry(fields: readonly Buffer[]): DeadLetterEntry 
   for (let i = 0; i + 1 < fields.length; i += 2) values.set(String(fields[i]), fields[i + 1] as Buffer);
   const queue = values.get('queue')?.toString() ?? '';
   const stored = values.get('message') ?? values.get('entry') ?? Buffer.alloc(0);
-  // If no queue was recorded, the stored value is a whole `unacked` entry from another process, which includes the
-  // route.
+  // An empty queue name means that the dead letter is a whole value from the `unacked` hash, `[message, exchange,
+  // routing key]`, so the message and its route must be parsed out of it. Otherwise it is the bare message.
   const route = queue === '' ? readUnacked(stored) : { message: stored, exchange: '', routingKey: queue };
   return {
     queue: route.exchange === '' ? route.routingKey : '',

@@ -114,7 +114,8 @@ export class Places {
    */
   async find(taskIds: Iterable<string>, options: Omit<SearchOptions, 'containing'>): Promise<FindResult> {
     const wanted = new Set(taskIds);
-    // With many ids, decoding every message is faster than a substring search for each id.
+    // For up to 100 ids, Redis filters the messages with one substring search per id. For more, that is slower than
+    // fetching all messages and comparing their ids below.
     const search = this.scan(wanted.size > 100 ? options : { ...options, containing: [...wanted].map(literalPartOf) });
     const found: Found[] = [];
     for await (const message of search) if (message.taskId !== null && wanted.has(message.taskId)) found.push(message);
@@ -177,7 +178,8 @@ export class Places {
     let purged = 0;
     for (const queue of queues) {
       const { keys } = this.#settings;
-      // Rename all lists first, so that workers cannot consume from one list while another is being read.
+      // A queue has one list per priority. Rename all of them to temporary keys before reading any, so that workers
+      // cannot keep consuming from one list while we are still reading the messages of another.
       const lists = this.#listsOf(queue).map((list) => ({ list, detached: keys.purging(randomUUID()) }));
       const lengths = await Promise.all(
         lists.map(({ list, detached }) => DETACH_LIST.run(this.#redis, list, detached)),

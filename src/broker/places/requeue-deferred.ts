@@ -38,14 +38,17 @@ export async function requeueDeferred(
         message,
       }));
       returned += (await REQUEUE.run(redis, repeatable(keys), keys, { owner, to: 'front', messages })).count;
-      // Remove only the fields that could not be requeued. A new worker may already have taken a requeued message and
-      // added its field to this set again.
+      // The script has removed the requeued messages from the set `owner`. Remove the missing and invalid ones too, or
+      // the loop below would find them forever. Do not remove the whole batch: a worker that has just started may
+      // already have fetched a requeued message and added it to the set again.
       const leftover = [...missing, ...unrestorable.map(({ field }) => field)];
       if (leftover.length > 0) await redis.command('ZREM', owner, ...leftover);
     }
   };
 
-  // Messages are pushed to the front of the queue, so iterate backward to preserve their order.
+  // Each message is pushed to the front of the queue, so go from the last waiting message to the first to preserve
+  // their order. For messages that wait for a limit, that order is stored in the limits' wait lists. The loop below
+  // requeues everything else by descending score.
   if (place === 'limited') for await (const fields of readWaitLists(redis, keys, queue, 'last')) await requeue(fields);
   for (;;) {
     const fields = (await redis.command('ZREVRANGE', owner, 0, CHUNK - 1)) as string[];

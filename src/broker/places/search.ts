@@ -155,7 +155,8 @@ export class Search {
 
   async *#inUnacked(): AsyncGenerator<Found> {
     const { keys } = this.#settings;
-    // HSCAN may return a field twice.
+    // The fields that have been processed. The search uses HSCAN, which may return a field twice, and each message must
+    // be yielded only once.
     const seen = new Set<string>();
     const source = { place: 'held', queue: null } as const;
     const script = this.#places.some(isDeferred) ? SEARCH_UNACKED : SEARCH_TAKEN;

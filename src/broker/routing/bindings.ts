@@ -125,7 +125,8 @@ export class Bindings {
     this.#keys = keys;
     this.#exchangeTypes = new Map(exchangeTypes);
     this.#queues = queues;
-    // Declare the bindings again after a disconnect, because Redis may have restarted without its data.
+    // When the connection is lost, forget which bindings were written, so that they are written again on their next
+    // use. Redis may have restarted and lost them.
     redis.on('lost', () => {
       this.#declared.clear();
       this.#declaredQueues = new WeakSet();

@@ -59,7 +59,8 @@ export class Producer {
       return true;
     }
     const queues = exchange === '' ? [routingKey] : await bindings.lookup(exchange, routingKey);
-    // Differs from Celery: kombu does not use `deadletter_queue` for unroutable messages of a topic exchange.
+    // If no binding matches, send the message to the transport option `deadletter_queue`, if set. Differs from Celery:
+    // here this applies to topic exchanges too, for which kombu drops the message.
     if (queues.length === 0 && deadletterQueue !== undefined) queues.push(deadletterQueue);
     const step = priorityStep(envelope.properties['priority'], prioritySteps);
     if (push !== undefined) {

@@ -135,7 +135,8 @@ export class Queues {
     }
     for (const { exchange, exchangeType } of queueBindings(queue)) {
       const known = this.#exchangeTypes.get(exchange);
-      // kombu raises NotEquivalentError for the same conflict (virtual/base.py exchange_declare).
+      // An exchange has a single type, so two queues must not declare it with different ones. kombu raises
+      // NotEquivalentError in this case (virtual/base.py exchange_declare).
       if (known !== undefined && known !== exchangeType) {
         throw new ConfigError(
           `queue "${queue.name}": its exchange "${exchange}" is ${exchangeType} here, and ${known} for another queue`,

@@ -54,8 +54,9 @@ export function readQueue(entry: unknown, name: string | undefined, defaults: Qu
   const own = text(given, 'name', where) ?? name;
   if (own === undefined || own === '') throw new ConfigError(`${where}: a queue in a list needs a name`);
   const context = `task_queues: queue ${JSON.stringify(own)}`;
-  // True for a dict entry that takes its name from its key. An entry with its own `name`, such as a Broadcast, is read
-  // like a kombu Queue instead: its routing key does not default to the queue's name.
+  // Celery reads two forms of queue differently. In the dict form, `{ myqueue: { ... } }` (`isKeyed`), the routing key
+  // defaults to the queue's name. An entry that has its own `name` field, such as a Broadcast, stands for a kombu Queue
+  // object, whose routing key defaults to `task_default_routing_key`.
   const isKeyed = name !== undefined && given['name'] === undefined;
   const exchange = readExchange(given['exchange'], given['exchangeType'], context);
   const routingKey = isKeyed
@@ -100,9 +101,12 @@ function readExchange(exchange: unknown, siblingType: unknown, where: string): R
   const name = given === null ? exchange : given['name'];
   const type = given?.['type'] ?? siblingType ?? undefined;
   if (name === undefined || name === null || name === '') {
-    // kombu represents "no exchange" as a direct exchange with an empty name.
+    // No exchange was named, so return undefined, which lets the caller use its default. An exchange object with an
+    // empty name and the type `direct` counts as none too, because that is how kombu represents a Queue without an
+    // exchange.
     if (type === undefined || (given !== null && type === 'direct')) return undefined;
-    // Differs from Celery, which would silently ignore the type and use the default exchange.
+    // An exchange type without an exchange name is probably a mistake, so reject it. Differs from Celery, which
+    // silently ignores the type and uses the default exchange.
     throw new ConfigError(`${where}: exchange_type ${JSON.stringify(type)} needs an exchange: name it too`);
   }
   if (typeof name !== 'string')

@@ -34,7 +34,8 @@ export async function authoritiesIn(folder: string): Promise<string[]> {
 
 async function readKnown(): Promise<readonly string[]> {
   const { SSL_CERT_FILE: file, SSL_CERT_DIR: folders, NODE_EXTRA_CA_CERTS: extra } = process.env;
-  // Available since Node.js 22.15. Unlike `tls.rootCertificates`, it respects flags such as --use-system-ca.
+  // Prefer `tls.getCACertificates()`, which exists since Node.js 22.15. Unlike the fallback, `tls.rootCertificates`, it
+  // includes the certificates enabled by flags such as --use-system-ca.
   const { getCACertificates } = tls as { readonly getCACertificates?: () => string[] };
   const texts = await Promise.all([
     readFirst(file ? [file] : SYSTEM_FILES),

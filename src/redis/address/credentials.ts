@@ -122,8 +122,8 @@ function checkExpiry(source: CredentialSource, { expiresAtMs }: Credentials): vo
   const isLogged = reportBackgroundError(text);
   if (expiredSince.has(source)) return;
   expiredSince.set(source, performance.now());
-  // Only workers listen for background errors, so other programs get a process warning. Emit it only in the main
-  // thread, so that helper threads do not repeat it.
+  // `isLogged` is false if nothing listens for background errors, which is the case outside a worker. Emit a process
+  // warning instead, but only in the main thread, so that each helper thread does not repeat it.
   if (!isLogged && isMainThread) process.emitWarning(text, 'CeleriacWarning');
 }
 
@@ -188,7 +188,9 @@ async function fromThread(name: string): Promise<Credentials> {
   const last = getEnvironmentData(name) as Credentials | undefined;
   const channel = new BroadcastChannel(name);
   channel.unref();
-  // Keep the channel open after the short timeout, so that a late response is still cached for the next call.
+  // If we have earlier credentials, this function waits only THREAD_TIMEOUT_MS for the thread that runs the provider
+  // function, and then returns the earlier ones. Keep the channel open for longer than that, so that a late response is
+  // still cached for the next call.
   const closing = setTimeout(() => channel.close(), FUNCTION_TIMEOUT_MS).unref();
   const response = new Promise<Credentials>((resolve, reject) => {
     channel.onmessage = (event) => {

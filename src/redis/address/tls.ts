@@ -107,7 +107,8 @@ export function parseTls(options: Readonly<Record<string, unknown>>, source: str
   const hostname = options.ssl_check_hostname ?? true;
 
   return {
-    // For a client, Python treats CERT_OPTIONAL as CERT_REQUIRED, because a server always presents a certificate.
+    // `optional` verifies the certificate too. In Python, a TLS client treats CERT_OPTIONAL like CERT_REQUIRED, because
+    // a server always presents a certificate.
     verify: requirement !== 'none',
     checkHostname: requirement !== 'none' && asText(hostname) !== 'false',
     caFile: text('ssl_ca_certs'),

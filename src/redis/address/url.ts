@@ -116,7 +116,8 @@ const IGNORED_QUERY = new Set([
   'timeout',
   'protocol',
   'encoding',
-  // This option names a Python class. `credentialsOf` rejects it unless celeriac has its own credential source.
+  // Names a Python class that supplies credentials, which celeriac cannot run. It is ignored only if a setting such as
+  // `celeriac_broker_credentials` supplies them instead. Otherwise `credentialsOf` throws.
   'credential_provider',
 ]);
 const KNOWN_QUERY = [
@@ -325,7 +326,8 @@ function tlsOf(part: UrlParts, setting: string, options: TargetOptions, warnings
     if (Object.keys(fromQuery).length === 0) return null;
     throw new ConfigError(`${setting}: ssl_* options need a rediss:// URL, not ${part.scheme}://`);
   }
-  // As in Celery, TLS options with a redis:// URL are an error for the result backend, but enable TLS for the broker.
+  // The URL is a plain redis://, but the settings enable TLS. Celery rejects that for the result backend, so do the
+  // same. For the broker it is allowed, and the connection uses TLS.
   if (part.scheme === 'redis' && setting.startsWith('result')) {
     throw new ConfigError(`${setting}: redis_backend_use_ssl is set, so the URL must be rediss://, not redis://`);
   }
@@ -471,8 +473,8 @@ function invalidUrlError(text: string, setting: string): ConfigError {
 
 function invalidHostError(host: string, setting: string): ConfigError {
   if (host.includes(',')) return new ConfigError(`${setting}: ${SEPARATOR_HINT}`);
-  // Show the host only if it is an unexpanded placeholder. Any other value may be a password whose `@host` part is
-  // missing.
+  // Quote the host in the error only if it is an unexpanded placeholder, such as `${HOST}`. Anything else might be a
+  // secret: if the user left out `@host`, the credentials are what was parsed as the host.
   const isPlaceholder = /^(?:\$\{?\w+\}?|\{\{.*\}\}|<\w+>)$/u.test(host);
   const what = isPlaceholder
     ? `${host} was not replaced by its value`

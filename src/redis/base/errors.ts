@@ -125,7 +125,8 @@ export function explain(error: Error | null): Explanation {
       final: false,
     };
   }
-  // Some invalid settings are detected only while connecting, such as an unreadable certificate file.
+  // A ConfigError can also occur while connecting, for example if a certificate file is unreadable. Retrying cannot fix
+  // it, so it is final.
   if (error instanceof ConfigError) return { message: error.message, final: true };
   if (error instanceof CeleriacError) return { message: error.message, final: false };
   if (isReplyError(error)) {
@@ -190,7 +191,8 @@ function explainReply(word: string, message: string): Explanation | null {
   }
   const [, unknown] = /unknown command ['`"]?(\w+)/i.exec(message) ?? [];
   if (unknown !== undefined) {
-    // Report only the command name. The rest of Redis' message contains the command's arguments.
+    // Report only the command's name, not Redis's whole message. That message quotes the command's arguments, which may
+    // contain task data or secrets.
     const name = unknown.toUpperCase();
     const advice = name === 'SELECT' ? 'use database 0' : 'celeriac needs it';
     return {
@@ -198,7 +200,8 @@ function explainReply(word: string, message: string): Explanation | null {
       final: true,
     };
   }
-  // For an unknown command inside a script, Redis 7 does not include the command's name.
+  // The same problem as above, for a command that a Lua script calls. Redis 7 does not say which command is unknown, so
+  // the message cannot name it.
   if (/unknown redis command called from/i.test(message)) {
     return {
       message: `the server lacks or hides a command that celeriac's scripts call: remove rename-command from its configuration, except for administrative commands (${message})`,

@@ -154,8 +154,8 @@ class RedisConnection implements RedisPort {
   }
 
   #send(name: string, args: readonly RedisArgument[], reply: Reply): Promise<unknown> {
-    // Use uppercase to get raw replies. ioredis transforms the replies of commands that it recognizes by their
-    // lowercase name.
+    // Send the name in uppercase to get the reply exactly as Redis sent it. ioredis converts the replies of some
+    // commands (`hgetall` to an object, for example), but looks those conversions up by lowercase name.
     return this.#dispatch(new Command(name.toUpperCase(), args as RedisArgument[], reply === 'text' ? TEXT : BYTES));
   }
 
@@ -174,8 +174,9 @@ class RedisConnection implements RedisPort {
     const { hashSlot } = this.#link;
     if (hashSlot === null || hashSlot.isCluster === false) return this.#call(script, keys, args, reply);
     return this.#call(guarded(script), [...keys, hashSlot.absentKey], args, reply).catch((error: unknown) => {
-      // `absentKey` was added because the server might have been a Redis Cluster. It turned out not to be one, and the
-      // user's ACL may not cover that key. Retry without it.
+      // The script was called with an extra key (`absentKey`) that only Redis Cluster needs, because we did not know
+      // yet what kind of server this is. If it has turned out to be a standalone server, a permission error may just
+      // mean that the user's ACL does not cover that key. Retry without it.
       const { cause } = error as Error;
       if (hashSlot.isCluster === false && isReplyError(cause) && cause.message.startsWith('NOPERM'))
         return this.#call(script, keys, args, reply);
@@ -189,7 +190,8 @@ class RedisConnection implements RedisPort {
     const loading = this.#loading.size > 0 ? this.#loading.get(digest) : undefined;
     if (loading) return this.#loadAndEvaluate(script, call, reply, loading);
     const command = new Command('EVALSHA', [], reply === 'text' ? TEXT : BYTES);
-    // Assign the arguments directly. The constructor would flatten them, which takes longer than the rest of this call.
+    // Set the arguments here instead of passing them to the constructor. The constructor flattens nested arrays, which
+    // we do not have, and that takes longer than the rest of this method.
     command.args = call;
     command.stringifyArguments();
     return this.#dispatch(command).catch((error: unknown) => {
@@ -214,8 +216,8 @@ class RedisConnection implements RedisPort {
       // Send EVALSHA right after SCRIPT LOAD without waiting for its reply, which saves a round trip.
       return await this.#send('EVALSHA', call, reply).catch((error: unknown) => {
         if (!isNoScript(error)) throw error;
-        // The script cache was flushed again, or a failover led to a server without the script. EVAL includes the
-        // source, so it cannot fail with NOSCRIPT.
+        // Still NOSCRIPT after loading the script: the load was refused, the script cache was flushed again, or a
+        // failover led to another server. Fall back to EVAL, which sends the source and so needs no cache.
         return this.#send('EVAL', [script.lua, ...call.slice(1)], reply);
       });
     } catch (error) {
@@ -226,7 +228,8 @@ class RedisConnection implements RedisPort {
   #load(script: Script): void {
     const digest = digestOf(script);
     if (this.#loading.has(digest)) return;
-    // Ignore an error reply to SCRIPT LOAD. The call then gets NOSCRIPT and falls back to EVAL.
+    // Ignore an error reply to SCRIPT LOAD (the ACL may forbid the command). The EVALSHA that follows then gets
+    // NOSCRIPT, and `#loadAndEvaluate` falls back to EVAL.
     const isLoaded = this.#send('SCRIPT', ['LOAD', script.lua], 'text').catch((error: unknown) => {
       if (!isReplyError(error)) throw error;
     });
@@ -237,8 +240,9 @@ class RedisConnection implements RedisPort {
 
   async #transact(commands: readonly RedisCommand[]): Promise<unknown[]> {
     const exec = new Command('exec', [], TEXT);
-    // Use lowercase `multi` and `exec`, and set `pipelineIndex`. ioredis relies on both to detect partially completed
-    // transactions after a disconnect.
+    // Build the MULTI ... EXEC block the way ioredis does: lowercase `multi` and `exec`, and `pipelineIndex` and
+    // `inTransaction` on each command. If the connection is lost midway, ioredis uses these to recognize the partly
+    // answered block, and rejects its remaining commands instead of resending them outside a transaction.
     const frame = [
       new Command('multi', [], TEXT),
       ...commands.map(([name, ...args]) => new Command(name.toUpperCase(), args, TEXT)),
@@ -252,8 +256,8 @@ class RedisConnection implements RedisPort {
       }),
     );
     const outcomes = await Promise.allSettled(replies);
-    // Throw the first error. The error of a queued command is more specific than EXEC's "discarded because of previous
-    // errors".
+    // If Redis refuses a command while queuing it, EXEC fails too, but only with "Transaction discarded because of
+    // previous errors". Throw the first error in the block, which names the real cause.
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
     const results = (outcomes.at(-1) as PromiseFulfilledResult<unknown[]>).value;
     for (const result of results) if (isReplyError(result)) throw result;

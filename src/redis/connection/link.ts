@@ -82,7 +82,8 @@ export class RedisLink implements OpenLink {
 
   constructor(target: RedisTarget, options: RedisOptions, prepare: (() => Promise<unknown>) | null = null) {
     this.#options = withDefaults(options);
-    // Each command that waits for the connection adds its own listener, and there may be thousands.
+    // Disable the MaxListenersExceededWarning. Each pending result backend operation listens for `lost` and `ready` on
+    // this emitter, and thousands can be pending at once.
     this.#emitter.setMaxListeners(0);
     this.#prepare = prepare;
     this.displayUrl = target.displayUrl;
@@ -157,7 +158,8 @@ export class RedisLink implements OpenLink {
     this.#retries.reset();
     this.#gaveUpWith = null;
     this.#lastError = null;
-    // Ignore the rejection, because each failed attempt is handled by the retry strategy.
+    // This promise rejects if the first attempt fails. Ignore that, because ioredis also calls `#nextRetryDelay` after
+    // each failed attempt, and that method retries or gives up.
     this.client.connect().catch(() => undefined);
   }
 
@@ -189,8 +191,8 @@ export class RedisLink implements OpenLink {
   }
 
   /**
-   * Returns true if a command was rejected because this server cannot serve it now, and reconnecting will find the
-   * right server.
+   * Returns true if Redis answered with an error that calls for a reconnect, because this server cannot serve us now:
+   * it has become a replica, is loading or busy, or (in a cluster) no longer has our keys.
    */
   isStale(error: Error): boolean {
     return isStaleServer(error) || this.hashSlot?.isRedirect(error) === true;
@@ -205,7 +207,8 @@ export class RedisLink implements OpenLink {
     if (!this.#closing) {
       this.#closing = true;
       if (this.#state === 'ready') {
-        // Replies arrive in order, so the reply to this PING means that all earlier commands have completed.
+        // Wait for the pending commands before closing, for at most CLOSE_TIMEOUT_MS. Redis replies in order, so once a
+        // new PING is answered, all earlier commands have been answered too.
         const timeout = setTimeout(() => this.destroy(), CLOSE_TIMEOUT_MS);
         await this.client.ping().catch(() => undefined);
         clearTimeout(timeout);
@@ -223,13 +226,15 @@ export class RedisLink implements OpenLink {
     const { status } = this.client;
     this.client.disconnect();
     if (status === 'reconnecting') {
-      // If ioredis is disconnected during a retry delay, it never rejects its queued commands. One more attempt, which
-      // fails immediately, makes it shut down properly.
+      // If `disconnect()` is called while ioredis is waiting to reconnect, ioredis cancels the timer but never rejects
+      // its queued commands, so their callers would hang. Start one more attempt. `#dial` fails it at once because the
+      // state is `closed`, and ioredis then shuts down and rejects them.
       this.client.connect().catch(() => undefined);
     } else if (wasDormant) {
       this.#ended.resolve();
     } else {
-      // The stream is undefined while the first attempt is still opening its socket.
+      // Close the socket now instead of waiting for the server to close its side. `stream` is undefined while the first
+      // attempt is still opening its socket.
       (this.client.stream as Socket | undefined)?.destroy();
     }
   }
@@ -284,8 +289,9 @@ export class RedisLink implements OpenLink {
       this.#isCommandAtFault = false;
       this.#enter('connecting');
       this.#emit('lost', error && (isReplyError(error) ? this.#asConnectionError(error) : error));
-      // Do not reconnect if the connection is idle and must not keep the process alive, because the retry timers would
-      // do just that. The next command reconnects.
+      // With `holdsProcess: false`, an idle connection must not keep the process from exiting, but the reconnect timers
+      // would. So if no reply or pub/sub message is awaited, do not reconnect now. The next command opens a new
+      // connection.
       this.#isIdleDisconnect = !this.holdsProcess && this.#awaited === 0;
       if (this.#isIdleDisconnect) return null;
     }
@@ -296,7 +302,8 @@ export class RedisLink implements OpenLink {
       return null;
     }
     const { attempt, server } = this.#retries;
-    // The next server may have other credentials. ioredis rereads these options for each new connection.
+    // With several URLs, the next attempt may go to another server, which can have a different username and password.
+    // Put them into ioredis's options, which it reads again for each new connection.
     Object.assign(this.client.options, { username: server.username, password: server.password });
     this.#lastError = null;
     this.#emit('retrying', retry.delayMs, attempt, error && this.#asConnectionError(error));
@@ -336,11 +343,13 @@ export class RedisLink implements OpenLink {
 
   #onError(error: Error & { command?: { name?: string } }): void {
     const wasSelect = isReplyError(error) && error.command?.name === 'select';
-    // Keep the first error, which is usually the cause. The exception is NOAUTH, which may only be a consequence of a
-    // rejected AUTH.
+    // One failed connection attempt can emit several errors. Keep the first one for the error message, because it is
+    // usually the cause. The exception is NOAUTH ("authentication required"): it may just be the result of a rejected
+    // AUTH command, whose own error says more, so a later error replaces it.
     const isEcho = isReplyError(this.#lastError) && replyCode(this.#lastError) === 'NOAUTH';
     if (this.#lastError === null || isEcho) this.#lastError = withoutArguments(error);
-    // Reconnect if SELECT was rejected, because ioredis would otherwise continue in database 0.
+    // If Redis refuses to SELECT the configured database, ioredis only emits this error and goes on using database 0.
+    // Drop the connection instead, which counts as a failed attempt.
     if (wasSelect) this.client.disconnect(true);
   }
 
@@ -350,8 +359,9 @@ export class RedisLink implements OpenLink {
       try {
         await this.#prepare();
       } catch (error) {
-        // The server rejected the resubscription (because of an ACL, for example), or the connection was lost.
-        // Reconnect; the `retrying` event reports the cause.
+        // `#prepare` restores a subscriber's subscriptions on the new socket. It failed, because Redis refused them (an
+        // ACL, for example) or the connection was lost. Drop the connection and try again. Redis's error is saved, so
+        // that the `retrying` event reports it.
         if (isReplyError(error)) this.#lastError = withoutArguments(error);
         this.client.disconnect(true);
         return;
@@ -406,7 +416,8 @@ export class RedisLink implements OpenLink {
   }
 
   #emit<E extends keyof RedisEvents>(event: E, ...args: Parameters<RedisEvents[E]>): void {
-    // Defer the event, because this method may be called in the middle of an ioredis state change.
+    // Emit on the next tick. This method is often called from an ioredis callback while ioredis is changing its state,
+    // and listeners may send commands or close the connection.
     process.nextTick(() => this.#emitter.emit(event, ...args));
   }
 }

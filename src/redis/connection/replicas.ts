@@ -83,7 +83,8 @@ export function waitingForReplicas(
     run: (...call) => confirmed(() => redis.run(...call)),
     runBuffers: (...call) => confirmed(() => redis.runBuffers(...call)),
     transaction: (commands) => confirmed(() => redis.transaction(commands)),
-    // Skip the WAIT for broadcasts and remote control commands, because PUBLISH stores nothing.
+    // A pipeline of only PUBLISH commands (broadcasts and remote control) stores nothing that a failover could lose, so
+    // do not wait for the replicas.
     pipeline: (commands) =>
       commands.every(([name]) => name === 'PUBLISH')
         ? redis.pipeline(commands)

@@ -79,8 +79,9 @@ export class RetryPolicy {
    */
   next(error: Error | null, isRedirect: boolean): Retry | null {
     if ((isBusy(error) || error instanceof SlotNotServedError) && !this.isBusyForTooLong()) {
-      // No node serves the app's hash slot. Try the next configured URL, which may lead to a healthy part of the
-      // cluster.
+      // The server is reachable but cannot serve us yet, so check again soon, without counting a failed attempt. If the
+      // reason is that no Redis Cluster node serves our keys' hash slot, switch to the next configured URL, which may
+      // lead to a healthy part of the cluster.
       if (error instanceof SlotNotServedError) this.#failOver();
       return { delayMs: RECHECK_MS, isCounted: false };
     }
@@ -99,7 +100,8 @@ export class RetryPolicy {
     if (this.#wasEverReady) return !retryOnLoss && !isRedirect;
     const { final, ofServer } = explain(error);
     const isRefused = final && !(retryRefusals && ofServer === true);
-    // With several servers, try each of them once before treating an error as permanent.
+    // Give up if a retry cannot fix the error (`isRefused`), or if retries at startup are disabled. With several URLs,
+    // first try each of them once, because another server may accept the connection.
     return (isRefused || !retryOnConnect) && this.#attempt >= this.#servers.length;
   }
 

@@ -30,7 +30,8 @@ class Subscriber implements SubscriberPort {
   #isRetryScheduled = false;
 
   constructor(target: RedisTarget, options: RedisOptions) {
-    // Disable resending in ioredis, because this class restores the subscriptions on each new socket itself.
+    // `resend: false` keeps ioredis from resending unanswered commands after a reconnect. They would be redundant,
+    // because `#resubscribe` restores all subscriptions on each new socket.
     this.#link = new RedisLink(target, { ...options, resend: false }, () => this.#resubscribe());
   }
 
@@ -124,7 +125,8 @@ class Subscriber implements SubscriberPort {
     try {
       if (await this.#resubscribe()) this.#link.emitReady();
     } catch {
-      // The connection was lost or the error is permanent. The next reconnect subscribes again and reports any error.
+      // Nothing more to do here. If the connection was lost, the reconnect subscribes again. If Redis refused
+      // permanently, the next reconnect gets the same error and reports it.
     }
   }
 
@@ -159,7 +161,9 @@ class Subscriber implements SubscriberPort {
       await send();
     } catch (error) {
       if (isReplyError(error)) throw replyError(error);
-      // A lost connection can be ignored, because the next connection does not subscribe to these names.
+      // The connection was lost before the reply. That ends the subscriptions too, and the names were removed from
+      // `list` above, so the reconnect does not restore them. Treat it as success, unless the thrown value is not even
+      // an Error.
       if (!(error instanceof Error)) throw new BrokerConnectionError(String(error));
     }
   }

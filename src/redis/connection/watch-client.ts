@@ -21,8 +21,10 @@ export function watchClient(client: Redis, options: CompleteOptions, probe: () =
       pendingBytes: () => pendingBytes(client),
       unsentBytes: () => unsentBytes(client.stream),
       replyLimitMs: () => (isInHandshake() ? connectTimeoutMs : replyLimitMs),
-      // Null disables the probe (a ping on a second connection). It is disabled during the handshake, which has its own
-      // short timeout, and if there is no reply timeout.
+      // How long the server may be silent before the watchdog pings it on a second connection, to tell a dead
+      // connection from a slow server. Null means never: during the handshake, which has its own short timeout, and if
+      // the reply timeout is disabled. `isSuspect` (another connection to this server is already silent) skips the
+      // usual delay.
       probeAfterMs: (isSuspect) =>
         client.status !== 'ready' || replyLimitMs === null ? null : (isSuspect ? 0 : probeAfterMs) + maxBlockMs,
       probe,

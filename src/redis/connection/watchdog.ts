@@ -106,13 +106,14 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, ch
     const probeAfterMs = watched.probeAfterMs(isSuspect);
     const waitedMs = nowMs - waitingSince;
     if (waitedMs < Math.min(limitMs ?? Infinity, probeAfterMs ?? Infinity)) return;
-    // The server cannot reply to a command that is still being uploaded. Subtract the time that the pending commands
-    // would take on a slow network.
+    // Redis cannot reply until it has received the whole command, and a large one may still be uploading. So do not
+    // count as silence the time that the pending commands would need on a slow network.
     const silentMs = waitedMs - Math.min(watched.pendingBytes(), MAX_BUFFERED_BYTES) / MIN_BYTES_PER_MS;
     const isLimitPassed = limitMs !== null && silentMs >= limitMs;
     if (isLimitPassed || probe?.isAnswered === true) {
-      // If this process was blocked, the reply may have arrived without being read yet. Wait for one more check before
-      // dropping the connection.
+      // The connection looks dead, but this process's event loop may have been blocked, with the reply waiting unread
+      // in the socket. Drop the connection only if the next check, after pending I/O has been processed, finds the
+      // same.
       if (!isOverdue) {
         isOverdue = true;
         return;

@@ -61,8 +61,8 @@ class Client extends Redis {
    * them all.
    */
   override recoverFromFatalError(...[commandError, error, flush]: Parameters<Redis['recoverFromFatalError']>): void {
-    // ioredis passes `flush` only if it received invalid RESP. The pending replies are then unrecoverable, so use the
-    // default handling.
+    // ioredis passes `flush` only when it could not parse the server's data, not for a failed handshake. The pending
+    // commands can then no longer be matched to their replies, so let ioredis reject them as usual.
     if ((flush as unknown) !== undefined) {
       super.recoverFromFatalError(commandError, error, flush);
       return;
@@ -87,8 +87,9 @@ export function createClient(options: ClientOptions): Redis {
   class Connector extends AbstractConnector {
     #abort: AbortController | null = null;
     /**
-     * The socket that is already being closed. Every rejected command calls `disconnect`, but the socket must be ended
-     * only once.
+     * The socket that `disconnect` has already begun to close. ioredis calls `disconnect` once for each command whose
+     * error reply requires a reconnect (READONLY after a failover, for example), so there can be many calls for one
+     * socket. Only the first may close it.
      */
     #ending: Socket | null = null;
 
@@ -104,8 +105,8 @@ export function createClient(options: ClientOptions): Redis {
         socket.once('error', (error) => (this.firstError = error));
         this.stream = socket;
       } catch (error) {
-        // Throwing here would stop the client permanently. Return a destroyed socket instead, which ioredis treats as a
-        // normal failed attempt.
+        // If `connect` rejects, ioredis gives up for good and does not call the retry strategy. So save the error and
+        // return an already destroyed socket, which ioredis treats as a normal failed attempt and retries.
         this.firstError = asError(error);
         this.stream = new Socket();
         this.stream.destroy();
@@ -152,15 +153,17 @@ export function createClient(options: ClientOptions): Redis {
     },
   });
   client.on('end', () => rejectUnanswered(client));
-  // Intercept `info()`, which only ioredis' ready check calls. ioredis has no other way to report that the server is
-  // loading.
+  // After connecting, ioredis calls `info()` repeatedly until the server has finished loading its data, but emits no
+  // event about it. Wrap that method (nothing else calls it) to report the loading state through `onLoading`, and to
+  // delay readiness by `probationMs`.
   const info = client.info.bind(client) as (callback: InfoCallback) => Promise<string>;
   client.info = ((callback: InfoCallback) =>
     info((error, text) => {
       const isLoading = typeof text === 'string' && /^loading:1/m.test(text);
       const tooLong = isLoading ? options.onLoading(RECHECK_MS) : undefined;
       const proceed = (): void => {
-        // If INFO is not permitted, continue with an empty reply. Otherwise, ioredis would print a warning to the
+        // Hand the INFO result to ioredis, or an error if the server has been loading for too long. If the Redis user
+        // may not run INFO, pass an empty reply, because ioredis would print a warning about that error to the
         // application's console.
         if (tooLong) callback(tooLong);
         else if (error && isCommandUnavailable(error.message)) callback(null, '');

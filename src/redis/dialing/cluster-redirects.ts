@@ -26,8 +26,8 @@ export function onNodeConnected(slot: HashSlot, client: Redis, isSubscriber: boo
   client
     .call('CLUSTER', 'SLOTS')
     .then((reply) => slot.learnNodes(reply, { host, port }))
-    // CLUSTER SLOTS only supplies fallback addresses. If it is not permitted, the addresses in the configured URLs
-    // still work.
+    // Ignore a failure, such as an ACL that forbids CLUSTER SLOTS. The reply only supplies other nodes to try if this
+    // one goes down. Without it, the addresses in the configured URLs are still tried.
     .catch(() => undefined);
   for (const [subscriber, subscriberSlot] of subscribers) {
     if (subscriberSlot === slot && nodes.get(subscriber) === before) subscriber.disconnect(true);

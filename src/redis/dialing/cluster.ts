@@ -158,9 +158,10 @@ export class HashSlot {
     }
     if (reason === undefined && namedOwner === undefined) throw failures.get(nameOf(seed)) as Error;
     const ownerError = failures.get(namedOwner ?? '') ?? null;
-    // Fail on a permanent error, such as a wrong password or an invalid certificate, only if no connection has
-    // succeeded yet. After one has, the error probably comes from an unrelated server that got the address of the dead
-    // primary. Retrying then succeeds once the cluster has elected a new primary.
+    // A redirect named the node that owns our hash slot, but connecting to it failed. If the error is permanent (wrong
+    // password, invalid certificate) and we have never reached an owner, it is a configuration problem, so throw it. If
+    // we have reached one before, the owner has probably died and an unrelated server got its address. Then report a
+    // temporary error below, so that we retry until the cluster has elected a new primary.
     if (this.#owner === null && ownerError && explain(ownerError).final && !this.isRedirect(ownerError))
       throw ownerError;
     reason ??= `its owner ${String(namedOwner)} fails: ${explain(ownerError).message}`;
@@ -189,8 +190,9 @@ export class HashSlot {
    */
   async #checkNode(candidate: Candidate, visit: Visit): Promise<NodeReport> {
     const report = await inspectNode(candidate.node, this.absentKey, this.isCluster === false, visit);
-    // An error reply other than a redirect rules out a discovered address. The address in the URL is still used,
-    // because the connection's own retry logic waits for a server that is loading or busy.
+    // If the test command failed with something other than a redirect (LOADING or BUSY, for example), skip a node that
+    // we know from an earlier connection or a redirect, and try the next one. The node in the configured URL is used
+    // anyway, because the connection's normal retry logic waits for a server that is loading or busy.
     const refusal = candidate.from === 'url' || this.isRedirect(report.slotError) ? null : report.slotError;
     if (refusal === null && (await this.#isMember(candidate, report.nodeIds, visit))) return report;
     report.socket.destroy();
@@ -198,16 +200,18 @@ export class HashSlot {
   }
 
   async #isMember(candidate: Candidate, nodeIds: NodeReport['nodeIds'], visit: Visit): Promise<boolean> {
-    // A redirect's target must share a node id with the node that sent the redirect. If that node did not reveal its
-    // ids, reject only a standalone server (no ids), because other clusters cannot be recognized.
+    // Check that the server a redirect pointed to (`nodeIds`) is in the same cluster as the node that sent the redirect
+    // (`candidate.nodeIds`): they must list a common node id. If the sender would not list its ids, there is nothing to
+    // compare, so reject only a standalone server, whose list is empty.
     if (candidate.from === 'redirect')
       return candidate.nodeIds === null ? nodeIds?.length !== 0 : overlap(candidate.nodeIds, nodeIds);
     const known = this.#known.nodeIds;
     if (overlap(known, nodeIds)) return true;
     if (candidate.from === 'memory') return false;
     if (known.length === 0 || nodeIds === null) return true;
-    // This configured URL now leads to a cluster with none of the known node ids. Assume that the cluster was rebuilt,
-    // unless another configured URL still leads to the known cluster.
+    // The server at this configured URL lists none of the node ids that we saw earlier. Either the cluster was rebuilt,
+    // or the address now belongs to an unrelated server. Ask the other configured URLs: if one still leads to the
+    // cluster we know, reject this server. Otherwise accept it as the rebuilt cluster.
     for (const other of this.#seeds.filter((seed) => nameOf(seed) !== nameOf(candidate.node))) {
       const report = await inspectNode(other, this.absentKey, false, visit).catch(() => null);
       report?.socket.destroy();

@@ -40,8 +40,9 @@ export async function dial(
     const socket = await openSocket({ address, socketPath, tls, seedHost }, timeoutMs, signal);
     const replies = await handshake(socket, [...auth, ...commands], timeoutMs, signal);
     const [authReply] = replies.splice(0, auth.length);
-    // A server that has no password rejects AUTH but still runs commands. Like ioredis, tolerate that for a password
-    // from the URL: fail only if the next command got NOAUTH. With rotating credentials, a rejected AUTH always fails.
+    // Decide whether a failed AUTH is fatal. A server without a password rejects AUTH but still runs commands. For a
+    // password from the URL, tolerate that as ioredis does, and fail only if the following command was refused with
+    // NOAUTH. With credentials from a file or provider function (`login`), a failed AUTH is always fatal.
     const isLockedOut = isReplyError(replies[0]) && replyCode(replies[0]) === 'NOAUTH';
     if (isReplyError(authReply) && (login !== null || isLockedOut)) {
       socket.destroy();

@@ -40,13 +40,14 @@ export function handshake(
       if (isSettled) return;
       settle();
       socket.destroy();
-      // Prefer the server's error reply, if any. A server that has reached `maxclients` sends one before it closes the
-      // socket.
+      // If the server sent an error reply before the socket failed, reject with that, because it says more than the
+      // socket error. For example, a server at `maxclients` sends an error and then closes the connection.
       const [first] = decode(text);
       reject(isReplyError(first) ? first : error);
     };
     const read = (chunk: Buffer): void => {
-      // Latin-1 has one character per byte, and the length of a bulk string is in bytes.
+      // Decode as Latin-1, which gives one character per byte. Redis states the length of a bulk string in bytes, so
+      // `decode` can then use it as a string offset.
       text += chunk.toString('latin1');
       const replies = decode(text);
       if (replies.length < commands.length) return;
@@ -57,8 +58,8 @@ export function handshake(
       fail(new BrokerConnectionError('the server closed the connection (if the port speaks TLS, use rediss://)'));
     const abort = (): void => fail(new BrokerConnectionError('the connection attempt was aborted'));
     const expire = (): void => fail(new BrokerConnectionError(`no reply within ${timeoutMs / 1000} s`));
-    // Defer the timeout until pending I/O is processed. If this process was blocked, the reply may have arrived without
-    // being read yet.
+    // `setImmediate` lets Node read pending socket data before the timeout takes effect. If the event loop was blocked,
+    // the timer fires first even though the reply arrived in time.
     const timer = setTimeout(() => setImmediate(expire), timeoutMs);
     signal.addEventListener('abort', abort, { once: true });
     socket.on('data', read).on('error', fail).on('close', closed);

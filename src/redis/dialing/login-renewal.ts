@@ -35,9 +35,10 @@ export function renewLogin(
   const schedule = (maxMs: number): void => {
     if (ended.signal.aborted) return;
     const leftMs = (used.expiresAtMs ?? Infinity) - Date.now();
-    // Check again after half of the credentials' remaining lifetime. Once they have expired, wait as long as they have
-    // been expired, which doubles the delay each time. That duration is tracked per credential source, because a
-    // subscriber connection reconnects for each new password, which restarts this function.
+    // Look for new credentials when half of the current ones' remaining lifetime has passed. If they have already
+    // expired, wait as long as they have been expired, so that the delay doubles with each check. `expiredForMs` tracks
+    // that time outside this function, because a subscriber connection reconnects for every new password, which calls
+    // `renewLogin` anew and would reset the backoff.
     const delayMs = leftMs > 0 ? leftMs / 2 : (expiredForMs(source) ?? -leftMs);
     timer = setTimeout(() => void renew(), Math.min(maxMs, Math.max(delayMs, MIN_DELAY_MS))).unref();
   };

@@ -46,8 +46,9 @@ async function runProbe(
   const timer = setTimeout(() => client.disconnect(), timeoutMs);
   timer.unref();
   try {
-    // Ping twice. A server that recovers from a stall replies to all clients in turn. By the second reply, it has
-    // therefore also answered the silent connection, unless that connection is really dead.
+    // The caller drops its silent connection if this probe succeeds. But a stalled server that has just recovered might
+    // answer our first PING before it answers that connection. Redis serves all waiting clients in turn, so by the
+    // reply to a second PING it has answered that connection too, unless it is really dead.
     await client.ping();
     await client.ping();
     return true;

@@ -69,12 +69,12 @@ export async function openSocket(endpoint: Endpoint, timeoutMs: number, signal: 
         ),
       );
     };
-    // Defer the timeout until pending I/O is processed. If this process was blocked, the server's response may have
-    // arrived without being read yet.
+    // `setImmediate` lets Node process pending socket events before the timeout takes effect. If the event loop was
+    // blocked, the timer fires first even though the connection succeeded in time.
     const timer = setTimeout(() => setImmediate(expire), timeoutMs);
     signal.addEventListener('abort', abort, { once: true });
-    // This listener is never removed, so that an error cannot crash the process before the client adds its own
-    // listener.
+    // Unlike the other listeners, this one stays after the socket has connected. An `error` event without a listener
+    // would crash the process, and ioredis adds its own only later.
     socket.on('error', fail);
     socket.once('close', closed);
     socket.once(tls ? 'secureConnect' : 'connect', succeed);

@@ -52,8 +52,8 @@ export class Batcher<Item, Result> {
   #schedule(): void {
     if (this.#scheduled || this.#inFlight >= (this.#options.maxInFlight ?? 2)) return;
     this.#scheduled = true;
-    // Use setImmediate instead of a microtask, so that all items caused by this iteration's I/O callbacks join the same
-    // batch.
+    // Flush with setImmediate, which runs after all I/O callbacks of this event loop iteration, so that the items they
+    // add share one batch. A microtask would run after the first callback, and produce many small batches.
     setImmediate(() => {
       this.#scheduled = false;
       this.#flush();

@@ -13,7 +13,8 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
 
 function waitFor(ms: number, signal: AbortSignal | undefined, holdsProcess: boolean): Promise<void> {
   if (signal?.aborted === true) return Promise.resolve();
-  // Many timers may share one signal, which would trigger Node's MaxListenersExceededWarning.
+  // Each sleep adds an abort listener, and many can share one signal. Lift the listener limit, or Node would print a
+  // MaxListenersExceededWarning.
   if (signal !== undefined) setMaxListeners(Infinity, signal);
   return new Promise((resolve) => {
     const done = (): void => {

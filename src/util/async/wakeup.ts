@@ -1,4 +1,7 @@
-/** Wakes up a single waiting loop. If the loop is not waiting, the wakeup is remembered for its next wait. */
+/**
+ * Lets a loop sleep in `wait` until other code calls `notify`. If the loop is not waiting at that moment, its next
+ * `wait` returns immediately. Supports only one waiting caller.
+ */
 import { setTimeout } from './timers.ts';
 
 export class Wakeup {

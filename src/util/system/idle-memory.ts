@@ -30,7 +30,8 @@ export function collectWhenIdle(collect: () => unknown = collectGarbage): () => 
     if ((user + system) / 1000 > IDLE_CPU_MS) hasWorked = true;
     else if (hasWorked) {
       hasWorked = false;
-      // Reset the baseline, so that the CPU time of the collection does not count as work.
+      // Collect garbage, and then restart the CPU measurement. Otherwise the collection's own CPU time could make the
+      // next interval look busy, which would trigger another collection.
       void Promise.resolve(collect()).then(() => (before = process.cpuUsage()));
     }
   }, INTERVAL_MS);
@@ -49,7 +50,8 @@ export async function collectGarbage(maxHeapBytes = MAX_HEAP_BYTES): Promise<voi
     const session = new Session();
     session.connect();
     await session.post('HeapProfiler.collectGarbage');
-    // A session must not be closed while V8 is still delivering its reply.
+    // The `await` above resumes while V8 is still inside the callback that delivers the reply, and the session must not
+    // be disconnected from there. Wait for the next event loop iteration.
     await new Promise(setImmediate);
     session.disconnect();
   } catch {

@@ -58,8 +58,8 @@ function append(entry: JournalEntry): void {
   try {
     if (journal !== undefined) appendFileSync(journal, `${JSON.stringify(entry)}\n`);
   } catch {
-    // The parent process that runs `--reload` has exited and deleted the journal's folder, so there is nothing to
-    // record for.
+    // The write fails if the parent process that watches files for `--reload` has exited and deleted the journal's
+    // folder. Nothing reads the journal anymore, so ignore the error.
   }
 }
 
@@ -68,7 +68,8 @@ function append(entry: JournalEntry): void {
  * `import` and `require` in every supported Node.js version.
  */
 function recordModules(from: string): void {
-  // The inspector does not report JSON modules, so poll `require.cache`, where both `import` and `require` put them.
+  // The inspector session below reports only scripts, not imported JSON files. Find those by polling `require.cache`,
+  // where both `import` and `require` put them.
   const { cache } = createRequire(from);
   const scanCache = (): void => {
     for (const file of Object.keys(cache)) recordModule(file);

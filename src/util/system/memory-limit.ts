@@ -6,7 +6,8 @@ export function memoryLimit(read?: ReadText): number | null {
   return minLimit(
     controlGroups('memory', read).map(({ version, text }) => {
       const bytes = Number(text(version === 2 ? 'memory.max' : 'memory.limit_in_bytes') || NaN);
-      // cgroup v1 represents "no limit" as a huge number: the largest multiple of the page size.
+      // Return null if there is no limit. cgroup v2 then says `max`, which parses as NaN, and cgroup v1 gives a number
+      // close to 2^63.
       return bytes > 0 && bytes < Number.MAX_SAFE_INTEGER ? bytes : null;
     }),
   );

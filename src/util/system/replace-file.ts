@@ -26,7 +26,8 @@ const MAX_LINKS = 40;
  */
 export function replaceFile(given: string, text: string): void {
   const path = resolveSymlinks(given);
-  // Write directly to special files such as `/dev/null`, which must not be replaced.
+  // The code below writes a temporary file and renames it over the target. That would replace a device or pipe such as
+  // `/dev/null` with a regular file, so write to those directly.
   if (isSpecial(path)) {
     writeFileSync(path, text);
     return;

@@ -54,13 +54,15 @@ interface InstalledCopy {
 
 /** Yields each copy of a package once, in the order of preference. */
 function* installedCopies(name: string): Generator<InstalledCopy> {
-  // Not a static import, because webpack replaces the calls of an imported `createRequire`.
+  // Get `createRequire` at runtime instead of importing it. If the app is bundled with webpack, calls to an imported
+  // `createRequire` are rewritten, and would no longer resolve packages on disk.
   const { createRequire } = process.getBuiltinModule('module');
-  // The locations to resolve the package from. They are functions because each can fail: a CommonJS bundle has no
-  // `import.meta`, and a REPL no main script.
+  // The files to resolve the package from, in order of preference. Each is a function, so that the loop below can catch
+  // its failure and go on: a CommonJS bundle has no `import.meta`, and a REPL has no main script.
   const origins = [
     ...[...appFolders].map((folder) => () => join(folder, 'package.json')),
-    // The main script, for a program that embeds celeriac. It loads the app itself, so `appFolders` may be empty.
+    // The main script. `appFolders` lists only modules that celeriac has loaded, so it may be empty in a program that
+    // imports celeriac as a library.
     () => realpathSync(process.argv[1] as string),
     () => import.meta.url,
     () => join(process.cwd(), 'package.json'),
@@ -99,7 +101,8 @@ function importEntry(name: string, require: NodeJS.Require): string | undefined 
     const target = importTarget(exports?.['.'] ?? exports);
     return target === null ? undefined : join(dirname(manifest), target);
   } catch {
-    // The package does not export its package.json.
+    // The package's `exports` do not expose its package.json, so we cannot find its ESM file. The caller then uses
+    // `require`.
     return undefined;
   }
 }

@@ -37,8 +37,9 @@ let running: Promise<void> | undefined;
 
 /** Adds one of celeriac's own signal listeners. Returns a function that removes it. */
 export function onSignal(signal: NodeJS.Signals, handle: () => void): () => void {
-  // Ignore signals once the app's postponed handlers are running. They may raise their signal again, which must not
-  // count as the user asking for a more forceful shutdown.
+  // The app's own signal handlers are postponed until celeriac has shut down, and `running` is set once they start.
+  // Ignore signals from then on. Such a handler often sends its signal to the process again, and celeriac would take
+  // that for the user demanding a more forceful shutdown.
   const listener = (): void => (running === undefined ? handle() : undefined);
   own.set(listener, signal);
   emitter.on(signal, listener);
@@ -98,7 +99,8 @@ async function run(signals: readonly NodeJS.Signals[], { exitCode, warn }: RunOp
       .filter((listener) => replaced.has(listener) || isForeign(signal, listener))
       .map((listener) => ({ signal, handler: originalOf(listener) })),
   );
-  // Keep listening, so that a handler which raises its signal again does not kill the process before the others finish.
+  // Add a listener that does nothing. Many handlers remove themselves and send the signal again to exit. With no
+  // listener left, that would kill the process before the other handlers have finished.
   for (const signal of signals) onSignal(signal, () => undefined);
   process.on('exit', (code) => {
     if (code === 0 || signals.some((signal) => code === 128 + signalNumber(signal))) process.exitCode = exitCode;
@@ -118,7 +120,8 @@ async function run(signals: readonly NodeJS.Signals[], { exitCode, warn }: RunOp
     pending -= 1;
   };
   for (const { signal, handler } of handlers) void call(signal, handler);
-  // Also wait for the timers and I/O that the handlers have started without returning a promise for them.
+  // A handler may start timers or I/O without returning a promise. So the handlers also count as busy while the process
+  // has more active resources than before they were called.
   const isBusy = (): boolean => pending > 0 || process.getActiveResourcesInfo().length > resourcesBefore;
   while (isBusy() || performance.now() - startedAt < graceMs) {
     if (performance.now() - startedAt >= HANDLERS_TIMEOUT_MS) {
@@ -185,7 +188,8 @@ function listenersOf(signal: NodeJS.Signals): Listener[] {
 function setListeners(signal: NodeJS.Signals, next: readonly Listener[]): void {
   const current = listenersOf(signal);
   if (next.length === current.length && next.every((listener, index) => listener === current[index])) return;
-  // Keep one listener throughout, because a signal without listeners kills the process.
+  // Add a temporary listener while the others are removed and added again. Without any listener, Node restores the
+  // signal's default action, and a signal that arrived at that moment would kill the process.
   const guard = (): void => undefined;
   const maxListeners = emitter.getMaxListeners();
   emitter.setMaxListeners(0);

@@ -20,7 +20,8 @@ const NO_SECRET = /key_?prefix|routing_?key|unacked_|keyfile|keepalive|pass(?:es
  */
 export function maskUrl(text: string): string {
   if (!text.includes('://')) return text;
-  // Split only before a scheme, because a password may contain an unencoded `;`.
+  // Split a list of URLs only at a `;` that is followed by a scheme such as `redis://`. A password may contain an
+  // unencoded `;`, and splitting there would leave part of it unmasked.
   return text
     .split(/;(?=\s*[\w+.-]+:\/\/)/u)
     .map(maskOne)
@@ -36,8 +37,8 @@ function maskOne(url: string): string {
   // Use the last `@` as the end of the userinfo, because a password may contain an unencoded `/` or `@`.
   const at = main.lastIndexOf('@');
   if (at < start) {
-    // If the password contains an unencoded `?`, the `@` appears to be in the query. Mask everything up to it, so that
-    // no part of the password is shown.
+    // There is no `@` before the first `?`. Either the URL has no credentials, or its password contains an unencoded
+    // `?`. If there is an `@` further on, assume the latter and mask everything before it.
     const late = url.lastIndexOf('@');
     return late > start ? `${url.slice(0, start)}${MASK}${url.slice(late)}` : main + query;
   }

@@ -7,8 +7,9 @@
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
-  // The last condition accepts the `Object.prototype` of another realm, for settings modules that were run in a `vm`
-  // context.
+  // An object created in a `vm` context (where settings modules may be run) has that context's own `Object.prototype`,
+  // so the first comparison fails. The last condition accepts it, because any `Object.prototype` has no prototype
+  // itself.
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 

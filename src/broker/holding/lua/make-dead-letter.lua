@@ -20,8 +20,9 @@ return once(function()
     redis.call('ZREM', held_key, field)
     return { 0 }
   end
-  -- Strip the route suffix to get the bare message. If the `unacked` value lacks that suffix, store it whole and
-  -- without a queue (places/dead-letter-entry.ts).
+  -- celeriac stores a message in `unacked` as `[<message>, "", "<queue>"]`. Cut off the opening bracket and the suffix
+  -- (`tail`) to get the original message. If the value does not end that way, store all of it with an empty queue name,
+  -- which tells the reader (places/dead-letter-entry.ts) to parse it.
   local message = entry
   if queue ~= '' and string.sub(entry, -#tail) == tail then message = string.sub(entry, 2, -#tail - 1) else queue = '' end
   add_dead_letter(stream_key, max_length, 'queue', queue, 'reason', reason, 'message', message, 'instance', instance)

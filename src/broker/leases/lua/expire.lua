@@ -9,7 +9,8 @@ local expiry_key, batch = KEYS[1], 500
 
 local due = redis.call('ZRANGEBYSCORE', expiry_key, '-inf', now_seconds, 'LIMIT', 0, batch)
 for _, key in ipairs(due) do
-  -- If the key has a TTL, a celeriac 0.1.0 worker set it. Let Redis expire that key.
+  -- This release gives the listed keys no TTL while workers run. If one has a TTL anyway (celeriac 0.1.0 workers set
+  -- one on some of them), it may still be needed, so leave its deletion to Redis.
   if redis.call('TTL', key) == -1 then redis.call('UNLINK', key) end
   redis.call('ZREM', expiry_key, key)
 end

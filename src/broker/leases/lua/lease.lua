@@ -17,8 +17,9 @@ local function write_lease(first_consumers)
   allow_when_full(members_key)
   redis.call('ZADD', members_key, lease_end, instance)
   redis.call('PERSIST', member_key)
-  -- Keep the worker's cached script replies for a day past its lease. A disconnected worker may resend calls even after
-  -- it has been declared dead (lua/once.lua).
+  -- `answers_key` caches the replies to this worker's script calls, so that a call that is resent after a lost
+  -- connection does not run twice (lua/once.lua). Keep it for a day past the lease, because a disconnected worker may
+  -- still resend calls after it has been declared dead.
   expire_later(expiry_key, answers_key, end_seconds + 86400)
   for i = first_consumers, #KEYS do
     redis.call('ZADD', KEYS[i], lease_end, instance)

@@ -45,8 +45,9 @@ end
 local node = redis.call('HGET', member_key, 'node')
 redis.call('ZREM', members_key, instance)
 redis.call('DEL', member_key)
--- Delete the worker's cached script replies (lua/once.lua) only on a clean exit. A worker that seems dead may just be
--- disconnected, and may resend calls later.
+-- `answers_key` caches the replies to the worker's script calls, so that a resent call does not run twice
+-- (lua/once.lua). Delete it only if the worker deregisters itself. A worker that others declare dead may just be
+-- disconnected, and may resend calls when it is back.
 if not must_be_dead then
   redis.call('DEL', answers_key)
   redis.call('ZREM', expiry_key, answers_key)

@@ -13,7 +13,9 @@ local unacked_key, index_key = KEYS[1], KEYS[2]
 local visible = redis.call('ZCOUNT', index_key, '-inf', now_seconds + 60)
 local taken, at, hits = visible + redis.call('ZCOUNT', index_key, MIN_HIDDEN_SCORE, '+inf'), tonumber(page.cursor) or 0, {}
 while at < taken and not is_page_full() do
-  -- Unvalidated messages have the highest scores, so their ranks are counted from the end.
+  -- `at` counts through two ranges of `unacked_index`: first the `visible` messages with the lowest scores, then the
+  -- messages that await validation, which have the highest. The latter are addressed with negative ranks, counted from
+  -- the end, which skips the future ETA messages in between.
   local rank = at < visible and at or at - taken
   local field = redis.call('ZRANGE', index_key, rank, rank)[1]
   at = at + 1
