@@ -9,7 +9,7 @@ import { instrumentDue } from '../tasks/tracing/instruments.ts';
 import { OutageLog } from '../util/async/outage-log.ts';
 import type { EntryDefinition } from './entry.ts';
 
-/** Delay before a scheduler retries a failed send. */
+/** Delay before beat tries again to send a due task that it could not send because the broker was unavailable. */
 export const RETRY_SECONDS = 1;
 
 export class EntrySender {

@@ -35,7 +35,10 @@ export interface UniqueSending {
   readonly stamp: (headers: Headers) => Promise<void>;
 }
 
-/** Returns the send functions for a unique task's message, or undefined if the task is not unique. */
+/**
+ * Looks up the task named in a message's headers. If it has the `unique` option, returns the functions that send such a
+ * message; otherwise undefined.
+ */
 export type FindUnique = (headers: Headers) => UniqueSending | undefined;
 
 /**

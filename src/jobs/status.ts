@@ -65,8 +65,9 @@ export interface JobFacts {
   /** The job's ETA, in Unix milliseconds. */
   readonly etaMs: number | null;
   /**
-   * Set if the worker that ran the job has died: `requeued` if the message is redelivered, `gone` if it was
-   * acknowledged early. Null if the worker is alive or its status is unknown.
+   * Set if the worker that ran the job has died. `requeued`: the job runs again, because its message was
+   * unacknowledged. `gone`: it does not, because the message was acknowledged before the run. Null if the worker is
+   * alive or its status is unknown.
    */
   readonly lost: 'requeued' | 'gone' | null;
 }

@@ -47,7 +47,8 @@ export async function findApp(cwd: string): Promise<string | undefined> {
     throw new ConfigError(`${manifest} is not valid JSON: ${String(cause)}`, { cause });
   }
   if (typeof named === 'string') return named;
-  // Prefer TypeScript sources to their compiled output, if this process can import them.
+  // Take the first existing file that this process can import. `.ts` is listed first, so the source wins over its
+  // compiled `.js` if TypeScript can be imported here.
   const names = DEFAULT_APP_PATHS.flatMap((path) => ['.ts', '.mts', '.mjs', '.js', '.cjs'].map((end) => path + end));
   const existing: string[] = [];
   for (const name of names) if (await isFile(join(cwd, name))) existing.push(name);
@@ -82,7 +83,8 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
   const candidates = [exports['app'], exports['default'], exports['celery'], property(exports['default'], 'app')];
   const named = candidates.find(isApp);
   if (named !== undefined) return { app: named, file };
-  // As in Celery, accept an app under any export name. If there are several, the user must choose one.
+  // None of the usual export names is an app. As in Celery, accept one under any other name, but only if there is
+  // exactly one; with several, the user must choose.
   const others = Object.entries(exports).filter(([, value]) => isApp(value));
   const [only] = others;
   if (only !== undefined && others.length === 1 && isApp(only[1])) return { app: only[1], file };
@@ -90,8 +92,9 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
     const choices = others.map(([name]) => `${module}:${name}`).join(' or ');
     throw new ConfigError(`-A ${spec}: ${file} exports several apps; choose one with -A ${choices}`);
   }
-  // If the module exports only tasks, use the app that they belong to. Python needs no such step, because an app that a
-  // module imports is also an attribute of that module.
+  // The module exports no app, but it may export tasks, and each task has an `app` property. Use that app if they all
+  // have the same one. Celery needs no such step, because in Python an app that a module imports is also an attribute
+  // of that module.
   const owners = new Set(
     Object.values(exports)
       .map((value) => property(value, 'app'))
@@ -201,8 +204,8 @@ async function search(module: string, cwd: string, tried: string[]): Promise<str
     tried.push(candidate);
     if (await isFile(candidate)) return candidate;
   }
-  // require.resolve handles a directory's package.json entry and default index file. The other index extensions are
-  // tried explicitly.
+  // No single file matched, so try the name as a package or directory. `resolveWith` uses require.resolve, which finds
+  // a package.json entry point or `index.js`, but not `index.mjs` or `index.ts`. Those are tried from `indexes`.
   const indexes = extensions.map((extension) => join(path, `index${extension}`));
   const isPath = isAbsolute(module) || /^(?:\.{0,2}[/\\]|\.{1,2}$|file:)/u.test(module);
   const asPackage = isPath ? path : module;

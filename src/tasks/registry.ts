@@ -10,10 +10,7 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
   readonly #definitions = new Map<string, TaskDefinition>();
   readonly #onReplaced: (taskName: string) => void;
 
-  /**
-   * @param onReplaced - called when an existing name is registered with a different handler. The app then logs a
-   * warning.
-   */
+  /** @param onReplaced - called when an existing name is registered with a different handler. */
   constructor(onReplaced: (taskName: string) => void = () => undefined) {
     this.#onReplaced = onReplaced;
   }

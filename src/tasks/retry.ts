@@ -45,7 +45,8 @@ export function autoretry(context: TaskContext, options: ResolvedTaskOptions, er
   try {
     return context.retry({ exc: error, countdown, maxRetries: context.maxRetriesOfCall, throw: false });
   } catch (thrown) {
-    // `retry()` rethrows the original error if no retries are left or the handler was called directly.
+    // Despite `throw: false`, `retry()` throws if no retries are left or the handler was called without a worker. It
+    // then throws the original error, so return undefined and let the task fail with that.
     return isRetry(thrown) ? thrown : undefined;
   }
 }

@@ -79,7 +79,8 @@ export function defineTask(
   const resolved = resolveTaskOptions(name, isJobTask ? { job: true, ...(options as object) } : options);
   const { bind: isBound, args: schema, params } = resolved;
   const method = (instance === null ? handler : Reflect.get(instance, 'run')) as (...args: unknown[]) => unknown;
-  // Python's error messages prefix a method's name with its class name.
+  // This name appears in argument errors, which copy Python's wording: `add() missing 1 required ...` for a function,
+  // and `MyTask.run() missing ...` for a method.
   const functionName =
     instance === null ? pythonName(name, method.name) : `${instance.constructor.name || 'Object'}.${method.name}`;
   const hooks = collectHooks(name, resolved, instance);
@@ -119,8 +120,9 @@ export function defineTask(
     const read = ([value]: Args): Kwargs => (isObjectNotArray(value) ? value : {});
     return Object.freeze({ ...shared, kind: 'schema', parameters, bind, ...runs({ names: keys, read }) });
   }
-  // In DatabaseTask, `run(...args)` only forwards to `execute(db, ...)`. Read the parameter names from that method
-  // instead, and skip its first one (the database session).
+  // A handler class can name another method to read the parameters from, in `argumentsTakenBy`. DatabaseTask does,
+  // because its `run(...args)` only forwards to `execute(db, ...)`. `bind: true` skips that method's first parameter,
+  // the database session.
   const wrappedMethod: unknown = instance === null ? undefined : Reflect.get(instance, 'argumentsTakenBy');
   const signature =
     typeof wrappedMethod === 'function'
@@ -133,7 +135,8 @@ export function defineTask(
   const acceptsKeyword = (key: string): boolean => acceptsJobKeyword(key, parameters);
   const bind = (args: Args, kwargs: Kwargs, headers?: Kwargs): Args =>
     bindAll(args, argumentsWithoutJob(kwargs, acceptsKeyword, headers));
-  // A rest parameter receives all remaining arguments.
+  // Maps the handler's argument values to their parameter names, for the key template of the `cache` option. A rest
+  // parameter gets an array of all remaining values.
   const read = (bound: Args): Kwargs =>
     Object.fromEntries(parameters.map(({ name: key, kind }, i) => [key, kind === 'rest' ? bound.slice(i) : bound[i]]));
   return Object.freeze({ ...shared, kind: 'function', parameters, bind, ...runs({ names, read }) });

@@ -140,8 +140,8 @@ function finalErrorOf(definition: TaskDefinition, context: TaskContext, thrown: 
 
 function retriedOrThrown({ options }: TaskDefinition, context: TaskContext, thrown: unknown): unknown {
   const { signal } = context;
-  // Libraries throw their own abort error when the signal is aborted. Report the signal's reason instead, which is the
-  // real cause.
+  // When `task.signal` is aborted, libraries such as fetch or axios throw their own generic abort error. Replace it
+  // with the signal's reason, such as SoftTimeLimitExceeded, which says why the task was stopped.
   const error: unknown = signal.aborted && isAbort(thrown) ? signal.reason : thrown;
   const isFailure = !isRetry(error) && !isIgnore(error) && !isReject(error) && !isPause(error);
   const mayRetry = options.autoretryFor.length > 0 && isFailure;
@@ -154,8 +154,8 @@ function outcomeOf(
   thrown: unknown,
   runtimeSeconds: number,
 ): RunOutcome {
-  // A revocation overrides whatever the handler threw, especially a Retry, because Celery would have killed the
-  // process.
+  // If the task was revoked with `terminate`, report that, whatever the handler threw. Celery would have killed the
+  // process, whereas here the handler keeps running and could otherwise bring the task back by calling `retry()`.
   if (revokedBy(context.signal) !== undefined) return { kind: 'revoked', reason: 'terminated', signum: null };
   if (isRetry(thrown)) return retryOutcome(thrown, runtimeSeconds);
   if (isIgnore(thrown)) return { kind: 'ignored', runtimeSeconds };

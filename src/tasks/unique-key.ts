@@ -3,7 +3,10 @@ import { BadKey, keyReader, type KeyReader } from './arguments/argument-key.ts';
 import { limitName } from './options/limit-options.ts';
 import type { TaskDefinition } from './task.ts';
 
-/** Returns a reader for keys of the form `<task name>:<key>`, or only the task name if `unique.by` is not set. */
+/**
+ * Returns a function that computes, from a call's arguments, the string by which the `unique` option detects
+ * duplicates: `<task name>:<value of the unique.by argument>`, or only the task name if `unique.by` is not set.
+ */
 export function uniqueReader(definition: TaskDefinition): KeyReader {
   const { by } = definition.options.unique ?? {};
   const name = limitName(definition.name);

@@ -128,7 +128,8 @@ class Recording {
     this.runtime = {
       app,
       loggerWith: (fields) => this.#logger(fields),
-      // Reject data that a worker could not serialize.
+      // Serialize `meta` and discard the output, so that data that a real worker could not store throws in the test
+      // too.
       updateState: async (_request, taskId, state, meta) => {
         encodePayload(meta, serializer);
         this.states.push({ taskId, state, meta });
@@ -137,8 +138,8 @@ class Recording {
       assertStorable: (_request, value) => void encodePayload(value, serializer),
       sendEvent: async (type, fields) => void this.events.push({ type, fields }),
       captureSend: ({ options, ...sent }) => {
-        // Sending a locally defined task always sets `ignoreResult`, usually to false. Omit it from the recorded
-        // options unless it is true.
+        // celeriac adds `ignoreResult` (usually false) to every send of a task that the app defines. Record it only if
+        // it is true, so that tests need not expect an option that the task never passed.
         const { ignoreResult, ...others } = options;
         this.sent.push({ ...sent, options: ignoreResult === true ? options : others });
       },

@@ -70,7 +70,7 @@ export async function startTestWorker(app: Celeriac, options: TestWorkerOptions 
     queues,
     prefetchMultiplier,
     ...(options.module === undefined ? {} : { source: { spec: options.module, cwd: process.cwd(), cli } }),
-    // A test worker has no peers or monitors to communicate with.
+    // Gossip, mingle and heartbeats are for other workers and monitors, which a test does not have.
     withoutGossip: true,
     withoutMingle: true,
     withoutHeartbeat: true,
@@ -102,8 +102,9 @@ async function untilIdle(
   const { state, rateLimits } = worker;
   const deadline = performance.now() + timeout * 1000;
   for (;;) {
-    // Count the messages in Redis first, then those in the worker. A message leaves Redis only after the worker has it,
-    // so one that moves between the two counts is not missed.
+    // Count the messages in Redis first, then the tasks in the worker. Messages move from Redis to the worker, so in
+    // this order one that moves between the two counts is seen at least once. In the other order, both counts could
+    // miss it.
     const { queued, arriving, held, limited, parked: later } = await places.countAll(queues);
     const now = queued + arriving + held + limited;
     const inWorker = state.reserved.length + state.starting.size + state.active.size + rateLimits.size;

@@ -1,5 +1,5 @@
--- Returns true if the job's meta (`job:meta:<id>`) has the status `cancelled`. Canceling writes this status first, and
--- from then on the job cannot be started, paused or resumed.
+-- Returns true if the job's JSON metadata (`job:meta:<id>`) has the status `cancelled`. Canceling writes this status
+-- first, and from then on the job cannot be started, paused or resumed.
 local function is_cancelled(meta_key)
   local text = redis.pcall('GET', meta_key)
   local is_json, meta = pcall(cjson.decode, type(text) == 'string' and text or '')

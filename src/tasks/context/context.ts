@@ -316,7 +316,8 @@ export class TaskContext<App = unknown> {
    * @throws SoftTimeLimitExceeded, TimeLimitExceeded, TaskRevokedError, WorkerShutdownError.
    */
   throwIfAborted(): void {
-    // Check the soft time limit directly, because a CPU-bound handler prevents its timer from firing.
+    // A timer normally aborts the signal at the soft time limit, but it cannot fire while a CPU-bound handler blocks
+    // the event loop. So check the elapsed time here too.
     this.#checkSoftLimit?.();
     this.#controller.signal.throwIfAborted();
   }
@@ -401,7 +402,8 @@ export class TaskContext<App = unknown> {
     if (typeof update.state !== 'string' || update.state === '') {
       throw new TypeError(`task "${this.name}": updateState needs a state, such as "PROGRESS"`);
     }
-    // A terminated task already has its final state, which the still-running handler must not overwrite.
+    // The worker has already ended this run (hard time limit, or revoke with `terminate`) although the handler is still
+    // running. Throw, so that this update does not overwrite the task's final FAILURE or REVOKED state.
     if (this.endedBy !== undefined) throw this.endedBy;
     await this.#runtime.updateState(this.request, update.taskId ?? this.request.id, update.state, update.meta ?? null);
   }
@@ -441,8 +443,8 @@ export class TaskContext<App = unknown> {
     extra: Readonly<Record<string, unknown>>,
   ): Promise<void> {
     const percentage = total > 0 ? Math.trunc((current / total) * 100) : 0;
-    // The same values are stored under several names, because monitoring tools differ. celery-progress reads `percent`
-    // and `description`.
+    // Store the percentage and the message under several field names, because the tools that display progress expect
+    // different ones. The Python package celery-progress reads `percent` and `description`.
     const forProgressBars = { percent: percentage, description: message };
     const meta = { ...forProgressBars, ...extra, current, total, percentage, progress_percentage: percentage, message };
     this.#lastProgress = meta;

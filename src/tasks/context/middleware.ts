@@ -24,16 +24,16 @@ export async function callThrough(
   const [layer, ...inner] = layers;
   if (layer === undefined) {
     const value: unknown = await handler();
-    // The run was ended from outside (hard time limit or revoke), so its result is discarded. Throw, so that a
-    // middleware's transaction does not commit.
+    // The handler returned, but the worker had already ended the run (hard time limit or revoke) and discards its
+    // result. Make `next()` reject, so that a middleware that manages a transaction rolls back instead of committing.
     if (task.endedBy !== undefined) throw task.endedBy;
     return value;
   }
   const calls: Promise<unknown>[] = [];
   const returned: unknown = await layer(task, () => {
     const call = callThrough(inner, task, handler);
-    // The middleware may abandon this promise, for example in a race. Prevent an unhandled rejection from crashing the
-    // process.
+    // The middleware may never await the promise that `next()` returns, for example after a timeout of its own. Attach
+    // a handler, so that a later failure is not an unhandled rejection, which would crash the process.
     call.catch(() => undefined);
     calls.push(call);
     return call;

@@ -63,7 +63,8 @@ export class RunResources<Task> {
   /** Rolls back and closes all resources. Never rejects, because the run's outcome is already decided. */
   rollback(error: unknown): Promise<void> {
     this.#cleanup ??= this.#rollBackAndClose(error);
-    // If an earlier commit failed, it has already rolled back and rejected its own caller.
+    // `#cleanup` may be an earlier `commit()` that failed. That commit has already rolled back and passed the error to
+    // its own caller, so do not throw it again.
     return this.#cleanup.catch(() => undefined);
   }
 

@@ -20,7 +20,8 @@ export interface ThrottleOptions {
 export function parseThrottleRate(rate: string | number): { readonly limit: number; readonly perSeconds: number } {
   const { count: limit, seconds: perSeconds } = readRate(rate) ?? { count: 0, seconds: 1 };
   if (limit === 0) throw new TypeError(`the rate ${invalidRateMessage(rate)}`);
-  // Express a fractional rate as one call per longer period: `0.5/s` becomes one call per 2 seconds.
+  // Rewrite a rate of less than one call per period as one call per longer period: `0.5/s` becomes one call per 2
+  // seconds.
   return limit < 1 ? { limit: 1, perSeconds: perSeconds / limit } : { limit, perSeconds };
 }
 

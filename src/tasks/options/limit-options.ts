@@ -128,7 +128,10 @@ export function parseLimitConfig(
   };
 }
 
-/** Escapes a limit's name for use in `name:key`, where the first colon is the separator. */
+/**
+ * Percent-encodes `:` and `%` in a limit's name. The name is joined with an argument value as `name:value`, which is
+ * split at the first colon.
+ */
 export function limitName(name: string): string {
   return /[%:]/u.test(name) ? name.replace(/[%:]/gu, encodeURIComponent) : name;
 }

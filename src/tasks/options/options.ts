@@ -264,7 +264,6 @@ const errors: Validator = {
   fits: listOf((value) => typeof value === 'function' || name.fits(value)),
 };
 
-/** The validator of each option. The `Record` type makes the compiler require one for every key of TaskOptions. */
 /** Names that users expect for an option, and that are too different from it to be found by their spelling. */
 const SYNONYMS = new Map<string, keyof TaskOptions>([
   ['memory', 'resourceLimits'],
@@ -276,6 +275,7 @@ const SYNONYMS = new Map<string, keyof TaskOptions>([
   ['schema', 'args'],
 ]);
 
+/** The validator of each option. The `Record` type makes the compiler require one for every key of TaskOptions. */
 const validators: Readonly<Record<keyof TaskOptions, Validator>> = {
   bind: flag,
   args: { expected: 'a zod object (3.24 or later) or any other Standard Schema', fits: isStandardSchema },
@@ -306,7 +306,8 @@ const validators: Readonly<Record<keyof TaskOptions, Validator>> = {
   ignoreResult: flag,
   storeErrorsEvenIfIgnored: flag,
   trackStarted: flag,
-  // As in Celery, the soft limit is compared with the hard limit only when a message is sent.
+  // Whether `softTimeLimit` exceeds `timeLimit` is not checked here. As in Celery, that is checked when a message is
+  // sent.
   timeLimit: limit,
   softTimeLimit: limit,
   resourceLimits: {

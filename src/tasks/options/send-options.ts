@@ -169,7 +169,8 @@ export function rejectUnknownOptions(options: SendOptions): void {
 }
 
 function unknownOption(name: string): TypeError {
-  // The key '0' means that an array was passed, as in Python's `apply_async([2, 2])`.
+  // An option named '0' is an array index: the caller passed an array instead of an options object, as in Python's
+  // `apply_async([2, 2])`.
   if (name === '0')
     return new TypeError('arguments and options are one object, such as { args: [2, 2], countdown: 10 }');
   const nearest = names.get(name) ?? nearestOption(name, OWN_NAMES);

@@ -43,7 +43,8 @@ function isPlainData(value: unknown, depth: number): boolean {
     if (isBuiltInType(value)) return true;
     const prototype: unknown = Object.getPrototypeOf(value);
     if ((prototype !== Object.prototype && prototype !== null) || 'toJSON' in value) return false;
-    // Decoders would mistake this object for a kombu typed value, and would fail on an unknown type.
+    // kombu's JSON uses objects with these two keys for dates, decimals and so on. A client reading the stored error
+    // would try to decode this one as such a value, and fail if the type is unknown.
     if ('__type__' in value && '__value__' in value) return false;
     return Object.values(value).every((item) => isPlainData(item, depth + 1));
   } catch {

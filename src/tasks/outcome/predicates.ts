@@ -125,8 +125,8 @@ export function describeReason(reason: unknown): string {
   }
 }
 
-// These checks use `code` instead of `instanceof`, because tasks may import a different copy of celeriac than the
-// worker.
+// These checks compare `code` instead of using `instanceof`. node_modules may contain two copies of celeriac, so a
+// task's Retry class need not be the same class as the worker's.
 
 export function isRetry(thrown: unknown): thrown is Retry {
   return readSafely(thrown, 'code') === 'CELERIAC_RETRY';

@@ -94,8 +94,8 @@ export class Checkpoint {
   async load<Data = unknown>(): Promise<Data | null> {
     const text = await (await this.#values()).get(this.key);
     const saved = text === null ? null : readCheckpoint(this.key, text);
-    // `saved` is also null if the job was paused before its first save, because pausing stores a checkpoint without
-    // data.
+    // Fall back to the data that this job was resumed with, even if the key exists: pausing a job before its first save
+    // stores a placeholder checkpoint whose data is null.
     return (saved ?? this.#resumeData?.() ?? null) as Data | null;
   }
 

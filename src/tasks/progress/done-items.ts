@@ -40,7 +40,8 @@ export class DoneItems {
 
   add(index: number): void {
     this.#done.add(index);
-    // Python job managers resume after `last_index`, so it must never advance past an unfinished item.
+    // `#last` is saved as `last_index`, and Python job managers resume with the item after it. Advance it only across
+    // consecutive finished items, or they would skip an unfinished one.
     while (this.#done.has(this.#last + 1)) this.#last += 1;
   }
 

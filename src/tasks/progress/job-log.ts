@@ -62,7 +62,7 @@ export class JobLog implements TaskLogger {
   }
 
   async #write(): Promise<void> {
-    // Yield once, so that other lines logged in this tick join the batch.
+    // Let the caller's synchronous code finish first, so that consecutive log calls are written to Redis together.
     await Promise.resolve();
     const { key, keep, values, logger } = this.#options;
     while (this.#waiting.length > 0) {

@@ -90,7 +90,8 @@ export async function processItems<Item, State>(
   const earlier = isObjectNotArray(saved) ? saved : {};
   const results = collect === undefined ? null : new ItemResults(collect === true ? {} : collect, bytesIn(earlier));
   const state = options.state === undefined ? null : new SharedState<State>(earlier['state'] ?? options.state);
-  // Each checkpoint lists all finished items, so save less often for very long lists.
+  // By default, save a checkpoint every 10 items, but at most about 1,000 times in total. Each checkpoint rewrites the
+  // ids of all finished items, so frequent saves would be slow for a very long list.
   const schedule = new CheckpointSchedule(
     every ?? Math.max(10, Math.ceil(total / 1000)),
     every !== undefined,
@@ -127,7 +128,8 @@ export async function processItems<Item, State>(
         throw results.limitError(current, total);
       }
       if (current < total && schedule.isDue(current, total)) await save();
-      // A delayed progress report must not overwrite the outcome of an aborted run.
+      // Progress reports are throttled, so this function may be called later, from a timer. Skip it if the run has been
+      // aborted by then, or PROGRESS would overwrite the task's final state.
       const report = async (): Promise<void> => {
         if (!ports.signal.aborted) await progress(current, total, message(item, index, total));
       };
@@ -136,8 +138,9 @@ export async function processItems<Item, State>(
   } finally {
     await reports.stop();
   }
-  // Save a final checkpoint instead of deleting it, so that a crash before the task's result is stored repeats no
-  // items. The worker deletes it once the result is stored.
+  // All items are done, but do not delete the checkpoint yet: if the worker crashed before storing the task's result,
+  // the next run would repeat every item. Save it instead; `clearsOnSuccess` makes the worker delete it after the
+  // result is stored.
   if (total > 0) await save();
   checkpoint.clearsOnSuccess = true;
   return {
@@ -176,7 +179,8 @@ class SharedState<State> {
       throw new TypeError('processWithCheckpoints: state must be an object or a list, which items can change');
     }
     this.#text = dumps(given);
-    // Work on a copy, because the initial state may be a constant shared by all runs.
+    // Give the items a deep copy to modify. The caller's `state` option may be a module-level constant, and changes to
+    // it would leak into other runs.
     this.value = loads(this.#text) as State;
   }
 

@@ -19,7 +19,8 @@ export class ProgressThrottle {
     if (remainingMs <= 0) return this.reportNow(store);
     this.#pending = store;
     this.#timer ??= setTimeout(() => {
-      // Ignore a failure in this timer. The loop's next report will hit the same error and can throw it.
+      // Nothing awaits this timer, so a failed write cannot be thrown to the task and is ignored. If the problem
+      // persists, a later report that the task does await fails too.
       if (this.#pending !== undefined) this.#storing = this.reportNow(this.#pending).catch(() => undefined);
     }, remainingMs);
   }

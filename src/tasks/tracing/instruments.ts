@@ -32,7 +32,8 @@ export async function instrumentRun(task: TaskContext, run: () => Promise<RunOut
     for (const instrument of instruments) instrument.inject(trace);
     task.trace = trace;
     return new Promise((resolve) => {
-      // A handler in the worker's event loop may keep running after its hard time limit, but its spans must be closed.
+      // In the worker's own event loop, a handler cannot be killed at the hard time limit, so `running` may never
+      // resolve. Resolve when the worker gives up on the run, so that the tracers still close their spans.
       task.onEnd((error) => resolve({ outcome: { kind: 'timeout' }, error }));
       running = saveScope(task, run);
       void running.then((outcome) => resolve({ outcome, error: lastThrown(task) }));
@@ -56,8 +57,9 @@ export async function instrumentSend<Result>(
     await findInstruments(),
     (instrument, next) => instrument.send(headers, queue, next),
     () => {
-      // Sentry's Python SDK reads its trace header only from a nested header named `headers`. When that is present,
-      // Celery hides all other custom headers from the task, so copy them all into it.
+      // Sentry's Python SDK looks for its trace header only in a nested object, `headers.headers`, so create that. Copy
+      // all other custom headers into it too: if that object exists, Celery gives the Python task only its contents as
+      // `request.headers`.
       if (headers['sentry-trace'] !== undefined) headers['headers'] = joinedHeaders(customHeaders(headers));
       return publish();
     },

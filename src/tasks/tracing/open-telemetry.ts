@@ -32,10 +32,12 @@ export function openTelemetry(): Promise<OpenTelemetry | undefined> | undefined 
 async function createInstrument(): Promise<OpenTelemetry | undefined> {
   const api = await importShared<typeof Api>({
     name: '@opentelemetry/api',
-    // A copy that is newer than the one that registered the provider ignores it, and records nothing.
+    // Several copies of @opentelemetry/api may be installed. Use only one that sees the tracer provider that the app
+    // registered globally. A copy that is newer than the app's ignores that provider, and would record nothing.
     isInUse: ({ trace }) => trace.getTracerProvider() === globalTracerProvider(),
     async bundled() {
-      // Bundlers accept a missing package only inside a `try`.
+      // The package is optional. Keep the `try`: bundlers fail the build for an import of a missing package unless it
+      // is inside one.
       try {
         return await import('@opentelemetry/api');
       } catch {

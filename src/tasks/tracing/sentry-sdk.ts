@@ -6,13 +6,15 @@ export type SentrySdk = typeof Sentry;
 
 /** Returns undefined if no copy of `@sentry/node` has a client. Never rejects. */
 export async function findSentry(): Promise<SentrySdk | undefined> {
-  // The SDK sets this global when it is first used. Without it, skip the search and the import.
+  // Sentry's SDK sets this global when it is first used. If it is missing, the app does not use Sentry, so do not spend
+  // time finding and importing the package.
   if (!('__SENTRY__' in globalThis)) return undefined;
   return importShared<SentrySdk>({
     name: '@sentry/node',
     isInUse: (sdk) => sdk.getClient() !== undefined,
     async bundled() {
-      // Bundlers accept a missing package only inside a `try`.
+      // The package is optional. Keep the `try`: bundlers fail the build for an import of a missing package unless it
+      // is inside one.
       try {
         return await import('@sentry/node');
       } catch {
