@@ -71,7 +71,10 @@ export function checkpointFromKwargs(kwargs: Fields): unknown {
   return undefined;
 }
 
-/** Returns the data of a checkpoint. Managers pass either the bare data or the whole stored checkpoint object. */
+/**
+ * Returns the data of the checkpoint in a resumed job's message. Depending on the program that resumed the job, the
+ * message has either the bare data or the whole stored checkpoint object.
+ */
 function unwrapCheckpoint(given: unknown): unknown {
   if (!isObjectNotArray(given)) return given;
   if (Object.hasOwn(given, 'data') && (Object.hasOwn(given, 'timestamp') || Object.hasOwn(given, 'task_name'))) {

@@ -19,8 +19,8 @@ export interface ArrivalsOptions {
   readonly intake: Intake;
   readonly deliver: (deliveries: Delivery[]) => void;
   /**
-   * Returns false if the task may have to wait for a concurrency or rate limit, or if this worker leaves it to other
-   * workers.
+   * Returns false if the task may have to wait for a concurrency or rate limit, or if only other workers have
+   * the task registered.
    */
   readonly mayStartAtOnce: (envelope: Envelope, queue: string) => boolean;
   /**

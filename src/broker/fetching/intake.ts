@@ -109,8 +109,9 @@ export class Intake {
   async reconcile(): Promise<void> {
     const { redis, keys, logger, onLost } = this.#options;
     const { unacked } = this;
-    // Run REVEAL with no messages, only to get it into Redis's script cache. Its real calls are sent just before tasks
-    // start. If one failed with NOSCRIPT, the client could not resend it while a task blocks the event loop.
+    // Preload REVEAL, the script that lets Python workers restore our messages, by running it with no messages. It is
+    // called just before tasks start. If such a call failed with NOSCRIPT while a task blocks the event loop, it could
+    // not be resent, and the messages would stay hidden from Python for that time.
     await REVEAL.run(redis, repeatable(keys), keys, unacked.instance, []);
     const fields = (await redis.command('ZRANGE', keys.held(unacked.instance), 0, -1)) as string[];
     const { lost, unknown } = this.inFlight.compare(unacked.instance, fields);

@@ -66,7 +66,10 @@ function sizesOf({ keys, prioritySteps }: PlaceSettings, queues: readonly string
   };
 }
 
-/** Reads the sizes of all keys in one call, and returns each row with the total size for each place. */
+/**
+ * Counts the items in many Redis keys with one call. Each row maps a label, such as `queued`, to some keys. The result
+ * has the same rows, with each label's keys replaced by their total count.
+ */
 async function sum<P extends string>(redis: RedisPort, rows: readonly Sizes<P>[]): Promise<Record<P, number>[]> {
   const all = await sizes(
     redis,

@@ -68,7 +68,10 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, ch
   let isOverdue = false;
   /** True if another connection to the same server is silent. Reset when data arrives on this connection. */
   let isSuspect = false;
-  /** State of the probe on a new connection during the current silence. Null if no probe has been started. */
+  /**
+   * While the watched connection gets no replies, a second connection checks whether the server is still up. This is
+   * the state of that check, or null if none has been started.
+   */
   let probe: { isUnderWay: boolean; isAnswered: boolean } | null = null;
 
   const startProbe = (): void => {

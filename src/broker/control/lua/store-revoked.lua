@@ -1,6 +1,6 @@
 -- Stores revoked task ids or stamps. Removes expired members, and the oldest members if the set is too large.
 --
--- KEYS  1 revoked or revoked-stamps, 2 expiry
+-- KEYS  1 revoked or revoked-stamps, 2 the sorted set that schedules keys for deletion (broker/lua/expire-later.lua)
 -- ARGV  1 seconds to keep a revoke, 2 maximum set size, 3... pairs: member, seconds since it was revoked
 
 --- @include "redis/lua/clock.lua"
