@@ -6,14 +6,29 @@ import { SentryInstrument, TRACE, type CeleryIntegrationOptions } from './instru
 
 export type { CeleryIntegrationOptions };
 
+/** The key of the instrument that runs `warnIfNotSetUp` at the first task. */
+const SETUP_CHECK = 'sentry-setup-check';
+
 /** An integration for `Sentry.init({ integrations: [celeryIntegration()] })`. It applies to all apps of the process. */
 export function celeryIntegration(options: CeleryIntegrationOptions = {}): { name: string; setup(): void } {
+  registeredInstruments.set(SETUP_CHECK, new DeferredInstrument(SETUP_CHECK, warnIfNotSetUp));
   return {
     name: 'Celery',
     setup: () => {
+      registeredInstruments.delete(SETUP_CHECK);
       registeredInstruments.set(TRACE, new DeferredInstrument(TRACE, () => createInstrument(options)));
     },
   };
+}
+
+/** Warns if Sentry has not set up the integration, unless the app has turned Sentry off, for example by giving no DSN. */
+async function warnIfNotSetUp(): Promise<undefined> {
+  registeredInstruments.delete(SETUP_CHECK);
+  const sdk = await findSentry();
+  if (registeredInstruments.has(TRACE) || sdk?.isEnabled() === false) return;
+  process.emitWarning(
+    'celeriac/sentry is not set up, so tasks are not reported to Sentry. Call Sentry.init({ integrations: [celeryIntegration()] }) in the module of your app.',
+  );
 }
 
 async function createInstrument(options: CeleryIntegrationOptions): Promise<SentryInstrument | undefined> {
