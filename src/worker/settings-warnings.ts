@@ -15,7 +15,7 @@ import { acceptSet } from '../protocol/serializers/serializers.ts';
 import { absentPythonModules } from '../client/task-modules.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { pythonTasks } from '../tasks/python-tasks.ts';
-import { memoryLimitWarning } from '../tasks/options/resource-limits.ts';
+import { isImplausibleLimit, memoryLimitWarning } from '../tasks/options/resource-limits.ts';
 import { parseRate } from '../tasks/context/rate.ts';
 
 interface Reader {
@@ -95,6 +95,12 @@ export async function settingsWarnings(app: Celeriac): Promise<string[]> {
   for (const { name, options } of app.registry) {
     const warning = memoryLimitWarning(name, options.resourceLimits, totalmem());
     if (warning !== undefined) warnings.add(warning);
+  }
+  const kibibytes = app.config.workerMaxMemoryPerChild;
+  if (kibibytes !== null && isImplausibleLimit(kibibytes * 1024, totalmem())) {
+    warnings.add(
+      `${settingWithOrigin(app.config, 'worker_max_memory_per_child')} is ${kibibytes} KiB, but this machine has ${Math.round(totalmem() / 1024)} KiB. A number counts in KiB, so 512 MiB is 524288`,
+    );
   }
   return [...warnings, ...(await ignoredParts(app)), ...unloadedEnvFileWarnings(process.cwd(), process.env)];
 }

@@ -6,7 +6,6 @@
 import { CircuitOpenError } from '../../errors.ts';
 import { isOneOf, type ErrorKind } from '../outcome/failure.ts';
 import { isIgnore, isPause, isReject, isRetry } from '../outcome/predicates.ts';
-import { isObjectNotArray } from '../../util/values/objects.ts';
 
 export interface CircuitBreakerOptions {
   /** Number of consecutive failures that open the breaker. @defaultValue 5 */
@@ -20,15 +19,6 @@ export interface CircuitBreakerOptions {
 export interface CircuitBreaker {
   /** Calls `work`. While the breaker is open, it rejects with CircuitOpenError without calling `work`. */
   run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result>;
-}
-
-export function isBreakerOptions(value: unknown): boolean {
-  if (value === true) return true;
-  if (!isObjectNotArray(value)) return false;
-  const { failures = 5, resetAfter = 60, errors = [], ...rest } = value;
-  const isCount = typeof failures === 'number' && Number.isInteger(failures) && failures > 0;
-  const isTime = typeof resetAfter === 'number' && resetAfter > 0;
-  return isCount && isTime && Array.isArray(errors) && Object.keys(rest).length === 0;
 }
 
 /**

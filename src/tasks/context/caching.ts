@@ -9,7 +9,6 @@ import { dumps, loads } from '../../protocol/serializers/json.ts';
 import { STANDARD_KEYS } from '../../jobs/keys.ts';
 import type { Args } from '../arguments/binding.ts';
 import type { TaskContext } from './context.ts';
-import { isObjectNotArray } from '../../util/values/objects.ts';
 
 export interface CacheOptions {
   /** The key template, with argument names in braces: `'data_profiling:{version_id}'`. */
@@ -21,13 +20,6 @@ export interface CacheOptions {
 const DEFAULT_TTL = 3600;
 
 export type Run = (context: TaskContext, bound: Args) => unknown;
-
-export function isCacheOptions(value: unknown): boolean {
-  if (!isObjectNotArray(value)) return false;
-  const { key, ttl = DEFAULT_TTL, ...rest } = value;
-  const isTime = typeof ttl === 'number' && Number.isInteger(ttl) && ttl > 0;
-  return typeof key === 'string' && key !== '' && isTime && Object.keys(rest).length === 0;
-}
 
 /** Provides access to a task's arguments by name. */
 export interface NamedArguments {

@@ -83,7 +83,12 @@ function checkOptions(
 ): asserts limits is Record<string, unknown> {
   if (!isObjectNotArray(limits))
     throw new ConfigError(`${where} must be an object such as { concurrency: 5, by: 'tenant_id' }`);
-  for (const option of Object.keys(limits)) {
+  checkOptionNames(where, limits, known);
+}
+
+/** @throws ConfigError that names the first unknown option, and the known one that was probably meant. */
+export function checkOptionNames(where: string, options: object, known: readonly string[]): void {
+  for (const option of Object.keys(options)) {
     if (known.includes(option)) continue;
     const nearest = nearestOption(option, known);
     const hint = nearest === null ? `known are ${known.join(', ')}` : `did you mean "${nearest}"?`;

@@ -7,16 +7,16 @@
  */
 import { ConfigError } from '../../errors.ts';
 import { nearestOption } from '../../util/values/nearest.ts';
-import { isBreakerOptions, type CircuitBreakerOptions } from '../context/breaker.ts';
-import { isCacheOptions, type CacheOptions } from '../context/caching.ts';
+import { type CircuitBreakerOptions } from '../context/breaker.ts';
+import { type CacheOptions } from '../context/caching.ts';
 import { type TaskContext } from '../context/context.ts';
 import { type Middleware } from '../context/middleware.ts';
 import { type ErrorKind } from '../outcome/failure.ts';
-import { checkLimits, type LimitOptions } from './limit-options.ts';
+import { checkLimits, checkOptionNames, type LimitOptions } from './limit-options.ts';
 import { bullmqHint } from './bullmq-names.ts';
-import { isPythonLock, type PythonLock } from './python-lock.ts';
+import { type PythonLock } from './python-lock.ts';
 import { RATE_DESCRIPTION, rateHint, readRate } from '../context/rate.ts';
-import { isResourceLimits, type ResourceLimits } from './resource-limits.ts';
+import { bytesHint, parseMemory, type ResourceLimits } from './resource-limits.ts';
 import { isStandardSchema, type StandardSchema } from '../arguments/standard-schema.ts';
 import { checkUnique, type UniqueOptions } from './unique-options.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -248,20 +248,62 @@ interface Validator {
   readonly fits: (value: unknown) => boolean;
   /** Returns a hint to append to the error message. */
   readonly hintFor?: (value: unknown) => string;
+  /** The validators of the fields, if the value is an object. */
+  readonly fields?: Readonly<Record<string, Validator>>;
+  /** The field that the object must have. */
+  readonly required?: string;
+  /** Validates an item, if the value is a list. */
+  readonly fitsItem?: (item: unknown) => boolean;
 }
 
 const isSeconds = (value: unknown): value is number =>
   typeof value === 'number' && Number.isFinite(value) && value >= 0;
-const listOf = (fits: (value: unknown) => boolean) => (value: unknown) => Array.isArray(value) && value.every(fits);
+const listOf = (expected: string, fitsItem: (item: unknown) => boolean): Validator => ({
+  expected,
+  fits: Array.isArray,
+  fitsItem,
+});
 
 const flag: Validator = { expected: 'true or false', fits: (value) => typeof value === 'boolean' };
 const name: Validator = { expected: 'a name', fits: (value) => typeof value === 'string' && value !== '' };
 const seconds: Validator = { expected: 'a number of seconds', fits: isSeconds };
 const limit: Validator = { expected: 'a number of seconds above 0', fits: (value) => isSeconds(value) && value > 0 };
 const hook: Validator = { expected: 'a function', fits: (value) => typeof value === 'function' };
-const errors: Validator = {
-  expected: 'a list of error classes or exception names',
-  fits: listOf((value) => typeof value === 'function' || name.fits(value)),
+const count: Validator = {
+  expected: 'a whole number from 1',
+  fits: (value) => Number.isInteger(value) && limit.fits(value),
+};
+const text: Validator = { expected: 'a string', fits: (value) => typeof value === 'string' };
+const errors = listOf('a list of error classes or exception names', (item) => hook.fits(item) || name.fits(item));
+
+const resourceLimitFields: Record<keyof ResourceLimits, Validator> = {
+  memory: {
+    expected: "a number of MiB or a string such as '512MB', from 1 MiB to 1 TiB",
+    fits: (value) => parseMemory(value) !== null,
+    hintFor: bytesHint,
+  },
+};
+
+const pythonLockFields: Record<keyof PythonLock, Validator> = {
+  library: {
+    expected: "'celery-once' or 'celery-singleton'",
+    fits: (value) => value === 'celery-once' || value === 'celery-singleton',
+  },
+  params: listOf('a list of parameter names', text.fits),
+  keys: listOf('a list of parameter names', text.fits),
+  unlockBeforeRun: flag,
+  keyPrefix: text,
+};
+
+const cacheFields: Record<keyof CacheOptions, Validator> = {
+  key: { expected: "a string such as 'name:{argument}'", fits: name.fits },
+  ttl: { expected: 'a whole number of seconds from 1', fits: count.fits },
+};
+
+const breakerFields: Record<keyof CircuitBreakerOptions, Validator> = {
+  failures: count,
+  resetAfter: { expected: limit.expected, fits: (value) => typeof value === 'number' && value > 0 },
+  errors: { expected: errors.expected, fits: Array.isArray },
 };
 
 /** Names that users expect for an option, and that are too different from it to be found by their spelling. */
@@ -279,10 +321,11 @@ const SYNONYMS = new Map<string, keyof TaskOptions>([
 const validators: Readonly<Record<keyof TaskOptions, Validator>> = {
   bind: flag,
   args: { expected: 'a zod object (3.24 or later) or any other Standard Schema', fits: isStandardSchema },
-  params: { expected: 'a list of parameter names', fits: listOf(name.fits) },
+  params: listOf('a list of parameter names', name.fits),
   middleware: {
     expected: 'a function (task, next) or a list of them',
-    fits: (value) => hook.fits(value) || listOf(hook.fits)(value),
+    fits: (value) => hook.fits(value) || Array.isArray(value),
+    fitsItem: hook.fits,
   },
   typing: flag,
   maxRetries: {
@@ -311,8 +354,9 @@ const validators: Readonly<Record<keyof TaskOptions, Validator>> = {
   timeLimit: limit,
   softTimeLimit: limit,
   resourceLimits: {
-    expected: "{ memory } in MiB, or as a string such as '512MB'",
-    fits: isResourceLimits,
+    expected: "an object such as { memory: '512MB' }",
+    fits: isObjectNotArray,
+    fields: resourceLimitFields,
   },
   rateLimit: {
     expected: RATE_DESCRIPTION,
@@ -323,7 +367,9 @@ const validators: Readonly<Record<keyof TaskOptions, Validator>> = {
   unique: { expected: "an object such as { by: 'order_id' }", fits: isObjectNotArray },
   pythonLock: {
     expected: "{ library: 'celery-once' or 'celery-singleton', params, keys, unlockBeforeRun, keyPrefix }",
-    fits: isPythonLock,
+    fits: isObjectNotArray,
+    fields: pythonLockFields,
+    required: 'library',
   },
   expires: {
     expected: 'a number of seconds or a Date',
@@ -339,17 +385,23 @@ const validators: Readonly<Record<keyof TaskOptions, Validator>> = {
   serializer: name,
   compression: name,
   resultSerializer: name,
-  resultreprMaxsize: {
-    expected: 'a whole number from 1',
-    fits: (value) => Number.isInteger(value) && limit.fits(value),
-  },
+  resultreprMaxsize: count,
   trail: flag,
   sendEvents: flag,
   throws: errors,
   job: flag,
   pauseOnProgress: flag,
-  cache: { expected: "{ key: 'name:{argument}', ttl: seconds }", fits: isCacheOptions },
-  circuitBreaker: { expected: 'true, or { failures, resetAfter, errors }', fits: isBreakerOptions },
+  cache: {
+    expected: "{ key: 'name:{argument}', ttl: seconds }",
+    fits: isObjectNotArray,
+    fields: cacheFields,
+    required: 'key',
+  },
+  circuitBreaker: {
+    expected: 'true, or { failures, resetAfter, errors }',
+    fits: (value) => value === true || isObjectNotArray(value),
+    fields: breakerFields,
+  },
   resultExpires: {
     expected: 'a number of seconds, or null to keep results forever',
     fits: (value) => value === null || isSeconds(value),
@@ -379,11 +431,7 @@ export function resolveTaskOptions(taskName: string, options: unknown): Resolved
       throw new ConfigError(`task "${taskName}": unknown option "${option}"${hint}`);
     }
     if (value === undefined) continue;
-    const { expected, fits, hintFor } = validators[option as keyof TaskOptions];
-    if (!fits(value)) {
-      const wrong = `must be ${expected}, not ${describe(value)}${hintFor?.(value) ?? ''}`;
-      throw new ConfigError(`task "${taskName}": the option ${option} ${wrong}`);
-    }
+    checkValue(taskName, option, value, validators[option as keyof TaskOptions]);
     given[option] = value;
   }
   if (given['limits'] !== undefined) {
@@ -398,10 +446,29 @@ export function resolveTaskOptions(taskName: string, options: unknown): Resolved
   return Object.freeze({ ...defaults, ...given });
 }
 
+/** Throws a ConfigError that names the wrong value, field or item. `path` is an option's name, or `option.field`. */
+function checkValue(taskName: string, path: string, value: unknown, validator: Validator): void {
+  const { expected, fits, hintFor, fields, required, fitsItem } = validator;
+  const invalid = (found: string): ConfigError =>
+    new ConfigError(`task "${taskName}": the option ${path} must be ${expected}, not ${found}`);
+  if (!fits(value)) throw invalid(`${describe(value)}${hintFor?.(value) ?? ''}`);
+  if (fitsItem !== undefined && Array.isArray(value)) {
+    const wrong = value.filter((item) => !fitsItem(item));
+    if (wrong.length > 0) throw invalid(`a list that contains ${describe(wrong[0])}`);
+  }
+  if (fields === undefined || !isObjectNotArray(value)) return;
+  checkOptionNames(`task "${taskName}": ${path}`, value, Object.keys(fields));
+  for (const [field, fieldValidator] of Object.entries(fields)) {
+    if (value[field] !== undefined || field === required)
+      checkValue(taskName, `${path}.${field}`, value[field], fieldValidator);
+  }
+}
+
 function describe(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.length > 80 ? `${value.slice(0, 80)}...` : value);
   if (typeof value === 'number' || typeof value === 'boolean' || value === null || value === undefined)
     return String(value);
   if (Array.isArray(value)) return 'a list';
+  if (value instanceof Date) return Number.isNaN(value.getTime()) ? 'an invalid Date' : 'a Date';
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`;
 }

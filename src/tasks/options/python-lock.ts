@@ -26,23 +26,6 @@ export interface PythonLock {
   readonly keyPrefix?: string;
 }
 
-const isNames = (value: unknown): boolean => Array.isArray(value) && value.every((name) => typeof name === 'string');
-
-const FIELDS: Readonly<Record<keyof PythonLock, (value: unknown) => boolean>> = {
-  library: (value) => value === 'celery-once' || value === 'celery-singleton',
-  params: isNames,
-  keys: isNames,
-  unlockBeforeRun: (value) => typeof value === 'boolean',
-  keyPrefix: (value) => typeof value === 'string',
-};
-
-export function isPythonLock(value: unknown): value is PythonLock {
-  if (!isObjectNotArray(value) || !FIELDS.library(value['library'])) return false;
-  return Object.entries(value).every(
-    ([name, field]) => Object.hasOwn(FIELDS, name) && (field === undefined || FIELDS[name as keyof PythonLock](field)),
-  );
-}
-
 export interface LockedCall {
   readonly task: string;
   readonly args: Args;

@@ -1,5 +1,4 @@
 /** The `resourceLimits` option, which limits the resources of a run. The prefork and threads pools enforce it. */
-import { isObjectNotArray } from '../../util/values/objects.ts';
 
 export interface ResourceLimits {
   /**
@@ -21,16 +20,19 @@ export function parseMemory(memory: unknown): number | null {
   return mebibytes >= 1 && mebibytes <= MAX_MEBIBYTES ? mebibytes : null;
 }
 
-/** Returns true if the value is a valid `resourceLimits` option. */
-export function isResourceLimits(value: unknown): value is ResourceLimits {
-  if (!isObjectNotArray(value)) return false;
-  return Object.entries(value).every(
-    ([name, limit]) => name === 'memory' && (limit === undefined || parseMemory(limit) !== null),
-  );
+/** Returns a hint to append to an error message if a memory limit without a unit is too large to be in MiB. */
+export function bytesHint(memory: unknown): string {
+  const amount = typeof memory === 'number' || typeof memory === 'string' ? Number(memory) : NaN;
+  if (!Number.isFinite(amount) || amount <= MAX_MEBIBYTES) return '';
+  return `; this looks like bytes, so write '${Math.round(amount / 2 ** 20)}MB'`;
 }
 
 /** A limit this many times the machine's memory is taken for a mistake, rather than for a limit meant for other machines. */
 const IMPLAUSIBLE_FACTOR = 4;
+
+export function isImplausibleLimit(limitBytes: number, machineBytes: number): boolean {
+  return limitBytes > machineBytes * IMPLAUSIBLE_FACTOR;
+}
 
 /** Returns a warning if the memory limit can never be reached, which usually means that it was given in KiB or bytes. */
 export function memoryLimitWarning(
@@ -39,7 +41,7 @@ export function memoryLimitWarning(
   machineBytes: number,
 ): string | undefined {
   const mebibytes = parseMemory(limits?.memory);
+  if (mebibytes === null || !isImplausibleLimit(mebibytes * 2 ** 20, machineBytes)) return undefined;
   const machine = Math.round(machineBytes / 2 ** 20);
-  if (mebibytes === null || mebibytes <= machine * IMPLAUSIBLE_FACTOR) return undefined;
   return `task "${taskName}": resourceLimits.memory is ${mebibytes} MiB, but this machine has ${machine} MiB. A number counts in MiB; to name a unit, write a string such as '512MB'`;
 }

@@ -28,6 +28,7 @@ export function nearestOption(name: string, known: readonly string[]): string | 
   const mostWords = Math.max(...shorter.map((option) => wordsOf(option).length));
   return (
     (isTypoOf(name, known) ? nearestName(name, known) : null) ??
+    only(known.filter((option) => stemsOf(option) === stemsOf(name))) ??
     only(shorter.filter((option) => wordsOf(option).length === mostWords)) ??
     only(known.filter((option) => contains(wordsOf(option), given))) ??
     nearestName(name, known)
@@ -36,6 +37,14 @@ export function nearestOption(name: string, known: readonly string[]): string | 
 
 function wordsOf(name: string): string[] {
   return name.split(/_|(?=[A-Z])/u).map((word) => word.toLowerCase());
+}
+
+/** Returns the sorted singular words of a name, which are equal for `maxRetry`, `retriesMax` and `maxRetries`. */
+function stemsOf(name: string): string {
+  return wordsOf(name)
+    .map((word) => word.replace(/ies$/u, 'y').replace(/s$/u, ''))
+    .toSorted()
+    .join(' ');
 }
 
 /** Returns true if `name` is within two edits of a known name. */

@@ -19,8 +19,8 @@ test.each([
   [{ queu: 'web' }, 'unknown option "queu" (did you mean "queue"?)'],
   [{ priority: 'high' }, 'the option priority must be'],
   [{ max_retries: 1 }, 'maxRetries belongs in task_annotations'],
-  [{ python_lock: { library: 'once' } }, 'the option pythonLock must be'],
-  [{ python_lock: { library: 'celery-once', key: ['a'] } }, 'the option pythonLock must be'],
+  [{ python_lock: { library: 'once' } }, 'the option pythonLock.library must be'],
+  [{ python_lock: { library: 'celery-once', key: ['a'] } }, 'pythonLock: unknown option "key" (did you mean "keys"?)'],
 ])('%j is refused', (options, error) => {
   expect(() => pythonTasks({ mail: options })).toThrow(`celeriac_python_tasks: task "mail": ${error}`);
 });

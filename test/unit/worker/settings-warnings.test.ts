@@ -1,4 +1,5 @@
 /** Faults of settings that are read only when they are needed are found when a command starts. */
+import { totalmem } from 'node:os';
 import { expect, test } from '@jest/globals';
 import { settingsWarnings } from '../../../src/worker/settings-warnings.ts';
 import type { Settings } from '../../../src/config/config.ts';
@@ -93,4 +94,13 @@ test.each(['./shop/tasks', 'tasks.mjs', 'my-package'])('%s in imports must exist
   await expect(new Celeriac('own', { imports: [module] }).loadTasks()).rejects.toThrow(
     `imports (the app): ${module}: there is no such module`,
   );
+});
+
+test('worker_max_memory_per_child far above the memory of the machine gets a warning that names the unit', async () => {
+  expect(await warningsOf({ worker_max_memory_per_child: totalmem() })).toEqual([
+    expect.stringMatching(
+      /^worker_max_memory_per_child .* KiB, but this machine has \d+ KiB\. A number counts in KiB/u,
+    ),
+  ]);
+  expect(await warningsOf({ worker_max_memory_per_child: 524_288 })).toEqual([]);
 });

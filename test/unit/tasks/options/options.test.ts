@@ -66,10 +66,10 @@ describe('refuses', () => {
     ['softTimeLimit', '20', 'a number of seconds above 0, not "20"'],
     ['rateLimit', '10/d', "a number per second, or a string such as '10/s', '10/m' or '10/h', not \"10/d\""],
     ['autoretryFor', TypeError, 'a list of error classes or exception names, not a function'],
-    ['throws', [5], 'a list of error classes or exception names, not a list'],
+    ['throws', [5], 'a list of error classes or exception names, not a list that contains 5'],
     ['params', 'x', 'a list of parameter names, not "x"'],
     ['args', {}, 'a zod object (3.24 or later) or any other Standard Schema, not an object'],
-    ['expires', new Date(Number.NaN), 'a number of seconds or a Date, not an object'],
+    ['expires', new Date(Number.NaN), 'a number of seconds or a Date, not an invalid Date'],
     ['priority', 256, 'a whole number from 0 to 255, not 256'],
     ['queue', '', 'a name, not ""'],
     ['beforeStart', {}, 'a function, not an object'],
@@ -88,6 +88,8 @@ describe('refuses', () => {
     ['uniqueBy', ' (did you mean "unique"?)'],
     ['hardTimeLimit', ' (did you mean "timeLimit"?)'],
     ['retries', ' (did you mean "maxRetries"?)'],
+    ['maxRetry', ' (did you mean "maxRetries"?)'],
+    ['retry_max', ' (did you mean "maxRetries"?)'],
     ['breaker', ' (did you mean "circuitBreaker"?)'],
     ['memoryLimit', ' (did you mean "resourceLimits"?)'],
     ['result', ''],
@@ -97,6 +99,16 @@ describe('refuses', () => {
     expect(() => resolveTaskOptions('tasks.t', { [option]: 1 })).toThrow(
       new ConfigError(`task "tasks.t": unknown option "${option}"${hint}`),
     );
+  });
+
+  test.each<[options: object, message: string]>([
+    [{ cache: { key: 'a', tll: 3 } }, 'cache: unknown option "tll" (did you mean "ttl"?)'],
+    [{ cache: { ttl: 3 } }, "the option cache.key must be a string such as 'name:{argument}', not undefined"],
+    [{ cache: { key: 'a', ttl: 0.5 } }, 'the option cache.ttl must be a whole number of seconds from 1, not 0.5'],
+    [{ circuitBreaker: { failure: 2 } }, 'circuitBreaker: unknown option "failure" (did you mean "failures"?)'],
+    [{ circuitBreaker: { failures: 0 } }, 'the option circuitBreaker.failures must be a whole number from 1, not 0'],
+  ])('%j names the wrong field', (options, message) => {
+    expect(() => resolveTaskOptions('t', options)).toThrow(new ConfigError(`task "t": ${message}`));
   });
 
   test('the unknown option __proto__', () => {

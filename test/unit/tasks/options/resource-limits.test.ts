@@ -17,10 +17,15 @@ test.each([
   expect(parseMemory(memory)).toBe(mebibytes);
 });
 
-test.each([{ memory: 'many' }, { cpu: 1 }, 5, null])('%j is refused as resourceLimits', (resourceLimits) => {
-  expect(() => resolveTaskOptions('t', { resourceLimits })).toThrow(
-    'task "t": the option resourceLimits must be { memory } in MiB',
-  );
+test.each<[unknown, RegExp]>([
+  [{ memory: 'many' }, /resourceLimits\.memory must be a number of MiB .*, not "many"$/u],
+  [{ memory: 536_870_912 }, /, not 536870912; this looks like bytes, so write '512MB'$/u],
+  [{ memroy: 5 }, /resourceLimits: unknown option "memroy" \(did you mean "memory"\?\)$/u],
+  [{ cpu: 1 }, /resourceLimits: unknown option "cpu" \(known are memory\)$/u],
+  [5, /resourceLimits must be an object such as .*, not 5$/u],
+  [null, /resourceLimits must be an object such as .*, not null$/u],
+])('%j is refused as resourceLimits', (resourceLimits, message) => {
+  expect(() => resolveTaskOptions('t', { resourceLimits })).toThrow(message);
 });
 
 test('a memory limit far above the memory of the machine gets a warning that names the unit', () => {
