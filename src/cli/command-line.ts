@@ -40,7 +40,9 @@ async function fail(error: unknown): Promise<never> {
   const thrown = moduleLoadError(error);
   const locations = thrown === undefined ? '' : userStackFrames(thrown);
   process.stderr.write(`${printableLines(text)}${printableLines(locations)}\n`);
-  if (thrown instanceof SyntaxError && locations === '') await rethrowUncaught(thrown, exitCode);
+  // The stack of a syntax error in CommonJS begins with the faulty line. Its frames show only who required the file.
+  if (thrown instanceof SyntaxError && (locations === '' || thrown.stack?.startsWith(thrown.name) === false))
+    await rethrowUncaught(thrown, exitCode);
   await runAppHandlers(exitCode);
   process.exit(exitCode);
 }

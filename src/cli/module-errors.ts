@@ -1,21 +1,24 @@
 /** Reports errors in the user's modules the way Node.js does, with the file, line and stack trace. */
 import { fileURLToPath } from 'node:url';
 
-const packageDir = fileURLToPath(new URL('..', import.meta.url));
+const packageUrl = new URL('..', import.meta.url);
+/** A frame has either a path or a URL, in which characters such as spaces are escaped. */
+const OWN_LOCATIONS = [packageUrl.href, fileURLToPath(packageUrl)];
+/** Matches a frame that has a file, unlike those of Node.js and of built-in functions. */
+const FILE_FRAME = /^\s+at (?!.*\bnode:).*[/\\]/u;
+const LOADER_FRAME = /node_modules[/\\](?:celeriac|esbuild|tsx)[/\\]/u;
 
 /**
- * Returns the stack frames that are in the user's code, innermost first and one per line. Returns an empty string if
- * there are none.
+ * Returns the stack frames that are in the user's code, innermost first and one per line. If there are none, as when a
+ * package throws while it is imported, returns that package's frames, or else an empty string.
  */
 export function userStackFrames({ stack = '' }: Error): string {
-  const lines = stack.split('\n');
-  // Cut the stack at the first frame inside the celeriac package. That frame and the ones below it only show how
-  // celeriac imported the user's module, which does not help to locate the error.
-  const end = lines.findIndex((line) => line.includes(packageDir));
-  const frames = lines
-    .slice(0, end === -1 ? undefined : end)
-    .filter((line) => /^\s+at (?!.*(?:\bnode:|<anonymous>))/u.test(line));
-  return frames.map((line) => `\n${line}`).join('');
+  const frames = stack
+    .split('\n')
+    .filter((line) => FILE_FRAME.test(line) && !LOADER_FRAME.test(line))
+    .filter((line) => !OWN_LOCATIONS.some((location) => line.includes(location)));
+  const inProject = frames.filter((line) => !line.includes('node_modules'));
+  return (inProject.length > 0 ? inProject : frames).map((line) => `\n${line}`).join('');
 }
 
 /**

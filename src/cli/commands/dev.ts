@@ -41,6 +41,8 @@ export function devCommand(): Command {
           { name: 'worker', args: [...globals, 'worker', '-E', '-l', 'info', ...workerArgs] },
         ],
         envFile: flags.envFile,
+        // Ctrl+C is the normal way to end this command, and npm reports any other exit code as an error.
+        succeedsOnInterrupt: true,
         onReady: () => print(`\nConsole: http://${HOST}:${consolePort}/`),
       });
     });

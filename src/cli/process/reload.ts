@@ -34,6 +34,8 @@ export interface ReloadOptions {
   readonly envFile: string | undefined;
   /** Called each time all services are ready. */
   readonly onReady?: () => void;
+  /** Whether to exit with 0 after a single Ctrl+C. A worker exits with 1 then, as in Celery. @defaultValue false */
+  readonly succeedsOnInterrupt?: boolean;
 }
 
 interface RunningService {
@@ -65,6 +67,8 @@ class Reloader {
   #hasHangup = false;
   #hasRestarted = false;
   #interruptedAt = -Infinity;
+  /** True if one Ctrl+C is stopping the services, and no further signal has forced a cold shutdown. */
+  #isWarmInterrupt = false;
 
   constructor(options: ReloadOptions, journal: string) {
     this.#options = options;
@@ -120,20 +124,35 @@ class Reloader {
     });
     const running: RunningService = { child, exited, isStopping: false };
     this.#running.push(running);
+    let isReady = false;
     child.on('message', (message) => {
-      if (message === READY && !running.isStopping) this.#start(later, files);
+      if (message !== READY) return;
+      isReady = true;
+      if (!running.isStopping) this.#start(later, files);
     });
     void exited.then((status) => {
       this.#running.splice(this.#running.indexOf(running), 1);
       // If the very first child exited without even finding the app's module, the command line is wrong (a mistyped
       // `-A`, for example). Editing a file cannot fix that, so exit instead of waiting for a change.
       if (!running.isStopping && !this.#hasRestarted && files.appFile === undefined) this.#isExiting = true;
-      if (this.#isExiting) this.#exitCode ??= typeof status === 'number' ? status : EX_FAILURE;
+      if (this.#isExiting) this.#exitCode ??= this.#exitCodeFor(status);
       else if (!running.isStopping) {
         files.followProject();
-        print(`reload: the ${service.name} exited with ${status}; it starts again when a file changes`);
+        // Each service loads the app, so the name of the one that fails first would mislead.
+        const what =
+          isReady || typeof status !== 'number'
+            ? `the ${service.name} exited with ${status}`
+            : 'the app failed to start';
+        print(`reload: ${what}; it starts again when a file changes`);
       }
     });
+  }
+
+  #exitCodeFor(status: number | string): number {
+    // A service that is still starting has no handler yet, so the signal itself ends it.
+    const isInterrupted = this.#isWarmInterrupt && (status === EX_FAILURE || status === 'SIGINT');
+    if (isInterrupted && this.#options.succeedsOnInterrupt === true) return EX_OK;
+    return typeof status === 'number' ? status : EX_FAILURE;
   }
 
   /**
@@ -176,6 +195,7 @@ class Reloader {
       if (performance.now() - this.#interruptedAt < REPEATED_WITHIN_MS) return;
       this.#interruptedAt = performance.now();
     }
+    if (signal !== 'SIGTERM') this.#isWarmInterrupt = signal === 'SIGINT' && !this.#isExiting;
     this.#isExiting = true;
     const last = this.#running.at(-1);
     if (last === undefined) return;

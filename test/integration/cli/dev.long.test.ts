@@ -128,3 +128,17 @@ test('an app that cannot load starts when its missing module is written; a wrong
   const wrong = await launch(process.execPath, [main, '-A', join(folder, 'no.mjs'), 'dev', '--port', '0'], env, null);
   expect([await wrong.ended, wrong.output()]).toEqual([2, expect.stringMatching(/^Error: .*no such module.*\n$/u)]);
 });
+
+test("dev shows only the user's lines of an app that cannot load, and exits with 0 after Ctrl+C", async () => {
+  await celeriac('init');
+  write('price.ts', 'export const price = ;');
+  appendFileSync(join(folder, 'tasks.ts'), "import './price.js';");
+  const dev = await start(['dev', '--port', '0', '--without-mingle'], /starts again when/u);
+  expect(dev.output()).toMatch(/price\.ts:1[^]*reload: the app failed to start;/u);
+  expect(dev.output()).not.toContain('esbuild');
+
+  write('price.ts', '');
+  await until('the address is printed', () => dev.output().includes('Console: '));
+  dev.child.kill('SIGINT');
+  expect(await dev.ended).toBe(0);
+});

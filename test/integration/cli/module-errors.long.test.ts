@@ -29,6 +29,8 @@ test.each([
   ['syntax.mjs', 'export const a = 1;\nconst x = ;\n', /syntax\.mjs:2\nconst x = ;\n\s+\^/],
   ['imports.mjs', "import './syntax.mjs';\n", /syntax\.mjs:2\nconst x = ;/],
   ['syntax.cjs', 'exports.a = 1;\nconst y = ;\n', /syntax\.cjs:2\nconst y = ;/],
+  ['requires.cjs', "require('./syntax.cjs');\n", /syntax\.cjs:2\nconst y = ;/],
+  ['thrown.cjs', '\nundefinedName();\n', /ReferenceError.*\n.*thrown\.cjs:2:1/],
   ['lacks.mjs', "import { b } from './thrown.mjs';\n", /lacks\.mjs:1\n.*\n\s+\^/],
 ])('%s', async (name, code, expected) => {
   writeFileSync(join(folder, name), code);
