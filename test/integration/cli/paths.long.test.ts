@@ -35,7 +35,9 @@ afterAll(async () => {
 
 function celeriac(line: string): { status: number | null; stdout: string; stderr: string } {
   const args = [join(dist, 'cli', 'main.js'), '-b', server.url, '--result-backend', server.url, ...line.split(' ')];
-  return spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8', timeout: 120_000 });
+  // The runner's own variables would each get a warning as an unknown setting.
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_')));
+  return spawnSync(process.execPath, args, { env, cwd: folder, encoding: 'utf8', timeout: 120_000 });
 }
 
 const NO_FOLDER = /the folder \S*missing does not exist/u;
