@@ -205,7 +205,7 @@ async function search(module: string, cwd: string, tried: string[]): Promise<str
     if (await isFile(candidate)) return candidate;
   }
   // No single file matched, so try the name as a package or directory. `resolveWith` uses require.resolve, which finds
-  // a package.json entry point or `index.js`, but not `index.mjs` or `index.ts`. Those are tried from `indexes`.
+  // a package.json entry point or `index.js`, but no index file with another extension. Those are tried from `indexes`.
   const indexes = extensions.map((extension) => join(path, `index${extension}`));
   const isPath = isAbsolute(module) || /^(?:\.{0,2}[/\\]|\.{1,2}$|file:)/u.test(module);
   const asPackage = isPath ? path : module;
