@@ -30,7 +30,7 @@ class ForeignNodeError extends BrokerConnectionError {
   }
 }
 
-/** What is known about the cluster. Threads that start later inherit it. */
+/** The addresses and node ids learned from the Redis Cluster. Threads that start later inherit them. */
 interface KnownCluster {
   /** Node addresses to try if neither the hash slot's last owner nor the address in the URL works. */
   readonly addresses: readonly RedisAddress[];
