@@ -109,7 +109,7 @@ print(0)`);
         .split('\n')
         .filter((line) => /queue "(?:nowhere|node)"/u.test(line));
       expect(warnings).toEqual([
-        expect.stringMatching(/WARNING.* store\.lost was sent to queue "nowhere", which no worker/u),
+        expect.stringMatching(/WARNING.* store\.lost was sent to queue "nowhere", which no responding worker/u),
       ]);
     },
   );
