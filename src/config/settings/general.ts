@@ -15,7 +15,11 @@ export const GENERAL = {
     'Content types accepted in results; null: same as accept_content.',
   ),
   enable_utc: row(flag, true, 'Use UTC if `timezone` is null; false: use the system time zone.'),
-  timezone: row(nullable(zone), null, 'Time zone of schedules and of `date_done` in Redis; null: see enable_utc.'),
+  timezone: row(
+    nullable(zone),
+    null,
+    'Time zone of schedules and of the `date_done` of results; null: see enable_utc.',
+  ),
   imports: row(strings, [], 'Modules with tasks that a worker loads when it starts.'),
   include: row(strings, [], 'Additional modules to load at startup.', { flag: 'worker -I, --include (adds)' }),
 } as const;

@@ -3,6 +3,7 @@
 import {
   amount,
   anything,
+  choice,
   count,
   credentials,
   dict,
@@ -14,6 +15,7 @@ import {
   ssl,
   text,
   integer,
+  zone,
 } from '../kinds.ts';
 import { SECONDS, INERT, EMPTY_DICT, row } from '../row.ts';
 import { TRANSPORT_OPTIONS } from './broker.ts';
@@ -63,6 +65,11 @@ export const RESULTS = {
     null,
     'Database URL for the django-db backend: postgres://..., mysql://... or sqlite:////PATH.',
   ),
+  celeriac_django_database_timezone: row(
+    nullable(zone),
+    null,
+    'Time zone in which Django writes times to MySQL or SQLite (`connection.timezone_name`); null: UTC.',
+  ),
   celeriac_django_cache_url: row(
     nullable(text),
     null,
@@ -71,6 +78,11 @@ export const RESULTS = {
   database_url: row(nullable(text), null, 'Database URL, used if result_backend is just "database".'),
   database_table_names: row(nullable(dict), null, 'Table names for the db+... backend: task, group.'),
   database_table_schemas: row(nullable(dict), null, 'Table schemas for the db+... backend: task, group.'),
+  celeriac_database_result_format: row(
+    nullable(choice('pickle', 'serializer')),
+    null,
+    'Format of db+... results: pickle (Celery 5.6 and 5.7 read it) or serializer (result_serializer; needs 5.7); null: as the latest stored results.',
+  ),
   result_persistent: row(nullable(flag), null, 'AMQP results.', INERT),
   result_exchange: row(text, 'celeryresults', 'AMQP results.', INERT),
   result_exchange_type: row(text, 'direct', 'AMQP results.', INERT),
