@@ -65,7 +65,7 @@ export class UnfinishedTasks {
     for (const request of active) pool.abort(request, new WorkerShutdownError());
     await Promise.all([
       this.#requeue(active.filter(({ isAcknowledged }) => !isAcknowledged)),
-      this.#undoEarlyAcks(active.filter(({ acknowledging }) => acknowledging !== null)),
+      this.#undoEarlyAcks(active),
     ]);
   }
 
@@ -151,17 +151,17 @@ export class UnfinishedTasks {
   /** Restores the messages of requests whose early ack is already in flight but that will not start here. */
   async #undoEarlyAcks(requests: readonly Request[]): Promise<void> {
     const { channel, logger, withdraw } = this.#options;
-    if (requests.length === 0) return;
-    const restored = await channel.undoAcks(
-      requests.map((request) => ({
-        delivery: request.delivery,
-        priority: request.envelope.properties['priority'],
-        answer: (request.acknowledging as Promise<boolean>).then((isOurs) => {
-          if (isOurs) withdraw(request);
-          return isOurs;
-        }),
-      })),
-    );
+    const acks = requests.flatMap((request) => {
+      const { ack, delivery, envelope } = request;
+      if (ack.state !== 'undoable') return [];
+      const answer = ack.reply.then((isOurs) => {
+        if (isOurs) withdraw(request);
+        return isOurs;
+      });
+      return [{ delivery, priority: envelope.properties['priority'], answer }];
+    });
+    if (acks.length === 0) return;
+    const restored = await channel.undoAcks(acks);
     if (restored > 0) logger.info(sentences.restoring(restored));
   }
 }

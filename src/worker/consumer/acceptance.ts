@@ -54,17 +54,16 @@ export class Acceptance {
 
   #start(request: Request): GateResult {
     const { pool, state } = this.#ports;
+    request.advance('accept');
     request.startedAt = Date.now() / 1000;
     request.workerPid = pool.assign(request);
     state.accepted(request);
     if (request.type.deduplicates && request.deliveryInfo.redelivered) return this.#startUnlessDone(request);
     this.#storeStarted(request);
     if (request.acksLate) return request.delivery.whenHoldSent();
-    request.isAcknowledged = true;
     // Acknowledge early, and start the task only if the ack resolves to true. It resolves to false if other workers
     // considered this one dead and requeued its messages. Another worker may then run the task, so it would run twice.
-    request.acknowledging = request.delivery.ack();
-    return request.acknowledging;
+    return request.ackEarly();
   }
 
   /** Starts a redelivered task unless it already succeeded. Deduplication applies only to late-ack tasks. */
@@ -75,7 +74,7 @@ export class Acceptance {
       this.#storeStarted(request);
       return true;
     }
-    request.isAcknowledged = true;
+    request.takeAck();
     await (earlier === 'again' ? request.delivery.requeue() : request.delivery.ack());
     return false;
   }

@@ -212,7 +212,7 @@ export class Dispatcher {
    * outcome is ignored.
    */
   async forceSettle(request: Request, outcome: Outcome): Promise<void> {
-    if (this.#abandoned || !endRun(request)) return;
+    if (this.#abandoned || !request.advance('stop')) return;
     const { failed } = this.#options;
     request.overrun = request.handlerEnded;
     this.#releaseSlot();
@@ -292,13 +292,12 @@ export class Dispatcher {
       const turn = pool.turn?.();
       if (turn !== undefined) await turn;
       // If a cold shutdown began during the awaits above, do not run the task. It is not lost, even if it was
-      // acknowledged early: the shutdown requeues every request whose `acknowledging` is still set, and that is cleared
-      // only below.
+      // acknowledged early: the shutdown requeues every request whose ack is still `undoable`, which it is until the
+      // run begins below.
       if (this.#isAbandoned()) return;
       if (turn !== undefined) request.startedAt = Date.now() / 1000;
       started(request);
-      request.isRunning = true;
-      request.acknowledging = null;
+      request.advance('run');
       isLateAck = !request.isAcknowledged;
       if (isLateAck) this.#lateAckCount += 1;
       const { signum } = request;
@@ -310,7 +309,7 @@ export class Dispatcher {
       // instead of at the ack, so that the next message is fetched while the result is being stored.
       if (isLateAck) this.#lateAckCount -= 1;
       isLateAck = false;
-      isForceSettled = !endRun(request);
+      isForceSettled = !request.advance('stop');
       if (isForceSettled) return;
       if (outcome.kind === 'timeout') request.overrun = request.handlerEnded;
       // Free the slot before the result is stored, so that the next task can start. But if hooks (such as `onSuccess`)
@@ -374,11 +373,4 @@ export class Dispatcher {
       for (const resolve of waiting) resolve();
     }
   }
-}
-
-/** Marks the request as no longer running. Returns false if it was already marked. */
-function endRun(request: Request): boolean {
-  const wasRunning = request.isRunning;
-  request.isRunning = false;
-  return wasRunning;
 }

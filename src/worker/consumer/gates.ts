@@ -246,7 +246,7 @@ export class Gates {
       else {
         // The task seemed to have crashed too many workers, but some of those (`alive`) were only wrongly considered
         // dead. Remove them from the message's crash history, and requeue the message instead of failing the task.
-        request.isAcknowledged = true;
+        request.takeAck();
         await request.delivery.requeue({ ...crashes, alone: crashes.alone.filter((each) => !alive.includes(each)) });
       }
       return false;

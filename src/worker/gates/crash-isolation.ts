@@ -3,9 +3,20 @@
  * Each suspect gets an "isolation run", with no other task starting beside it. That run is recorded in Redis
  * (broker/leases/crash-suspects.ts), so if the worker dies during it, the crash is attributed to the suspect.
  *
- * 1. When a suspect is next, no task starts until the running tasks finish or the isolation time elapses.
- * 2. The isolation run is recorded in Redis, and the suspect starts.
- * 3. When the suspect finishes or its isolation time elapses, the record is removed and other tasks start again.
+ *   state      meaning                                    event                                     next
+ *   idle       no suspect is next or runs                 a suspect is next, and tasks run          draining
+ *                                                         a suspect is next, and no task runs       isolating
+ *   draining*  a suspect waits for the running tasks      no task runs any longer                   isolating
+ *                                                         the isolation time elapses                watching
+ *                                                         another task is next instead              idle
+ *   isolating* the run is recorded, and the suspect runs  the suspect ends                          ending
+ *                                                         the isolation time elapses                overdue
+ *   overdue    the suspect runs on, still recorded        the suspect ends, or another task is next ending
+ *   ending*    the record is being removed                Redis has replied                         watching
+ *   watching   like idle, but the time for which tasks    a suspect is next, with time left to wait draining
+ *              were blocked counts for the next suspect   a suspect is next, otherwise              isolating
+ *                                                         another task is next                      idle
+ *   (* the worker fetches no messages)
  *
  * The suspects of one crash share a time budget for blocking other tasks. The budget is short at first, because most
  * faulty tasks crash immediately and nearly all suspects are innocent. It grows with each further crash, which has
@@ -49,27 +60,16 @@ const MAX_BUDGET_MS = 300_000;
 /** Prefetched requests that wait longer than this for a task that must run alone are requeued for other workers. */
 const REQUEUE_AFTER_MS = 1000;
 
+type State =
+  | { readonly name: 'idle' | 'draining' | 'watching' }
+  | { readonly name: 'isolating' | 'overdue' | 'ending'; readonly suspect: Request };
+
 export class CrashIsolation {
-  /**
-   * True while a task that may have crashed a worker is waiting or running. Every task must then ask `mayBegin` before
-   * it starts.
-   */
-  isWatching = false;
-  /**
-   * True while other tasks are kept from starting so that one task can run alone. The worker then fetches no messages.
-   */
-  isBlocking = false;
   readonly #options: CrashIsolationOptions;
+  #state: State = { name: 'idle' };
   /** The time at which other tasks were last blocked from starting. */
   #blockedSince = 0;
-  #suspect: Request | undefined;
   #recorded: Promise<void> = Promise.resolve();
-  /**
-   * True once the isolated task has run alone for its full time. The next request that wants to start then ends the
-   * isolation.
-   */
-  #isOverdue = false;
-  #isEnding = false;
   #isStopped = false;
   #cancelTimer: (() => void) | undefined;
   #cancelRequeueTimer: (() => void) | undefined;
@@ -78,34 +78,49 @@ export class CrashIsolation {
     this.#options = options;
   }
 
+  /** True if every task, not only a suspect, must ask `mayBegin` before it starts. */
+  get isWatching(): boolean {
+    return this.#state.name !== 'idle';
+  }
+
+  /** True while the worker fetches no messages, so that one task can run alone. */
+  get isBlocking(): boolean {
+    const { name } = this.#state;
+    return name === 'draining' || name === 'isolating' || name === 'ending';
+  }
+
+  get #suspect(): Request | undefined {
+    return 'suspect' in this.#state ? this.#state.suspect : undefined;
+  }
+
   /**
    * Returns true if the next request may start now. Otherwise `changed` is called when the caller should check again.
    */
   mayBegin(request: Request, running: number): boolean {
-    if (this.#suspect !== undefined) {
-      if (this.#isOverdue) void this.#end();
+    const state = this.#state;
+    if ('suspect' in state) {
+      if (state.name === 'overdue') void this.#end(state.suspect);
       return false;
     }
     const { clock } = this.#options;
     const ms = this.#isolationMs(request);
     if (ms === 0) {
-      this.#unblock();
-      this.isWatching = false;
+      this.#enter({ name: 'idle' });
       return true;
     }
-    if (!this.isWatching) this.#blockedSince = clock.now();
-    this.isWatching = true;
+    if (state.name === 'idle') this.#blockedSince = clock.now();
     const remainingMs = this.#blockedSince + ms - clock.now();
-    if (running > 0 && remainingMs > 0) {
-      // This task must run alone, so keep others from starting until the running ones finish. Call `#block` only once:
-      // it starts the timer that requeues the waiting tasks, and this code runs again after every finished task, which
-      // would keep resetting that timer.
-      if (!this.isBlocking) this.#block(request);
-      this.#wakeAfter(remainingMs, () => this.#options.changed());
-      return false;
+    if (running === 0 || remainingMs <= 0) {
+      this.#begin(request, running === 0, ms);
+      return true;
     }
-    this.#begin(request, running === 0, ms);
-    return true;
+    // This runs again after every finished task. Entering the state again would keep resetting the requeue timer.
+    if (state.name !== 'draining') {
+      this.#enter({ name: 'draining' });
+      this.#requeueSoon(request);
+    }
+    this.#enterAfter(remainingMs, { name: 'watching' });
+    return false;
   }
 
   /**
@@ -118,7 +133,7 @@ export class CrashIsolation {
 
   /** Called when the worker is done with a request. If it was running in isolation, other tasks may start again. */
   ended(request: Request): void {
-    if (request === this.#suspect) void this.#end();
+    if (request === this.#suspect && this.#state.name !== 'ending') void this.#end(request);
   }
 
   /**
@@ -146,10 +161,9 @@ export class CrashIsolation {
   #begin(request: Request, isAlone: boolean, ms: number): void {
     const { clock, logger } = this.#options;
     const { name, id, logFields } = request;
-    this.#suspect = request;
-    this.#isOverdue = false;
+    this.#enter({ name: 'isolating', suspect: request });
     this.#blockedSince = clock.now();
-    this.#block(undefined);
+    this.#requeueSoon(undefined);
     logger.info(`Task ${name}[${id}] was held by a worker that died, so it starts in isolation`, logFields);
     this.#recorded = this.#recordStart(request, isAlone, ms);
   }
@@ -162,24 +176,17 @@ export class CrashIsolation {
     if (delivery.isArriving) await delivery.whenHeld();
     const others = isAlone ? [] : this.#options.activeRequests().filter((other) => other !== request);
     await this.#record({ running: [request, ...others].map((each) => each.delivery.field), isAlone });
-    this.#wakeAfter(ms, () => {
-      this.#isOverdue = true;
-      this.#unblock();
-      this.#options.changed();
-    });
+    if (this.#state.name === 'isolating') this.#enterAfter(ms, { name: 'overdue', suspect: request });
   }
 
-  async #end(): Promise<void> {
-    if (this.#isEnding) return;
-    this.#isEnding = true;
+  async #end(suspect: Request): Promise<void> {
+    this.#enter({ name: 'ending', suspect });
+    this.#requeueSoon(undefined);
     await this.#recorded;
-    this.#cancelTimer?.();
     // Redis still says that the suspected task is running alone. Delete that record before any other task starts.
     // Otherwise, if the other task crashed the worker, the suspected one would be blamed.
     await this.#record(null);
-    this.#isEnding = false;
-    this.#suspect = undefined;
-    this.#unblock();
+    this.#enter({ name: 'watching' });
     this.#options.changed();
   }
 
@@ -194,27 +201,29 @@ export class CrashIsolation {
     }
   }
 
-  /** Blocks new tasks from starting. After REQUEUE_AFTER_MS, requeues the waiting requests for other workers. */
-  #block(next: Request | undefined): void {
-    this.isBlocking = true;
+  /** Changes the state, and cancels the timers of the previous one. */
+  #enter(state: State): void {
+    this.#state = state;
+    this.#cancelTimer?.();
     this.#cancelRequeueTimer?.();
-    this.#cancelRequeueTimer = this.#after(REQUEUE_AFTER_MS, () => {
-      this.#options.requeueWaiting(next);
-      // Set the timer again. A fetch that was already in progress may still deliver messages, and those must be
-      // requeued too.
-      this.#block(next);
+  }
+
+  #enterAfter(ms: number, state: State): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.#after(ms, () => {
+      this.#enter(state);
+      this.#options.changed();
     });
   }
 
-  #unblock(): void {
-    this.isBlocking = false;
-    this.#cancelRequeueTimer?.();
-    this.#cancelRequeueTimer = undefined;
-  }
-
-  #wakeAfter(ms: number, run: () => void): void {
-    this.#cancelTimer?.();
-    this.#cancelTimer = this.#after(ms, run);
+  /** After REQUEUE_AFTER_MS, requeues the waiting requests except `next`, so that other workers can run them. */
+  #requeueSoon(next: Request | undefined): void {
+    this.#cancelRequeueTimer = this.#after(REQUEUE_AFTER_MS, () => {
+      // Set the timer again. A fetch that was already in progress may still deliver messages, and those must be
+      // requeued too.
+      this.#requeueSoon(next);
+      this.#options.requeueWaiting(next);
+    });
   }
 
   #after(ms: number, run: () => void): (() => void) | undefined {

@@ -1,10 +1,6 @@
 /**
  * A task message and its processing state, from receipt until its outcome is stored. Counterpart:
- * celery/worker/request.py Request, 5.6.3. Its lifecycle (see consumer/gates.ts, consumer/dispatcher.ts and
- * settling/settle.ts):
- *
- *   received -> checks -> waits for a slot -> checks -> running -> finished
- *                  \-> finished without a run, or left in Redis to wait for its ETA, a limit or a unique key
+ * celery/worker/request.py Request, 5.6.3. lifecycle.ts has its states and transitions.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { LogFields } from '../../log.ts';
@@ -20,6 +16,7 @@ import {
 import { taskLogFields } from '../../tasks/outcome/task-logger.ts';
 import type { DeliveryInfo, TaskRequest } from '../../tasks/outcome/request.ts';
 import type { RequestOutcome } from './end.ts';
+import { ACK_DONE, ACK_OWED, nextPhase, type Ack, type Phase, type PhaseEvent } from './lifecycle.ts';
 import { deliveryInfoOf, taskRequestOf, type OpenedEnvelope } from './task-request.ts';
 import type { TaskType } from './task-type.ts';
 
@@ -53,18 +50,10 @@ export class Request {
   hasLostPermit = false;
   /** The request's outcome. Null until the worker begins to store it (`Settlement.settle`). */
   end: RequestOutcome | null = null;
-  /**
-   * True once the worker is done with this request and has triggered the release of its resources
-   * (`CleanupHooks.left`).
-   */
-  hasLeft = false;
   /** Resolves when the handler returns. Set only by pools that cannot kill a handler. */
   handlerEnded: Promise<unknown> | null = null;
   /** Set to `handlerEnded` if the handler keeps running after its hard time limit or a `terminate`. Otherwise null. */
   overrun: Promise<unknown> | null = null;
-  isAcknowledged = false;
-  /** The pending early ack that must complete before the task starts. Null if there is none or the task has started. */
-  acknowledging: Promise<boolean> | null = null;
   /** The crashes recorded in the message: processes that died while they had it. Null if there were none. */
   readonly crashes: Crashes | null;
   /** True if the task has crashed its process too many times. Its message then becomes a dead letter. */
@@ -78,8 +67,6 @@ export class Request {
    * For a resumed job, the IDs of the earlier jobs that also receive its outcome, newest first. Null for other tasks.
    */
   continues: readonly string[] | null = null;
-  /** True while the pool runs the task and the worker still waits for its outcome. */
-  isRunning = false;
   /** The number of the process signal that terminated the task, or null if it was not terminated. */
   signum: number | null = null;
   /**
@@ -95,6 +82,8 @@ export class Request {
   lateError: unknown;
   /** The PID of the process that runs the task, or null before one is assigned. */
   workerPid: number | null = null;
+  #phase: Phase = 'received';
+  #ack = ACK_OWED;
 
   constructor(
     fields: Pick<Request, 'type' | 'delivery' | 'envelope' | 'headers' | 'body' | 'etaMs' | 'expiresAtMs' | 'hostname'>,
@@ -109,6 +98,45 @@ export class Request {
     this.etaMs = fields.etaMs;
     this.expiresAtMs = fields.expiresAtMs;
     this.hostname = fields.hostname;
+  }
+
+  get phase(): Phase {
+    return this.#phase;
+  }
+
+  get ack(): Ack {
+    return this.#ack;
+  }
+
+  /** True while the pool runs the task and the worker still waits for its outcome. */
+  get isRunning(): boolean {
+    return this.#phase === 'running' || this.#phase === 'abandoned';
+  }
+
+  get isAcknowledged(): boolean {
+    return this.#ack.state !== 'owed';
+  }
+
+  /** Applies an event to the phase. Returns false if the event changes nothing in the present phase. */
+  advance(event: PhaseEvent): boolean {
+    const before = this.#phase;
+    this.#phase = nextPhase(before, event);
+    if (event === 'run' && this.#ack.state === 'undoable') this.#ack = ACK_DONE;
+    return this.#phase !== before;
+  }
+
+  /** Acknowledges the message before the run. Resolves to false if the message was no longer this worker's. */
+  ackEarly(): Promise<boolean> {
+    const reply = this.delivery.ack();
+    this.#ack = { state: 'undoable', reply };
+    return reply;
+  }
+
+  /** Makes the caller responsible for acknowledging or requeuing the message. Returns false if that is already done. */
+  takeAck(): boolean {
+    if (this.#ack.state !== 'owed') return false;
+    this.#ack = ACK_DONE;
+    return true;
   }
 
   get id(): string {

@@ -48,8 +48,7 @@ export class CleanupHooks {
    * it returns.
    */
   left(request: Request): void {
-    if (request.hasLeft) return;
-    request.hasLeft = true;
+    if (!request.advance('leave')) return;
     if (request.overrun === null) this.#notifyLeft(request);
     else void this.#notifyAfter(request.overrun, request);
   }

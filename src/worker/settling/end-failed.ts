@@ -25,8 +25,7 @@ export async function endFailed(
   // same connection as the ack below, so Redis still stores it before the message is removed.
   ports.recordFailure?.(request, exceptionRepr(exception), isDeadLetter ? null : firstAttemptOf(request));
   if (!isDeadLetter) return endHold(request, action, ports);
-  const isHeld = !request.isAcknowledged;
-  request.isAcknowledged = true;
+  const isHeld = request.takeAck();
   if (isHeld && action === 'drop') ports.events.rejected(request, false);
   await delivery.deadLetterFailed({
     message: firstAttemptOf(request),

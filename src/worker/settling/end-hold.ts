@@ -15,8 +15,7 @@ export async function endHold(
   { events }: SettlementPorts,
   crashes?: Crashes,
 ): Promise<void> {
-  if (request.isAcknowledged) return;
-  request.isAcknowledged = true;
+  if (!request.takeAck()) return;
   if (action !== 'ack') events.rejected(request, action === 'requeue');
   await (action === 'requeue' ? request.delivery.requeue(crashes) : request.delivery.ack());
 }

@@ -87,6 +87,7 @@ export class Settlement {
    */
   async settle(request: Request, outcome: RequestOutcome): Promise<void> {
     const ports = this.#ports;
+    request.advance('settle');
     request.end = outcome;
     try {
       const releasing = ports.cleanupHooks.ending(request, outcome);

@@ -66,6 +66,7 @@ export function makeRequest(
     hostname: 'node@h',
   });
   // As the worker does when a slot takes it.
-  request.isAcknowledged = !type.acksLate;
+  request.advance('accept');
+  if (!type.acksLate) request.takeAck();
   return { request, ends };
 }

@@ -122,6 +122,16 @@ test('it waits for what runs, but not for long, and is not alone then', async ()
   expect(notes).toEqual([BESIDE]);
 });
 
+test('the worker fetches again if the suspect that it was draining for is taken away', async () => {
+  await reserve('long');
+  await reserve('s', ONCE);
+  expect(dispatcher.demand().free).toBe(0);
+  state.unreserveAll();
+  clock.advance(2000);
+  expect(dispatcher.demand().free).toBe(4);
+  expect(clock.pending).toBe(0);
+});
+
 test('one that runs on lets others begin, and nobody waits for it a second time', async () => {
   await reserve('s1', ONCE);
   await reserve('s2', ONCE);
