@@ -11,19 +11,23 @@ import { ensureOlderCelery, ensurePython } from '../bootstrap/python.mjs';
 import { cut } from './parts.mjs';
 import { PYTHON, runConformance } from './run.mjs';
 import { baselineOf } from './suite.mjs';
+import { runWithPostgresql } from './with-postgresql.mjs';
 import { describeUnsteady, tallyOfUnsteady } from '../test/second-try.mjs';
 import { closingLine, isGood, sum } from '../test/tally.mjs';
 
-const USAGE = `Usage: npm run test:conformance -- [--celery=5.6] [--python-worker] [FILE | TEST ...] [-- PYTEST-ARGUMENT ...]
+const USAGE = `Usage: npm run test:conformance -- [--celery=5.6] [--python-worker | --postgresql] [FILE | TEST ...] [-- PYTEST-ARGUMENT ...]
 
 Runs the integration tests of today's Celery with a celeriac worker, or those of Celery 5.6. Each test that passes with a
-Python worker must pass; --python-worker shows which do. Logs are in .cache/conformance.
+Python worker must pass; --python-worker shows which do. --postgresql keeps the results in db+postgresql, runs the
+canvas tests by default, and compares with a Python worker that runs at the same time. Logs are in .cache/conformance.
 
 Examples:
   npm run test:conformance
   npm run test:conformance -- test_tasks.py
   npm run test:conformance -- test_canvas.py -- -k chord
 `;
+
+const FLAGS = new Set(['--celery=5.6', '--python-worker', '--postgresql']);
 
 const words = process.argv.slice(2);
 const end = words.includes('--') ? words.indexOf('--') : words.length;
@@ -32,7 +36,7 @@ const more = words.slice(end + 1);
 const chosen = own.filter((word) => !word.startsWith('-'));
 
 async function main() {
-  const unknown = own.find((word) => word.startsWith('-') && !['--celery=5.6', '--python-worker'].includes(word));
+  const unknown = own.find((word) => word.startsWith('-') && !FLAGS.has(word));
   if (unknown !== undefined) {
     process.stdout.write(USAGE);
     return ['-h', '--help'].includes(unknown);
@@ -47,7 +51,9 @@ async function main() {
   // What pytest's own arguments choose can be cut only when it has been collected.
   const parts = chosen.length > 0 ? [chosen] : more.length > 0 ? [files] : cut(baseline, 2);
   const worker = own.includes('--python-worker') ? { worker: PYTHON } : {};
-  const { tally, unsteady } = await runConformance({ python, parts, more, ...worker });
+  const { tally, unsteady } = own.includes('--postgresql')
+    ? await runWithPostgresql(python, chosen, more)
+    : await runConformance({ python, parts, more, ...worker });
   for (const line of describeUnsteady(unsteady)) log.plain(line);
   const total = sum([tally, tallyOfUnsteady(unsteady)]);
   process.stdout.write(`${closingLine(total)}\n`);

@@ -16,7 +16,8 @@ const LIMIT_MS = 120 * 60_000;
 const TAKEN = ['__init__.py', 'canvas_helpers.py', 'integration'];
 
 /**
- * @typedef {{ tree: string, excluded: string, python: string, worker: string }} Suite `worker`: a shell command
+ * @typedef {{ tree: string, excluded: string, python: string, worker: string, newBackend?: () => Promise<string> }} Suite
+ *   `worker`: a shell command; `newBackend`: creates an empty result backend and returns its URL (default: the run's Redis)
  */
 
 /**
@@ -26,7 +27,7 @@ const TAKEN = ['__init__.py', 'canvas_helpers.py', 'integration'];
  * @returns {Promise<import('./suite.mjs').Result[]>}
  * @throws when pytest does not get to its end
  */
-export async function runPytest({ tree, excluded, python, worker }, { name, tests, more = [] }) {
+export async function runPytest({ tree, excluded, python, worker, newBackend }, { name, tests, more = [] }) {
   const out = inCache('conformance', name);
   rmSync(out, { recursive: true, force: true });
   mkdirSync(out, { recursive: true });
@@ -51,7 +52,7 @@ export async function runPytest({ tree, excluded, python, worker }, { name, test
       REDIS_HOST: redis.host,
       REDIS_PORT: String(redis.port),
       TEST_BROKER: redis.urlOf(0),
-      TEST_BACKEND: redis.urlOf(0),
+      TEST_BACKEND: (await newBackend?.()) ?? redis.urlOf(0),
       CONFORMANCE_WORKER: worker,
       CONFORMANCE_OUT: out,
       CONFORMANCE_EXCLUDED: excluded,

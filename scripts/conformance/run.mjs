@@ -4,7 +4,7 @@ import { inRoot } from '../bootstrap/paths.mjs';
 import { NODE_ZONE } from '../test/time-zones.mjs';
 import { runPytest } from './pytest-run.mjs';
 import { baselineOf, fetchSuite } from './suite.mjs';
-import { describe, judge } from './verdict.mjs';
+import { countOutcomes, describe, judge } from './verdict.mjs';
 
 export const CELERIAC = `TZ=${NODE_ZONE} exec ${process.execPath} ${inRoot('scripts', 'conformance', 'worker.mjs')}`;
 
@@ -15,25 +15,38 @@ export const PYTHON =
 /**
  * @param {{
  *   python: import('../bootstrap/python.mjs').RealCelery, parts: readonly (readonly string[])[], more?: readonly string[],
- *   worker?: string, others?: Promise<void>,
+ *   worker?: string, others?: Promise<void>, newBackend?: () => Promise<string>,
  * }} request `parts`: files or tests; each part is a run of its own. `others`: what runs beside them, and is over before a
- *   second try
+ *   second try. `newBackend`: creates a result backend for a run. The baselines were recorded with results in Redis, so a
+ *   Python worker then runs the same tests at the same time, as the control
  * @returns {Promise<{ tally: import('../test/tally.mjs').Tally, unsteady: import('../test/second-try.mjs').Unsteady[] }>}
  */
-export async function runConformance({ python, parts, more = [], worker = CELERIAC, others }) {
+export async function runConformance({ python, parts, more = [], worker = CELERIAC, others, newBackend }) {
   const version = python.versions.celery ?? '';
-  const { excluded, baseline } = baselineOf(version);
-  const suite = { tree: await fetchSuite(version), excluded, python: python.python, worker };
+  const { excluded, baseline: recorded } = baselineOf(version);
+  const tree = await fetchSuite(version);
+  const suite = { tree, excluded, python: python.python, worker, ...(newBackend && { newBackend }) };
+  const prefix = newBackend === undefined ? '' : 'database-';
   const startedAt = performance.now();
-  const runs = parts.map((tests, index) => runPytest(suite, { name: `part-${index + 1}`, tests, more }));
-  const first = (await Promise.all(runs)).flat();
+  const runParts = async (/** @type {string} */ name, /** @type {string} */ command) => {
+    const runs = parts.map((tests, index) =>
+      runPytest({ ...suite, worker: command }, { name: `${prefix}${name}-${index + 1}`, tests, more }),
+    );
+    return (await Promise.all(runs)).flat();
+  };
+  const [first, control] = await Promise.all([runParts('part', worker), newBackend && runParts('control', PYTHON)]);
+  if (control !== undefined) {
+    log.step('conform', `Python worker (control): ${countOutcomes(control)}`);
+    log.step('conform', `celeriac worker, first try: ${countOutcomes(first)}`);
+  }
+  const baseline = control ?? recorded;
   const { lost } = judge(first, baseline);
   log.step('conform', `Celery ${version}'s own suite: ${first.length} tests took ${secondsSince(startedAt)}`);
   if (lost.length === 0) return { tally: judge(first, baseline).tally, unsteady: [] };
 
   await others;
   log.step('conform', `again, alone: ${lost.length} tests that failed`);
-  const again = await runPytest(suite, { name: 'again', tests: lost.map(({ test }) => test) });
+  const again = await runPytest(suite, { name: `${prefix}again`, tests: lost.map(({ test }) => test) });
   const second = judge(again, baseline);
   const isLost = new Set(second.lost.map(({ test }) => test));
   for (const result of second.lost) log.step('conform', `FAILED  ${describe(result)}`);

@@ -22,3 +22,14 @@ export function judge(results, baseline) {
 
 /** @param {Result} result */
 export const describe = ({ test, outcome, note }) => `${test}  ${outcome}: ${note}`;
+
+/**
+ * Returns a summary such as "3 passed, 1 xfailed".
+ * @param {readonly Result[]} results
+ */
+export function countOutcomes(results) {
+  const outcomes = results.map(({ outcome }) => outcome);
+  return [...new Set(outcomes.toSorted())]
+    .map((outcome) => `${outcomes.filter((each) => each === outcome).length} ${outcome}`)
+    .join(', ');
+}

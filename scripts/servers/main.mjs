@@ -1,8 +1,9 @@
 /*
  * A part of the integration suite on the servers that celeriac promises to work with: Redis 6.2, 7 and 8 and Valkey 9,
- * each from conda-forge, alone and as a cluster of three shards. The last line counts as that of `npm test` does.
+ * each from conda-forge, alone and as a cluster of three shards. Then Celery's canvas suite with results in
+ * PostgreSQL. The last line counts as that of `npm test` does.
  *
- * Usage: npm run test:servers -- [PATH ...]   (default: PARTS)
+ * Usage: npm run test:servers -- [PATH ...]   (default: PARTS and the canvas suite)
  */
 import '../bootstrap/node-version.mjs';
 import { delimiter, dirname, join } from 'node:path';
@@ -15,7 +16,9 @@ import { ensureNodeModules } from '../bootstrap/node-modules.mjs';
 import { ensurePython } from '../bootstrap/python.mjs';
 import { putOnPath } from '../bootstrap/redis/redis-path.mjs';
 import { VALKEY } from '../bootstrap/redis/redis.mjs';
+import { runWithPostgresql } from '../conformance/with-postgresql.mjs';
 import { runJest } from '../test/jest-run.mjs';
+import { describeUnsteady, tallyOfUnsteady } from '../test/second-try.mjs';
 import { closingLine, isGood, sum } from '../test/tally.mjs';
 
 const SERVERS = [
@@ -80,6 +83,13 @@ try {
     const tally = sum([...results.values()].map((result) => result.tally));
     log.step('servers', `${server.name}: ${closingLine(tally)}`);
     tallies.push(tally);
+  }
+  if (paths.length === 0) {
+    log.step('servers', "Celery's canvas suite with db+postgresql");
+    const { tally, unsteady } = await runWithPostgresql(celery);
+    for (const line of describeUnsteady(unsteady)) log.plain(line);
+    log.step('servers', `db+postgresql: ${closingLine(tally)}`);
+    tallies.push(tally, tallyOfUnsteady(unsteady));
   }
   const whole = sum(tallies);
   process.stdout.write(`${closingLine(whole)}\n`);

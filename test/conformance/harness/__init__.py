@@ -6,5 +6,6 @@ the tests look at is asked for from outside. The environment says how (scripts/c
   CONFORMANCE_WORKER    shell command that execs the worker
   CONFORMANCE_OUT       folder for results.tsv and worker.log
   CONFORMANCE_EXCLUDED  file of `test<TAB>reason`: these are skipped
-  TEST_BROKER, TEST_BACKEND, REDIS_HOST, REDIS_PORT  one Redis, of which database 0 is emptied
+  TEST_BROKER, REDIS_HOST, REDIS_PORT  one Redis, of which database 0 is emptied
+  TEST_BACKEND          the same Redis, or an empty database
 """
