@@ -17,6 +17,8 @@ export interface CanvasPort {
   applyEagerly(call: TaskCall): Promise<AsyncResult>;
   /** Returns the default send options of a locally registered task, or an empty object for any other task. */
   ownOptionsOf?(task: string): WireOptions;
+  /** Returns the queue that a call is routed to, or undefined if an exchange decides that. */
+  queueOf?(call: TaskCall): string | undefined;
   /** Adds a result to the children of the currently running task, if there is one. */
   addTrail(result: ResultTuple): void;
 }

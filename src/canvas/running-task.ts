@@ -6,11 +6,12 @@ import type { Backend } from '../backend/backend.ts';
 import { PythonError } from '../protocol/exceptions.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import { runAsCurrent, type TaskCanvas, type TaskContext } from '../tasks/context/context.ts';
-import { Ignore, replacedBy } from '../tasks/outcome/predicates.ts';
+import { replacedBy, replacedWith, type Ignore, type Replacement } from '../tasks/outcome/predicates.ts';
 import type { TaskRequest } from '../tasks/outcome/request.ts';
 import type { TaskHooks } from '../tasks/options/options.ts';
 import type { CanvasApp } from './canvas-app.ts';
 import { Chain } from './chain.ts';
+import { Chord } from './chord.ts';
 import { Group } from './group.ts';
 import { pipe } from './pipe.ts';
 import { asSignature, Signature } from './signature.ts';
@@ -41,8 +42,30 @@ async function replace(context: TaskContext, given: unknown, { app, hooksOf }: R
   }
   // Send the replacement, and end this task with Ignore, which stores no result. The replacement later stores its own
   // result under the same id, so the tasks that this task has sent do not appear in that result's `children`.
+  const sent = runAsCurrent(context, () => describe(request.id, replacement, app));
   await runAsCurrent(context, () => replacement.dispatch([], {}, {}));
-  return new Ignore('Replaced by new task');
+  return replacedWith(sent);
+}
+
+/** Describes a replacement for the worker, which decides what it inherits (worker/request/continuation.ts). */
+function describe(id: string, replacement: Signature, { canvas }: CanvasApp): Replacement {
+  const tasks = finalTasks(replacement);
+  const heir = tasks.find((task) => task.id === id);
+  const ignoresResult =
+    heir !== undefined && Boolean({ ...canvas.ownOptionsOf?.(heir.task), ...heir.options }['ignore_result']);
+  const first = replacement instanceof Chain ? (replacement as Chain).tasks[0] : replacement;
+  if (heir === undefined || heir !== first) return { call: null, ignoresResult };
+  const { task, args, kwargs, options } = heir;
+  const queue = canvas.queueOf?.({ task, args, kwargs, options, argsAsList: false });
+  return { call: queue === undefined ? null : { task, args, kwargs, queue }, ignoresResult };
+}
+
+/** Returns the single tasks that a signature runs one after another: the steps of a chain, and the body of a chord. */
+function finalTasks(signature: Signature): Signature[] {
+  if (signature instanceof Chain) return (signature as Chain).tasks.flatMap(finalTasks);
+  if (!(signature instanceof Chord)) return [signature];
+  const { body } = signature as Chord;
+  return body === null ? [] : finalTasks(body);
 }
 
 /**

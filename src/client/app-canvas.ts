@@ -20,6 +20,7 @@ export interface AppCanvasOptions {
   readonly send: (name: string, options: SendOptions) => Promise<AsyncResult>;
   readonly applyEagerly: (name: string, options: SendOptions) => Promise<AsyncResult>;
   readonly ownOptionsOf: (name: string) => SendOptions;
+  readonly queueOf: (name: string, options: SendOptions) => string | undefined;
   readonly whyPending: (result: object) => Promise<string | undefined>;
   readonly revoke: (ids: readonly string[], options: RevokeOptions) => Promise<void>;
 }
@@ -53,6 +54,10 @@ export class AppCanvas implements CanvasPort {
 
   ownOptionsOf(task: string): WireOptions {
     return toWireOptions(this.#options.ownOptionsOf(task));
+  }
+
+  queueOf(call: TaskCall): string | undefined {
+    return this.#options.queueOf(call.task, { ...this.#options.ownOptionsOf(call.task), ...optionsOf(call) });
   }
 
   addTrail(result: ResultTuple): void {

@@ -152,6 +152,7 @@ export class Celeriac {
       const definition = this.registry.find(name);
       return definition === undefined ? {} : this.sendOptionsOf(definition);
     },
+    queueOf: (name, options) => this.sender.queueOf(name, options),
     whyPending: (result) => this.#unserved.reasonFor(result),
     revoke: async (ids, options) => {
       await this.control.revoke(ids, options);

@@ -181,6 +181,12 @@ export class Sender {
     return this.#ports.routes().apply(taskName, this.#withDecorator(taskName, options));
   }
 
+  /** Returns the queue that a call is routed to, or undefined if the bindings of an exchange decide that. */
+  queueOf(taskName: string, options: SendOptions): string | undefined {
+    const { exchange, routingKey } = destinationOf(this.#ports.queues(), this.routed(taskName, options));
+    return exchange === '' ? routingKey : undefined;
+  }
+
   /**
    * Publishes a task or retry message that is already built. Returns false without sending if it is a debounced call,
    * and the earlier call that it was to replace has changed in the meantime.

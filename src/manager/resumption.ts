@@ -16,6 +16,7 @@ import type { MessageRecord } from '../jobs/record.ts';
 import { FINAL_STATUSES, PAUSED } from '../jobs/status.ts';
 import { parseTimestamp, nowIso, type JobStore, type StoredJob } from '../jobs/store.ts';
 import { inheritedMessage, nameSuccessor, markResumed, savedCheckpoint, withCheckpoint } from '../jobs/succession.ts';
+import { RERUN_HEADER } from '../protocol/rerun-header.ts';
 import type { JobSender } from './job-sender.ts';
 import type { Job } from './job.ts';
 import { knownMessage } from './known-message.ts';
@@ -239,6 +240,7 @@ export class Resumption {
       ...own.headers,
       [METADATA_HEADER]: metadata,
       ...(isRerun ? {} : { [RESUMES_HEADER]: continues }),
+      ...(isResume ? {} : { [RERUN_HEADER]: true }),
     };
     const parameters = app.registry.find(own.task)?.parameters ?? [];
     const kwargs = isResume

@@ -10,7 +10,15 @@ import { describeError, isAbort, isOneOf, tracebackOf } from './outcome/failure.
 import { callThrough, type Middleware } from './context/middleware.ts';
 import { saveScope, recordThrown } from './context/run-details.ts';
 import { type RetryOutcome, type RunOutcome, type SuccessOutcome } from './outcome/outcome.ts';
-import { describeReason, isIgnore, isPause, isReject, isRetry, type Retry } from './outcome/predicates.ts';
+import {
+  describeReason,
+  isIgnore,
+  isPause,
+  isReject,
+  isRetry,
+  sentReplacement,
+  type Retry,
+} from './outcome/predicates.ts';
 import { autoretry, retryEncodeError } from './retry.ts';
 import { emitPrerun } from './run-signals.ts';
 import { type TaskDefinition } from './task.ts';
@@ -158,7 +166,10 @@ function outcomeOf(
   // process, whereas here the handler keeps running and could otherwise bring the task back by calling `retry()`.
   if (revokedBy(context.signal) !== undefined) return { kind: 'revoked', reason: 'terminated', signum: null };
   if (isRetry(thrown)) return retryOutcome(thrown, runtimeSeconds);
-  if (isIgnore(thrown)) return { kind: 'ignored', runtimeSeconds };
+  if (isIgnore(thrown)) {
+    const replacement = sentReplacement(thrown);
+    return { kind: 'ignored', runtimeSeconds, ...(replacement === undefined ? {} : { replacement }) };
+  }
   if (isPause(thrown)) return { kind: 'paused', progress: context.lastProgress, runtimeSeconds };
   if (isReject(thrown)) {
     const why = thrown.reason === null || thrown.reason === undefined ? null : describeReason(thrown.reason);

@@ -6,7 +6,7 @@
  */
 import { type ErrorIdentity } from '../../protocol/values/error-identity.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
-import { type RetryPlan } from './predicates.ts';
+import { type Replacement, type RetryPlan } from './predicates.ts';
 
 /**
  * The part of an outcome that is added if tracing (OpenTelemetry or Sentry) is active in the process that ran the task.
@@ -62,6 +62,8 @@ export interface RetryOutcome extends Trail {
 /** The handler threw Ignore. Nothing is stored, and the message is acknowledged. */
 export interface IgnoredOutcome extends Trail {
   readonly kind: 'ignored';
+  /** Set if the task has replaced itself. */
+  readonly replacement?: Replacement;
   readonly runtimeSeconds: number;
 }
 

@@ -69,6 +69,32 @@ export class Ignore extends TaskPredicate {
   }
 }
 
+/** A call that continues a task: its retry, or the one task that replaces it. */
+export interface NextCall {
+  readonly task: string;
+  readonly args: readonly unknown[];
+  readonly kwargs: Readonly<Record<string, unknown>>;
+  readonly queue: string;
+}
+
+/** Describes what `task.replace()` has sent. */
+export interface Replacement {
+  /** Null if the replacement is a canvas, or is not sent to one known queue. */
+  readonly call: NextCall | null;
+  /** True if the task that takes over the id stores no result. */
+  readonly ignoresResult: boolean;
+}
+
+/** Creates the Ignore error that ends a task after its replacement was sent. */
+export function replacedWith(replacement: Replacement): Ignore {
+  return Object.defineProperty(new Ignore('Replaced by new task'), 'replacement', { value: replacement });
+}
+
+/** Returns what `replacedWith` attached to an Ignore error, or undefined if the task was not replaced. */
+export function sentReplacement(ignore: Ignore): Replacement | undefined {
+  return (ignore as { readonly replacement?: Replacement }).replacement;
+}
+
 const replacements = new WeakMap<object, { readonly value: unknown }>();
 
 /**

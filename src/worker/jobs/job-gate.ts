@@ -19,6 +19,7 @@ import {
   type JobEnding,
   type IdleJobPorts,
 } from '../../jobs/ending.ts';
+import { currentJob, type CurrentJob } from '../../jobs/current-job.ts';
 import { checkpointFromKwargs, isJobMessage } from '../../jobs/message.ts';
 import { Members } from '../../jobs/members.ts';
 import { recordOf, type MessageRecord } from '../../jobs/record.ts';
@@ -143,6 +144,7 @@ export class JobGate {
     const shelving = await store.shelve(id, message, checkpoint);
     if (shelving === 'cancelled') await this.#cancel(id, message);
     if (shelving !== 'shelved') return shelving;
+    request.isShelved = true;
     await backend.store(
       {
         taskId: id,
@@ -207,6 +209,11 @@ export class JobGate {
     const { store, instance } = this.#ports;
     const own = [...this.#running.values()].filter(({ acksLate }) => !acksLate);
     await Promise.all(own.map(({ id }) => store.setRecord(id, { instance: instance() })));
+  }
+
+  /** Returns the job that now carries on the work of job `id`, or null if none does. */
+  current(id: string): Promise<CurrentJob | null> {
+    return currentJob(this.#ports.store, id);
   }
 
   /** Stops tracking a run in memory, without changing Redis. */

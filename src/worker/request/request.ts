@@ -67,6 +67,8 @@ export class Request {
    * For a resumed job, the IDs of the earlier jobs that also receive its outcome, newest first. Null for other tasks.
    */
   continues: readonly string[] | null = null;
+  /** True once the job is paused, and its message is stored until it is resumed. */
+  isShelved = false;
   /** The number of the process signal that terminated the task, or null if it was not terminated. */
   signum: number | null = null;
   /**
@@ -108,7 +110,6 @@ export class Request {
     return this.#ack;
   }
 
-  /** True while the pool runs the task and the worker still waits for its outcome. */
   get isRunning(): boolean {
     return this.#phase === 'running' || this.#phase === 'abandoned';
   }

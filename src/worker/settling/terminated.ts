@@ -5,6 +5,7 @@ import { exceptionRepr, PythonError, toWireException, type WireException } from 
 import type { LostOutcome, RetryOutcome, TimeoutOutcome } from '../../tasks/outcome/outcome.ts';
 import { Retry } from '../../tasks/outcome/predicates.ts';
 import { exitStatus } from '../../util/system/process-signals.ts';
+import { hasRetriesLeft } from '../request/continuation.ts';
 import type { Request } from '../request/request.ts';
 import { emitFailure } from '../reporting/worker-signals.ts';
 import { endFailed } from './end-failed.ts';
@@ -59,11 +60,6 @@ export async function settleLost(request: Request, outcome: LostOutcome, ports: 
   await endFailed(request, acksOnFailure ? 'ack' : 'drop', exception, ports);
   events.failed(request, exceptionRepr(exception), null);
   await emitFailure(request, error, logger);
-}
-
-function hasRetriesLeft({ headers, type }: Request): boolean {
-  const { maxRetries } = type.definition.options;
-  return maxRetries === null || headers.retries < maxRetries;
 }
 
 /**

@@ -51,6 +51,11 @@ export function encodeOutcome(
     if (outcome.kind === 'success' && isResultUnused) {
       return { frame: frameOf(seq, successHead(outcome), dumps(saferepr(outcome.value))) };
     }
+    // The replacement is sent already, perhaps with a serializer that can represent more, so the task must not fail.
+    if (outcome.kind === 'ignored' && outcome.replacement?.call != null) {
+      const replacement = { ...outcome.replacement, call: null };
+      return encodeOutcome(seq, { ...outcome, replacement }, isResultUnused, serializer);
+    }
     const { runtimeSeconds = 0 } = outcome as { readonly runtimeSeconds?: number };
     const failure: RunOutcome = {
       kind: 'failure',

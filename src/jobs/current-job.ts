@@ -1,0 +1,27 @@
+/** Follows a job through its pauses and resumes, for features that keep a resource for it while it has no message. */
+import { FINAL_STATUSES, readStatus } from './status.ts';
+import type { JobStore } from './store.ts';
+
+/** The job that now carries on an earlier job's work. It may be that job itself. */
+export interface CurrentJob {
+  readonly id: string;
+  /** True if the job's message is not on the broker: it is shelved, or a manager is about to send it. */
+  readonly isPaused: boolean;
+}
+
+/** A longer chain of resumed jobs is assumed to be a cycle. */
+const MAX_RESUMES = 1000;
+
+/** Returns null if `id` is not a job, or if the job has finished, was canceled or was restarted. */
+export async function currentJob(store: JobStore, id: string): Promise<CurrentJob | null> {
+  for (let [current, resumes] = [id, 0]; resumes < MAX_RESUMES; resumes += 1) {
+    const { record, meta } = await store.readOne(current);
+    // A manager names the successor before it creates it.
+    if (record === null) return current === id ? null : { id: current, isPaused: true };
+    const status = readStatus(meta?.status);
+    if (record.restarts || (status !== null && FINAL_STATUSES.has(status))) return null;
+    if (record.resumedAs === null) return { id: current, isPaused: record.shelvedAt !== null || !record.isSent };
+    current = record.resumedAs;
+  }
+  return null;
+}

@@ -1,0 +1,93 @@
+/**
+ * Defines when a task *continues*: one of its messages ends, and another carries on the same work. Limits, `keepOrder`
+ * and unique keys all use this definition, in their gates (`originOf`) and cleanup hooks (`continuationOf`).
+ *
+ *   event                 continues  next message's id           what it inherits
+ *   retry                 yes        the same                    position and unique key, if its key is the same
+ *   replace, by one task  yes        the same                    the same, and the permit
+ *   replace, by a canvas  yes        the same, in the last step  nothing but the callers that wait for the outcome
+ *   pause and resume      yes        a new one                   position. The unique key is free during the pause
+ *   rerun                 no         the same                    nothing
+ *   restart               no         a new one                   nothing
+ *
+ * A rerun or restart is a new call that someone asked for explicitly. So it is never dropped as a duplicate, and it
+ * never displaces another call.
+ *
+ * A redelivery is not a continuation, because it is the same message again.
+ */
+import { isMarkedAsRerun } from '../../protocol/rerun-header.ts';
+import type { NextCall } from '../../tasks/outcome/predicates.ts';
+import { nextArguments } from '../../tasks/retry.ts';
+import type { Request } from './request.ts';
+
+/** How a task goes on after the worker is done with its current message. */
+export type Continuation =
+  /** `next` is sent after the `ending` hooks. */
+  | { readonly kind: 'retry'; readonly next: NextCall }
+  /**
+   * The handler has already sent the replacement, so a worker may receive it before the `ending` hooks run. `next` is
+   * null for a canvas.
+   */
+  | { readonly kind: 'replace'; readonly next: NextCall | null }
+  /** The job is shelved. No message exists until it is resumed. */
+  | { readonly kind: 'pause'; readonly next: null };
+
+/** Why a message was sent. */
+export type Origin =
+  | 'call'
+  | 'retry'
+  /**
+   * The message is, belongs to or follows a replacement; Celery's headers do not say which. It continues a task only
+   * where a resource is still recorded under its id, and is an ordinary call otherwise.
+   */
+  | 'replacement'
+  | 'resume'
+  /** A rerun of a failed task, or a restart of a job. */
+  | 'rerun';
+
+/**
+ * Returns how the request's task continues, or null if it ends or its message is only delivered again. A pause is known
+ * only once the job is shelved, so `left` sees it, and `ending` does not.
+ */
+export function continuationOf(request: Request): Continuation | null {
+  const { end, type, headers, args, kwargs } = request;
+  if (request.isShelved) return { kind: 'pause', next: null };
+  const same = { task: headers.task, args, kwargs, queue: request.delivery.queue };
+  switch (end?.kind) {
+    case 'retry': {
+      const changed = nextArguments(end.plan, request, type.definition.parameters);
+      return { kind: 'retry', next: { ...same, ...changed, queue: end.plan.options.queue ?? same.queue } };
+    }
+    case 'lost':
+      return type.retryOnWorkerLost && hasRetriesLeft(request) ? { kind: 'retry', next: same } : null;
+    case 'ignored':
+      return end.replacement === undefined ? null : { kind: 'replace', next: end.replacement.call };
+    default:
+      return null;
+  }
+}
+
+export function originOf({ headers, continues }: Request): Origin {
+  if (headers.retries > 0) return 'retry';
+  if (isMarkedAsRerun(headers.custom)) return 'rerun';
+  if (continues !== null) return 'resume';
+  return headers.replacedTaskNesting > 0 ? 'replacement' : 'call';
+}
+
+/** Returns the task ids, newest first, under which an earlier message may have left a permit or key for this request. */
+export function continuedIds(request: Request): readonly string[] {
+  switch (originOf(request)) {
+    case 'retry':
+    case 'replacement':
+      return [request.id];
+    case 'resume':
+      return request.continues ?? [];
+    default:
+      return [];
+  }
+}
+
+export function hasRetriesLeft({ headers, type }: Request): boolean {
+  const { maxRetries } = type.definition.options;
+  return maxRetries === null || headers.retries < maxRetries;
+}
