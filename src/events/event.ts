@@ -51,11 +51,3 @@ export function utcoffset(now: Date = new Date()): number {
   // `|| 0` turns a negative zero into 0, so that an event from a UTC machine never has a minus sign in its offset.
   return now.getTimezoneOffset() / 60 || 0;
 }
-
-/**
- * Returns the difference in hours between the sender's time zone and ours, by which Celery shifts event timestamps.
- * Celery before 5.7 rounds its offset down, so an offset equal to ours rounded down counts as the same zone.
- */
-export function zoneDifferenceHours(offset: number, own: number = utcoffset()): number {
-  return offset === Math.floor(own) ? 0 : offset - own;
-}

@@ -9,11 +9,14 @@ import type { Logger } from '../log.ts';
 import { decodeEnvelope, readBody } from '../protocol/envelope.ts';
 import type { SubscriberPort } from '../redis/base/port.ts';
 import { LamportClock } from '../util/values/lamport-clock.ts';
-import { zoneDifferenceHours, type Event } from './event.ts';
+import type { Event } from './event.ts';
 import { UnreadableEvents } from './unreadable.ts';
 
 export interface ReceivedEvent extends Event {
-  /** Unix seconds, shifted by the difference between the sender's time zone and ours, as Celery does. */
+  /**
+   * Unix seconds on the sender's clock. Differs from Celery: its receiver shifts the value by the difference between
+   * the two time zones, although Unix time has no zone.
+   */
   readonly timestamp: number;
   /** The event's Lamport clock value, or the receiver's if the event had none. */
   readonly clock: number;
@@ -96,17 +99,16 @@ export class EventReceiver {
 
   #read(event: unknown): ReceivedEvent | null {
     if (typeof event !== 'object' || event === null) return null;
-    const { type, hostname, clock, timestamp, utcoffset: offset } = event as Record<string, unknown>;
+    const { type, hostname, clock, timestamp } = event as Record<string, unknown>;
     if (typeof type !== 'string' || typeof hostname !== 'string') return null;
     const now = Date.now() / 1000;
     const hasTimestamp = typeof timestamp === 'number' && Number.isFinite(timestamp);
-    const shift = typeof offset === 'number' && Number.isFinite(offset) ? zoneDifferenceHours(offset) * 3600 : 0;
     return {
       ...event,
       type,
       hostname,
       clock: this.#timeOf(type, clock),
-      timestamp: hasTimestamp ? timestamp - shift : now,
+      timestamp: hasTimestamp ? timestamp : now,
       local_received: now,
     } as ReceivedEvent;
   }

@@ -1,6 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { FanoutChannels } from '../../../src/broker/base/fanout.ts';
-import { zoneDifferenceHours } from '../../../src/events/event.ts';
 import { EventReceiver, type ReceivedEvent } from '../../../src/events/receiver.ts';
 import type { MessageListener, SubscriberPort } from '../../../src/redis/base/port.ts';
 import { acceptSet } from '../../../src/protocol/serializers/serializers.ts';
@@ -71,19 +70,9 @@ test('one event, and several together, each in the order they were sent', () => 
   expect(events[0]).toMatchObject({ clock: 20, local_received: expect.any(Number) });
 });
 
-test('times are shifted into our zone, as Celery shifts them', () => {
-  const here = new Date().getTimezoneOffset() / 60;
-  publish(envelope(event({ utcoffset: here - 2 })));
-  expect(events[0]?.timestamp).toBe(1000.5 + 7200);
-});
-
-test.each([
-  ['of the same zone', -5.5, 0],
-  ['of the same zone, before Celery 5.7', -6, 0],
-  ['in UTC', 0, 5.5],
-  ['in Nepal', -5.75, -0.25],
-])('a sender %s is so many hours away from India', (_what, offset, hours) => {
-  expect(zoneDifferenceHours(offset, -5.5)).toBe(hours);
+test.each([5, 0, -5.5, -9])('the time of a sender %d hours west of UTC is not shifted', (utcoffset) => {
+  publish(envelope(event({ utcoffset })));
+  expect(events[0]?.timestamp).toBe(1000.5);
 });
 
 describe('the clock', () => {
