@@ -30,7 +30,15 @@ const MAX_TRACEBACK_LENGTH = 4096;
  */
 const MAX_SKEW_SECONDS = 60;
 
-const NAMES = { name: 'name', queue: 'queue', eta: 'eta', root_id: 'rootId', parent_id: 'parentId' } as const;
+const NAMES = {
+  name: 'name',
+  queue: 'queue',
+  eta: 'eta',
+  root_id: 'rootId',
+  parent_id: 'parentId',
+  group_id: 'groupId',
+  chord_body_id: 'bodyId',
+} as const;
 
 /** Converts an event to a state change. Returns null if the event does not change a task's state. */
 export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change | null {

@@ -18,6 +18,12 @@ export class HistoryKeys {
    * are recorded, and the size of `events`.
    */
   readonly recorder: string;
+  /** Hash of the task states that no event has reported, by task id. */
+  readonly findings: string;
+  /** Hash of the worker processes that run or have recently left, by process. */
+  readonly workers: string;
+  /** Expiring lock of the job manager that currently writes `findings` and `workers`. */
+  readonly watcher: string;
   readonly #own: string;
 
   constructor({ own }: BrokerKeys) {
@@ -26,6 +32,9 @@ export class HistoryKeys {
     this.failedIndex = `${this.#own}failed-index`;
     this.events = `${this.#own}history:events`;
     this.recorder = `${this.#own}history:recorder`;
+    this.findings = `${this.#own}history:findings`;
+    this.workers = `${this.#own}history:workers`;
+    this.watcher = `${this.#own}history:watcher`;
   }
 
   /** Hash of the per-minute counters for the hour that contains `atMs`. */

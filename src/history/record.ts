@@ -1,4 +1,5 @@
 /** Defines the history's record of a task, and builds that record from events. */
+import { currentStep, withStep } from './step-order.ts';
 
 export const HISTORY_STATES = [
   'PENDING',
@@ -9,10 +10,32 @@ export const HISTORY_STATES = [
   'FAILURE',
   'REVOKED',
   'REJECTED',
+  'PAUSED',
+  'RESUMED',
+  'IGNORED',
+  'LOST',
+  'UNKNOWN',
 ] as const;
 
-/** A Celery task state, derived from events in the same way as in Flower. */
+/**
+ * The state of a task. Those up to REJECTED are Celery's. No event reports the others:
+ * - PAUSED: a paused job
+ * - RESUMED: a job that continues under another id
+ * - IGNORED: the run ended without an outcome, because the task raised `Ignore` or replaced itself
+ * - LOST: its worker died, and no message is left
+ * - UNKNOWN: it cannot be found, and nothing says how it ended
+ */
 export type HistoryState = (typeof HISTORY_STATES)[number];
+
+/** The states of a task that is running or may still run. */
+export const OPEN_STATES: ReadonlySet<string> = new Set<HistoryState>([
+  'PENDING',
+  'RECEIVED',
+  'STARTED',
+  'RETRY',
+  'REJECTED',
+  'PAUSED',
+]);
 
 /**
  * Details of a task. A field is absent if no event has reported it. Arguments and results are in Python's `repr`
@@ -36,6 +59,10 @@ export interface TaskFacts {
   eta?: string;
   rootId?: string;
   parentId?: string;
+  /** Id of the group, or of the chord's header, that the task belongs to. */
+  groupId?: string;
+  /** If the task is a part of a chord, the id of the chord's body. */
+  bodyId?: string;
 }
 
 /** One state change of a task. */
@@ -46,6 +73,8 @@ export interface TaskStep {
   /** Node name of the worker. For PENDING, this is the name of the sender. */
   readonly worker: string;
   readonly exception?: string;
+  /** For PENDING and RECEIVED, the number of retries before this attempt. Absent if there were none. */
+  readonly retries?: number;
 }
 
 export interface TaskRecord extends TaskFacts {
@@ -54,8 +83,12 @@ export interface TaskRecord extends TaskFacts {
   /** Time at which the task entered its current state, in Unix milliseconds. */
   atMs: number;
   worker: string | null;
-  /** The task's state changes, oldest first. */
+  /** The task's state changes in the order in which they happened. Each has the time on its sender's clock. */
   readonly steps: TaskStep[];
+  /** Time at which the latest event was stored, in Unix milliseconds on the clock of Redis. */
+  recordedAtMs?: number;
+  /** One sentence that explains a state which no event has reported. */
+  note?: string;
 }
 
 /** A task event in the compact form in which it is stored. */
@@ -66,26 +99,37 @@ export type Change = readonly [id: string, state: HistoryState, atMs: number, wo
  */
 const MAX_STEPS = 60;
 
+/** Time within which the events of different senders are assumed to overtake each other. */
+const MAX_DELAY_MS = 2000;
+
 /**
- * Applies a change to a task's record. Events from different senders can arrive in any order, so the event with the
- * latest timestamp determines the state.
+ * Applies a change to a task's record.
+ * @param recordedAtMs - when the change was stored, on the clock of Redis
  */
-export function applyChange(known: TaskRecord | undefined, [id, state, atMs, worker, facts]: Change): TaskRecord {
-  const record = known ?? { id, state: 'PENDING', atMs, worker: null, steps: [] };
-  // The event with the latest timestamp sets the state, except that PENDING (`task-sent`) never replaces another state.
-  // Its timestamp is not comparable: the sender's clock may be ahead of the worker's, and a retry emits `task-sent`
-  // before its RETRY event.
-  const isLatest = state === 'PENDING' ? record.steps.length === 0 : atMs >= record.atMs || record.state === 'PENDING';
-  Object.assign(record, facts);
-  if (isLatest) Object.assign(record, { state, atMs, worker: state === 'PENDING' ? null : worker });
+export function applyChange(known: TaskRecord | undefined, change: Change, recordedAtMs = 0): TaskRecord {
+  const [id, state, atMs, worker, facts] = change;
+  const record = known ?? { id, state, atMs, worker: null, steps: [] };
+  const { exception, retries } = facts ?? {};
+  const step: TaskStep = {
+    state,
+    atMs,
+    worker,
+    ...(exception !== undefined && { exception }),
+    ...(retries !== undefined && { retries }),
+  };
+  const steps = withStep(record.steps, step, recordedAtMs - (record.recordedAtMs ?? 0) <= MAX_DELAY_MS);
+  if (steps.length > MAX_STEPS) steps.splice(1, 1);
+  const current = currentStep(steps) ?? step;
+  // The facts of a step that arrived late, such as the error of an earlier attempt, do not replace newer ones.
+  Object.assign(record, step === current || step === steps.at(-1) ? facts : { ...facts, ...record });
+  record.steps.splice(0, Infinity, ...steps);
+  record.state = current.state;
+  record.atMs = current.atMs;
+  record.worker = current.state === 'PENDING' ? null : current.worker;
+  record.recordedAtMs = recordedAtMs;
   if (record.state === 'SUCCESS' && record.exception !== undefined) {
     delete record.exception;
     delete record.traceback;
   }
-  const { steps } = record;
-  const step =
-    facts?.exception === undefined ? { state, atMs, worker } : { state, atMs, worker, exception: facts.exception };
-  steps.splice(steps.findLastIndex((earlier) => earlier.atMs <= atMs) + 1, 0, step);
-  if (steps.length > MAX_STEPS) steps.splice(1, 1);
   return record;
 }

@@ -57,7 +57,7 @@ export class RecordedTasks {
     for (const change of changes) {
       const [id] = change;
       const known = this.#tasks.get(id);
-      const record = applyChange(known?.record, change);
+      const record = applyChange(known?.record, change, entryMs);
       if (known?.entryMs === entryMs) continue;
       this.#tasks.delete(id);
       this.#tasks.set(id, { record, entryMs });
