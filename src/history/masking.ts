@@ -2,47 +2,117 @@
  * Masks secrets in the strings that the history stores: the Python `repr` of arguments and results, and error messages.
  */
 import { cutText } from '../util/values/cut-text.ts';
-import { isSecretName } from '../util/values/masked-url.ts';
+import { isSecretKey, isSecretLabel, type SecretNames } from './secret-names.ts';
 
-const MASK = "'********'";
+const STARS = '********';
 
-const NAME = new RegExp(
-  [
-    // A quoted dict key: `'token': ...`.
-    /['"]([\w.-]{1,100})['"]: ?/u,
-    // A keyword argument or a dataclass field: `token=...`.
-    /(?<![\w.-])([\w.-]{1,100})=/u,
-    // An unquoted key followed by a string, list or object. Does not match `KeyError: 'a'` or `bad token: expired`.
-    /(?<![\w.-])([\w.-]{1,100})(?<!Error|Exception|Warning): ?(?=\\?['"`[{])/u,
-    // An unquoted key followed by any value, inside an object as Node.js prints it: `{ token: 123 }`.
-    /(?<=[{,]\s{0,40})([\w.-]{1,100})(?<!Error|Exception|Warning): /u,
-  ]
-    .map(({ source }) => source)
-    .join('|'),
-  'gu',
-);
+/** One way to write a name and its value. */
+interface Notation {
+  /** Matches up to the start of the value. The one group that takes part in a match is the name. */
+  readonly pattern: RegExp;
+  /** A text without any of these strings cannot match, which is much faster to test than the pattern. */
+  readonly signs: readonly string[];
+  readonly isSecret: (name: string, secretNames: SecretNames) => boolean;
+  readonly endOf: (text: string, start: number) => number;
+  readonly mask: string;
+}
+
+const anyOf = (...patterns: RegExp[]): RegExp => new RegExp(patterns.map(({ source }) => source).join('|'), 'gu');
+
+const NOTATIONS: readonly Notation[] = [
+  {
+    pattern: anyOf(
+      // A quoted key of a dict, of JSON inside a string, or of a Map: `'token': ...`, `'token' => ...`.
+      /['"]([\p{L}\w.-][\p{L}\w. -]{0,99})\\{0,2}['"](?:: ?| => )/u,
+      // A keyword argument or a dataclass field: `token=...`.
+      /(?<![\w.-])([\w.-]{1,100})=/u,
+      // An unquoted key followed by a string, list or object. Does not match `KeyError: 'a'` or `bad token: expired`.
+      /(?<![\w.-])([\w.-]{1,100})(?<!Error|Exception|Warning): ?(?=\\?['"`[{])/u,
+      // An unquoted key followed by any value, inside an object as Node.js prints it: `{ token: 123 }`.
+      /(?<=[{,]\s{0,40})([\w.-]{1,100})(?<!Error|Exception|Warning): /u,
+    ),
+    signs: [':', '='],
+    isSecret: isSecretKey,
+    endOf: endOfValue,
+    mask: `'${STARS}'`,
+  },
+  {
+    pattern: anyOf(
+      // A pair, or neighbors in a flat list of headers: `('Cookie', '...')`.
+      /['"]([\w.-]{1,100})['"], ?(?=b?['"])(?!b?['"][\w.-]{1,100}['"]:)/u,
+      // A name and a value as two fields: `{'name': 'Cookie', 'value': ...}`.
+      /['"]([\w.-]{1,100})['"], ?['"]?[Vv]alue['"]?: ?/u,
+    ),
+    signs: ["',", '",'],
+    isSecret: isSecretLabel,
+    endOf: endOfValue,
+    mask: `'${STARS}'`,
+  },
+  {
+    pattern: anyOf(
+      // A header at the start of a line or string. In a `repr`, a line break is the two characters `\n`.
+      // A name such as `InvalidToken` is the class of an error.
+      /(?<=^|['"\n]|\\n)[\t ]{0,40}(?!Invalid|Expired|Missing|Bad)([\w-]{1,100}): ?(?![ '"`[{]|\\['"])/u,
+      // In the middle of a line, only what is spelled like a header: `sent Cookie: a=b`, but not `bad cookie: expired`.
+      /(?<= )((?:[A-Z][A-Za-z]{0,30}-){1,5}[A-Z][A-Za-z]{0,30}|Authorization|Cookie): ?(?![ '"`[{]|\\['"])/u,
+    ),
+    signs: [':'],
+    isSecret: isSecretLabel,
+    endOf: endOfHeader,
+    mask: STARS,
+  },
+];
+
 const URL_PASSWORD = /(:\/\/[^\s:/@'"]*:)[^\s/'"]+@/gu;
+/** Secrets that are recognized without a name: a bearer token, and a JSON Web Token. */
+const TOKEN = /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*/gu;
+/** The value of a header. It can contain quotes after `=`, as in `Digest username="a", response="b"`. */
+const HEADER_VALUE = /(?:=\\?"[^"\n]*"|\\[^nr]|[^'"\\\n\r])*/uy;
+/** A string of JSON that is itself inside a string, so that its quotes are escaped. */
+const ESCAPED_STRING = /(\\{1,2})".*?(?<!\\)\1"/uy;
 
 /**
- * Truncates a string to `maxLength` characters, and masks passwords in URLs and values whose names look like secrets.
+ * Truncates a string to `maxLength` characters, and masks passwords in URLs, tokens, and values whose names look like
+ * secrets.
+ *
+ * @param secretNames - the setting `celeriac_secret_names`
  */
-export function maskedText(input: string, maxLength: number): string {
+export function maskedText(input: string, maxLength: number, secretNames: SecretNames = []): string {
   const text = cutText(
     input.includes('://') ? input.slice(0, 2 * maxLength).replace(URL_PASSWORD, '$1**@') : input,
     maxLength,
   );
-  if (!text.includes(':') && !text.includes('=')) return text;
   let masked = '';
   let done = 0;
-  for (const { 0: match, 1: key, 2: keyword, 3: bare, 4: member, index } of text.matchAll(NAME)) {
-    if (!isSecretName(key ?? keyword ?? bare ?? member ?? '')) continue;
-    if (index >= done) masked += text.slice(done, index + match.length) + MASK;
+  for (const { start, end, mask } of findSecrets(text, secretNames)) {
+    if (start > done) masked += text.slice(done, start) + mask;
     // `done` is the index up to which the text has been copied or masked, so moving it backward would reveal masked
     // text. That could happen for a name inside a string (in a URL query, for example): `endOfValue` then takes the
     // closing quote for an opening one, and can stop in the middle of another secret.
-    done = Math.max(done, endOfValue(text, index + match.length));
+    done = Math.max(done, end);
   }
-  return masked + text.slice(done);
+  masked += text.slice(done);
+  return masked.includes('Bearer ') || masked.includes('eyJ') ? masked.replace(TOKEN, STARS) : masked;
+}
+
+/** Returns the positions of the values with secret names, ordered by their start. They can overlap. */
+function findSecrets(text: string, secretNames: SecretNames): { start: number; end: number; mask: string }[] {
+  const found = [];
+  for (const { pattern, signs, isSecret, endOf, mask } of NOTATIONS) {
+    if (!signs.some((sign) => text.includes(sign))) continue;
+    pattern.lastIndex = 0;
+    for (let match = pattern.exec(text); match !== null; match = pattern.exec(text)) {
+      const name = match[1] ?? match[2] ?? match[3] ?? match[4] ?? '';
+      const start = pattern.lastIndex;
+      if (isSecret(name, secretNames)) found.push({ start, end: endOf(text, start), mask });
+    }
+  }
+  return found.sort((a, b) => a.start - b.start);
+}
+
+function endOfHeader(text: string, start: number): number {
+  HEADER_VALUE.lastIndex = start;
+  return start + (HEADER_VALUE.exec(text)?.[0].length ?? 0);
 }
 
 /**
@@ -52,7 +122,8 @@ export function maskedText(input: string, maxLength: number): string {
 function endOfValue(text: string, start: number): number {
   let depth = 0;
   let quote: string | null = null;
-  for (let at = start; at < text.length; at += 1) {
+  ESCAPED_STRING.lastIndex = start;
+  for (let at = start + (ESCAPED_STRING.exec(text)?.[0].length ?? 0); at < text.length; at += 1) {
     const character = text.charAt(at);
     if (quote !== null) {
       if (character === '\\') at += 1;

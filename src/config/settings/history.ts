@@ -1,6 +1,6 @@
 /** Settings for task history: the failed tasks that workers store, and the events that the job manager records. */
 
-import { count, flag, nullable } from '../kinds.ts';
+import { count, flag, nullable, strings } from '../kinds.ts';
 import { row } from '../row.ts';
 
 const WEEK = 604_800;
@@ -27,5 +27,10 @@ export const HISTORY = {
     33_554_432,
     'Maximum total size of the recorded events, capped at a tenth of maxmemory in Redis; 0: this manager records no events.',
     { unit: 'bytes' },
+  ),
+  celeriac_secret_names: row(
+    strings,
+    [],
+    'More names of arguments, fields and headers whose values the history and the console mask. A name matches as whole words in any spelling: iban also masks customer_iban and customerIBAN.',
   ),
 } as const;

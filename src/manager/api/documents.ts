@@ -6,6 +6,7 @@ import { z } from 'zod';
 import { PLACES } from '../../broker/places/place-names.ts';
 import { TASK_PLACES } from '../../client/operations/task-places.ts';
 import { HISTORY_STATES } from '../../history/record.ts';
+import { PERIODS, QUEUE_PERIODS } from '../../history/statistics/periods.ts';
 import { JOB_STATUSES } from '../../jobs/status.ts';
 
 export const anyObject = z.record(z.string(), z.unknown());
@@ -158,6 +159,29 @@ const PastTask = z
   })
   .meta({ id: 'PastTask' });
 
+const Gap = z.object({
+  from: z.string(),
+  to: z.string(),
+  reason: z.enum(['no-recorder', 'disconnected', 'fell-behind']),
+});
+
+export const Coverage = z
+  .object({
+    is_recording: z.boolean(),
+    since: nullableString.describe('How far back the data of this response reaches; null if nothing was recorded'),
+    failures_since: nullableString.describe('The oldest failure that is kept. Successes do not push failures out'),
+    gaps: z.array(Gap),
+    missing: z.array(
+      z.object({
+        what: z.enum(['recorder', 'events', 'older', 'queue', 'wait', 'name', 'rare-names']),
+        count: z.int().nullable().describe('How many tasks it concerns'),
+        setting: nullableString.describe('The setting that provides it'),
+        text: z.string().describe('What is missing and how to get it, in full sentences'),
+      }),
+    ),
+  })
+  .meta({ id: 'Coverage' });
+
 export const PastTaskList = z.object({ tasks: z.array(PastTask), total: z.int(), next_cursor: nullableString });
 
 export const PastTaskDocument = z.object({
@@ -182,9 +206,99 @@ export const CountsDocument = z.object({
   ),
   is_recording: z.boolean(),
   since: nullableString.describe('The time of the oldest event that is kept'),
-  gaps: z.array(
-    z.object({ from: z.string(), to: z.string(), reason: z.enum(['no-recorder', 'disconnected', 'fell-behind']) }),
+  gaps: z.array(Gap),
+});
+
+export const ErrorGroupList = z.object({
+  groups: z.array(
+    z.object({
+      id: z.string().describe('The value for the filter `group`'),
+      type: z.string(),
+      origin: z
+        .object({ file: z.string(), line: z.int(), function: nullableString })
+        .nullable()
+        .describe('The innermost frame of the application, in the latest failure; null without a traceback'),
+      exception: z.string().describe('The error of the latest failure'),
+      count: z.int(),
+      names: z.array(z.object({ name: z.string(), count: z.int() })).describe('The five most frequent task names'),
+      name_count: z.int(),
+      first_seen: z.string().describe('The oldest kept failure of the group, also before `since`'),
+      last_seen: z.string(),
+      last_task_id: z.string(),
+    }),
   ),
+  total: z.int().describe('The number of groups, of which the 100 largest are listed'),
+  coverage: Coverage,
+});
+
+export const Suggestions = z.object({
+  names: z.array(z.string()),
+  queues: z.array(z.string()),
+  workers: z.array(z.string()),
+  is_truncated: z.boolean(),
+});
+
+const Figures = z
+  .object({
+    count: z.int().describe('succeeded + failed'),
+    succeeded: z.int(),
+    failed: z.int(),
+    retried: z.int(),
+    failure_rate: z.number().nullable().describe('failed / count'),
+    p50: z.number().nullable().describe('Median seconds of successful runs'),
+    p95: z.number().nullable(),
+    wait: z.number().nullable().describe('Mean seconds from sending to the start, of the tasks for which it is known'),
+  })
+  .meta({ id: 'Figures' });
+
+export const TaskStatistics = z.object({
+  period: z.enum(PERIODS),
+  from: z.string(),
+  to: z.string(),
+  previous_from: z.string().describe('The period before reaches from here to `from`'),
+  step: z.int().describe('Seconds per point of a series. The first point starts at `from`; the last is incomplete'),
+  accuracy: z.number().describe('The largest relative error of p50 and p95'),
+  rows: z.array(
+    Figures.extend({
+      name: z.string().describe('The task name or queue'),
+      previous: Figures.nullable().describe('Null if nothing was counted in the period before'),
+      series: z.object({ count: z.array(z.int()), failed: z.array(z.int()), p95: z.array(z.number().nullable()) }),
+    }),
+  ),
+  total: z.int().describe('The number of rows before `limit`'),
+  all: Figures.describe('All tasks, including those without a row'),
+  coverage: Coverage,
+});
+
+const Rates = z.object({
+  in: z.number().nullable().describe('Tasks per second'),
+  out: z.number().nullable(),
+  source: z
+    .enum(['queue', 'events', 'unknown'])
+    .describe('queue: counted in Redis. events: derived from the starts that workers report, so a lower bound'),
+});
+
+export const QueueStatistics = z.object({
+  period: z.enum(QUEUE_PERIODS),
+  from: z.string(),
+  to: z.string(),
+  step: z.int().describe('Seconds per point of a series. The first point starts at `from`'),
+  queues: z.array(
+    z.object({
+      name: z.string(),
+      depth: z.int().nullable().describe('Queued and limited tasks at the last sample; null if that is not recent'),
+      growth: z.number().nullable().describe('Change of the depth per second, over the last 30 to 40 seconds'),
+      rates: Rates,
+      seconds_until_empty: z.number().nullable().describe('0 if it is empty; null unless it shrinks'),
+      series: z.object({
+        depth: z.array(z.int().nullable()).describe('The highest sample; null where none was taken'),
+        in: z.array(z.number().nullable()),
+        out: z.array(z.number().nullable()),
+      }),
+    }),
+  ),
+  total: z.int().describe('The number of queues before `limit`'),
+  coverage: Coverage,
 });
 
 export const RerunResult = ActionResult.extend({

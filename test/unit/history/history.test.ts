@@ -13,7 +13,7 @@ const fold = (changes: readonly Change[]): TaskRecord =>
 
 test.each([
   ["{'to': 'ann', 'password': 'a, b}', 'n': 1}", "{'to': 'ann', 'password': '********', 'n': 1}"],
-  ["({'auth': {'api_key': ['a', ('b',)]}},)", "({'auth': {'api_key': '********'}},)"],
+  ["({'login': {'api_key': ['a', ('b',)]}},)", "({'login': {'api_key': '********'}},)"],
   ["(Login(user='ann', token='it\\'s'),)", "(Login(user='ann', token='********'),)"],
   ["{'secret': 'cut in the mid", "{'secret': '********'"],
   ["('postgres://ann:hunter2@db/shop',)", "('postgres://ann:**@db/shop',)"],
