@@ -67,7 +67,7 @@ const URL_PASSWORD = /(:\/\/[^\s:/@'"]*:)[^\s/'"]+@/gu;
 /** Secrets that are recognized without a name: a bearer token, and a JSON Web Token. */
 const TOKEN = /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*/gu;
 /** The value of a header. It can contain quotes after `=`, as in `Digest username="a", response="b"`. */
-const HEADER_VALUE = /(?:=\\?"[^"\n]*"|\\[^nr]|[^'"\\\n\r])*/uy;
+const HEADER_VALUE = /(?:=\\?"[^"\n]*"?|\\[^nr]|[^'"\\\n\r])*/uy;
 /** A string of JSON that is itself inside a string, so that its quotes are escaped. */
 const ESCAPED_STRING = /(\\{1,2})".*?(?<!\\)\1"/uy;
 
