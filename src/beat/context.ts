@@ -1,5 +1,5 @@
 import type { Config } from '../config/config.ts';
-import { zoneOf } from '../client/zone.ts';
+import { zoneOf } from '../config/zone.ts';
 import type { ScheduleContext } from './schedules/schedule.ts';
 
 /** Returns the settings that apply to all schedules: the time zone and the crontab starting deadline. */

@@ -1,6 +1,6 @@
 /** Sends the tasks of due entries. Counterpart: Scheduler.apply_entry and apply_async of celery/beat.py, 5.6.3. */
 import type { Celeriac } from '../client/app.ts';
-import { zoneOf } from '../client/zone.ts';
+import { zoneOf } from '../config/zone.ts';
 import { sentences } from '../log.ts';
 import { isOutage, errorMessage } from '../redis/base/classify-error.ts';
 import { toWireOptions } from '../tasks/options/send-options.ts';

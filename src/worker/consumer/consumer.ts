@@ -33,7 +33,7 @@ import type { TaskObserver } from '../reporting/task-observer.ts';
 import { compileTaskTypes, type TaskType } from '../request/task-type.ts';
 import type { UniqueGate } from '../gates/unique-gate.ts';
 import { failUnknownTask } from './unknown-task.ts';
-import { zoneOf } from '../../client/zone.ts';
+import { zoneOf } from '../../config/zone.ts';
 import { createFailureRecorder } from '../settling/record-failure.ts';
 import { CleanupHooks } from '../settling/cleanup-hooks.ts';
 import { ReceivedReporter } from '../reporting/task-received.ts';

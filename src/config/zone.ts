@@ -1,4 +1,4 @@
-import type { Config } from '../config/config.ts';
+import type { Config } from './config.ts';
 
 /**
  * Returns the app's time zone, like Celery's `app.timezone`. The system zone is used if `timezone` is unset and

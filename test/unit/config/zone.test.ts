@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
-import { usableZone, zoneOf } from '../../../src/client/zone.ts';
+import { usableZone, zoneOf } from '../../../src/config/zone.ts';
 
 test('the setting stands over UTC, and that over the system', () => {
   const system = usableZone(Intl.DateTimeFormat().resolvedOptions().timeZone);
