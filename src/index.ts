@@ -42,7 +42,7 @@ export { EagerResult } from './client/eager-result.ts';
 export type { PauseOptions, PauseReport } from './client/operations/pausing.ts';
 export type { QueueStatus } from './client/operations/queue-list.ts';
 export type { TaskPlace, WaitsFor, Whereabouts, WhyOptions } from './client/operations/task-location.ts';
-export type { RemoteTask } from './client/remote-task.ts';
+export type { RemoteKeywordTask, RemoteTask } from './client/remote-task.ts';
 export type { SecurityOptions } from './client/security.ts';
 export type { SendOptions } from './client/send.ts';
 export { Task, type ApplyOptions, type EagerApplyOptions, type TaskSignatureOptions } from './client/task.ts';

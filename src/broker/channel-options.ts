@@ -44,6 +44,8 @@ export interface ChannelOptions {
   readonly quarantineMaxLength: number;
   /** If true, recovering a dead worker's messages records the crash in each of them. @defaultValue false */
   readonly recordsCrashes?: boolean;
+  /** If true, the channel leaves recovery, sweeps and the deletion of expired keys to others. @defaultValue false */
+  readonly withoutMaintenance?: boolean;
   /** Called when Redis is connected, before the first message is taken. */
   readonly prepare?: () => Promise<void>;
   readonly demand: () => Demand;

@@ -185,7 +185,7 @@ export class Channel {
     if (onGaveUp !== undefined) this.redis.on('gaveUp', onGaveUp);
     this.#fetcher = this.#createFetcher();
     this.#fetcher.start();
-    this.#maintenanceDone = this.#maintenance.run();
+    if (this.#options.withoutMaintenance !== true) this.#maintenanceDone = this.#maintenance.run();
   }
 
   /** Runs a startup step, and retries until Redis accepts writes. @throws RedisReplyError if the error is permanent */

@@ -15,6 +15,18 @@ export interface RemoteTaskApp extends CanvasApp {
   sendTask<Result>(name: string, options?: SendOptions): Promise<AsyncResult<Result>>;
 }
 
+/**
+ * A remote task that has required keyword-only parameters, such as Python's `def score(*, event_id)`. It has only the
+ * methods that can pass them. Any `RemoteTask` with the same type arguments can be assigned to it.
+ */
+export interface RemoteKeywordTask<Args extends readonly unknown[], Result, Kwargs extends AnyKwargs> {
+  readonly name: string;
+  applyAsync(options: ApplyOptions<Args, Kwargs> & { readonly kwargs: Kwargs }): Promise<AsyncResult<Result>>;
+  signature(
+    options: TaskSignatureOptions<Args, Kwargs> & { readonly kwargs: Kwargs },
+  ): TaskSignature<readonly unknown[], Result>;
+}
+
 export class RemoteTask<
   Args extends readonly unknown[] = readonly unknown[],
   Result = unknown,

@@ -70,10 +70,11 @@ export async function startTestWorker(app: Celeriac, options: TestWorkerOptions 
     queues,
     prefetchMultiplier,
     ...(options.module === undefined ? {} : { source: { spec: options.module, cwd: process.cwd(), cli } }),
-    // Gossip, mingle and heartbeats are for other workers and monitors, which a test does not have.
+    // These four are for other workers and monitors, which a test does not have.
     withoutGossip: true,
     withoutMingle: true,
     withoutHeartbeat: true,
+    withoutGrace: true,
   });
   await worker.start();
   const settings = brokerSettings(app.config, 'read');

@@ -24,6 +24,11 @@ export interface WorkerOptions extends PeerFlags {
    * @defaultValue null
    */
   readonly redirect?: LogMethod | null;
+  /**
+   * If true, the worker only runs the tasks of its queues. It does no recovery or cleanup for the broker, and has no
+   * contact with other workers or monitors. @defaultValue false
+   */
+  readonly isIsolated?: boolean;
   /** Collects task metrics. */
   readonly observer?: TaskObserver | undefined;
   /** Called when a remote control command requests a warm shutdown. @defaultValue stops the worker */

@@ -96,11 +96,12 @@ export class Parts implements Wired {
    * Creates the components that need the result backend.
    *
    * @param stopSignal - aborted when the worker stops.
+   * @returns the peer services, or undefined for an isolated worker
    */
-  open(backend: Backend, stopSignal: AbortSignal): PeerServices {
+  open(backend: Backend, stopSignal: AbortSignal): PeerServices | undefined {
     this.#backend = backend;
     this.consumer = createConsumer(this, stopSignal);
-    this.peers = createPeerServices(this, this.consumer.types);
+    if (this.options.isIsolated !== true) this.peers = createPeerServices(this, this.consumer.types);
     return this.peers;
   }
 }

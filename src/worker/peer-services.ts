@@ -15,11 +15,13 @@ import { revokedStore } from '../broker/control/revoked-store.ts';
 import { sweepReplyQueues } from '../broker/control/reply-queue.ts';
 import { PeerRegistry } from '../broker/control/neighbour-memory.ts';
 import type { Backend } from '../backend/backend.ts';
+import { isGiven } from '../config/config.ts';
 import type { EventDispatcher } from '../events/dispatcher.ts';
 import type { WireSignature } from '../protocol/task-message.ts';
 import { withUnlimitedRetries } from '../redis/base/options.ts';
 import type { SubscriberPort } from '../redis/base/port.ts';
 import { openSubscriber } from '../redis/connection/subscriber.ts';
+import { AdoptedTasks } from '../tasks/adopted-tasks.ts';
 import { TaskDiscovery } from './peers/task-discovery.ts';
 import { Gossip } from './peers/gossip.ts';
 import { Heart } from './peers/heart.ts';
@@ -42,6 +44,8 @@ export interface PeerFlags {
   readonly withoutMingle?: boolean;
   /** Seconds between heartbeat events. @defaultValue 2 */
   readonly heartbeatIntervalSeconds?: number;
+  /** Disables the grace period after the start, in which unknown tasks are not failed. @defaultValue false */
+  readonly withoutGrace?: boolean;
 }
 
 export interface PeerServicesOptions extends Omit<
@@ -60,6 +64,8 @@ export interface PeerServicesOptions extends Omit<
 export const HEARTBEAT_SECONDS = 2;
 /** Interval for removing the reply queue bindings of remote control clients that are gone. */
 const SWEEP_SECONDS = 15;
+/** How long after its start a worker fails no unknown task. Python workers take some seconds to import their app. */
+const GRACE_SECONDS = 15;
 
 export class PeerServices {
   /** Handles tasks that are not registered here but that other workers on the same queues run. */
@@ -105,7 +111,13 @@ export class PeerServices {
       nodename,
       ask: (method, args) => broadcastRequest(requestOptions, method, args),
     });
-    this.otherTasks = new ForeignTasks({ ...shared, discovery: this.#discovery, logger });
+    this.otherTasks = new ForeignTasks({
+      ...shared,
+      adopted: isGiven(config, 'celeriac_neighbour_memory') ? undefined : new AdoptedTasks(config),
+      graceSeconds: flags.withoutGrace === true ? 0 : Math.min(GRACE_SECONDS, memorySeconds),
+      discovery: this.#discovery,
+      logger,
+    });
     if (flags.withoutHeartbeat !== true) {
       this.#heart = new Heart({
         events,
@@ -175,6 +187,7 @@ export class PeerServices {
     await this.#gossip?.start();
     await this.#pidbox?.start();
     this.#heart?.start();
+    this.otherTasks.start();
     this.#backgroundTasks = Promise.all([this.#sweepPeriodically(), this.#discoverPeriodically()]);
   }
 

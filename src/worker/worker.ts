@@ -268,10 +268,10 @@ export class Worker {
     await this.#app.close();
   }
 
-  async #join(peers: PeerServices): Promise<void> {
+  async #join(peers: PeerServices | undefined): Promise<void> {
     await this.#startChannel();
     this.#hasStarted = true;
-    if (!this.isStopping) await peers.start();
+    if (!this.isStopping) await peers?.start();
   }
 
   /** Waits for any startup step in progress, so that the shutdown can remove what that step writes to Redis. */

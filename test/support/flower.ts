@@ -1,7 +1,7 @@
 /** The real Flower, started by `npm run flower`, beside a celeriac worker that it watches. */
 import { join } from 'node:path';
 import type { Celeriac } from '../../src/client/app.ts';
-import { launch, startWorker, type RunningWorker } from './processes.ts';
+import { launch, SHORT_GRACE, startWorker, type RunningWorker } from './processes.ts';
 import { freePort } from './redis.ts';
 import { until } from './until.ts';
 
@@ -22,7 +22,7 @@ export async function startWithFlower(app: Celeriac, broker: string): Promise<Wa
   const settings = { worker_pool_restarts: true, celeriac_queue_limits: { turns: { fairBy: '0' } } };
   // Without -E: Flower itself switches the events on.
   const [worker, flower] = await Promise.all([
-    startWorker({ broker }, { args: ['-P', 'prefork', '-c', '2'], settings }),
+    startWorker({ broker }, { args: ['-P', 'prefork', '-c', '2'], settings, env: SHORT_GRACE }),
     launch(
       'npm',
       ['run', '--silent', 'flower', '--', '-A', module, `--port=${port}`, '--address=127.0.0.1'],

@@ -196,3 +196,6 @@ export async function launch(
     },
   };
 }
+
+/** The variables of a worker that fails unknown tasks one second after its start, rather than fifteen. */
+export const SHORT_GRACE = { CELERIAC_NEIGHBOUR_MEMORY: '1' };

@@ -22,7 +22,7 @@ const TYPES = `
   AnySignature FreezeOptions ResultBase RevokeOptions SignatureLike SignatureOptions StampOptions StampingVisitor Stamps TaskSignature TaskSignatureOptions
   ApplyOptions CommandHandler CommandOptions CommandWorker ConnectOptions EagerApplyOptions ExchangeOptions ExchangeType GetOptions LogFields LogOptions Logger Middleware QueueOptions Receiver Resource RetryOptions SendOptions
   Signal SignalPayload TaskHooks TaskLogger TaskOptions TaskRequest WireException WorkerInstance
-  RemoteTask StartWorkerOptions StartedWorker
+  RemoteKeywordTask RemoteTask StartWorkerOptions StartedWorker
   CrontabField CrontabOptions Due IntervalOptions Schedule ScheduleContext SecurityOptions SerializerOptions SolarEvent RedBeatEntry RedBeatEntryOptions
 `;
 

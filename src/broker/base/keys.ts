@@ -124,11 +124,16 @@ export class BrokerKeys {
     return this.#own(`workers:${queue}`);
   }
 
+  /** Sorted set of the queues that a Python worker has consumed, scored by the time at which one last replied. */
+  get pythonQueues(): string {
+    return this.#own('python-queues');
+  }
+
   /**
    * String that throttles task discovery. It exists for a while after a worker has asked its peers which tasks they
    * run.
    */
-  discoveryThrottle(trigger: 'joined' | 'regular'): string {
+  discoveryThrottle(trigger: 'joined' | 'regular' | 'awaited'): string {
     return this.#own(`tasks-asked:${trigger}`);
   }
 

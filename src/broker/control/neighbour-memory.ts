@@ -4,10 +4,13 @@
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import { readMembers } from '../places/members.ts';
 import { LIST_REMEMBERED, REMEMBER, FILTER_REMEMBERED } from './scripts.ts';
 
 /** Maximum number of names per script call. */
 const CHUNK = 1000;
+/** Maximum number of queues that are remembered as Python's. Those seen longest ago are forgotten first. */
+const MAX_PYTHON_QUEUES = 10_000;
 
 export class PeerRegistry {
   readonly #redis: RedisPort;
@@ -34,6 +37,25 @@ export class PeerRegistry {
     await this.#redis.pipeline(queues.map((queue) => ['ZREM', this.#keys.workers(queue), worker] as const));
   }
 
+  /** Records that a Python worker consumes these queues. This record does not expire. */
+  async rememberPythonQueues(queues: readonly string[]): Promise<void> {
+    const key = this.#keys.pythonQueues;
+    const now = Math.floor(Date.now() / 1000);
+    for (let i = 0; i < queues.length; i += CHUNK)
+      await this.#redis.command('ZADD', key, ...queues.slice(i, i + CHUNK).flatMap((queue) => [now, queue]));
+    if (queues.length > 0) await this.#redis.command('ZREMRANGEBYRANK', key, 0, -MAX_PYTHON_QUEUES - 1);
+  }
+
+  /** Returns true if a Python worker was ever seen to consume the queue. */
+  async isPythonQueue(queue: string): Promise<boolean> {
+    return (await this.#redis.command('ZSCORE', this.#keys.pythonQueues, queue)) !== null;
+  }
+
+  /** Returns the node names of the celeriac workers. Any other worker is a Python worker. */
+  async celeriacWorkers(): Promise<string[]> {
+    return (await readMembers(this.#redis, this.#keys)).map(({ node }) => node);
+  }
+
   /** Returns the node names of the workers that consume any of these queues. */
   async workers(queues: readonly string[]): Promise<string[]> {
     const sets = queues.map((queue) => this.#keys.workers(queue));
@@ -52,7 +74,7 @@ export class PeerRegistry {
   /**
    * Returns true if the caller should ask its peers for their tasks now. Only one worker gets true per `everySeconds`.
    */
-  async shouldDiscover(trigger: 'joined' | 'regular', everySeconds: number): Promise<boolean> {
+  async shouldDiscover(trigger: 'joined' | 'regular' | 'awaited', everySeconds: number): Promise<boolean> {
     const ms = Math.max(1, Math.round(everySeconds * 1000));
     return (await this.#redis.command('SET', this.#keys.discoveryThrottle(trigger), '1', 'NX', 'PX', ms)) === 'OK';
   }

@@ -257,6 +257,8 @@ def describe_parameter(parameter, hints):
             described["type"] = union([described["type"], "null"])
     elif isinstance(default, (bool, str, int, float)):
         described["type"] = typescript(type(default))
+    if parameter.kind is parameter.POSITIONAL_ONLY:
+        described["isPositionalOnly"] = True
     if default is not parameter.empty:
         described["default"] = plain(default)
     return described

@@ -37,6 +37,7 @@ export interface PythonParameter {
    * The parameter's type, as TypeScript source code. For `*args` and `**kwargs`, this is the type of a single value.
    */
   readonly type: string;
+  readonly isPositionalOnly?: true;
   /** The default value. Absent if the parameter is required. */
   readonly default?: unknown;
 }

@@ -45,11 +45,15 @@ if (existsSync(moved)) app.autodiscoverTasks([moved.href]);
 export function remoteTasksModule(tasks: readonly PythonTask[], appFile: string): string {
   const names = exportNames(tasks);
   const remotes = tasks.map(({ name, doc, parameters, result }) => {
-    const types = [argumentsType(parameters), result, ...keywordsType(parameters)];
-    return `${comment(doc)}export const ${names.get(name) ?? ''} = app.remote<${types.join(', ')}>(${literal(name)});\n`;
+    const types = [argumentsType(parameters), result, ...keywordsType(parameters)].join(', ');
+    const remote = parameters.some(isRequiredKeyword)
+      ? `: RemoteKeywordTask<${types}> = app.remote`
+      : ` = app.remote<${types}>`;
+    return `${comment(doc)}export const ${names.get(name) ?? ''}${remote}(${literal(name)});\n`;
   });
   const head = '// The tasks of the Python app, typed. `celeriac adopt` writes this file again when they change.\n';
-  return [head + imports(tasks, `./${appFile}`), ...remotes].join('\n');
+  const helpers = tasks.some(({ parameters }) => parameters.some(isRequiredKeyword)) ? ['RemoteKeywordTask'] : [];
+  return [head + imports(tasks, `./${appFile}`, helpers), ...remotes].join('\n');
 }
 
 /** Returns the file name and source code of a task skeleton for the user to implement. */
@@ -121,12 +125,19 @@ function argumentsType(parameters: readonly PythonParameter[]): string {
 
 /**
  * Returns the TypeScript type of the task's keyword arguments, as source code in a one-element array. The array is
- * empty if the task has no named parameters or accepts `**kwargs`.
+ * empty if any keyword arguments will do.
  */
 function keywordsType(parameters: readonly PythonParameter[]): string[] {
-  const named = parameters.filter(({ kind }) => kind !== 'args');
-  if (named.length === 0 || named.some(({ kind }) => kind === 'kwargs')) return [];
-  return [`{ ${named.map(({ name, type }) => `${name}?: ${type}`).join('; ')} }`];
+  const isOpen = parameters.some(({ kind }) => kind === 'kwargs');
+  const members = parameters
+    .filter(({ kind, isPositionalOnly }) => kind === 'keyword' || (kind === 'positional' && isPositionalOnly !== true))
+    .map((parameter) => `${parameter.name}${isRequiredKeyword(parameter) ? '' : '?'}: ${parameter.type}`);
+  if (members.length === 0) return isOpen ? [] : ['Record<string, never>'];
+  return [`{ ${[...members, ...(isOpen ? ['[other: string]: unknown'] : [])].join('; ')} }`];
+}
+
+function isRequiredKeyword(parameter: PythonParameter): boolean {
+  return parameter.kind === 'keyword' && !('default' in parameter);
 }
 
 /**
@@ -165,7 +176,7 @@ function withDefault(name: string, parameter: PythonParameter): string {
   return `${name}: ${parameter.type} | undefined = undefined /* ${escapeComment(object)} */`;
 }
 
-function imports(tasks: readonly PythonTask[], appFile: string): string {
+function imports(tasks: readonly PythonTask[], appFile: string, helpers: readonly string[] = []): string {
   const types = tasks.flatMap(({ parameters, result }) => [result, ...parameters.map(({ type }) => type)]);
   const words = new Set(
     types
@@ -173,7 +184,7 @@ function imports(tasks: readonly PythonTask[], appFile: string): string {
       .replace(/"(?:[^"\\]|\\.)*"/gu, '')
       .split(/\W+/u),
   );
-  const used = ['Decimal', 'PlainDate', 'PlainTime', 'Uuid'].filter((name) => words.has(name));
+  const used = [...['Decimal', 'PlainDate', 'PlainTime', 'Uuid'].filter((name) => words.has(name)), ...helpers];
   return `${used.length === 0 ? '' : `import type { ${used.join(', ')} } from 'celeriac';\n`}import { app } from '${appFile}';\n`;
 }
 

@@ -6,9 +6,13 @@
  * up the task in the list of its peers' tasks in Redis. If it is not listed, the worker queries its peers by remote
  * control.
  *
- *   seen -> skipped -> a worker has it, or had it recently -> skipped, as long as such messages keep arriving
+ *   seen -> skipped -> it is Python's ----------------------> skipped, without a time limit
+ *                   -> a worker has it, or had it recently -> skipped, as long as such messages keep arriving
  *                   -> all replied, and none has it --------> taken and rejected
  *                   -> a worker does not reply -------------> skipped; rejected after `celeriac_neighbour_memory`
+ *
+ * A task is Python's if `adopt` has listed it, and Python routes it to the queue or has consumed the queue. No task is
+ * rejected during the grace period after the worker's start.
  *
  * Differs from Celery, whose workers drop an unknown task even if another worker could run it.
  */
@@ -16,6 +20,7 @@ import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { PeerRegistry } from '../../broker/control/neighbour-memory.ts';
 import type { Logger } from '../../log.ts';
+import type { AdoptedTasks } from '../../tasks/adopted-tasks.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { OutageLog } from '../../util/async/outage-log.ts';
 import { Wakeup } from '../../util/async/wakeup.ts';
@@ -25,9 +30,22 @@ export interface ForeignTasksOptions {
   readonly channel: Pick<Channel, 'skippedTasks' | 'isBroadcast' | 'requeueUnmarked' | 'poll'>;
   readonly memory: PeerRegistry;
   readonly memorySeconds: number;
+  /** The tasks that may wait for a Python worker without a time limit. Undefined if none may. */
+  readonly adopted: AdoptedTasks | undefined;
+  /** How long after `start` no task is rejected. */
+  readonly graceSeconds: number;
   readonly discovery: Pick<TaskDiscovery, 'discover'>;
   readonly logger: Logger;
   readonly signal: AbortSignal;
+}
+
+interface SkippedTask {
+  readonly queue: string;
+  readonly task: string;
+  /** True if a current or recent worker of the queue has the task. */
+  readonly isKnown: boolean;
+  /** True if the task waits for a Python worker without a time limit. */
+  readonly isPythons: boolean;
 }
 
 /**
@@ -35,6 +53,8 @@ export interface ForeignTasksOptions {
  * still has them.
  */
 const CHECK_INTERVAL_MS = 5000;
+/** While tasks are left for Python, one celeriac worker checks this often that a worker still runs them. */
+const AWAITED_SECONDS = 30;
 /** How long to cache the result that no worker has a task, before querying the other workers again. */
 const UNREGISTERED_TTL_MS = 10_000;
 /**
@@ -59,6 +79,10 @@ export class ForeignTasks {
    * Unix milliseconds.
    */
   readonly #unconfirmedSince = new Map<string, number>();
+  /** The tasks of which the log has said that they wait for a Python worker. */
+  readonly #reported = new Set<string>();
+  /** On the clock of `performance.now()`. */
+  #graceEndsAt = Infinity;
   #isChecking = false;
 
   constructor(options: ForeignTasksOptions) {
@@ -75,15 +99,26 @@ export class ForeignTasks {
     options.signal.addEventListener('abort', () => this.#wakeup.notify());
   }
 
+  /** Starts the grace period, in which workers that were started together with this one can appear. */
+  start(): void {
+    this.#graceEndsAt = performance.now() + this.#options.graceSeconds * 1000;
+    this.#wakeup.notify();
+  }
+
   /**
    * Requeues a message of an unknown task for another worker. Returns false without requeuing if no worker has the
    * task, in which case the caller must reject the message.
    */
   async leave(delivery: Delivery, task: string): Promise<boolean> {
-    const { channel } = this.#options;
-    // Return false, so that the caller rejects the message, if no worker has the task or if it is a broadcast.
-    // Requeuing a broadcast would not help, because every worker has already received its own copy.
-    if (channel.isBroadcast(delivery) || this.#isKnownUnregistered(delivery.queue, task)) return false;
+    const { channel, adopted } = this.#options;
+    if (channel.isBroadcast(delivery)) {
+      // Requeuing a broadcast would not help, because every worker has already received its own copy. Rejecting the
+      // copy of a Python task would store a failure over the result of Python's copy, so that one is just dropped.
+      if (adopted?.has(task) !== true) return false;
+      await delivery.ack();
+      return true;
+    }
+    if (this.#isKnownUnregistered(delivery.queue, task)) return false;
     this.#skip(delivery, task);
     return this.#requeueBatcher.add(delivery);
   }
@@ -131,45 +166,75 @@ export class ForeignTasks {
           `Cannot find out which workers run the tasks that are not registered here: ${reason}`,
         );
       }
-      await this.#wakeup.wait(Math.min(CHECK_INTERVAL_MS, (this.#options.memorySeconds * 1000) / 4));
+      await this.#wakeup.wait(this.#pauseMs());
     }
     this.#unconfirmedSince.clear();
     this.#isChecking = false;
   }
 
-  async #check(): Promise<void> {
-    const { skippedTasks } = this.#options.channel;
-    skippedTasks.forget(FORGET_MS);
-    let unknown = await this.#unknown();
-    if (unknown.length === 0) return;
-    const isComplete = await this.#options.discovery.discover();
-    unknown = await this.#unknown();
-    const now = Date.now();
-    for (const [queue, task] of unknown) {
-      const id = idOf(queue, task);
-      const since = this.#unconfirmedSince.get(id) ?? now;
-      this.#unconfirmedSince.set(id, since);
-      if (isComplete || now - since > this.#options.memorySeconds * 1000) this.#markUnregistered(queue, task);
-    }
-    this.#options.channel.poll();
+  /** Returns the time until the next check, which is no later than the end of the grace period. */
+  #pauseMs(): number {
+    const graceMs = this.#graceEndsAt - performance.now();
+    return Math.min(CHECK_INTERVAL_MS, (this.#options.memorySeconds * 1000) / 4, graceMs > 0 ? graceMs : Infinity);
   }
 
-  /**
-   * Returns the tasks that this worker leaves in their queues as unregistered, although no other worker is known to
-   * have them.
-   */
-  async #unknown(): Promise<[queue: string, task: string][]> {
-    const { channel, memory } = this.#options;
-    const unknown: [string, string][] = [];
+  async #check(): Promise<void> {
+    const { channel, discovery, memorySeconds } = this.#options;
+    channel.skippedTasks.forget(FORGET_MS);
+    if (!(await this.#mustDiscover(await this.#skipped()))) return;
+    // Decided before the query, so that a task fails only on replies from after the grace period.
+    const mayFail = performance.now() >= this.#graceEndsAt;
+    const { isComplete, queues } = await discovery.discover();
+    const skipped = await this.#skipped();
+    const now = Date.now();
+    for (const { queue, task, isKnown, isPythons } of skipped) {
+      const id = idOf(queue, task);
+      if (isPythons) this.#reportWait(queue, task, queues.get(queue)?.tasks.has(task) === true);
+      if (isPythons || isKnown) continue;
+      const since = this.#unconfirmedSince.get(id) ?? now;
+      this.#unconfirmedSince.set(id, since);
+      if (mayFail && (isComplete || now - since > memorySeconds * 1000)) this.#markUnregistered(queue, task);
+    }
+    channel.poll();
+  }
+
+  /** Returns true if the peers' replies are needed, to decide whether a task fails or to log that it waits. */
+  async #mustDiscover(skipped: readonly SkippedTask[]): Promise<boolean> {
+    const isOpen = ({ queue, task, isKnown, isPythons }: SkippedTask): boolean =>
+      !isKnown && !(isPythons && this.#reported.has(idOf(queue, task)));
+    if (skipped.some(isOpen)) return true;
+    return (
+      skipped.some(({ isPythons }) => isPythons) && this.#options.memory.shouldDiscover('awaited', AWAITED_SECONDS)
+    );
+  }
+
+  /** Returns the tasks that this worker leaves in their queues because they are not registered here. */
+  async #skipped(): Promise<SkippedTask[]> {
+    const { channel, memory, adopted } = this.#options;
+    const skipped: SkippedTask[] = [];
     for (const queue of channel.skippedTasks.queues) {
       const tasks = channel.skippedTasks.tasksOf(queue);
       const known = new Set(await memory.known(queue, tasks));
+      const isPythonQueue = tasks.some((task) => adopted?.has(task)) && (await memory.isPythonQueue(queue));
       for (const task of tasks) {
         if (known.has(task)) this.#unconfirmedSince.delete(idOf(queue, task));
-        else unknown.push([queue, task]);
+        const isPythons = adopted?.has(task) === true && (isPythonQueue || adopted.isRoutedTo(task, queue));
+        skipped.push({ queue, task, isKnown: known.has(task), isPythons });
       }
     }
-    return unknown;
+    return skipped;
+  }
+
+  /** Logs that a task waits for Python, once for each time that its workers are gone. */
+  #reportWait(queue: string, task: string, hasWorker: boolean): void {
+    const id = idOf(queue, task);
+    if (hasWorker) this.#reported.delete(id);
+    if (hasWorker || this.#reported.has(id)) return;
+    this.#reported.add(id);
+    this.#options.logger.warn(
+      `Task ${task} waits for a Python worker in queue "${queue}": no responding worker of that queue has it. ` +
+        `Start a Python worker with -Q ${queue}. If you have moved the task, load its module in this worker`,
+    );
   }
 
   #markUnregistered(queue: string, task: string): void {

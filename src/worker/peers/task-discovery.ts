@@ -21,6 +21,13 @@ export interface TaskDiscoveryOptions {
   readonly signal: AbortSignal;
 }
 
+export interface Discovered {
+  /** True if every worker replied. */
+  readonly isComplete: boolean;
+  /** The other workers that replied and the tasks that they have, by queue. */
+  readonly queues: ReadonlyMap<string, { readonly workers: readonly string[]; readonly tasks: ReadonlySet<string> }>;
+}
+
 /**
  * Delay before querying a worker that has just joined, because it sends worker-online shortly before it can reply to
  * commands.
@@ -51,13 +58,10 @@ export class TaskDiscovery {
     return this.#isAlone;
   }
 
-  /**
-   * Queries all workers for their queues and tasks, and stores the results in Redis.
-   *
-   * @returns true if every worker replied.
-   */
-  async discover(): Promise<boolean> {
+  /** Queries all workers for their queues and tasks, and stores the results in Redis. */
+  async discover(): Promise<Discovered> {
     const { ask, memory, channel } = this.#options;
+    const celeriacWorkers = await memory.celeriacWorkers();
     const [registered, consumed] = await Promise.all([ask('registered', { builtins: true }), ask('active_queues', {})]);
     const found = new Map<string, { workers: string[]; tasks: Set<string> }>();
     for (const [node, reply] of consumed.replies) {
@@ -69,10 +73,21 @@ export class TaskDiscovery {
       }
     }
     for (const [queue, { workers, tasks }] of found) await memory.remember(queue, workers, [...tasks]);
+    await this.#rememberPythonQueues(consumed.replies, celeriacWorkers);
     const isComplete = registered.isComplete && consumed.isComplete;
     if (isComplete) await memory.forget(channel.queues, UNRESPONSIVE);
     else for (const queue of channel.queues) await memory.remember(queue, [UNRESPONSIVE]);
-    return isComplete;
+    return { isComplete, queues: found };
+  }
+
+  /** @param before - the celeriac workers from before the query, some of which may have stopped since their reply */
+  async #rememberPythonQueues(replies: BroadcastReplies['replies'], before: readonly string[]): Promise<void> {
+    const { memory } = this.#options;
+    const others = [...replies].filter(([node]) => !before.includes(node));
+    if (others.length === 0) return;
+    const after = await memory.celeriacWorkers();
+    const queues = others.flatMap(([node, reply]) => (after.includes(node) ? [] : queueNames(reply)));
+    await memory.rememberPythonQueues([...new Set(queues)]);
   }
 
   /**

@@ -25,6 +25,7 @@ export function createChannel(parts: Wired): Channel {
     maxMessageBytes: config.celeriacMaxMessageBytes,
     quarantineMaxLength: config.celeriacQuarantineMaxLength,
     recordsCrashes: config.celeriacMaxCrashes > 0,
+    withoutMaintenance: parts.options.isIsolated === true,
     prepare: () => parts.ports.prepare(),
     demand: () => parts.dispatcher.demand(),
     deliver: (deliveries) => parts.consumer?.receiver.receive(deliveries),

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { getPriority, hostname, setPriority } from 'node:os';
 import { Celeriac } from '../../../src/client/app.ts';
 import { closedGate } from '../../support/gate.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { killLeftovers, SHORT_GRACE, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -20,7 +20,10 @@ beforeAll(async () => {
   server = await startServer();
   broker = `${server.url}/0`;
   port = await freePort();
-  worker = await startWorker({ broker }, { args: ['--health-port', String(port), '--metrics-port', String(port)] });
+  worker = await startWorker(
+    { broker },
+    { args: ['--health-port', String(port), '--metrics-port', String(port)], env: SHORT_GRACE },
+  );
   app = new Celeriac('probing', { brokerUrl: broker, resultBackend: broker });
 });
 afterAll(async () => {

@@ -6,7 +6,13 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { closedGate } from '../../support/gate.ts';
-import { findPython, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
+import {
+  findPython,
+  SHORT_GRACE,
+  startPythonWorker,
+  startWorker,
+  type RunningWorker,
+} from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -314,7 +320,7 @@ describe('the worker as a process', () => {
   test('each line a task causes names it; its arguments stay out where that is asked for', async () => {
     const started = await worker({
       args: ['-Q', 'quiet', '--log-format', 'json', 'celeriac_hide_arguments=yes'],
-      env: { CELERIAC_TASK_LOG_LEVEL: 'error' },
+      env: { ...SHORT_GRACE, CELERIAC_TASK_LOG_LEVEL: 'error' },
     });
     const env = { CELERIAC_HIDE_ARGUMENTS: '1' };
     const { stdout } = await run(ours, ['call', 'tasks.echo', '-a', '["s3cret"]', '--queue', 'quiet'], { env });

@@ -6,7 +6,7 @@ import { sentences } from '../../../src/log.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { BAD_MESSAGES_MAX_BYTES, badMessages, message, oddMessages } from '../../support/bad-messages.ts';
 import { testPort } from '../../support/channel.ts';
-import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { SHORT_GRACE, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -24,7 +24,10 @@ beforeAll(async () => {
   url = server.freshDb();
   redis = testPort(url);
   client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  worker = await startWorker({ broker: url }, { settings: { celeriac_max_message_bytes: BAD_MESSAGES_MAX_BYTES } });
+  worker = await startWorker(
+    { broker: url },
+    { settings: { celeriac_max_message_bytes: BAD_MESSAGES_MAX_BYTES }, env: SHORT_GRACE },
+  );
 });
 afterAll(async () => {
   await client.close();

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { closedGate } from '../../support/gate.ts';
-import { python, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { python, SHORT_GRACE, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -33,7 +33,7 @@ describe('with one worker', () => {
   let worker: RunningWorker;
 
   beforeAll(async () => {
-    worker = await startWorker({ broker: url });
+    worker = await startWorker({ broker: url }, { env: SHORT_GRACE });
   });
   afterAll(async () => {
     expect(await worker.stop()).toBe(0);

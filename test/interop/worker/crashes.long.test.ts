@@ -123,7 +123,9 @@ test(`${KILLS} SIGKILLs at random instants under load lose nothing; the survivor
   const own = (await redis.command('KEYS', 'celeriac:*')) as string[];
   // Answers wait for a day, since the dead might have been cut off only; who died while he asked waits for half a minute.
   // Who runs what is remembered for minutes.
-  expect(own.filter((key) => !/^celeriac:(answers:|asker:|expiry$|failed|tasks|workers:)/.test(key))).toEqual([]);
+  expect(
+    own.filter((key) => !/^celeriac:(answers:|asker:|expiry$|failed|python-queues$|tasks|workers:)/.test(key)),
+  ).toEqual([]);
 }, 900_000);
 
 test('with no celeriac worker left, a Python member takes everything over after its visibility timeout', async () => {

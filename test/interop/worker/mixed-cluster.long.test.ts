@@ -7,7 +7,15 @@ import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startMingled } from '../../support/hearing.ts';
-import { findPython, killLeftovers, launch, python, startWorker, type RunningWorker } from '../../support/processes.ts';
+import {
+  findPython,
+  killLeftovers,
+  launch,
+  python,
+  SHORT_GRACE,
+  startWorker,
+  type RunningWorker,
+} from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -48,7 +56,9 @@ ifPython('a cluster of a celeriac and a Python worker', () => {
       / ready\./,
     );
     // Debug lines tell who joined.
-    ours = await startMingled(() => startWorker(urls, { args: ['-n', 'js@h', '-Q', 'js', '-c', '2', '-l', 'debug'] }));
+    ours = await startMingled(() =>
+      startWorker(urls, { args: ['-n', 'js@h', '-Q', 'js', '-c', '2', '-l', 'debug'], env: SHORT_GRACE }),
+    );
   });
   afterAll(async () => {
     await killLeftovers();

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { python, SHORT_GRACE, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -106,7 +106,7 @@ test('success, failure, retry, revoked, expired, unknown, ignored, rejected: as 
       {
         app: join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'signals.mjs'),
         args: ['-P', 'solo'],
-        env: { SIGNALS_FILE: file },
+        env: { ...SHORT_GRACE, SIGNALS_FILE: file },
       },
     ),
   );

@@ -12,6 +12,7 @@ test('for workers that come together it asks once, when the last has had time to
     remember: async () => undefined,
     forget: async () => undefined,
     workers: async () => ['me'],
+    celeriacWorkers: async () => ['me'],
   } as unknown as PeerRegistry;
   const census = new TaskDiscovery({
     nodename: 'me',
@@ -47,6 +48,7 @@ test('a backlog that a worker reports beside its queue is no queue with workers'
     memory: {
       remember: async (queue: string) => void remembered.push(queue),
       forget: async () => undefined,
+      celeriacWorkers: async () => ['me'],
     } as unknown as PeerRegistry,
     memorySeconds: 600,
     ask: async () => ({

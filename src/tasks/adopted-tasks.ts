@@ -1,0 +1,36 @@
+/** The tasks of the Python app that `celeriac adopt` has listed, and the queues to which Python routes them. */
+import type { Config } from '../config/config.ts';
+import { ConfigError } from '../errors.ts';
+import { pythonTasks } from './python-tasks.ts';
+
+export class AdoptedTasks {
+  readonly #queuesByTask = new Map<string, Set<string>>();
+
+  /** @throws ConfigError if a setting is malformed. */
+  constructor(config: Pick<Config, 'celeriacPythonQueues' | 'celeriacPythonTasks'>) {
+    for (const [queue, tasks] of Object.entries(config.celeriacPythonQueues)) {
+      if (!Array.isArray(tasks) || !tasks.every((task) => typeof task === 'string'))
+        throw new ConfigError(`celeriac_python_queues: queue "${queue}" needs a list of task names`);
+      for (const task of tasks) this.#queuesOf(task).add(queue);
+    }
+    // Earlier releases of `adopt` wrote only this setting, which has the tasks whose decorators have options.
+    for (const [task, { sendOptions }] of pythonTasks(config.celeriacPythonTasks)) {
+      const queues = this.#queuesOf(task);
+      if (typeof sendOptions.queue === 'string') queues.add(sendOptions.queue);
+    }
+  }
+
+  has(task: string): boolean {
+    return this.#queuesByTask.has(task);
+  }
+
+  isRoutedTo(task: string, queue: string): boolean {
+    return this.#queuesByTask.get(task)?.has(queue) === true;
+  }
+
+  #queuesOf(task: string): Set<string> {
+    const queues = this.#queuesByTask.get(task) ?? new Set<string>();
+    this.#queuesByTask.set(task, queues);
+    return queues;
+  }
+}
