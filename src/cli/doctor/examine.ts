@@ -15,6 +15,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { openSubscriber } from '../../redis/connection/subscriber.ts';
 import type { RedisTarget } from '../../redis/address/url.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
+import { awaitedTaskFindings } from './awaited-tasks.ts';
 import { clusterFindings } from './cluster.ts';
 import { loses, type Finding } from './finding.ts';
 import { machineFacts, machineFindings } from './machine.ts';
@@ -101,8 +102,20 @@ async function writableBrokerFindings(
     const served =
       activeQueues &&
       new Set(Object.values(activeQueues).flatMap((of) => (Array.isArray(of) ? of.map(({ name }) => name) : [])));
+    const places = new Places(redis, settings);
+    const waiting = await countWaiting(places, queues);
+    const consumersOf = (queue: string): string[] =>
+      Object.entries(activeQueues ?? {}).flatMap(([node, of]) =>
+        Array.isArray(of) && of.some(({ name }) => name === queue) ? [node] : [],
+      );
+    const registered = (destination: readonly string[]): Promise<Readonly<Record<string, unknown>> | null> =>
+      app.control.inspect({ timeout: replyTimeoutSeconds, destination }).request('registered', { builtins: true });
     return [
-      ...queueFindings({ waiting: await countWaiting(new Places(redis, settings), queues), served }),
+      ...queueFindings({ waiting, served }),
+      ...(await awaitedTaskFindings(
+        { config: app.config, redis, settings, places, registered },
+        new Map([...waiting].flatMap(([queue, count]) => (count > 0 ? [[queue, consumersOf(queue)]] : []))),
+      )),
       ...unackedFindings(await unackedFacts(redis, settings)),
       ...visibilityFindings(visibilityTimeouts(stats ?? {}), visibilityTimeoutSeconds),
     ];

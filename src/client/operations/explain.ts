@@ -1,6 +1,7 @@
 /** Turns the facts that `app.why()` collected into two sentences: where the task is, and what the user can do. */
 import type { SearchProgress } from '../../broker/places/search.ts';
 import { FAILURE } from '../../protocol/states.ts';
+import { describeNeeded } from './needed-worker.ts';
 import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
 
 type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
@@ -67,7 +68,9 @@ export function describeProgress({ place, queue, looked }: SearchProgress): stri
 function reason({ waitsFor, consumers }: Facts): string {
   switch (waitsFor?.kind) {
     case 'consumer':
-      return ', and no responding worker consumes this queue';
+      return waitsFor.needs === undefined
+        ? ', and no responding worker consumes this queue'
+        : `, and waits for ${describeNeeded(waitsFor.needs)}: it is not registered on ${consumers?.join(', ') ?? ''}`;
     case 'slot':
       return `, and waits for a free slot${consumers === null ? '' : ` on ${consumers.join(', ')}`}`;
     case 'time':
@@ -115,6 +118,8 @@ function advice(facts: Facts): string | null {
   if (consumers?.length === 0 && waitsFor?.kind !== 'queue-resume' && place !== 'paused')
     return `Start a worker with -Q ${queue ?? ''}`;
   switch (waitsFor?.kind) {
+    case 'consumer':
+      return `Start such a worker with -Q ${queue ?? ''}. If one runs, it is too busy to reply`;
     case 'queue-resume':
       return `Resume the queue: celeriac queues resume ${queue ?? ''}`;
     case 'job-resume':

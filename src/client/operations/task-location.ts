@@ -6,8 +6,11 @@ export type TaskPlace = (typeof TASK_PLACES)[number];
 
 /** The reason why a task is waiting. */
 export type WaitsFor =
-  /** No worker is consuming the task's queue. */
-  | { readonly kind: 'consumer' }
+  /**
+   * No worker is consuming the task's queue. If `needs` is set, the queue has workers, but none of them has this task:
+   * it waits for a Python worker (`python`), or for any worker that has it (`other`).
+   */
+  | { readonly kind: 'consumer'; readonly needs?: 'python' | 'other' }
   /** The task is waiting for a free worker slot, behind the tasks ahead of it. */
   | { readonly kind: 'slot' }
   /** The task is waiting for its ETA, its next retry or the end of its debounce period. */

@@ -14,6 +14,7 @@ import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { explain } from './explain.ts';
 import { Fleet } from './fleet.ts';
+import { neededWorker } from './needed-worker.ts';
 import type { OperationsPorts } from './ports.ts';
 import { predecessorsOf } from './predecessors.ts';
 import { queryWorkers, schedulerOf, type WorkerReports } from './worker-reports.ts';
@@ -135,7 +136,20 @@ class TaskLocator {
     let { waitsFor = null } = own;
     if (!isEarly && pause !== null) waitsFor = { kind: 'queue-resume' };
     else if (!isEarly && consumers.length === 0) waitsFor = { kind: 'consumer' };
+    else if (!isEarly) waitsFor = (await this.#neededWorker(message, consumers)) ?? waitsFor;
     return { ...own, consumers, waitsFor, willBeDiscarded: discardReason(message, isRevoked) };
+  }
+
+  /** Returns the reason to wait if none of the queue's consumers has the task, and otherwise null. */
+  async #neededWorker({ queue, taskName: task }: Found, consumers: readonly string[]): Promise<WaitsFor | null> {
+    if (task === null || !consumers.every((node) => this.#fleet.hasMailbox(node))) return null;
+    const replies = await this.#fleet.request('registered', { builtins: true }, consumers);
+    const needs = await neededWorker(
+      this.#ports,
+      { queue, task },
+      consumers.map((node) => replies.get(node)),
+    );
+    return needs === null ? null : { kind: 'consumer', needs };
   }
 
   /** True if the revokes stored in Redis match the task's id or one of its stamps. */

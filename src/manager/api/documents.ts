@@ -81,7 +81,13 @@ export const ProblemDocument = z
   .meta({ id: 'Problem', description: 'RFC 9457' });
 
 const WaitsFor = z.discriminatedUnion('kind', [
-  z.object({ kind: z.enum(['consumer', 'slot', 'queue-resume', 'job-resume', 'recovery']) }),
+  z.object({
+    kind: z.enum(['consumer', 'slot', 'queue-resume', 'job-resume', 'recovery']),
+    needs: z
+      .enum(['python', 'other'])
+      .optional()
+      .describe('With consumer: the queue has workers, but the task needs a Python worker, or any other that has it'),
+  }),
   z.object({ kind: z.literal('time'), until: z.string() }),
   z.object({ kind: z.literal('turn'), key: nullableString }),
   z.object({

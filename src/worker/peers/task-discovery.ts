@@ -8,6 +8,7 @@
 import type { Channel } from '../../broker/channel.ts';
 import { backlogOwner } from '../../broker/base/keys.ts';
 import type { PeerRegistry } from '../../broker/control/neighbour-memory.ts';
+import { registeredNames } from '../../client/control/registered-names.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { BroadcastReplies } from './broadcast-request.ts';
 
@@ -68,7 +69,7 @@ export class TaskDiscovery {
       for (const queue of queueNames(reply)) {
         const { workers, tasks } = found.get(queue) ?? { workers: [], tasks: new Set<string>() };
         workers.push(node);
-        for (const task of taskNames(registered.replies.get(node))) tasks.add(task);
+        for (const task of registeredNames(registered.replies.get(node))) tasks.add(task);
         found.set(queue, { workers, tasks });
       }
     }
@@ -140,12 +141,6 @@ export class TaskDiscovery {
     await memory.forget(channel.queues, node);
     await this.updateIsAlone();
   }
-}
-
-/** Extracts the task names from a reply to `registered`, whose items look like `name` or `name [rate_limit=10/m]`. */
-function taskNames(reply: unknown): string[] {
-  if (!Array.isArray(reply)) return [];
-  return reply.filter((line) => typeof line === 'string').map((line) => line.replace(/ \[[^\]]*\]$/u, ''));
 }
 
 function queueNames(reply: unknown): string[] {
