@@ -1,17 +1,19 @@
 /**
  * Sends tasks that have the `unique` option. Each call has a unique key, computed from its arguments, and locks that
- * key in Redis when it is sent. Its message records the send time from the Redis clock. A retry keeps the first
- * attempt's send time, and inherits the lock if the arguments still produce the same key.
+ * key in Redis when it is sent. Its message records the send time from the Redis clock. A retry or a replacement
+ * inherits the lock if its arguments produce the same key.
  */
 import type { Push } from '../broker/routing/producer.ts';
 import type { UniqueSends } from '../limits/unique/sends.ts';
 import { encodeEnvelope, readBody, type Envelope } from '../protocol/envelope.ts';
 import { parseIso8601 } from '../protocol/values/iso8601.ts';
+import { SAME_KEY_HEADER } from '../protocol/origin.ts';
 import { SENT_AT } from '../protocol/sent-at.ts';
 import { readTaskBody } from '../protocol/task-message.ts';
 import type { TaskMessage } from '../protocol/task-publish.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import type { KeyReader } from '../tasks/arguments/argument-key.ts';
+import { findCurrentTask } from '../tasks/context/context.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 import { uniqueReader } from '../tasks/unique-key.ts';
@@ -53,7 +55,7 @@ const MAX_STRING_BYTES = 512 * 1024 * 1024;
 export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendingPorts): FindUnique {
   const known = new WeakMap<TaskDefinition, UniqueSending>();
   const stamp = async (headers: Headers): Promise<void> => {
-    if (isRetry(headers)) return;
+    if (inheritsKey(headers)) return;
     const [seconds, microseconds] = (await redis().command('TIME')) as [string, string];
     headers[SENT_AT] = `${seconds}.${microseconds.padStart(6, '0')}`;
   };
@@ -62,6 +64,7 @@ export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendin
     async (envelope, [place, ...others]) => {
       const { headers, properties } = envelope;
       const key = await keyOf(envelope, read);
+      if (key !== null && replacesSameKey(headers, key, read)) headers[SAME_KEY_HEADER] = true;
       if (key === null || place === undefined || others.length > 0) {
         await stamp(headers);
         return false;
@@ -84,16 +87,25 @@ export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendin
   };
 }
 
-function isRetry(headers: Headers): boolean {
-  return Number(headers['retries'] ?? 0) > 0;
+function inheritsKey(headers: Headers): boolean {
+  return Number(headers['retries'] ?? 0) > 0 || headers[SAME_KEY_HEADER] === true;
+}
+
+/** Returns true if the message replaces the running task, and that task has the same key. */
+function replacesSameKey(headers: Headers, key: string, read: KeyReader): boolean {
+  const request = findCurrentTask()?.request;
+  if (request === undefined || request.id !== headers['id'] || request.task !== headers['task']) return false;
+  return (
+    Number(headers['replaced_task_nesting']) > request.replacedTaskNesting && read(request.args, request.kwargs) === key
+  );
 }
 
 /**
- * Encodes the message. For a first attempt, returns the text in two pieces, between which the Lua script inserts
- * Redis's current time as the send time. A retry already has a send time.
+ * Encodes the message. For a new call, returns the text in two pieces, between which the Lua script inserts
+ * Redis's current time as the send time. A message that inherits its key also inherits the send time.
  */
 function textOf(envelope: Envelope): readonly [head: string, tail?: string] {
-  if (isRetry(envelope.headers)) return [encodeEnvelope(envelope)];
+  if (inheritsKey(envelope.headers)) return [encodeEnvelope(envelope)];
   // The lines below insert a new send-time header, so remove any existing one, or the JSON would have it twice. One can
   // exist when a paused job is resumed, because the new message copies the original's headers.
   delete envelope.headers[SENT_AT];

@@ -16,7 +16,7 @@ import type { MessageRecord } from '../jobs/record.ts';
 import { FINAL_STATUSES, PAUSED } from '../jobs/status.ts';
 import { parseTimestamp, nowIso, type JobStore, type StoredJob } from '../jobs/store.ts';
 import { inheritedMessage, nameSuccessor, markResumed, savedCheckpoint, withCheckpoint } from '../jobs/succession.ts';
-import { RERUN_HEADER } from '../protocol/rerun-header.ts';
+import { RERUN_HEADER } from '../protocol/origin.ts';
 import type { JobSender } from './job-sender.ts';
 import type { Job } from './job.ts';
 import { knownMessage } from './known-message.ts';

@@ -1,8 +1,9 @@
 /**
  * Typed wrappers for the Lua scripts of the task option `unique`. Each script is safe to repeat after a lost reply. The
- * stored data is described in lua/records.lua.
+ * stored data is described in README.md.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
+import type { Origin } from '../../protocol/origin.ts';
 import { replyError } from '../../redis/base/errors.ts';
 import type { RedisArgument } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
@@ -35,11 +36,14 @@ export interface EnteringCall extends UniqueCall {
   readonly etaMs?: number | null;
   readonly expiresAtMs?: number | null;
   readonly isRedelivered?: boolean;
-  /** True if the message replaces a task that called `replace`, and therefore has that task's id. */
-  readonly isReplacement?: boolean;
-  /** True for a retry or a resumed job. Such a call is never a duplicate, and waits if another call holds the key. */
-  readonly continues?: boolean;
-  /** Id of the job that this call resumes. */
+  /** Redis' time in microseconds at which the message first left its list, if known. */
+  readonly position?: number | null;
+  readonly priority?: number | null;
+  /** @defaultValue 'call' */
+  readonly origin?: Origin;
+  /** Id of the task that sent the message. */
+  readonly parentId?: string | null;
+  /** Id of the paused job that this call resumes or restarts. */
   readonly predecessor?: string | undefined;
   /** True shortly after a Redis outage, when live workers may look dead because they could not renew their leases. */
   readonly isUnsure?: boolean;
@@ -63,7 +67,7 @@ export interface BeginningCall extends UniqueCall {
 
 export interface ReleasingCall extends UniqueCall {
   /** How the task's run finished. Null if the task did not do its work, in which case a duplicate may run instead. */
-  readonly run: 'ended' | 'terminated' | null;
+  readonly run: 'ended' | 'terminated' | 'replaced' | null;
   readonly storesOutcome: boolean;
 }
 
@@ -72,8 +76,8 @@ export interface OutgoingMessage extends UniqueMessage {
   readonly list: string;
   readonly expiresAtMs: number | null;
   /**
-   * The serialized message. For a first attempt, it is split at the position where the script inserts the send time.
-   * For a retry, `head` is the whole message.
+   * The serialized message. For a new call, it is split at the position where the script inserts the send time.
+   * For a message that inherits the key, `head` is the whole message.
    */
   readonly text: readonly [head: string, tail?: string];
 }
@@ -95,7 +99,7 @@ export interface UnseenHolder {
  */
 export interface ParkDelay {
   readonly seconds: number;
-  readonly until: number;
+  readonly dueAt: number;
 }
 
 export type EnterResult =
@@ -111,6 +115,11 @@ export type EnterResult =
    */
   | ({ readonly kind: 'ended'; readonly of: string; readonly isStored: boolean } & ParkDelay);
 
+interface Released {
+  /** True if other calls wait for the key, and should be checked again now. */
+  readonly isAwaited: boolean;
+}
+
 type Search = { readonly kind: 'search' } & UnseenHolder;
 
 /** A script that processes a batch of calls, and returns a value or an error for each call. */
@@ -120,82 +129,91 @@ function withRecords(keys: BrokerKeys, ...args: RedisArgument[]): ScriptCall {
   return { keys: [keys.unacked, keys.unackedIndex, keys.members], args: [keys.own, ...args] };
 }
 
-function defineBatch<Call, Result>(definition: {
-  readonly file: string;
-  /** Returns a call's arguments in the order of the script's FIELDS. False, null and undefined become nil in Lua. */
-  readonly values: (call: Call) => readonly (string | number | boolean | null | undefined)[];
-  readonly parseReply: (words: readonly string[]) => Result;
-}): BatchScript<Call, Result> {
-  const { file, values, parseReply } = definition;
+/** The fields of a call, by their names in Lua. False, null and undefined become nil. */
+type LuaFields = Readonly<Record<string, string | number | boolean | null | undefined>>;
+
+/**
+ * Defines a script that uses lua/batch.lua.
+ *
+ * @param fieldsOf - must return the same names in the same order for every call.
+ */
+function defineBatch<Call, Result>(file: string, fieldsOf: (call: Call) => LuaFields): BatchScript<Call, Result> {
   return defineScript({
     file,
-    call: (keys: BrokerKeys, calls: readonly Call[]) =>
-      withRecords(keys, ...calls.flatMap(values).map((value) => (value === true ? '1' : String(value || '')))),
+    call: (keys: BrokerKeys, calls: readonly Call[]) => {
+      const fields = calls.map(fieldsOf);
+      const values = fields
+        .flatMap((each) => Object.values(each))
+        .map((value) => (value === true ? '1' : String(value || '')));
+      return withRecords(keys, Object.keys(fields[0] ?? {}).join(' '), ...values);
+    },
     reply: reply.list((found) => {
-      const words = reply.list(reply.text)(found);
-      return words[0] === 'error' ? replyError(new Error(words[1])) : parseReply(words);
+      const result = JSON.parse(reply.text(found)) as Result & { readonly error?: string };
+      return result.error === undefined ? result : replyError(new Error(result.error));
     }),
   });
 }
 
-function callValues({ key, id, tag, instance, onDuplicate, isUntilStarted }: UniqueCall): (string | boolean)[] {
-  return [key, id, tag, instance, onDuplicate, isUntilStarted];
+function callFields({ key, id, tag, instance, onDuplicate, isUntilStarted }: UniqueCall): LuaFields {
+  return { key, id, tag, instance, mode: onDuplicate, until_started: isUntilStarted };
 }
 
 const inSeconds = (ms: number | null | undefined): number | null => (ms == null ? null : ms / 1000);
 
-export const ENTER_UNIQUE = defineBatch({
-  file: 'limits/unique/lua/unique-enter.lua',
-  values: ({ searched, ...call }: EnteringCall) => [
-    ...callValues(call),
-    ...[call.queue, call.sentAt, inSeconds(call.etaMs), inSeconds(call.expiresAtMs)],
-    ...[call.isRedelivered, call.isReplacement, call.continues, call.predecessor, call.isUnsure],
-    ...[searched?.isFound === true && searched.token, searched?.isFound === false && searched.token, call.hasNoOutcome],
-  ],
-  parseReply: ([kind, first = '', second = '', third = '', fourth]): EnterResult | Search => {
-    const pause = { seconds: Number(first), until: Number(second) };
-    if (kind === 'run' || kind === 'later' || kind === 'copy') return { kind };
-    if (kind === 'duplicate') return { kind, of: first };
-    if (kind === 'search') return { kind, id: first, queue: second, token: third };
-    if (kind === 'wait') return { kind, ...pause, hasWoken: third === '1' };
-    if (kind === 'ended') return { kind, ...pause, of: third, isStored: fourth === '1' };
-    throw new TypeError(`unknown reply ${String(kind)}`);
-  },
-});
+export const ENTER_UNIQUE = defineBatch<EnteringCall, EnterResult | Search>(
+  'limits/unique/lua/unique-enter.lua',
+  (call) => ({
+    ...callFields(call),
+    queue: call.queue,
+    origin: call.origin,
+    predecessor: call.predecessor,
+    parent: call.parentId,
+    is_redelivered: call.isRedelivered,
+    sent_at: call.sentAt,
+    position: call.position,
+    source: `${call.queue} ${call.priority ?? 0}`,
+    eta: inSeconds(call.etaMs),
+    expires: inSeconds(call.expiresAtMs),
+    is_unsure: call.isUnsure,
+    found: call.searched?.isFound === true && call.searched.token,
+    missing: call.searched?.isFound === false && call.searched.token,
+    has_no_outcome: call.hasNoOutcome,
+  }),
+);
 
 /**
- * Runs after messages were stored in Redis to wait for a unique key. Returns true for a message that is already due to
- * be checked again, for example because the key was released while it was being stored.
+ * Runs after messages were stored in Redis to wait for a unique key. `isWoken` is true for a message that is already due
+ * to be checked again, for example because the key was released while it was being stored.
  */
-export const PARKED_UNIQUE = defineBatch({
-  file: 'limits/unique/lua/unique-parked.lua',
-  values: ({ key, id, tag }: UniqueMessage) => [key, id, tag],
-  parseReply: ([word]) => word === 'woken',
-});
+export const PARKED_UNIQUE = defineBatch<UniqueMessage, { readonly isWoken: boolean }>(
+  'limits/unique/lua/unique-parked.lua',
+  ({ key, id, tag }) => ({ key, id, tag }),
+);
 
-export const BEGIN_UNIQUE = defineBatch({
-  file: 'limits/unique/lua/unique-begin.lua',
-  values: (call: BeginningCall) => [...callValues(call), call.isAcknowledged, call.storesOutcome],
-  parseReply: ([word]) => ({ mayStart: word !== 'lost', isAwaited: word === 'awaited' }),
-});
+export const BEGIN_UNIQUE = defineBatch<BeginningCall, Released & { readonly mayStart: boolean }>(
+  'limits/unique/lua/unique-begin.lua',
+  (call) => ({ ...callFields(call), is_acknowledged: call.isAcknowledged, stored: call.storesOutcome }),
+);
 
-/**
- * Releases unique keys. Returns, for each call, whether other calls wait for its key and should be checked again now.
- */
-export const RELEASE_UNIQUE = defineBatch({
-  file: 'limits/unique/lua/unique-release.lua',
-  values: (call: ReleasingCall) => [...callValues(call), call.run, call.storesOutcome],
-  parseReply: ([word]) => word === 'awaited',
-});
+export const RELEASE_UNIQUE = defineBatch<ReleasingCall, Released>('limits/unique/lua/unique-release.lua', (call) => ({
+  ...callFields(call),
+  run: call.run,
+  stored: call.storesOutcome,
+}));
 
-export const SEND_UNIQUE = defineBatch({
-  file: 'limits/unique/lua/unique-send.lua',
-  values: ({ key, id, tag, queue, list, expiresAtMs, text: [head, tail] }: OutgoingMessage) => [
-    ...[key, id, tag, queue, list],
-    ...[inSeconds(expiresAtMs), head, tail],
-  ],
-  parseReply: () => undefined,
-});
+export const SEND_UNIQUE = defineBatch<OutgoingMessage, unknown>(
+  'limits/unique/lua/unique-send.lua',
+  ({ key, id, tag, queue, list, expiresAtMs, text: [head, tail] }) => ({
+    key,
+    id,
+    tag,
+    queue,
+    list,
+    expires: inSeconds(expiresAtMs),
+    head,
+    tail,
+  }),
+);
 
 /** Makes one page of the messages that wait for a unique key due immediately. Returns the next cursor. */
 export const WAKE_UNIQUE = defineScript({

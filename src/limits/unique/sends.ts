@@ -8,7 +8,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { SEND_UNIQUE, type OutgoingMessage } from './scripts.ts';
 
-export type UniqueSends = Batcher<OutgoingMessage, undefined>;
+export type UniqueSends = Batcher<OutgoingMessage, unknown>;
 
 export function uniqueSends(redis: RedisPort, keys: BrokerKeys): UniqueSends {
   return new Batcher({

@@ -1,6 +1,6 @@
 /**
  * Manages the keys of the task option `unique` for a worker. The rules are in docs/write/unique.md, and
- * lua/unique-enter.lua implements them.
+ * README.md has the states and transitions.
  *
  * A key is not a lock. A call holds it only while the call's message exists in Redis or its task is running, so a
  * message that was purged or run by a Python worker blocks nothing. If the search for that message wrongly misses it,
@@ -24,13 +24,11 @@ export class Uniques {
   /** Records that the task that holds a unique key is starting to run. */
   readonly begin;
   /**
-   * Releases the unique key of a finished task. Resolves to true if other calls wait for the key, in which case the
-   * caller should call `wake`.
+   * Releases the unique key of a finished task. If other calls wait for the key, the caller should call `wake`.
    */
   readonly release;
   /**
-   * Must be called after a message was stored in Redis to wait for its unique key. Resolves to true if the message is
-   * already due to be checked again, for example because the key was released while it was being stored.
+   * Must be called after a message was stored in Redis to wait for its unique key.
    */
   readonly parked;
   readonly #enter;

@@ -8,7 +8,8 @@
  *   task immediately.
  * - `left`: the outcome is stored, and requests waiting for the key are woken.
  *
- * A retry needs no step here, because sending it transfers the key to the new message (client/unique-sending.ts).
+ * A retry or a replacement with the same key needs no step here, because sending it transfers the key to the new message
+ * (client/unique-sending.ts).
  */
 import type { Backend } from '../../backend/backend.ts';
 import { shouldStore } from '../../backend/should-store.ts';
@@ -16,10 +17,11 @@ import { IdempotentCalls } from '../../broker/holding/idempotent-calls.ts';
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { PlaceSettings } from '../../broker/places/place.ts';
-import type { EnterResult, ParkDelay, UniqueCall } from '../../limits/unique/scripts.ts';
+import type { EnteringCall, EnterResult, ParkDelay, ReleasingCall, UniqueCall } from '../../limits/unique/scripts.ts';
 import { Uniques } from '../../limits/unique/uniques.ts';
 import type { Logger } from '../../log.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
+import { SAME_KEY_HEADER } from '../../protocol/origin.ts';
 import { SENT_AT } from '../../protocol/sent-at.ts';
 import { READY_STATES } from '../../protocol/states.ts';
 import type { BadKey, KeyReader } from '../../tasks/arguments/argument-key.ts';
@@ -27,6 +29,7 @@ import type { TaskDefinition } from '../../tasks/task.ts';
 import { uniqueReader } from '../../tasks/unique-key.ts';
 import type { Background } from '../../util/async/background.ts';
 import { periodic } from '../../util/async/periodic.ts';
+import { continuationOf, originOf } from '../request/continuation.ts';
 import type { RequestOutcome } from '../request/end.ts';
 import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
@@ -158,18 +161,9 @@ export class UniqueGate implements CleanupHook {
 
   async #enter(request: Request, call: UniqueCall, hasNoOutcome: boolean): Promise<boolean> {
     const { channel, park } = this.#ports;
-    const { delivery, headers, etaMs, expiresAtMs, continues } = request;
-    const sentAt = headers.custom[SENT_AT];
+    const { delivery, etaMs } = request;
     const decision = await this.#calls.retry('take a key', () =>
-      this.#uniques.enter({
-        ...{ ...call, queue: delivery.queue, etaMs, expiresAtMs, hasNoOutcome },
-        sentAt: typeof sentAt === 'string' ? sentAt : undefined,
-        isRedelivered: request.deliveryInfo.redelivered,
-        isReplacement: headers.replacedTaskNesting > 0,
-        continues: headers.retries > 0 || continues !== null,
-        predecessor: continues?.[0],
-        isUnsure: !channel.canTrustLeases,
-      }),
+      this.#uniques.enter({ ...enteringCallOf(request, call), hasNoOutcome, isUnsure: !channel.canTrustLeases }),
     );
     switch (decision.kind) {
       case 'run':
@@ -199,13 +193,13 @@ export class UniqueGate implements CleanupHook {
 
   async #wait(request: Request, call: UniqueCall, pause: ParkDelay & { readonly hasWoken?: boolean }): Promise<false> {
     const { channel, park } = this.#ports;
-    await park(request.delivery, pause.until);
-    // The message now waits in Redis until `pause.until`. If the unique key was released while the message was being
+    await park(request.delivery, pause.dueAt);
+    // The message now waits in Redis until `pause.dueAt`. If the unique key was released while the message was being
     // stored, this call makes it due at once. Errors can be ignored, because the message is then still checked again at
-    // `pause.until`.
-    const isDue = await this.#uniques.parked(call).catch(() => false);
+    // `pause.dueAt`.
+    const parked = await this.#uniques.parked(call).catch(() => null);
     channel.wakeAt(Date.now() / 1000 + pause.seconds);
-    if (isDue || pause.hasWoken === true) channel.wakeAt(Date.now() / 1000);
+    if (parked?.isWoken === true || pause.hasWoken === true) channel.wakeAt(Date.now() / 1000);
     return false;
   }
 
@@ -222,7 +216,7 @@ export class UniqueGate implements CleanupHook {
   }
 
   async #begin(request: Request, call: UniqueCall, isAcknowledged: boolean): Promise<boolean> {
-    const beginning = { ...call, isAcknowledged, storesOutcome: this.#stores(request, 'success') };
+    const beginning = { ...call, isAcknowledged, storesOutcome: this.#stores(request) };
     const { mayStart, isAwaited } = await this.#calls.retry('begin a unique task', () =>
       this.#uniques.begin(beginning),
     );
@@ -233,11 +227,9 @@ export class UniqueGate implements CleanupHook {
   async #release(request: Request): Promise<void> {
     const call = this.#callOf(request);
     if (call === null) return;
-    const kind = request.end?.kind;
-    const hasRun = kind === 'poison' || (request.startedAt !== null && kind !== 'retry' && kind !== 'paused');
-    const run = kind === 'revoked' ? 'terminated' : 'ended';
-    const releasing = { ...call, run: hasRun ? run : null, storesOutcome: this.#stores(request, kind) } as const;
-    this.#released.set(request, await this.#calls.retry('free a key', () => this.#uniques.release(releasing)));
+    const releasing = { ...call, run: runOf(request), storesOutcome: this.#stores(request) };
+    const { isAwaited } = await this.#calls.retry('free a key', () => this.#uniques.release(releasing));
+    this.#released.set(request, isAwaited);
   }
 
   async #releaseAndWake(request: Request): Promise<void> {
@@ -277,15 +269,48 @@ export class UniqueGate implements CleanupHook {
     return reader(args, kwargs);
   }
 
-  #stores({ ignoresResult, type }: Request, kind: RequestOutcome['kind'] | undefined): boolean {
+  /** Returns true if an outcome will be stored under the request's id. A run that has not ended is assumed to succeed. */
+  #stores({ ignoresResult, type, end }: Request): boolean {
+    if (!this.#ports.backend.isEnabled) return false;
+    if (end?.kind === 'ignored') return end.replacement?.ignoresResult === false;
     const policy = { ignoreResult: ignoresResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored };
-    if (kind === 'ignored' || !this.#ports.backend.isEnabled) return false;
-    return shouldStore(kind === 'success' ? 'SUCCESS' : 'FAILURE', policy);
+    return shouldStore(end === null || end.kind === 'success' ? 'SUCCESS' : 'FAILURE', policy);
   }
 
   #log({ name, id, logFields }: Request, why: string): void {
     this.#ports.logger.info(`Task ${name}[${id}] does not run: ${why}`, logFields);
   }
+}
+
+/** Returns how the request's run ended, or null if the task has not done its work. */
+function runOf(request: Request): ReleasingCall['run'] {
+  const kind = request.end?.kind;
+  if (kind === 'poison') return 'ended';
+  if (request.startedAt === null) return null;
+  const continuation = continuationOf(request);
+  if (continuation !== null) return continuation.kind === 'replace' ? 'replaced' : null;
+  // A job that was canceled while it stopped for a pause has not continued, but has not finished its work either.
+  if (kind === 'paused') return null;
+  return kind === 'revoked' ? 'terminated' : 'ended';
+}
+
+function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
+  const { delivery, deliveryInfo, headers, etaMs, expiresAtMs, continues } = request;
+  const sentAt = headers.custom[SENT_AT];
+  const origin = originOf(request);
+  return {
+    ...call,
+    queue: delivery.queue,
+    // A replacement with the same key inherits it exactly as a retry does.
+    origin: origin === 'replacement' && headers.custom[SAME_KEY_HEADER] === true ? 'retry' : origin,
+    predecessor: continues?.[0],
+    parentId: headers.parentId,
+    isRedelivered: deliveryInfo.redelivered,
+    sentAt: typeof sentAt === 'string' ? sentAt : undefined,
+    priority: deliveryInfo.priority,
+    etaMs,
+    expiresAtMs,
+  };
 }
 
 function callOf({ id, delivery, type }: Request, key: string, instance: string): UniqueCall {

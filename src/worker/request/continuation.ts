@@ -15,7 +15,7 @@
  *
  * A redelivery is not a continuation, because it is the same message again.
  */
-import { isMarkedAsRerun } from '../../protocol/rerun-header.ts';
+import { RERUN_HEADER, type Origin } from '../../protocol/origin.ts';
 import type { NextCall } from '../../tasks/outcome/predicates.ts';
 import { nextArguments } from '../../tasks/retry.ts';
 import type { Request } from './request.ts';
@@ -31,19 +31,6 @@ export type Continuation =
   | { readonly kind: 'replace'; readonly next: NextCall | null }
   /** The job is shelved. No message exists until it is resumed. */
   | { readonly kind: 'pause'; readonly next: null };
-
-/** Why a message was sent. */
-export type Origin =
-  | 'call'
-  | 'retry'
-  /**
-   * The message is, belongs to or follows a replacement; Celery's headers do not say which. It continues a task only
-   * where a resource is still recorded under its id, and is an ordinary call otherwise.
-   */
-  | 'replacement'
-  | 'resume'
-  /** A rerun of a failed task, or a restart of a job. */
-  | 'rerun';
 
 /**
  * Returns how the request's task continues, or null if it ends or its message is only delivered again. A pause is known
@@ -69,7 +56,7 @@ export function continuationOf(request: Request): Continuation | null {
 
 export function originOf({ headers, continues }: Request): Origin {
   if (headers.retries > 0) return 'retry';
-  if (isMarkedAsRerun(headers.custom)) return 'rerun';
+  if (headers.custom[RERUN_HEADER] === true) return 'rerun';
   if (continues !== null) return 'resume';
   return headers.replacedTaskNesting > 0 ? 'replacement' : 'call';
 }

@@ -184,7 +184,7 @@ class Broker {
     ]);
     const call = callOf(message);
     message.claim = undefined;
-    const asked = { ...call, queue: 'q', sentAt, isRedelivered, continues: isRetry };
+    const asked = { ...call, queue: 'q', sentAt, isRedelivered, origin: isRetry ? 'retry' : 'call' } as const;
     const entrance = await this.#twice(() => this.#uniques.enter(asked));
     if (entrance.kind === 'run') {
       message.claim = call;
@@ -388,7 +388,7 @@ test('a waiter that is woken before it is parked is due once it is parked', asyn
   expect(await blockerOf(redis, keys, { taskId: 'a', field: 'a' })).toBeNull();
   await uniques.wake('k');
   for (const key of [keys.parked('celery'), keys.unackedIndex]) await redis.command('ZADD', key, 1e11, 'b');
-  expect(await uniques.parked(call('b'))).toBe(true);
+  expect(await uniques.parked(call('b'))).toEqual({ isWoken: true });
   expect(Number(await redis.command('ZSCORE', keys.parked('celery'), 'b'))).toBeLessThan(1e10);
   await redis.close();
 });
@@ -417,7 +417,7 @@ test("join, until 'started': a call stays with the run that it has joined, and r
   expect(await enterAll('bcd')).toEqual(['run', 'wait', 'wait']);
   await start('b');
   // Its next attempt is still that run.
-  expect(await enter('b', { continues: true })).toBe('run');
+  expect(await enter('b', { origin: 'retry' })).toBe('run');
   expect(await enter('c')).toBe('wait');
   await end('b', 'ended');
   expect(await enterAll('cd')).toEqual(['ends as b', 'ends as b']);

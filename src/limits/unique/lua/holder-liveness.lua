@@ -4,25 +4,26 @@
 -- of its search for that call's message, so that a result for an older message is ignored.
 local function token_of(holder) return (holder.tag or '') .. ' ' .. holder.id end
 
--- Checks whether the call that holds a unique key (the holder) still exists. A key is not a lock: it is held only while
--- the holder's message exists or its task is running. The result is one of:
+-- Checks whether the call that holds a unique key (the holder) still exists at `time`. A key is not a lock: it is held
+-- only while the holder's message exists or its task is running. The result is one of:
 --   'alive'   the message is in `unacked`, or the task is running
 --   'ending'  the task is revoked or has expired, but may still be running
 --   'gone'    the holder no longer has the key
---   'unseen'  the message is still queued, is on its way to a worker, or was lost; only a search can determine which
+--   nil       the message is still queued, is on its way to a worker, or was lost; only a search can determine which
 -- `is_unsure` is true after a Redis outage, when live workers may look dead because they could not renew their leases.
-local function liveness_of(holder, is_unsure)
+local function liveness_of(holder, time, is_unsure)
   if holder.early then
-    local lease = redis.call('ZSCORE', KEYS[3], holder.by)
-    if not is_unsure and (not lease or tonumber(lease) <= clock) then return 'gone' end
+    local lease = redis.call('ZSCORE', members_key, holder.by)
+    if not is_unsure and (not lease or tonumber(lease) <= time) then return 'gone' end
   end
-  local has_expired = holder.expires and holder.expires < clock
+  local has_expired = holder.expires and holder.expires < time
   if has_expired or redis.call('ZSCORE', key_revoked(prefix), holder.id) then
     -- The task is expired or revoked, so it keeps its unique key only if it is already running. It may be running if it
     -- was acknowledged at its start (`early`), or if its score in `unacked_index` is in the past. A future score means
     -- that the message still waits for its ETA or for a limit.
-    local score = holder.tag and redis.call('ZSCORE', KEYS[2], holder.tag)
-    return (holder.early or (score and tonumber(score) <= clock)) and 'ending' or 'gone'
+    local score = holder.tag and redis.call('ZSCORE', index_key, holder.tag)
+    return (holder.early or (score and tonumber(score) <= time)) and 'ending' or 'gone'
   end
-  return (holder.early or (holder.tag and redis.call('HEXISTS', KEYS[1], holder.tag) == 1)) and 'alive' or 'unseen'
+  if holder.early or (holder.tag and redis.call('HEXISTS', unacked_key, holder.tag) == 1) then return 'alive' end
+  return nil
 end

@@ -1,194 +1,249 @@
--- Decides for each received message of a unique task whether it acquires its key, waits, or is a duplicate.
+-- Decides for each received message of a unique task whether it acquires its key, waits, or is a duplicate. It follows
+-- the tables in ../README.md: `role_of` classifies the call, and `enter` applies the row for that role.
 --
--- KEYS   as in records.lua
--- ARGV   2... for each call, the values in FIELDS (EnteringCall in scripts.ts)
--- Reply  for each call, one of the following (EnterResult in scripts.ts):
---        { 'run' }, { 'later' }, { 'copy' }, { 'duplicate', id }, { 'search', id, queue, token },
---        { 'wait', seconds, time, '1' if another message was woken }, { 'ended', seconds, time, id, '1' if stored }
+-- KEYS, ARGV  as in records.lua and batch.lua. ENTER_UNIQUE in ../scripts.ts names the fields of a call.
+-- Reply       for each call, an EnterResult or a Search (../scripts.ts)
 --- @include "redis/lua/full-memory.lua"
---- @include "limits/unique/lua/holder-liveness.lua"
+--- @include "limits/unique/lua/batch.lua"
 --- @include "limits/unique/lua/waiters.lua"
+--- @include "limits/unique/lua/call-order.lua"
+--- @include "limits/unique/lua/holder-liveness.lua"
 
-local FIELDS = {
-  'key', 'id', 'tag', 'instance', 'mode', 'until_started', 'queue', 'sent_at', 'eta', 'expires',
-  'is_redelivered', 'is_replacement', 'continues', 'predecessor', 'is_unsure', 'found', 'missing', 'has_no_outcome',
-}
--- Interval at which a waiting call rechecks its unique key, in case the task that holds the key was lost. With many
--- waiting calls the interval grows, so that they make at most 100 checks per second in total.
+-- Interval at which a waiting call rechecks its unique key, in case the task that holds the key was lost.
 local RECHECK_SECONDS = 5
+-- The interval grows with the number of waiting calls, so that they make at most this many checks per second in total.
+local MAX_CHECKS_PER_SECOND = 100
 -- Minimum interval between two searches of the queues for the message of the task that holds a key.
 local SEARCH_SECONDS = 1
 -- A task releases its unique key before it stores its outcome. Duplicates that share that outcome ('join' mode)
 -- therefore poll for it every POLL_SECONDS, for up to STORING_SECONDS.
 local STORING_SECONDS, POLL_SECONDS = 30, 0.5
 
-local function park_reply(kind, seconds, ...)
-  return { kind, tostring(seconds), string.format('%.3f', clock + seconds), ... }
-end
+-- Replies
 
-local function wait(call, seconds)
+local function run(call) return { kind = call.eta and tonumber(call.eta) > call.now and 'later' or 'run' } end
+
+-- Records the call as a waiter, and returns the delay until it is checked again: `seconds`, or more in a crowd.
+local function add_waiter(call, seconds)
   local waiting_key = key_waiting_unique(prefix, call.key)
-  save_waiter(call.key, call.field, { since = call.since, queue = call.queue, tag = call.tag, of = call.of })
+  save_waiter(call.key, call.field, {
+    since = call.since, arrival = call.arrival, queue = call.queue, tag = call.tag, of = call.of,
+    continues = call.origin == 'replacement' and call.role == 'continuing' or nil,
+  })
   redis.call('EXPIRE', waiting_key, DAY)
   redis.call('SET', key_awaited_unique(prefix, call.tag), call.key, 'EX', DAY)
-  return park_reply('wait', seconds or math.max(RECHECK_SECONDS, redis.call('HLEN', waiting_key) / 100), call.woke)
+  return math.max(seconds, redis.call('HLEN', waiting_key) / MAX_CHECKS_PER_SECOND)
 end
 
--- Returns the reply that rejects a call as a duplicate of task `id`. The reply is 'copy' if the call has the same task
--- id as that task or as the task that holds the key: both then share one result key, so the duplicate must not store a
--- result.
+local function wait(call, exact_seconds)
+  local usual_seconds = add_waiter(call, RECHECK_SECONDS)
+  local seconds = exact_seconds or usual_seconds
+  return { kind = 'wait', seconds = seconds, dueAt = call.now + seconds, hasWoken = false }
+end
+
+-- Rejects a call as a duplicate of task `id`. The reply is 'copy' if the call has the same task id as that task or as
+-- the task that holds the key: both then share one result key, so the duplicate must not store a result.
 local function reject(call, id, holder)
-  if call.id == id or (holder and call.id == holder.id) then return { 'copy' } end
-  return { 'duplicate', id }
+  if call.id == id or (holder and call.id == holder.id) then return { kind = 'copy' } end
+  return { kind = 'duplicate', of = id }
 end
 
--- Checks whether `holder`, the call that has the unique key, still exists (see `liveness_of` for the results). If only
--- a search of the queues can show that, returns nil and the reply for `call`: 'search', or 'wait' if the last search
--- was too recent.
+-- Is the holder still there?
+
+-- Returns true if a received call takes the key from a holder that is still in its queue.
+local function overtakes(call, holder)
+  if call.mode == 'after' then return true end
+  -- In the other modes, the holder would become a duplicate.
+  if call.role == 'rerun' then return false end
+  if call.since < holder.since then return true end
+  return not call.is_unsure and redis.call('ZCOUNT', key_consumers(prefix, holder.queue), call.now, '+inf') == 0
+end
+
+-- Returns 'alive', 'ending' or 'gone' for the holder (see `liveness_of`). If only a search of the queues can show
+-- which, returns nil and the reply for `call`: 'search', or 'wait' if the last search was too recent.
 local function check_holder(call, name, holder)
   if call.predecessor == holder.id then return 'gone' end
-  if holder.list then
-    -- The call that has the unique key (`holder`) is still in its queue, whereas a worker has already received `call`.
-    -- Give the key to `call` if it was sent first, if the duplicate mode is 'after', or if no live worker consumes the
-    -- other call's queue. `ahead` records for how long the overtaken call may still arrive.
-    local must_yield = call.mode == 'after' or call.since < holder.since
-    local consumers_key = key_consumers(prefix, holder.queue)
-    if must_yield or (not call.is_unsure and redis.call('ZCOUNT', consumers_key, clock, '+inf') == 0) then
-      call.ahead = clock + DAY
-      return 'gone'
-    end
+  if holder.list and overtakes(call, holder) then
+    call.ahead = call.now + DAY
+    return 'gone'
   end
-  local liveness = liveness_of(holder, call.is_unsure)
-  if liveness ~= 'unseen' then return liveness end
-  -- The call that has the unique key (`holder`) has no message in `unacked`, so the worker must search the queues for
-  -- it. If it has done so without success (`call.missing`), the key is free. If both calls have the same task id, free
-  -- the key without a search: a search by id would only find this call's own message.
+  local liveness = liveness_of(holder, call.now, call.is_unsure)
+  if liveness then return liveness end
+  -- If both calls have the same task id, a search by id would only find this call's own message.
   if holder.id == call.id or call.missing == token_of(holder) then return 'gone' end
   if call.found == token_of(holder) then
-    holder.seen = clock
+    holder.seen = call.now
     save_holder(name, holder)
     return 'alive'
   end
-  local rest = (holder.seen or 0) + SEARCH_SECONDS - clock
-  if rest <= 0 then return nil, { 'search', holder.id, holder.queue or call.queue, token_of(holder) } end
+  local rest = (holder.seen or 0) + SEARCH_SECONDS - call.now
+  if rest <= 0 then
+    return nil, { kind = 'search', id = holder.id, queue = holder.queue or call.queue, token = token_of(holder) }
+  end
   if call.since <= holder.seen then return 'alive' end
   return nil, wait(call, math.ceil(rest * 1000) / 1000)
 end
 
--- In 'join' mode, returns the reply for a call that shares the outcome of task `id`. Returns nil if that task will have
--- no outcome.
+-- Mode 'join'
+
+-- Returns the reply that sends the worker to look for the outcome of a run that has released the key.
+local function fetch_outcome(call, ended)
+  local age, seconds = call.now - ended.ended, 0
+  if ended.replaced and age < DAY - 1 then
+    -- Nothing reports the end of a replacement, which may run anywhere. So poll, less and less often.
+    call.of = ended.id
+    seconds = add_waiter(call, math.min(math.max(POLL_SECONDS, age / 10), RECHECK_SECONDS))
+    redis.call('EXPIRE', key_unique(prefix, run_name(ended.id, call.key)), math.ceil(DAY - age))
+  elseif age < STORING_SECONDS then
+    seconds = POLL_SECONDS
+  end
+  return { kind = 'ended', of = ended.id, isStored = ended.stored == '1', seconds = seconds, dueAt = call.now + seconds }
+end
+
+-- Returns the reply for a call that shares the outcome of task `id`, or nil if that task will have no outcome.
 local function join(call, id, last)
   local name = run_name(id, call.key)
   local ended = load_last(name) or (last and last.id == id and not last.goes_on and last)
-  if ended then
-    if call.has_no_outcome then return nil end
-    return park_reply('ended', clock - ended.ended < STORING_SECONDS and POLL_SECONDS or 0, ended.id, ended.stored)
-  end
-  local run = load_holder(name)
-  if not run then return nil end
+  if ended then return not call.has_no_outcome and fetch_outcome(call, ended) or nil end
+  local running = load_holder(name)
+  if not running then return nil end
   call.of = id
-  local liveness, reply = check_holder(call, name, run)
+  local liveness, reply = check_holder(call, name, running)
   return reply or (liveness ~= 'gone' and wait(call) or nil)
 end
 
--- If the call was sent before an earlier task released the unique key, it is that task's duplicate. Returns the reply
--- for such a call, and nil for any other.
-local function reply_for_past_holder(call, holder, last)
-  local is_covered = last and call.since <= last.at
-  if is_covered and (call.mode ~= 'join' or last.id == call.id) then return reject(call, last.id, holder) end
-  if call.mode ~= 'join' then return nil end
-  local has_joined = call.of and not (holder and holder.id == call.of)
-  return (has_joined and join(call, call.of, last)) or (is_covered and join(call, last.id, last)) or nil
+-- Mode 'after'
+
+-- Ends the wait of `former`, the call that was to run next, because `call` is newer. `unparked` maps delivery tags to
+-- the 'wait' replies of this batch. Such a reply is changed to a rejection before the worker sees it; any other call is
+-- woken, and rejected when it enters again. Returns true if a call was woken.
+local function displace(former, call, holder, unparked)
+  local reply = unparked[former.tag]
+  if reply then
+    for field, value in pairs(reject(former, call.id, holder)) do reply[field] = value end
+    return reply.hasWoken
+  end
+  local waiter, field = load_waiter({ key = call.key, id = former.id, tag = former.tag })
+  if waiter then wake(call.key, field, waiter) end
+  return true
 end
 
--- In 'after' mode, only the newest duplicate waits to run next. This maps delivery tags to the 'wait' replies given so
--- far in this script run. If a newer duplicate follows in the same batch, the older one's reply is changed to a
--- rejection before the worker sees it.
-local unparked = {}
-
--- In 'after' mode, only the newest call waits to run after the task that holds the key. Records this call as that one
--- (`holder.next`). The call that waited before is woken, and is then rejected as a duplicate.
-local function wait_as_next(call, holder, liveness)
-  if call.since < holder.since then return liveness == 'alive' and reject(call, holder.id) or wait(call) end
-  local current_next = holder.next
-  if current_next and current_next.tag ~= call.tag then
-    local is_older = call.since < current_next.since or (call.since == current_next.since and call.id < current_next.id)
-    if is_older then return reject(call, current_next.id, holder) end
-    local reply = unparked[current_next.tag]
-    if reply then
-      call.woke = reply[4]
-      local rejection = reject(current_next, call.id, holder)
-      for i = 1, 4 do reply[i] = rejection[i] end
-    else
-      local waiter, field = load_waiter({ key = call.key, id = current_next.id, tag = current_next.tag })
-      if waiter then wake(call.key, field, waiter) end
-      call.woke = '1'
-    end
+-- Only the newest call waits to run after the holder. Records this call as that one (`holder.next`), or rejects it.
+local function wait_as_next(call, holder, liveness, unparked)
+  if not holder.yields and compare_age(call, holder) < 0 then
+    return liveness == 'alive' and reject(call, holder.id) or wait(call)
   end
-  holder.next = { id = call.id, tag = call.tag, queue = call.queue, since = call.since, expires = call.expires }
+  local former, has_woken = holder.next, false
+  if former and former.tag ~= call.tag then
+    local order = compare_age(call, former)
+    if order < 0 or (order == 0 and call.id < former.id) then return reject(call, former.id, holder) end
+    has_woken = displace(former, call, holder, unparked)
+  end
+  holder.next = {
+    id = call.id, tag = call.tag, queue = call.queue, since = call.since, arrival = call.arrival, expires = call.expires,
+  }
   save_holder(call.key, holder)
-  unparked[call.tag] = wait(call)
-  return unparked[call.tag]
+  local reply = wait(call)
+  reply.hasWoken, unparked[call.tag] = has_woken, reply
+  return reply
+end
+
+-- The decision
+
+-- Returns true if the message belongs to the replacement of a task that has or had the key. Without this check, it
+-- would be a duplicate of the task whose work it does.
+local function replaces_own_key(call, holder, last)
+  if holder and (holder.id == call.id or holder.id == call.parent) then return true end
+  return last and (last.id == call.id or (last.id == call.parent and call.since <= last.ended))
+end
+
+local function role_of(call, holder, last, waiter)
+  if holder and holder.tag == call.tag then return 'holder' end
+  local continues = call.origin == 'retry' or call.origin == 'resume'
+  if call.until_started and not waiter and (continues or call.is_redelivered) then return 'keyless' end
+  if call.origin == 'rerun' then return 'rerun' end
+  if continues or (waiter and waiter.continues) then return 'continuing' end
+  -- The task has run and released the key, but its worker died before the acknowledgment.
+  if call.is_redelivered and last and last.id == call.id and (last.tag or call.tag) == call.tag then
+    return 'continuing'
+  end
+  return call.origin == 'replacement' and replaces_own_key(call, holder, last) and 'continuing' or 'new'
+end
+
+-- Returns the reply for a new call that is a duplicate of an earlier holder, and nil for any other.
+local function reply_for_past_holder(call, holder, last)
+  local is_duplicate = last and is_superseded(call, last)
+  if is_duplicate and (call.mode ~= 'join' or last.id == call.id) then return reject(call, last.id, holder) end
+  if call.mode ~= 'join' then return nil end
+  local has_joined = call.of and not (holder and holder.id == call.of)
+  return (has_joined and join(call, call.of, last)) or (is_duplicate and join(call, last.id, last)) or nil
 end
 
 -- Returns the reply for a call whose key is held by another call, or nil if that holder is gone.
-local function reply_for_holder(call, holder)
+local function reply_for_holder(call, holder, unparked)
   local liveness, reply = check_holder(call, call.key, holder)
   if liveness == nil or liveness == 'gone' then return reply end
-  if call.continues then return wait(call) end
-  if call.mode == 'after' then return wait_as_next(call, holder, liveness) end
+  if call.role ~= 'new' then return wait(call) end
+  if call.mode == 'after' then return wait_as_next(call, holder, liveness, unparked) end
   if liveness == 'ending' then return wait(call) end
   if call.mode == 'skip' or call.id == holder.id then return reject(call, holder.id) end
   call.of = holder.id
   return wait(call)
 end
 
+-- Returns the holder record for a call. `former` is the record that it takes over, if any.
 local function holder_from(call, former)
+  local first = former or call
   return {
-    id = call.id, tag = call.tag, queue = call.queue, by = call.instance, expires = call.expires,
-    since = former and former.since or call.since, next = former and former.next, ahead = call.ahead,
+    id = call.id, tag = call.tag, queue = call.queue, by = call.instance, expires = call.expires, ahead = call.ahead,
+    since = first.since, arrival = first.list and call.arrival or first.arrival, next = first.next,
+    yields = first.yields or call.origin == 'rerun' or call.origin == 'resume' or nil,
   }
 end
 
-local function enter(call)
+-- Adds to the call what earlier deliveries of its message have recorded. A message keeps the age that it got first.
+local function recall(call, own_record, waiter, last)
+  local position = tonumber(call.position)
+  call.since = (own_record and own_record.since) or tonumber(call.sent_at) or (waiter and waiter.since)
+    or (position and position / 1e6) or call.now
+  if waiter then
+    call.arrival, call.of = waiter.arrival, waiter.of or waiter.run
+  elseif position then
+    call.arrival = { list = call.source, position = position, is_stamped = call.sent_at and true }
+  end
+  call.ahead = (own_record and own_record.ahead) or (last and last.ahead)
+  call.expires = tonumber(call.expires)
+end
+
+local function enter(call, unparked)
   local holder, last = load_holder(call.key), load_last(call.key)
   local waiter, field = load_waiter(call)
-  local is_holder = holder and holder.tag == call.tag
-  local run_reply = { call.eta and tonumber(call.eta) > clock and 'later' or 'run' }
-  call.field, call.of, call.expires = field, waiter and (waiter.of or waiter.run), tonumber(call.expires)
-  call.since = (is_holder and holder.since) or tonumber(call.sent_at) or (waiter and waiter.since) or clock
-  call.ahead = (is_holder and holder.ahead) or (last and last.ahead)
+  recall(call, holder and holder.tag == call.tag and holder, waiter, last)
+  call.field, call.role = field, role_of(call, holder, last, waiter)
 
-  -- With `until: 'started'`, a task gives up its unique key when it first starts. A retry or a redelivery of it
-  -- therefore runs without the key. In 'join' mode, duplicates still wait for its outcome, so point the record of its
-  -- run to the new message.
-  if call.until_started and not is_holder and not waiter and (call.continues or call.is_redelivered) then
+  if call.role == 'keyless' then
+    -- In 'join' mode, duplicates still wait for the task's outcome, so point the record of its run to the new message.
     local name = run_name(call.id, call.key)
-    local run = call.mode == 'join' and load_holder(name)
-    if run then save_holder(name, holder_from(call, run)) end
-    return run_reply
+    local running = call.mode == 'join' and load_holder(name)
+    if running then save_holder(name, holder_from(call, running)) end
+    return run(call)
   end
-  -- Set `continues`, which skips the duplicate check, if this message carries on a task that already had the unique
-  -- key. It may be a redelivery after a worker died before the acknowledgment, or the replacement of a task that called
-  -- `replace`. Without this, the task would be rejected as a duplicate of itself.
-  local was_last = last and last.id == call.id
-  call.continues = call.continues
-    or (call.is_redelivered and was_last and (last.tag or call.tag) == call.tag)
-    or (call.is_replacement and (was_last or (holder and holder.id == call.id)))
-  local reply = not is_holder and not call.continues and reply_for_past_holder(call, holder, last)
-  while not reply and holder and holder.tag ~= call.tag do
-    reply = reply_for_holder(call, holder)
-    -- Stop if the call must wait or is a duplicate (`reply`). Also stop if the unique key belongs to an earlier attempt
-    -- of this same task (a retry or a resumed job): the call then inherits the key, and the call that waits to run
-    -- afterwards (`next`). Otherwise the key's owner is gone, so check the call that is next in line.
-    if reply or (call.continues and (holder.id == call.id or holder.id == call.predecessor)) then break end
+
+  local reply = call.role == 'new' and reply_for_past_holder(call, holder, last)
+  if reply then return reply end
+  -- Pass over the holders that are gone. The key of such a holder belongs to the call that was to run after it.
+  while holder and holder.tag ~= call.tag do
+    reply = reply_for_holder(call, holder, unparked)
+    if reply then return reply end
+    local is_own_task = call.role == 'continuing' and (holder.id == call.id or holder.id == call.predecessor)
+    if is_own_task then break end
     holder = holder.next
   end
-  if reply then return reply end
   save_holder(call.key, holder_from(call, holder))
   if waiter then delete_waiter(call, field) end
-  return run_reply
+  return run(call)
 end
 
 allow_when_full(holders_key)
-return each_call(FIELDS, enter)
+local unparked = {}
+return each_call(function(call) return enter(call, unparked) end)

@@ -1,40 +1,46 @@
 -- Called when a worker is done with a message of a unique task. Releases the call's key or, if the call was waiting for
 -- the key, removes it from the waiting calls.
 --
--- KEYS   as in records.lua
--- ARGV   2... for each call, the values in FIELDS (ReleasingCall in scripts.ts)
--- Reply  for each call: { 'awaited' } if the calls that wait for the key should be woken, otherwise { 'done' }
+-- KEYS, ARGV  as in records.lua and batch.lua. RELEASE_UNIQUE in ../scripts.ts names the fields of a call.
+-- Reply       for each call, { isAwaited: true if the calls that wait for the key should be woken }
 --- @include "redis/lua/full-memory.lua"
---- @include "limits/unique/lua/release-key.lua"
+--- @include "limits/unique/lua/batch.lua"
 --- @include "limits/unique/lua/waiters.lua"
+--- @include "limits/unique/lua/release-key.lua"
 
-local FIELDS = { 'key', 'id', 'tag', 'instance', 'mode', 'until_started', 'run', 'stored' }
+-- Records that the holder has run, so that its duplicates can be recognized, and can find its outcome.
+local function remember_run(call, name, holder)
+  local last, seconds = last_of(call, holder), seconds_to_remember(holder, call.now)
+  if call.run ~= 'replaced' or call.mode ~= 'join' then return save_last(name, last, seconds) end
+  -- The replacement stores the outcome, perhaps much later. Other calls may have held the key by then, so the joined
+  -- calls need a record of this run alone.
+  last.replaced = true
+  save_last(run_name(call.id, call.key), last, has_waiters(call.key) and DAY or seconds)
+  last.goes_on = true
+  if name == call.key then save_last(name, last, seconds) end
+end
+
+local function withdraw_as_next(call)
+  local holder = load_holder(call.key)
+  if not (holder and holder.next and holder.next.tag == call.tag) then return end
+  holder.next = nil
+  save_holder(call.key, holder)
+end
 
 local function release(call)
-  call.is_joined_run = call.until_started and call.mode == 'join' or nil
   local waiter, field = load_waiter(call)
   if waiter then delete_waiter(call, field) end
   local name, holder = held_by(call)
   if holder then
-    -- Calls with this unique key that were sent up to the time `at` will count as duplicates of this run. Normally that
-    -- is now. In 'after' mode, or if the task was terminated, calls sent during the run must still run, so it is the
-    -- time at which this call was sent.
-    local at = (call.mode == 'after' or call.run == 'terminated') and holder.since or clock
-    if call.run then remember_last(name, holder, { at = at, stored = call.stored or '' }) end
+    if call.run then remember_run(call, name, holder) end
     hand_over(name, holder)
   elseif waiter and call.mode == 'after' then
-    local other = load_holder(call.key)
-    if other and other.next and other.next.tag == call.tag then
-      other.next = nil
-      save_holder(call.key, other)
-    end
+    withdraw_as_next(call)
   end
-  -- Tell the worker to recheck the calls that wait for the unique key, if this call had the key (`holder`) or has run.
   -- `call.run` matters when the script is repeated after a lost reply: the first attempt has already released the key,
-  -- so `holder` is nil, but the waiting calls have not been rechecked yet.
-  local is_awaited = (holder or call.run) and redis.call('EXISTS', key_waiting_unique(prefix, call.key)) == 1
-  return { is_awaited and 'awaited' or 'done' }
+  -- so `holder` is nil, but the waiting calls have not been woken yet.
+  return { isAwaited = (holder or call.run) ~= nil and has_waiters(call.key) }
 end
 
 allow_when_full(holders_key)
-return each_call(FIELDS, release)
+return each_call(release)

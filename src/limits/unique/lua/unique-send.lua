@@ -1,13 +1,11 @@
--- Pushes messages of unique tasks to their queue lists. A first attempt is stamped with the send time, and acquires its
--- key if the key is free. If a retry's task already holds the key, the key's record is updated to point to the new
--- message.
+-- Pushes messages of unique tasks to their queue lists. A new call is stamped with the send time, and acquires its key
+-- if the key is free. A message that continues a task (it has no `tail`) inherits the key if that task holds it.
 --
--- KEYS   as in records.lua
--- ARGV   2... for each message, the values in FIELDS (OutgoingMessage in scripts.ts)
--- Reply  for each message, { 'done' }
+-- KEYS, ARGV  as in records.lua and batch.lua. SEND_UNIQUE in ../scripts.ts names the fields of a message.
+-- Reply       for each message, an empty object
+--- @include "limits/unique/lua/batch.lua"
 --- @include "limits/unique/lua/records.lua"
 
-local FIELDS = { 'key', 'id', 'tag', 'queue', 'list', 'expires', 'head', 'tail' }
 -- While a task waits for its retry, it keeps its unique key. Workers of earlier releases do not check whether the
 -- retry's message still exists: they respect the key until the time in its `kept` field. For them, `kept` is set this
 -- many seconds ahead.
@@ -28,21 +26,21 @@ local function record_for(call, sent_at)
   for _, name in ipairs({ call.key, run_name(call.id, call.key) }) do
     local holder = find_holder(name)
     if holder and holder.id == call.id then
-      record.since, record.next, record.ahead = holder.since, holder.next, holder.ahead
-      record.kept = clock + TRUSTED_SECONDS
+      for _, field in ipairs({ 'since', 'arrival', 'yields', 'next', 'ahead' }) do record[field] = holder[field] end
+      record.kept = call.now + TRUSTED_SECONDS
       return name, record, holder
     end
   end
 end
 
-return each_call(FIELDS, function(call)
-  local sent_at = string.format('%.6f', clock)
+return each_call(function(call)
+  local sent_at = string.format('%.6f', call.now)
   local name, record, former = record_for(call, sent_at)
   -- If the unique key's record already has this delivery tag, this message was pushed before, and the client is
   -- repeating the script because it lost the reply. Do not push it twice.
-  if former and former.tag == call.tag then return { 'done' } end
+  if former and former.tag == call.tag then return {} end
   local pushed = redis.pcall('LPUSH', call.list, call.tail and call.head .. sent_at .. call.tail or call.head)
-  if type(pushed) == 'table' then return { 'error', pushed.err } end
+  if type(pushed) == 'table' then return { error = pushed.err } end
   if record then redis.pcall('HSET', holders_key, name, cmsgpack.pack(record)) end
-  return { 'done' }
+  return {}
 end)

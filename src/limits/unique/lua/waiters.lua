@@ -1,5 +1,6 @@
---- @include "limits/unique/lua/records.lua"
+--- @include "redis/lua/clock.lua"
 --- @include "broker/lua/fence.lua"
+--- @include "limits/unique/lua/records.lua"
 
 -- Returns the record that says that this call waits for its unique key (or nil), and the record's hash field. The field
 -- is the task id, or the delivery tag if another waiting message has the same id.
@@ -23,7 +24,7 @@ end
 -- with a due time), only sets `woken`; unique-parked.lua then makes it due.
 local function wake(key, field, waiter)
   local parked_key = key_parked(prefix, waiter.queue)
-  if owns(KEYS[2], parked_key, waiter.tag) then return set_owner(KEYS[2], parked_key, waiter.tag, now) end
+  if owns(index_key, parked_key, waiter.tag) then return set_owner(index_key, parked_key, waiter.tag, now) end
   waiter.woken = true
   save_waiter(key, field, waiter)
 end
