@@ -20,7 +20,7 @@ import { findCustomSerializer } from '../protocol/serializers/own-serializers.ts
 import {
   acceptSet,
   contentTypeOf,
-  decodePayload,
+  decodeStored,
   encodePayload,
   PICKLE_TYPE,
 } from '../protocol/serializers/serializers.ts';
@@ -182,7 +182,7 @@ export class MetaCodec {
    * ContentDisallowedError.
    */
   async decodeValue(payload: Buffer): Promise<unknown> {
-    return decodePayload(await this.#decompress(payload), contentTypeOf(this.#serializer), null, this.#accept);
+    return decodeStored(await this.#decompress(payload), contentTypeOf(this.#serializer), this.#accept);
   }
 
   async #decompress(payload: Buffer): Promise<Buffer> {

@@ -11,7 +11,7 @@ import { isoformat } from './values/iso8601.ts';
 import { parseUntypedJson } from './serializers/json-parser.ts';
 import { dumps } from './serializers/json.ts';
 import { setOwn } from './values/own-property.ts';
-import { contentTypeOf, decodePayload, encodePayload } from './serializers/serializers.ts';
+import { contentTypeOf, decodeStored, encodePayload } from './serializers/serializers.ts';
 import { EXCEPTION_STATES, READY_STATES } from './states.ts';
 import { idString, idToWrite } from './typed-ids.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
@@ -176,7 +176,7 @@ export interface DecodeMetaOptions {
 export function decodeMeta(data: string | Buffer, options: DecodeMetaOptions = {}): TaskMeta {
   const { serializer = 'json' } = options;
   const contentType = contentTypeOf(serializer) ?? serializer;
-  return metaOf(decodePayload(data, contentType, null, options.accept ?? new Set([contentType])));
+  return metaOf(decodeStored(data, contentType, options.accept ?? new Set([contentType])));
 }
 
 /**

@@ -6,13 +6,22 @@
 import { DecodeError } from '../../errors.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import { Duration, TimeZone } from '../values/durations-and-zones.ts';
-import { formatIsoDate, formatIsoTime, toInstant, type IsoDate, type IsoDateTime } from '../values/python-iso.ts';
+import {
+  combine,
+  formatIsoDate,
+  formatIsoTime,
+  toInstant,
+  type IsoDate,
+  type IsoDateTime,
+  type IsoTime,
+} from '../values/python-iso.ts';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../values/typed-values.ts';
-import { instantsOf } from '../values/wall-clock.ts';
+import { offsetSecondsAt } from '../values/wall-clock.ts';
 
 /**
  * Accessors for the parts of a pickled object: its constructor arguments, state, list items and dict entries. A part is
- * decoded only on access, so an unsupported class in an unused part causes no error.
+ * decoded only on access, so an unsupported class in an unused part causes no error. Access each part at most once:
+ * it is converted in place.
  */
 export interface Parts {
   /** Returns the constructor argument at `index`, or undefined if there is none. */
@@ -57,11 +66,10 @@ export const CLASSES: ReadonlyMap<string, Converter> = new Map<string, Converter
   ['zoneinfo.ZoneInfo._unpickle', namedZone],
   ['pytz._UTC', utc],
   ['pytz.FixedOffset', (parts) => new TimeZone(integer(parts.arg(0)) * 60)],
-  // pytz pickles a zone as `_p(name)`. If the zone belongs to a datetime, the second argument is that datetime's UTC
-  // offset in seconds, and is used as a fixed offset.
-  ['pytz._p', (parts) => (parts.arg(1) === undefined ? namedZone(parts) : new TimeZone(integer(parts.arg(1))))],
+  ['pytz._p', readPytzZone],
   ['dateutil.tz.tz.tzutc', utc],
-  ['dateutil.tz.tz.tzoffset', (parts) => fixedZone(field(parts.state(), '_offset'))],
+  // dateutil 2 pickles the attributes, and dateutil 4 the arguments `(name, offset)`.
+  ['dateutil.tz.tz.tzoffset', (parts) => fixedZone(parts.arg(1) ?? field(parts.state(), '_offset'))],
 
   // Celery signatures and results are converted to the same structures that they have in JSON.
   ['celery.canvas.signature', firstArgument],
@@ -79,21 +87,30 @@ function readUuid(parts: Parts): Uuid {
   return given === undefined ? Uuid.fromInt(wideInteger(field(parts.state(), 'int'))) : new Uuid(text(given));
 }
 
+/**
+ * pytz pickles a zone as `_p(name)`. If the zone belongs to a datetime, the second argument is that datetime's UTC offset
+ * in seconds, and is used as a fixed offset.
+ */
+function readPytzZone(parts: Parts): unknown {
+  const offset = parts.arg(1);
+  return offset === undefined ? namedZone(parts) : new TimeZone(integer(offset));
+}
+
 function readTime(parts: Parts): PlainTime {
   const packed = bytes(parts.arg(0), 6);
   // As in Python, a time in a named zone has no UTC offset, because the offset depends on the date.
   const seconds = zoneOf(parts)?.offsetSeconds ?? null;
   const offsetMicroseconds = seconds === null ? null : Math.round(seconds * 1e6);
-  return new PlainTime(formatIsoTime({ ...readClock(packed), offsetMicroseconds }));
+  return new PlainTime(formatIsoTime(readClock(packed, 0, offsetMicroseconds)));
 }
 
 function readDateTime(parts: Parts): DateTime {
   const packed = bytes(parts.arg(0), 10);
-  const naive = { ...readDate(packed), ...readClock(packed.subarray(4)), offsetMicroseconds: null };
+  const date = readDate(packed);
   const zone = zoneOf(parts);
   const fold = packed.readUInt8(2) >= 0x80;
-  const fields = zone === null ? naive : { ...naive, offsetMicroseconds: offsetAt(naive, zone, fold) };
-  return new DateTime(`${formatIsoDate(fields)}T${formatIsoTime(fields)}`);
+  const offset = zone === null ? null : offsetAt(combine(date, readClock(packed, 4, null)), zone, fold);
+  return new DateTime(`${formatIsoDate(date)}T${formatIsoTime(readClock(packed, 4, offset))}`);
 }
 
 /**
@@ -102,9 +119,7 @@ function readDateTime(parts: Parts): DateTime {
  */
 function offsetAt(naive: IsoDateTime, zone: TimeZone, fold: boolean): number {
   if (zone.name === null) return Math.round((zone.offsetSeconds ?? 0) * 1e6);
-  const wallTime = toInstant(naive).epochMs;
-  const [first, second = first] = instantsOf(wallTime, zone.name);
-  return Math.round((wallTime - (fold ? second : first)) * 1000);
+  return offsetSecondsAt(toInstant(naive).epochMs, zone.name, fold) * 1e6;
 }
 
 // In Python's packed format, the high bit of the month byte (datetime) or hour byte (time) holds the `fold` flag, which
@@ -113,10 +128,17 @@ function readDate(packed: Buffer): IsoDate {
   return { year: packed.readUInt16BE(0), month: packed.readUInt8(2) & 0x7f, day: packed.readUInt8(3) };
 }
 
-function readClock(packed: Buffer): { hour: number; minute: number; second: number; microsecond: number } {
-  const microsecond = packed.readUIntBE(3, 3);
+function readClock(packed: Buffer, start: number, offsetMicroseconds: number | null): IsoTime {
+  const microsecond = packed.readUIntBE(start + 3, 3);
   if (microsecond > 999_999) invalidArguments();
-  return { hour: packed.readUInt8(0) & 0x7f, minute: packed.readUInt8(1), second: packed.readUInt8(2), microsecond };
+  const hour = packed.readUInt8(start) & 0x7f;
+  return {
+    hour,
+    minute: packed.readUInt8(start + 1),
+    second: packed.readUInt8(start + 2),
+    microsecond,
+    offsetMicroseconds,
+  };
 }
 
 function zoneOf(parts: Parts): TimeZone | null {

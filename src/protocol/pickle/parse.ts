@@ -1,102 +1,78 @@
 /**
- * First step of reading a pickle: parses the opcodes into a graph that describes the value. Python would import and
- * call the classes that a pickle names. This parser only records their names and arguments, which read.ts then
+ * First step of reading a pickle: executes the opcodes to build a graph that describes the value. Python would import
+ * and call the classes that a pickle names. This parser only records their names and arguments, which read.ts then
  * interprets.
  */
-import { DecodeError } from '../../errors.ts';
 import { decodeUtf8 } from '../values/bytes.ts';
+import { defineOwn, setOwn } from '../values/own-property.ts';
 import { isTooLongInt, narrowInt } from '../values/python-number.ts';
+import { Size, type Budget } from './budget.ts';
+import { Call, isDict, Name, OTHER_ENTRIES, SetNode, sizeOf, type Dict, type Node } from './nodes.ts';
 import { Op } from './opcodes.ts';
 import { decodeLong, decodeText } from './scalars.ts';
+import { Scanner } from './scanner.ts';
 
-/**
- * Maximum number of opcodes. It limits the memory used by the graph, since a one-byte opcode can allocate a container.
- */
-export const MAX_OPCODES = 10_000_000;
+/** If more keys are added by assignment, V8 turns an object into a hash table, which is several times as large. */
+const MAX_ASSIGNED_KEYS = 16;
 
-/** Maximum size of an integer in bytes. It is enough for Python's limit of 4,300 decimal digits. */
-const MAX_INT_BYTES = 1800;
-
-/**
- * A node of the parsed graph. Lists and tuples are both arrays. Nodes can be shared, and the graph can contain cycles.
- */
-export type Node = null | boolean | number | bigint | string | Buffer | Node[] | Dict | SetNode | Name | Call;
-
-export class Dict {
-  /** Alternating keys and values. */
-  readonly entries: Node[] = [];
-}
-
-/** A Python `set` or `frozenset`. */
-export class SetNode {
-  readonly items: Node[];
-
-  constructor(items: Node[]) {
-    this.items = items;
-  }
-}
-
-/** Reference to a class or function that Python would import. */
-export class Name {
-  readonly module: string;
-  readonly name: string;
-
-  constructor(module: string, name: string) {
-    // Pickle protocol 2 writes the Python 2 names of the built-in modules. Map them to Python 3's `builtins`, so that a
-    // class has the same name in every protocol.
-    this.module = module === '__builtin__' || module === 'exceptions' ? 'builtins' : module;
-    this.name = name;
-  }
-}
-
-/**
- * An object that Python would construct by calling `callee`, plus the state, items and entries that later opcodes add
- * to it.
- */
-export class Call {
-  readonly callee: Node;
-  readonly args: readonly Node[];
-  state: Node = null;
-  readonly items: Node[] = [];
-  readonly entries: Node[] = [];
-
-  constructor(callee: Node, args: readonly Node[]) {
-    this.callee = callee;
-    this.args = args;
-  }
+export interface Graph {
+  readonly root: Node;
+  /** The nodes that the pickle refers to more than once. */
+  readonly shared: ReadonlySet<Node>;
 }
 
 /** Parses a pickle into a graph. @throws DecodeError if the pickle is invalid or too large. */
-export function parsePickle(data: Buffer): Node {
-  return new Parser(data).parse();
+export function parsePickle(data: Buffer, budget: Budget): Graph {
+  return new Parser(data, budget).parse();
+}
+
+/**
+ * Returns a memo with a free entry for each index that the pickle reads. Python memoizes every container and string,
+ * and refers back to few of them.
+ */
+function emptyMemo(data: Buffer, budget: Budget): Map<number, Node | undefined> {
+  const memo = new Map<number, Node | undefined>();
+  const scanner = new Scanner(data);
+  for (let opcode = scanner.next(); opcode !== Op.STOP; opcode = scanner.next()) {
+    if ((opcode !== Op.BINGET && opcode !== Op.LONG_BINGET) || memo.has(scanner.uint())) continue;
+    budget.spend(Size.dict, 'objects');
+    memo.set(scanner.uint(), undefined);
+  }
+  return memo;
 }
 
 class Parser {
-  readonly #data: Buffer;
-  #offset = 0;
-  #stack: Node[] = [];
-  /** Outer stacks saved by the MARK opcode, which starts a new stack. */
-  readonly #marked: Node[][] = [];
-  readonly #memo = new Map<number, Node>();
+  readonly #scanner: Scanner;
+  readonly #budget: Budget;
+  readonly #stack: Node[] = [];
+  /** The heights of the stack at the open MARK opcodes. */
+  readonly #marks: number[] = [];
+  readonly #memo: Map<number, Node | undefined>;
+  #memoized = 0;
+  readonly #shared = new Set<Node>();
 
-  constructor(data: Buffer) {
-    this.#data = data;
+  constructor(data: Buffer, budget: Budget) {
+    this.#memo = emptyMemo(data, budget);
+    this.#scanner = new Scanner(data);
+    this.#budget = budget;
   }
 
-  parse(): Node {
-    const protocol = this.#uint(1) === Op.PROTO ? this.#uint(1) : 0;
-    if (protocol < 2 || protocol > 5) this.#fail('it does not begin as protocols 2 to 5 do');
-    for (let count = 0; count < MAX_OPCODES; count += 1) {
-      const opcode = this.#uint(1);
-      if (opcode === Op.STOP) return this.#pop();
-      const node = this.#execute(opcode);
-      if (node !== undefined) this.#stack.push(node);
+  parse(): Graph {
+    for (;;) {
+      const opcode = this.#scanner.next();
+      if (opcode === Op.STOP) return { root: this.#pop(), shared: this.#shared };
+      const node = this.#create(opcode);
+      if (node === undefined) this.#change(opcode);
+      else {
+        this.#budget.spend(sizeOf(node), 'objects');
+        this.#stack.push(node);
+      }
     }
-    return this.#fail(`it has more than ${MAX_OPCODES} opcodes`);
   }
 
-  /** Executes one opcode. Returns the node to push onto the stack, if any. */
-  #execute(opcode: number): Node | undefined {
+  /** Executes an opcode that creates a node. Returns undefined for the other opcodes. */
+  #create(opcode: number): Node | undefined {
+    const scanner = this.#scanner;
     switch (opcode) {
       case Op.NONE:
         return null;
@@ -105,30 +81,26 @@ class Parser {
       case Op.NEWFALSE:
         return false;
       case Op.BININT1:
-        return this.#uint(1);
       case Op.BININT2:
-        return this.#uint(2);
+        return scanner.uint();
       case Op.BININT:
-        return this.#take(4).readInt32LE();
+        return scanner.int();
       case Op.LONG1:
-        return this.#long(this.#uint(1));
-      case Op.LONG4:
-        return this.#long(this.#uint(4));
+      case Op.LONG4: {
+        const value = decodeLong(scanner.bytes());
+        return isTooLongInt(value) ? this.#fail('an integer has too many digits') : narrowInt(value);
+      }
       case Op.BINFLOAT:
-        return this.#take(8).readDoubleBE();
+        return scanner.float();
       case Op.SHORT_BINUNICODE:
-        return decodeText(this.#take(this.#uint(1)));
       case Op.BINUNICODE:
-        return decodeText(this.#take(this.#uint(4)));
       case Op.BINUNICODE8:
-        return decodeText(this.#take(this.#uint64()));
+        return decodeText(scanner.bytes());
       case Op.SHORT_BINBYTES:
-        return this.#take(this.#uint(1));
       case Op.BINBYTES:
-        return this.#take(this.#uint(4));
       case Op.BINBYTES8:
       case Op.BYTEARRAY8:
-        return this.#take(this.#uint64());
+        return scanner.bytes();
       case Op.EMPTY_LIST:
       case Op.EMPTY_TUPLE:
         return [];
@@ -139,13 +111,15 @@ class Parser {
       case Op.TUPLE:
         return this.#popToMark();
       case Op.EMPTY_DICT:
-        return new Dict();
+        return {};
       case Op.EMPTY_SET:
         return new SetNode([]);
       case Op.FROZENSET:
         return new SetNode(this.#popToMark());
-      case Op.GLOBAL:
-        return new Name(this.#textLine(), this.#textLine());
+      case Op.GLOBAL: {
+        const [module = '', name = ''] = decodeUtf8(scanner.bytes()).split('\n');
+        return new Name(module, name);
+      }
       case Op.STACK_GLOBAL: {
         const [module, name] = this.#popMany(2);
         if (typeof module !== 'string' || typeof name !== 'string') this.#fail('the name of a class is not text');
@@ -155,27 +129,19 @@ class Parser {
       case Op.NEWOBJ:
       case Op.NEWOBJ_EX: {
         const [callee = null, args] = this.#popMany(opcode === Op.NEWOBJ_EX ? 3 : 2);
-        return Array.isArray(args) ? new Call(callee, args) : this.#fail('the arguments of a class are not a tuple');
+        if (!Array.isArray(args)) this.#fail('the arguments of a class are not a tuple');
+        return new Call(opcode, callee, args);
       }
-      case Op.BINGET:
-        return this.#memoGet(this.#uint(1));
-      case Op.LONG_BINGET:
-        return this.#memoGet(this.#uint(4));
       default:
-        this.#change(opcode);
         return undefined;
     }
   }
 
-  /** Executes an opcode that pushes nothing onto the stack. */
+  /** Executes an opcode that changes the stack, the memo or an existing node. FRAME needs no action. */
   #change(opcode: number): void {
     switch (opcode) {
-      case Op.FRAME:
-        this.#take(8);
-        break;
       case Op.MARK:
-        this.#marked.push(this.#stack);
-        this.#stack = [];
+        this.#marks.push(this.#stack.length);
         break;
       case Op.POP:
         this.#pop();
@@ -184,11 +150,15 @@ class Parser {
         this.#popToMark();
         break;
       case Op.MEMOIZE:
-        this.#memo.set(this.#memo.size, this.#top());
+        this.#memoize(this.#memoized);
         break;
       case Op.BINPUT:
       case Op.LONG_BINPUT:
-        this.#memo.set(this.#uint(opcode === Op.BINPUT ? 1 : 4), this.#top());
+        this.#memoize(this.#scanner.uint());
+        break;
+      case Op.BINGET:
+      case Op.LONG_BINGET:
+        this.#pushMemoized(this.#scanner.uint());
         break;
       case Op.APPEND:
         this.#addItems(this.#popMany(1));
@@ -211,82 +181,87 @@ class Parser {
         break;
       }
       default:
-        this.#fail(`the opcode 0x${opcode.toString(16)} does not describe data`);
     }
   }
 
-  #addItems(items: readonly Node[]): void {
+  #addItems(items: Node[]): void {
     const target = this.#top();
-    const list = target instanceof SetNode || target instanceof Call ? target.items : target;
-    if (!Array.isArray(list)) this.#fail('items are added to a value that is not a list or a set');
-    for (const item of items) list.push(item);
+    if (target instanceof SetNode || target instanceof Call) target.items = joined(target.items, items);
+    else if (!Array.isArray(target)) this.#fail('items are added to a value that is not a list or a set');
+    else if (this.#shared.has(target)) append(target, items);
+    else this.#stack[this.#stack.length - 1] = joined(target, items);
   }
 
-  #addEntries(entries: readonly Node[]): void {
+  #addEntries(entries: Node[]): void {
     const target = this.#top();
-    if (!(target instanceof Dict || target instanceof Call)) this.#fail('keys are added to a value that is not a dict');
+    const dict: Node = target instanceof Call ? (target.entries ??= {}) : target;
+    if (!isDict(dict)) this.#fail('keys are added to a value that is not a dict');
     if (entries.length % 2 !== 0) this.#fail('a key has no value');
-    for (const entry of entries) target.entries.push(entry);
+    if (OTHER_ENTRIES in dict || entries.some((key, at) => at % 2 === 0 && typeof key !== 'string')) {
+      this.#addOtherEntries(dict, entries);
+      return;
+    }
+    const set = entries.length > 2 * MAX_ASSIGNED_KEYS ? defineOwn : setOwn;
+    for (let at = 0; at < entries.length; at += 2) set(dict, entries[at] as string, entries[at + 1]);
   }
 
-  #memoGet(index: number): Node {
+  #addOtherEntries(dict: Dict, entries: Node[]): void {
+    // This dict becomes a Map, which is as large as a Set.
+    if (!(OTHER_ENTRIES in dict)) this.#budget.spend(Size.set - Size.dict, 'objects');
+    dict[OTHER_ENTRIES] = joined(dict[OTHER_ENTRIES] ?? null, entries);
+  }
+
+  #memoize(index: number): void {
+    const node = this.#top();
+    this.#memoized += 1;
+    if (!this.#memo.has(index)) return;
+    this.#memo.set(index, node);
+    if (typeof node === 'object' && node !== null) this.#shared.add(node);
+  }
+
+  #pushMemoized(index: number): void {
     const node = this.#memo.get(index);
-    return node === undefined ? this.#fail(`it refers to the unknown value ${index}`) : node;
+    if (node === undefined) this.#fail(`it refers to the unknown value ${index}`);
+    // A string or big integer is not copied here, but each reference takes its full length when it is serialized again.
+    const length = typeof node === 'string' ? node.length : typeof node === 'bigint' ? node.toString(16).length : 0;
+    this.#budget.spend(Size.scalar + length, 'copies');
+    this.#stack.push(node);
   }
 
   #top(): Node {
-    const node = this.#stack.at(-1);
-    return node === undefined ? this.#fail('a value is missing') : node;
+    this.#require(1);
+    return this.#stack.at(-1) as Node;
   }
 
   #pop(): Node {
-    const node = this.#top();
-    this.#stack.pop();
-    return node;
+    this.#require(1);
+    return this.#stack.pop() as Node;
   }
 
   #popMany(count: number): Node[] {
-    if (this.#stack.length < count) this.#fail('a value is missing');
+    this.#require(count);
     return this.#stack.splice(-count);
   }
 
   #popToMark(): Node[] {
-    const items = this.#stack;
-    this.#stack = this.#marked.pop() ?? this.#fail('a mark is missing');
-    return items;
+    return this.#stack.splice(this.#marks.pop() ?? this.#fail('a mark is missing'));
   }
 
-  #long(size: number): number | bigint {
-    const value = size > MAX_INT_BYTES ? null : decodeLong(this.#take(size));
-    return value === null || isTooLongInt(value) ? this.#fail('an integer has too many digits') : narrowInt(value);
-  }
-
-  #textLine(): string {
-    const end = this.#data.indexOf(0x0a, this.#offset);
-    if (end === -1) this.#fail('it ends too early');
-    return decodeUtf8(this.#take(end + 1 - this.#offset).subarray(0, -1));
-  }
-
-  #uint(size: 1 | 2 | 4): number {
-    return this.#data.readUIntLE(this.#skip(size), size);
-  }
-
-  #uint64(): number {
-    return Number(this.#data.readBigUInt64LE(this.#skip(8)));
-  }
-
-  #take(size: number): Buffer {
-    return this.#data.subarray(this.#skip(size), this.#offset);
-  }
-
-  /** Advances by `size` bytes and returns the previous offset. */
-  #skip(size: number): number {
-    if (size > this.#data.length - this.#offset) this.#fail('it ends too early');
-    this.#offset += size;
-    return this.#offset - size;
+  #require(count: number): void {
+    if (this.#stack.length - (this.#marks.at(-1) ?? 0) < count) this.#fail('a value is missing');
   }
 
   #fail(reason: string): never {
-    throw new DecodeError(`invalid pickle at byte ${this.#offset}: ${reason}`);
+    return this.#scanner.fail(reason);
   }
+}
+
+/** Returns `list` followed by `items`. An empty list is replaced, because V8 would give it room for 17 items. */
+function joined(list: Node[] | null, items: Node[]): Node[] {
+  return list === null || list.length === 0 ? items : append(list, items);
+}
+
+function append(list: Node[], items: readonly Node[]): Node[] {
+  for (const item of items) list.push(item);
+  return list;
 }

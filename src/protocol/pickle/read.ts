@@ -1,29 +1,33 @@
 /**
  * Second step of reading a pickle: converts the graph from parse.ts to a JavaScript value. Nothing is imported or
- * called, and any class not listed in classes.ts is rejected. A shared node is copied for each reference, up to a total
- * size budget.
+ * called, and any class not listed in classes.ts is rejected. Lists and dicts are converted in place. A shared node is
+ * copied for each reference, within the budget.
  */
 import { DecodeError } from '../../errors.ts';
 import { toBuffer } from '../values/bytes.ts';
+import { TimeZone } from '../values/durations-and-zones.ts';
 import { MAX_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
+import { Budget, Size } from './budget.ts';
 import { CLASSES, type Parts } from './classes.ts';
-import { Call, Dict, SetNode, Name, parsePickle, type Node } from './parse.ts';
+import {
+  attributeOf,
+  Call,
+  isDict,
+  Name,
+  OTHER_ENTRIES,
+  pathOf,
+  SetNode,
+  sizeOf,
+  type Dict,
+  type Node,
+} from './nodes.ts';
+import { parsePickle } from './parse.ts';
+import { plainFormOf } from './plain-forms.ts';
 
-/**
- * A pickle may expand to at most this many values, plus one for each byte of input. Shared references are copied, so a
- * small malicious pickle could otherwise exhaust the memory.
- */
-const BASE_BUDGET = 1_000_000;
-
-/**
- * For the limit on the number of values (`BASE_BUDGET`), a string, byte string or big integer counts as one additional
- * value for every 64 bytes.
- */
-const BYTES_PER_VALUE = 64;
-
-/** Task states whose result is an exception. */
-const EXCEPTION_STATES: ReadonlySet<Node | undefined> = new Set(['FAILURE', 'RETRY', 'REVOKED']);
+/** Task states whose result is an exception, and those of a finished task. */
+const EXCEPTION_STATES: ReadonlySet<string> = new Set(['FAILURE', 'RETRY', 'REVOKED']);
+const READY_STATES: ReadonlySet<string> = new Set(['SUCCESS', 'FAILURE', 'REVOKED']);
 
 /**
  * Wrapper that Celery stores instead of an exception that cannot be pickled. Its arguments are the exception's module,
@@ -43,112 +47,179 @@ export interface LoadPickleOptions {
  * @throws DecodeError if the pickle is corrupt, is too large, or contains an object of an unsupported class.
  */
 export function loadPickle(data: Uint8Array, options: LoadPickleOptions = {}): unknown {
-  const root = parsePickle(toBuffer(data));
-  const exception = options.isException === true ? root : exceptionIn(root);
-  return new Reader(BASE_BUDGET + data.length, exception).read(root, 1);
+  return load(data, (root) => ({
+    exception: options.isException === true ? root : exceptionOf(outcomeIn(root)),
+    isStored: false,
+    isLenient: false,
+  }));
 }
 
 /**
- * Returns the node that holds a task's exception, if any. Celery stores exceptions in the `result` field of a task
- * result, and in the list `[1, id, state, result]` that it stores for each finished task of a chord's header.
+ * Like `loadPickle`, for a value in a result backend, which may also have the forms of plain-forms.ts. Until a task has
+ * finished, an object of an unknown class becomes a placeholder, so that a progress update does not fail a wait.
+ *
+ * @param state - the task's state, if the pickle is only its result. By default the state is read from the pickle.
  */
-function exceptionIn(root: Node): Node | undefined {
-  if (Array.isArray(root))
-    return root.length === 4 && root[0] === 1 && EXCEPTION_STATES.has(root[2]) ? root[3] : undefined;
-  if (!(root instanceof Dict)) return undefined;
-  const get = (key: string): Node | undefined =>
-    root.entries.find((_, at) => at % 2 === 1 && root.entries[at - 1] === key);
-  return EXCEPTION_STATES.has(get('status')) ? get('result') : undefined;
+export function loadStoredPickle(data: Uint8Array, state?: string): unknown {
+  return load(data, (root) => {
+    const outcome = state === undefined ? outcomeIn(root) : { state, result: root };
+    const isLenient = outcome !== null && !READY_STATES.has(outcome.state);
+    return { exception: exceptionOf(outcome), isStored: true, isLenient };
+  });
 }
 
+interface Mode {
+  /** The node that holds a task's exception. */
+  readonly exception: Node | undefined;
+  readonly isStored: boolean;
+  /** If true, an object of an unknown class becomes a placeholder string, not an error. */
+  readonly isLenient: boolean;
+}
+
+function load(data: Uint8Array, modeOf: (root: Node) => Mode): unknown {
+  const budget = new Budget(data.length);
+  const { root, shared } = parsePickle(toBuffer(data), budget);
+  return new Reader(budget, shared, modeOf(root)).read(root, 1, false);
+}
+
+interface Outcome {
+  readonly state: string;
+  readonly result: Node | undefined;
+}
+
+/**
+ * Returns a task's state and result, if the pickle is a result meta, or the list `[1, id, state, result]` that Celery
+ * stores for each finished task of a chord's header.
+ */
+function outcomeIn(root: Node): Outcome | null {
+  const isPart = Array.isArray(root) && root.length === 4 && root[0] === 1;
+  const [state, result] = isPart ? root.slice(2) : isDict(root) ? [root['status'], root['result']] : [];
+  return typeof state === 'string' ? { state, result } : null;
+}
+
+function exceptionOf(outcome: Outcome | null): Node | undefined {
+  return outcome !== null && EXCEPTION_STATES.has(outcome.state) ? outcome.result : undefined;
+}
+
+/** In its methods, `isCopy` says that a node can be reached again, and so must stay unchanged. */
 class Reader {
-  #budget: number;
-  readonly #exception: Node | undefined;
-  /**
-   * True while reading an exception's arguments. An object of an unknown class then becomes a placeholder string, not
-   * an error.
-   */
+  readonly #budget: Budget;
+  readonly #shared: ReadonlySet<Node>;
+  readonly #mode: Mode;
+  /** Many datetimes share one zone, which is immutable and so need not be converted again. */
+  readonly #zones = new Map<Call, TimeZone>();
+  /** True while reading an exception's arguments, which is always lenient. */
   #isInException = false;
 
-  constructor(budget: number, exception: Node | undefined) {
+  constructor(budget: Budget, shared: ReadonlySet<Node>, mode: Mode) {
     this.#budget = budget;
-    this.#exception = exception;
+    this.#shared = shared;
+    this.#mode = mode;
   }
 
-  read(node: Node, depth: number): unknown {
-    this.#spend(node);
-    if (typeof node !== 'object' || node === null) return node;
+  read(node: Node, depth: number, isInCopy: boolean): unknown {
+    if (typeof node !== 'object' || node === null) {
+      if (isInCopy) this.#spend(Size.scalar + lengthOf(node));
+      return node;
+    }
+    const zone = node instanceof Call ? this.#zones.get(node) : undefined;
+    if (zone !== undefined) return zone;
+    const isCopy = isInCopy || this.#shared.has(node);
+    if (isCopy) this.#spend(sizeOf(node) + lengthOf(node));
     // Return a copy. The parser's Buffer is a slice of the whole pickle, and would keep all of it from being garbage
     // collected.
     if (Buffer.isBuffer(node)) return Buffer.from(node);
     if (depth > MAX_DEPTH) {
       throw new DecodeError(`the pickle contains itself, or is nested more than ${MAX_DEPTH} levels deep`);
     }
-    if (Array.isArray(node)) return this.#items(node, depth);
-    if (node instanceof Dict) return this.#dict(node.entries, depth);
-    if (node instanceof SetNode) return new Set(this.#items(node.items, depth));
-    if (node instanceof Name) return this.#unknown(pathOf(node));
-    if (node === this.#exception && !this.#isInException) return this.#readException(node, depth);
-    const call = unwrapAppAttr(node);
-    const path = pathOf(call.callee);
-    const convert = CLASSES.get(path);
-    return convert === undefined ? this.#unknown(path) : convert(this.#partsOf(call, depth));
+    if (Array.isArray(node)) return this.#items(node, depth, isCopy);
+    if (node instanceof SetNode) return new Set(this.#items(node.items, depth, isCopy));
+    if (node instanceof Name) return this.#unknown(node.path);
+    if (node instanceof Call) return this.#object(node, depth, isCopy || this.#shared.has(node.args));
+    return this.#dict(node, depth, isCopy);
   }
 
-  #spend(node: Node): void {
-    const size =
-      typeof node === 'bigint'
-        ? node.toString(16).length
-        : typeof node === 'string' || Buffer.isBuffer(node)
-          ? node.length
-          : 0;
-    this.#budget -= 1 + size / BYTES_PER_VALUE;
-    if (this.#budget < 0) throw new DecodeError('the pickle is too large when its shared values are written out');
+  #spend(bytes: number): void {
+    this.#budget.spend(bytes, 'copies');
   }
 
-  #items(nodes: readonly Node[], depth: number): unknown[] {
-    return nodes.map((node) => this.read(node, depth + 1));
+  #items(nodes: Node[], depth: number, isCopy: boolean): unknown[] {
+    if (isCopy) return nodes.map((node) => this.read(node, depth + 1, true));
+    const items: unknown[] = nodes;
+    for (let at = 0; at < nodes.length; at += 1) items[at] = this.read(nodes[at] as Node, depth + 1, false);
+    return items;
   }
 
   /** Converts a dict to a plain object if all its keys are strings, and to a Map otherwise. */
-  #dict(entries: readonly Node[], depth: number): unknown {
-    const values = this.#items(entries, depth);
-    if (values.every((key, at) => at % 2 === 1 || typeof key === 'string')) {
-      const object: Record<string, unknown> = {};
-      for (let at = 0; at < values.length; at += 2) setOwn(object, values[at] as string, values[at + 1]);
+  #dict(dict: Dict, depth: number, isCopy: boolean): unknown {
+    const others = dict[OTHER_ENTRIES];
+    const object: Record<string, unknown> = isCopy || others !== undefined ? {} : dict;
+    for (const key of Object.keys(dict)) {
+      if (isCopy) this.#spend(Size.scalar + key.length);
+      setOwn(object, key, this.read(dict[key] as Node, depth + 1, isCopy));
+    }
+    if (others === undefined) return object;
+    if (isCopy) this.#spend(Size.set);
+    const entries = this.#items(others, depth, isCopy);
+    // A key that was pickled as an object, such as an enum, may have become a string.
+    if (entries.every((key, at) => at % 2 === 1 || typeof key === 'string')) {
+      for (let at = 0; at < entries.length; at += 2) setOwn(object, entries[at] as string, entries[at + 1]);
       return object;
     }
-    const map = new Map<unknown, unknown>();
-    for (let at = 0; at < values.length; at += 2) map.set(values[at], values[at + 1]);
+    const map = new Map<unknown, unknown>(Object.entries(object));
+    for (let at = 0; at < entries.length; at += 2) map.set(entries[at], entries[at + 1]);
     return map;
   }
 
-  #partsOf({ args, state, items, entries }: Call, depth: number): Parts {
+  #object(node: Call, depth: number, isCopy: boolean): unknown {
+    if (node === this.#mode.exception && !this.#isInException) return this.#exception(node, depth);
+    const call = unwrapAppAttr(node);
+    const path = pathOf(call.callee);
+    const convert = CLASSES.get(path);
+    if (convert !== undefined) {
+      const value = convert(this.#partsOf(call, depth, isCopy || call !== node));
+      if (isCopy && value instanceof TimeZone) this.#zones.set(node, value);
+      return value;
+    }
+    const plain = this.#mode.isStored ? plainFormOf(call) : undefined;
+    return plain === undefined ? this.#unknown(path, attributeOf(call)) : this.read(plain, depth, isCopy);
+  }
+
+  #partsOf({ args, state, items, entries }: Call, depth: number, isCopy: boolean): Parts {
     return {
-      arg: (index) => (index < args.length ? this.read(args[index] ?? null, depth + 1) : undefined),
-      state: () => this.read(state, depth + 1),
-      items: () => this.#items(items, depth),
-      dict: () => this.#dict(entries, depth),
+      arg: (index) => (index < args.length ? this.read(args[index] ?? null, depth + 1, isCopy) : undefined),
+      state: () => this.read(state, depth + 1, isCopy),
+      items: () => this.#items(items ?? [], depth, isCopy),
+      dict: () => this.#dict(entries ?? {}, depth, isCopy),
     };
   }
 
-  #readException({ callee, args }: Call, depth: number): unknown {
+  #exception({ callee, args }: Call, depth: number): unknown {
     const [module, name, given] =
       pathOf(callee) === UNPICKLEABLE ? args : callee instanceof Name ? [callee.module, callee.name, args] : [];
     if (typeof module !== 'string' || typeof name !== 'string' || !Array.isArray(given))
       return this.#unknown(pathOf(callee));
     this.#isInException = true;
-    const message = this.#items(given, depth);
+    const message = this.#items(given, depth, true);
     this.#isInException = false;
     return { exc_type: name, exc_message: message, exc_module: module };
   }
 
-  #unknown(path: string): string {
-    if (this.#isInException) return `<${path} object>`;
+  /** @param attribute - the path of the value, if it was pickled as an attribute of its class */
+  #unknown(path: string, attribute: string | null = null): string {
+    if (this.#isInException || this.#mode.isLenient) return `<${attribute ?? path} object>`;
+    const verb = this.#mode.isStored ? 'return' : 'send';
     throw new DecodeError(
-      `the pickle contains the class ${JSON.stringify(path)}, which is not plain data: send its fields or its id instead`,
+      attribute === null
+        ? `the pickle contains the class ${JSON.stringify(path)}, which is not plain data: ${verb} its fields or its id instead`
+        : `the pickle contains only the name ${JSON.stringify(attribute)}, which is not plain data: if it is an enum member, ${verb} its value instead`,
     );
   }
+}
+
+function lengthOf(node: Node): number {
+  if (typeof node === 'bigint') return node.toString(16).length;
+  return typeof node === 'string' || Buffer.isBuffer(node) ? node.length : 0;
 }
 
 /**
@@ -159,17 +230,5 @@ function unwrapAppAttr(call: Call): Call {
   const [name, args] = call.args;
   const isAppAttr =
     typeof name === 'string' && Array.isArray(args) && pathOf(call.callee) === 'celery.app.base._unpickle_appattr';
-  return isAppAttr ? new Call(new Name('celery.result', name), args) : call;
-}
-
-/** Returns the qualified name `module.Name` of a callee, truncated so that it can be used in an error message. */
-function pathOf(callee: Node): string {
-  if (callee instanceof Name) return `${callee.module.slice(0, 200)}.${callee.name.slice(0, 200)}`;
-  // Python pickles a reference to a class method, such as `ZoneInfo._unpickle`, as the call `getattr(class, name)`.
-  // Return `module.Class.method` for it.
-  if (callee instanceof Call && callee.callee instanceof Name && pathOf(callee.callee) === 'builtins.getattr') {
-    const [owner, method] = callee.args;
-    if (owner instanceof Name && typeof method === 'string') return `${pathOf(owner)}.${method.slice(0, 200)}`;
-  }
-  return 'unknown';
+  return isAppAttr ? new Call(call.opcode, new Name('celery.result', name), args) : call;
 }

@@ -6,7 +6,7 @@
  */
 import { types } from 'node:util';
 import { ConfigError, ContentDisallowedError, DecodeError, EncodeError } from '../../errors.ts';
-import { loadPickle } from '../pickle/read.ts';
+import { loadPickle, loadStoredPickle } from '../pickle/read.ts';
 import { dumpPickle } from '../pickle/write.ts';
 import { decodeUtf8, toBuffer } from '../values/bytes.ts';
 import { describe } from '../values/encodable.ts';
@@ -155,6 +155,23 @@ export function decodePayload(
     default:
       return typeof data === 'string' ? data : decodeText(data, contentEncoding ?? '');
   }
+}
+
+/**
+ * Like `decodePayload`, for a value in a result backend, where a pickle may contain more classes than in a message.
+ * @param state - see `loadStoredPickle`
+ */
+export function decodeStored(
+  data: Buffer | string,
+  contentType: string | undefined,
+  accept: ReadonlySet<string>,
+  state?: string,
+): unknown {
+  const isPickle = contentType === PICKLE_TYPE && findCustomSerializer(PICKLE_TYPE) === undefined;
+  if (isPickle && isAccepted(PICKLE_TYPE, accept) && typeof data !== 'string' && data.length > 0) {
+    return loadStoredPickle(data, state);
+  }
+  return decodePayload(data, contentType, null, accept);
 }
 
 function decodeText(data: Buffer, contentEncoding: string): string | Buffer {

@@ -161,19 +161,24 @@ let latest = { epochMs: 0, text: '' };
 interface Zone {
   readonly format: Intl.DateTimeFormat;
   /**
-   * Cache of UTC offsets, keyed by epoch minute. Intl formatting costs more than all other computations of a schedule.
+   * Cache of UTC offsets, keyed by epoch second. Intl formatting costs more than all other computations of a schedule.
    */
   readonly offsets: Map<number, number>;
 }
 
 const zones = new Map<string, Zone>();
-const MAX_CACHED_OFFSETS = 1000;
+const MAX_CACHED_OFFSETS = 4000;
 
 /**
  * Returns the offset of an IANA time zone at an instant, in minutes east of UTC.
  * @throws RangeError if the runtime does not know the zone
  */
 export function zoneOffsetMinutes(timeZone: string, epochMs: number): number {
+  return Math.trunc(zoneOffsetSeconds(timeZone, Math.floor(epochMs / 60_000) * 60_000) / 60);
+}
+
+/** Like `zoneOffsetMinutes`, but exact: before 1972, some zones had offsets with seconds. */
+export function zoneOffsetSeconds(timeZone: string, epochMs: number): number {
   // Cache the formatter under the lowercase zone name. `Intl` ignores case and the name can come from a message, so a
   // sender could otherwise grow the cache without bound by varying the case.
   const key = timeZone.toLowerCase();
@@ -183,19 +188,18 @@ export function zoneOffsetMinutes(timeZone: string, epochMs: number): number {
     zones.set(key, zone);
   }
   const { format, offsets } = zone;
-  const minute = Math.floor(epochMs / 60_000);
-  let offset = offsets.get(minute);
+  const second = Math.floor(epochMs / 1000);
+  let offset = offsets.get(second);
   if (offset === undefined) {
-    offset = offsetIn(format.formatToParts(epochMs));
+    offset = offsetIn(format.format(epochMs));
     if (offsets.size >= MAX_CACHED_OFFSETS) offsets.clear();
-    offsets.set(minute, offset);
+    offsets.set(second, offset);
   }
   return offset;
 }
 
-function offsetIn(parts: readonly Intl.DateTimeFormatPart[]): number {
-  const name = parts.find((part) => part.type === 'timeZoneName')?.value ?? 'GMT';
-  const match = /^GMT([+-])(\d\d):(\d\d)/.exec(name);
-  if (match === null) return 0;
-  return (match[1] === '-' ? -1 : 1) * (Number(match[2]) * 60 + Number(match[3]));
+/** Reads the offset from a formatted date such as `1/31/2026, GMT-05:00`. */
+function offsetIn(formatted: string): number {
+  const [, sign, hours = 0, minutes = 0, seconds = 0] = /GMT([+-])(\d\d):(\d\d)(?::(\d\d))?/.exec(formatted) ?? [];
+  return (sign === '-' ? -1 : 1) * (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds));
 }

@@ -80,7 +80,8 @@ function toOffset(text: string | undefined): number | null {
 }
 
 function toTime(clock: string, offset: string | undefined): IsoTime | null {
-  const time = { ...microsecondsOf(clock), offsetMicroseconds: toOffset(offset) };
+  const { hour, minute, second, microsecond } = microsecondsOf(clock);
+  const time = { hour, minute, second, microsecond, offsetMicroseconds: toOffset(offset) };
   return isRealTime(time) ? time : null;
 }
 
@@ -103,7 +104,13 @@ export function parseIsoDateTime(text: string): IsoDateTime | null {
     };
   }
   const time = toTime(groups['clock'] ?? '00', groups['offset']);
-  return date === null || time === null || !isRealDate(date) ? null : { ...date, ...time };
+  return date === null || time === null || !isRealDate(date) ? null : combine(date, time);
+}
+
+/** Like Python's `datetime.combine`. It names the fields, because spreading two objects is many times slower. */
+export function combine({ year, month, day }: IsoDate, time: IsoTime): IsoDateTime {
+  const { hour, minute, second, microsecond, offsetMicroseconds } = time;
+  return { year, month, day, hour, minute, second, microsecond, offsetMicroseconds };
 }
 
 /** Parses like Python's `time.fromisoformat`. Returns null if Python would raise ValueError. */

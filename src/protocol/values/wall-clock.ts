@@ -3,7 +3,7 @@
  * that Date.UTC returns for its fields. If a daylight saving change skips or repeats a wall-clock time, `instantOf`
  * chooses the same instant as Python's datetime.
  */
-import { zoneOffsetMinutes } from './iso8601.ts';
+import { zoneOffsetMinutes, zoneOffsetSeconds } from './iso8601.ts';
 
 export const MINUTE = 60_000;
 export const HOUR = 60 * MINUTE;
@@ -31,4 +31,19 @@ export function instantsOf(wallTime: number, zone: string): readonly [first: num
 
 export function instantOf(wallTime: number, zone: string): number {
   return instantsOf(wallTime, zone)[0];
+}
+
+/**
+ * Returns the UTC offset of a wall-clock time, exactly as Python's `ZoneInfo.utcoffset` does.
+ * @param fold - for a time that a change of the clocks repeats or skips, use the offset after that change
+ */
+export function offsetSecondsAt(wallTime: number, zone: string, fold: boolean): number {
+  // Look up the offsets at whole days, so that nearby times share the cached results.
+  const day = Math.floor(wallTime / DAY) * DAY;
+  const before = zoneOffsetSeconds(zone, day - DAY);
+  const after = zoneOffsetSeconds(zone, day + 2 * DAY);
+  if (before === after) return before;
+  const [preferred, other] = fold ? [after, before] : [before, after];
+  const fits = (seconds: number): boolean => zoneOffsetSeconds(zone, wallTime - seconds * 1000) === seconds;
+  return fits(preferred) || !fits(other) ? preferred : other;
 }

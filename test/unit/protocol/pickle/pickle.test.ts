@@ -14,7 +14,7 @@ import {
   TimeZone,
   Uuid,
 } from '../../../../src/index.ts';
-import { MAX_OPCODES } from '../../../../src/protocol/pickle/parse.ts';
+import { MAX_OPCODES } from '../../../../src/protocol/pickle/scanner.ts';
 
 const pickle = (opcodes: string): Buffer => Buffer.from(`\x80\x04${opcodes}.`, 'latin1');
 const text = (value: string): string => `\x8c${String.fromCharCode(value.length)}${value}`;
