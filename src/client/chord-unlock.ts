@@ -10,6 +10,8 @@ import { failChord } from '../canvas/follow-ups/failed-chord.ts';
 import type { FollowUpPorts } from '../canvas/follow-ups/ports.ts';
 import { BackendError, TimeoutError } from '../errors.ts';
 import { exceptionRepr, toWireException } from '../protocol/exceptions.ts';
+import type { TaskMeta } from '../protocol/result-meta.ts';
+import { READY_STATES } from '../protocol/states.ts';
 import { GroupResult } from '../results/group-result.ts';
 import { resultFromTuple } from '../results/read-tuple.ts';
 import type { ResultBase } from '../results/result-base.ts';
@@ -26,12 +28,12 @@ export interface ChordToUnlock {
 }
 
 /**
- * Sends the chord's body if all header tasks succeeded, or fails the chord if one failed. @throws Retry while a header
- * task is unfinished.
+ * Sends the chord's body if all header tasks succeeded, or fails the chord if one failed or has a result that cannot be
+ * read. @throws Retry while a header task is unfinished.
  */
 export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports: FollowUpPorts): Promise<void> {
   const { groupId, callback, interval, maxRetries, results } = chord;
-  const { app } = ports;
+  const { app, backend } = ports;
   const resultPorts = app.canvas.results;
   const header = new GroupResult(
     groupId,
@@ -39,13 +41,22 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
     resultPorts,
   );
   const retryOptions = { countdown: interval, ...(maxRetries === null ? {} : { maxRetries }) };
-  let isReady: boolean;
+  const taskIds = header.taskIds();
+  let metas: (TaskMeta | Error)[];
   try {
-    isReady = await header.ready();
+    metas = await backend.fetchMany(taskIds);
   } catch (exc) {
     throw task.retry({ exc, ...retryOptions });
   }
-  if (!isReady) throw task.retry(retryOptions);
+  // A stored value that cannot be decoded stays that way, so waiting would never end. Differs from Celery, which retries.
+  if (!metas.every((meta) => meta instanceof Error || READY_STATES.has(meta.status))) throw task.retry(retryOptions);
+  const unreadable = metas.find((meta) => meta instanceof Error);
+  if (unreadable !== undefined) {
+    const taskId = taskIds[metas.indexOf(unreadable)];
+    const error = new ChordError(`Join error: the result of task ${taskId} cannot be read: ${unreadable.message}`);
+    ports.logger.error(`Chord '${groupId}' raised: ${error.repr}`);
+    return failChord(callback, error, countFailed(ports), ports);
+  }
   let values: unknown;
   try {
     values = await header.get({ timeout: app.config.resultChordJoinTimeout });

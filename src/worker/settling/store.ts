@@ -1,6 +1,6 @@
 /** Stores a task's state in the result backend, and updates its job and canvas accordingly. */
 import { shouldStore } from '../../backend/should-store.ts';
-import { EncodeError } from '../../errors.ts';
+import { BackendError, EncodeError } from '../../errors.ts';
 import type { ExtendedMeta, ResultRecord } from '../../protocol/result-meta.ts';
 import { saferepr } from '../../protocol/values/saferepr.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
@@ -39,13 +39,26 @@ export function storeRecord(task: Request, record: ResultRecord, ports: Settleme
   return resultExtended ? storeExtended(task, record, ports) : ports.backend.store(record, storeOptions);
 }
 
-/** Stores FAILURE, then propagates the failure to the task's chord, chain and errbacks. */
-export async function storeFailure(
+/**
+ * Stores FAILURE, then propagates the failure to the task's chord, chain and errbacks. They learn of it even if the
+ * result backend rejects the state, and the error is rethrown afterwards.
+ */
+export async function storeFailure(request: Request, failure: Failure, ports: SettlementPorts): Promise<void> {
+  const { exception, traceback, children } = failure;
+  try {
+    await storeState(request, { state: 'FAILURE', result: exception, traceback, children }, ports);
+  } catch (error) {
+    if (error instanceof BackendError) await propagateFailure(request, failure, ports);
+    throw error;
+  }
+  await propagateFailure(request, failure, ports);
+}
+
+async function propagateFailure(
   request: Request,
   { exception, traceback, children }: Failure,
   ports: SettlementPorts,
 ): Promise<void> {
-  await storeState(request, { state: 'FAILURE', result: exception, traceback, children }, ports);
   if (hasNoFailureFollowUps(request.body.embed)) return;
   const { ignoresResult, type } = request;
   const stores = shouldStore('FAILURE', {
