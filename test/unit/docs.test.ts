@@ -185,7 +185,7 @@ describe('docs/reference/values.md', () => {
 describe('docs/reference/compat.md', () => {
   test('lists the settings that nothing reads yet, and no others', () => {
     const code = filesBelow('src', /\.ts$/)
-      .filter((file) => !file.startsWith(join('src', 'config')))
+      .filter((file) => !file.startsWith(join('src', 'config')) || file === join('src', 'config', 'zone.ts'))
       .map((file) => read(file).replace(/\/\*[^]*?\*\/|\/\/.*/g, ''))
       .join('\n');
     const unread = SETTING_NAMES.filter((name) => {

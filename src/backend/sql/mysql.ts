@@ -9,7 +9,6 @@ import { ConfigError } from '../../errors.ts';
 import {
   fieldOf,
   loadPackage,
-  withNaiveTimes,
   type QueryResult,
   type Connection,
   type Dialect,
@@ -17,13 +16,14 @@ import {
   type Row,
   type DatabaseErrorKind,
 } from './driver.ts';
+import { NAIVE_TIMES } from './naive-times.ts';
 import { list, sql, type Value } from './statement.ts';
 import type { ServerTarget } from './url.ts';
 
 const DIALECT: Dialect = {
+  ...NAIVE_TIMES,
   quote: '`',
   placeholder: () => '?',
-  begin: sql`BEGIN`,
   forUpdate: sql`FOR UPDATE`,
   stored: (_table, column) => sql`${column}`,
   // `VALUES(column)` refers to the value being inserted. MySQL 8 deprecates it in favor of row aliases, but MariaDB
@@ -43,6 +43,8 @@ const DIALECT: Dialect = {
  * share a limit of 16382.
  */
 const PREPARED_STATEMENTS = 64;
+/** Without it, the server truncates a value that does not fit, and stores a result that can never be read. */
+const STRICT_MODE = "CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES')";
 /** Upper bound on the packet overhead per value, in bytes. */
 const BYTES_PER_VALUE = 32;
 
@@ -57,22 +59,28 @@ export function mysqlDriver(target: ServerTarget): Driver {
     throw new ConfigError(`${displayUrl}: on MySQL, verify-full needs a host name; with an address, write verify-ca`);
   }
   const library = loadPackage('mysql2', 'MySQL') as typeof mysql;
-  return { dialect: DIALECT, connection: () => new MysqlConnection(library, target), classifyError };
+  return {
+    dialect: DIALECT,
+    connection: (lockWaitMs) => new MysqlConnection(library, target, lockWaitMs),
+    classifyError,
+  };
 }
 
 class MysqlConnection implements Connection {
   readonly #library: typeof mysql;
   readonly #target: ServerTarget;
+  readonly #lockWaitMs: number;
   #socket: Socket | null = null;
   #client: ReturnType<mysql.Connection['promise']> | null = null;
   #maxPacketBytes = Infinity;
 
-  constructor(library: typeof mysql, target: ServerTarget) {
+  constructor(library: typeof mysql, target: ServerTarget, lockWaitMs: number) {
     this.#library = library;
     this.#target = target;
+    this.#lockWaitMs = lockWaitMs;
   }
 
-  get isOpen(): boolean {
+  isUsable(): boolean {
     return this.#client !== null;
   }
 
@@ -88,18 +96,24 @@ class MysqlConnection implements Connection {
     // Use READ COMMITTED, as Django does. MySQL's default, REPEATABLE READ, also locks the gaps between index entries,
     // so workers that insert results concurrently would deadlock.
     await this.query('SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED', []);
-    await this.query('SET autocommit = 1', []);
-    const { rows } = await this.query('SELECT @@max_allowed_packet AS bytes', []);
+    const { rows } = await this.query('SELECT @@max_allowed_packet AS bytes, VERSION() AS version', []);
     this.#maxPacketBytes = Number(rows[0]?.['bytes']);
+    // The wait is set in whole seconds, and only MariaDB accepts 0.
+    const minSeconds = String(rows[0]?.['version']).includes('MariaDB') ? 0 : 1;
+    const seconds = Math.max(minSeconds, Math.round(this.#lockWaitMs / 1000));
+    await this.query(`SET autocommit = 1, innodb_lock_wait_timeout = ${seconds}, sql_mode = ${STRICT_MODE}`, []);
+  }
+
+  async begin(): Promise<void> {
+    await this.query('BEGIN', []);
   }
 
   async query(text: string, values: readonly Value[]): Promise<QueryResult> {
     if (this.#client === null) throw new Error('the connection was closed');
-    const parameters = withNaiveTimes(values);
-    this.#assertFitsPacket(parameters);
+    this.#assertFitsPacket(values);
     const [rows, fields] = await (values.length === 0
       ? this.#client.query(text)
-      : this.#client.execute(text, parameters));
+      : this.#client.execute(text, [...values]));
     if (!Array.isArray(rows)) return { rows: [], columns: [] };
     return { rows: rows as Row[], columns: fields.map(({ name }) => name) };
   }
@@ -115,7 +129,7 @@ class MysqlConnection implements Connection {
    * Throws if the values exceed `max_allowed_packet`. The server would otherwise close the connection, which looks like
    * an outage, and the statement would be retried forever.
    */
-  #assertFitsPacket(values: readonly Exclude<Value, Date>[]): void {
+  #assertFitsPacket(values: readonly Value[]): void {
     let bytes = 0;
     for (const value of values) {
       bytes += BYTES_PER_VALUE + (value === null || typeof value === 'number' ? 0 : Buffer.byteLength(value));
@@ -154,11 +168,12 @@ class MysqlConnection implements Connection {
 
 const PACKET_TOO_LARGE = 1153;
 const NO_TABLE = 1146;
+const LOCK_WAIT_TIMEOUT = 1205;
 /**
- * Error numbers for invalid values that the SQLSTATE does not identify: an oversized packet, truncated data, or a
+ * Error numbers for invalid values that the SQLSTATE does not identify: an oversized row or packet, truncated data, or a
  * character set mismatch.
  */
-const BAD_VALUES: ReadonlySet<unknown> = new Set([PACKET_TOO_LARGE, 1265, 1267, 1366, 3988]);
+const BAD_VALUES: ReadonlySet<unknown> = new Set([1118, PACKET_TOO_LARGE, 1265, 1267, 1270, 1271, 1300, 1366, 3988]);
 /**
  * Error numbers for too many connections or prepared statements. They are transient, but have the same SQLSTATE as a
  * permission error.
@@ -169,6 +184,7 @@ function classifyError(error: unknown): DatabaseErrorKind {
   const number = fieldOf(error, 'errno');
   const state = String(fieldOf(error, 'sqlState'));
   if (number === NO_TABLE) return 'no table';
+  if (number === LOCK_WAIT_TIMEOUT) return 'locked';
   if (BAD_VALUES.has(number) || /^(?:22|23|45)/u.test(state)) return 'refused';
   return /^(?:28|42)/u.test(state) && !BUSY.has(number) ? 'denied' : 'transient';
 }

@@ -22,10 +22,16 @@ const DIALECT: Dialect = {
   ...ON_CONFLICT,
   quote: '"',
   placeholder: (position) => `$${position}`,
-  begin: sql`BEGIN ISOLATION LEVEL READ COMMITTED`,
   forUpdate: sql`FOR UPDATE`,
   findSequence: (sequence) => sql`SELECT 1 WHERE to_regclass(${quoted(sequence, '"')}) IS NOT NULL`,
   nextOf: (sequence) => sql`nextval(${quoted(sequence, '"')})`,
+  // Python's drivers send an instant too. For a column without a zone, the server converts it to the session's zone.
+  writeTime: ({ instant }) => sql`CAST(${instant} AS timestamptz)`,
+  // JSON has ISO 8601 whatever the server's `DateStyle` is.
+  readTime: (column) => sql`to_json(CAST(${column} AS timestamptz)) #>> '{}'`,
+  isBefore: (column, { instant, wallClock }) =>
+    sql`${column} < CAST(${instant} AS timestamptz)
+      AND (pg_typeof(${column}) = CAST('timestamptz' AS regtype) OR ${column} < CAST(${wallClock} AS timestamp))`,
 };
 
 const BYTEA = 17;
@@ -35,27 +41,47 @@ const BYTEA = 17;
  * set.
  */
 const TYPES: pg.CustomTypesConfig = {
-  getTypeParser: (type: number) => (text: string) => (type === BYTEA ? Buffer.from(text.slice(2), 'hex') : text),
+  getTypeParser: (type: number) => (text: string) => (type === BYTEA ? decodeBytea(text) : text),
 };
+
+/** Decodes both formats of the server's `bytea_output`: `hex` and `escape`. */
+function decodeBytea(text: string): Buffer {
+  if (text.startsWith('\\x')) return Buffer.from(text.slice(2), 'hex');
+  const bytes = Buffer.alloc(text.length);
+  let length = 0;
+  for (let at = 0; at < text.length; length += 1) {
+    // A byte is a printable character, a doubled backslash, or a backslash and three octal digits.
+    const size = text[at] === '\\' ? (text[at + 1] === '\\' ? 2 : 4) : 1;
+    bytes[length] = size === 4 ? Number.parseInt(text.slice(at + 1, at + 4), 8) : text.charCodeAt(at);
+    at += size;
+  }
+  return bytes.subarray(0, length);
+}
 
 /** @throws ConfigError if the package is missing */
 export function postgresqlDriver(target: ServerTarget): Driver {
   const { Client } = loadPackage('pg', 'PostgreSQL') as typeof pg;
-  return { dialect: DIALECT, connection: () => new PostgresqlConnection(Client, target), classifyError };
+  return {
+    dialect: DIALECT,
+    connection: (lockWaitMs) => new PostgresqlConnection(Client, target, lockWaitMs),
+    classifyError,
+  };
 }
 
 class PostgresqlConnection implements Connection {
   readonly #Client: typeof pg.Client;
   readonly #target: ServerTarget;
+  readonly #lockWaitMs: number;
   #socket = new Socket();
   #client: pg.Client | null = null;
 
-  constructor(Client: typeof pg.Client, target: ServerTarget) {
+  constructor(Client: typeof pg.Client, target: ServerTarget, lockWaitMs: number) {
     this.#Client = Client;
     this.#target = target;
+    this.#lockWaitMs = lockWaitMs;
   }
 
-  get isOpen(): boolean {
+  isUsable(): boolean {
     return this.#client !== null;
   }
 
@@ -72,12 +98,12 @@ class PostgresqlConnection implements Connection {
     }
   }
 
+  async begin(): Promise<void> {
+    await this.#opened().query(`BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = ${this.#lockWaitMs}`);
+  }
+
   async query(text: string, values: readonly Value[]): Promise<QueryResult> {
-    if (this.#client === null) throw new Error('the connection was closed');
-    // Pass Dates as UTC strings. pg would send them as local time with an offset. A column without a time zone ignores
-    // the offset, and would store local time where Python expects UTC.
-    const inUtc = values.map((value) => (value instanceof Date ? value.toISOString() : value));
-    const { rows, fields } = await this.#client.query<Row>(text, inUtc);
+    const { rows, fields } = await this.#opened().query<Row>(text, [...values]);
     return { rows, columns: fields.map(({ name }) => name) };
   }
 
@@ -86,6 +112,11 @@ class PostgresqlConnection implements Connection {
     this.#client?.end().catch(() => undefined);
     this.#client = null;
     this.#socket.destroy();
+  }
+
+  #opened(): pg.Client {
+    if (this.#client === null) throw new Error('the connection was closed');
+    return this.#client;
   }
 
   async #connect(ssl: NonNullable<pg.ClientConfig['ssl']>): Promise<void> {
@@ -116,6 +147,7 @@ class PostgresqlConnection implements Connection {
 /** Classifies an error by its SQLSTATE, whose first two characters are the error class. */
 function classifyError(error: unknown): DatabaseErrorKind {
   const state = fieldOf(error, 'severity') === undefined ? '' : String(fieldOf(error, 'code'));
+  if (state === '55P03') return 'locked';
   if (state === '42P01' || state === '3F000') return 'no table';
   // These error classes (invalid data, constraint violation, exceeded limit, exception in a trigger) would recur on
   // every retry. Only a unique violation (23505) is worth retrying: it means that the auto-generated row id was already

@@ -2,14 +2,13 @@
  * Driver for SQLite, based on `libsql`, which uses the same file locks as Python's module. Its calls block the event
  * loop, so they never wait for a lock. A statement that finds the database locked is retried after a delay.
  */
-import { existsSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { types } from 'node:util';
 import type Libsql from 'libsql';
 import { pause } from '../../util/async/sleep.ts';
 import {
   fieldOf,
   loadPackage,
-  withNaiveTimes,
   type QueryResult,
   type Connection,
   type Dialect,
@@ -17,18 +16,19 @@ import {
   type Row,
   type DatabaseErrorKind,
 } from './driver.ts';
+import { NAIVE_TIMES } from './naive-times.ts';
 import { ON_CONFLICT } from './on-conflict.ts';
 import { sql, type Value } from './statement.ts';
 import type { FileTarget } from './url.ts';
 
 const DIALECT: Dialect = {
   ...ON_CONFLICT,
+  ...NAIVE_TIMES,
   // Quote identifiers with backticks. If a double-quoted column does not exist, SQLite silently treats its name as a
   // string literal instead of reporting an error.
   quote: '`',
   placeholder: () => '?',
   // BEGIN IMMEDIATE locks the whole file, so no row locks are needed.
-  begin: sql`BEGIN IMMEDIATE`,
   forUpdate: sql``,
   // SQLite has no sequences.
   findSequence: () => sql`SELECT 1 WHERE 0`,
@@ -47,20 +47,28 @@ class SqliteConnection implements Connection {
   readonly #Database: typeof Libsql;
   readonly #path: string;
   #file: Libsql.Database | null = null;
+  #identity: string | null = null;
 
   constructor(Database: typeof Libsql, path: string) {
     this.#Database = Database;
     this.#path = path;
   }
 
-  get isOpen(): boolean {
-    return this.#file !== null;
+  isUsable(): boolean {
+    // After the file has been replaced, an open connection still reads the old one, and in WAL mode also writes to it,
+    // without any error.
+    return this.#file !== null && identityOf(this.#path) === this.#identity;
   }
 
   async open(): Promise<void> {
+    this.#identity = identityOf(this.#path);
     // Opening a missing file would create it, which would hide a mistyped path.
-    if (!existsSync(this.#path)) throw new Error(`no such file: ${this.#path}`);
+    if (this.#identity === null) throw new Error(`no such file: ${this.#path}`);
     this.#file = new this.#Database(this.#path);
+  }
+
+  async begin(): Promise<void> {
+    await this.query('BEGIN IMMEDIATE', []);
   }
 
   async query(text: string, values: readonly Value[]): Promise<QueryResult> {
@@ -73,7 +81,7 @@ class SqliteConnection implements Connection {
     // completed. Preparing a new one for each retry would leave the old one running.
     const statement = await this.#whenUnlocked((file) => file.prepare(text));
     const columns = statement.columns().map(({ name }) => name);
-    const rows = await this.#whenUnlocked(() => statement.all(withNaiveTimes(values)) as Record<string, unknown>[]);
+    const rows = await this.#whenUnlocked(() => statement.all(values) as Record<string, unknown>[]);
     return { rows: rows.map(withBuffers), columns };
   }
 
@@ -96,6 +104,16 @@ class SqliteConnection implements Connection {
       }
       await pause(pauseMs);
     }
+  }
+}
+
+/** Returns a value that changes when another file takes this path, or null if there is no file to open. */
+function identityOf(path: string): string | null {
+  try {
+    const { dev, ino } = statSync(path, { bigint: true });
+    return `${dev}:${ino}`;
+  } catch {
+    return null;
   }
 }
 

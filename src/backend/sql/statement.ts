@@ -1,7 +1,7 @@
 /** SQL statement builder. Values are always sent as parameters and never interpolated into the SQL. */
 
-/** A statement parameter. Dates are stored in UTC. */
-export type Value = string | number | Buffer | Date | null;
+/** A statement parameter. */
+export type Value = string | number | Buffer | null;
 
 /** An SQL identifier: a column name, or a table name with an optional schema. */
 export class Name {

@@ -2,19 +2,17 @@
 import type { Config } from '../../config/config.ts';
 import { DecodeError } from '../../errors.ts';
 import { decompressResult, isCompressed } from '../../protocol/compression/result-compression.ts';
-import { loadPickle } from '../../protocol/pickle/read.ts';
 import { storableResult, type ResultRecord } from '../../protocol/result-meta.ts';
 import { parseUntypedJson } from '../../protocol/serializers/json-parser.ts';
 import { plainValue } from '../../protocol/serializers/json.ts';
 import {
   acceptSet,
   contentTypeOf,
-  decodePayload,
+  decodeStored,
   encodePayload,
-  PICKLE_TYPE,
   type EncodedPayload,
 } from '../../protocol/serializers/serializers.ts';
-import { EXCEPTION_STATES, READY_STATES } from '../../protocol/states.ts';
+import { PENDING, READY_STATES } from '../../protocol/states.ts';
 import { assertResultSerializer } from '../meta-codec.ts';
 
 export class CellCodec {
@@ -45,22 +43,17 @@ export class CellCodec {
 
   /**
    * Decodes a column value. Rejects with DecodeError or ContentDisallowedError.
-   * @param state - the task's state, if the value is its result. Unless it is a ready state, custom JSON types that are
-   * not registered in this process stay in their serialized form instead of causing an error.
+   * @param state - the task's state, if the value is its result. Unless it is a ready state, a type that this process
+   * does not know causes no error: in JSON it stays in its serialized form, and in a pickle it becomes a placeholder.
    */
-  async decode(stored: Buffer, contentType: string, state?: string): Promise<unknown> {
+  async decode(stored: Buffer, contentType: string, state: string = PENDING): Promise<unknown> {
     const data = isCompressed(stored) ? await decompressResult(stored, this.#maxBytes) : stored;
-    if (contentType === PICKLE_TYPE && this.#accept.has(contentType)) return readPickle(data, state);
     try {
-      return decodePayload(data, contentType, null, this.#accept);
+      return decodeStored(data, contentType, this.#accept, state);
     } catch (error) {
-      const mayBeUntyped = contentType === 'application/json' && !READY_STATES.has(state ?? '');
+      const mayBeUntyped = contentType === 'application/json' && !READY_STATES.has(state);
       if (!mayBeUntyped || !(error instanceof DecodeError)) throw error;
       return parseUntypedJson(data.toString());
     }
   }
-}
-
-export function readPickle(data: Buffer, state = ''): unknown {
-  return loadPickle(data, { isException: EXCEPTION_STATES.has(state) });
 }

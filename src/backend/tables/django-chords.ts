@@ -7,7 +7,7 @@
  * the worker dies in between, the redelivered part completes the chord in either celeriac or Python. A completion lock
  * in the broker's Redis prevents two deliveries from doing so concurrently.
  */
-import { BackendError } from '../../errors.ts';
+import { DecodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { PENDING, PROPAGATE_STATES, READY_STATES, SUCCESS } from '../../protocol/states.ts';
@@ -15,9 +15,11 @@ import { Batcher } from '../../util/async/batcher.ts';
 import { pause } from '../../util/async/sleep.ts';
 import type { ChordEnd, ChordPart, Chords, AddPartReply } from '../chords.ts';
 import { checkedId } from '../ids.ts';
+import { pendingMeta } from '../meta-codec.ts';
 import type { CompletionLocks } from '../polled/completion-locks.ts';
 import { noAddToChord } from '../polled/unlocked-chords.ts';
-import type { Database, Query } from '../sql/database.ts';
+import type { Database } from '../sql/database.ts';
+import type { Query } from '../sql/session.ts';
 import { Name, sql } from '../sql/statement.ts';
 import { ChordCounter, type Member } from './chord-counter.ts';
 import type { ResultTables } from './result-tables.ts';
@@ -36,19 +38,13 @@ const GROUP_ID = new Name('group_id');
 
 const BUSY_PAUSE_MS = 200;
 
-/**
- * The outcome of counting each finished header task. Here `complete` only means that it is the chord's last task. The
- * worker must still acquire the chord's lock before it may send the body.
- */
-type Replies = Map<ChordPart, AddPartReply | Error>;
-
 export class DjangoChords implements Chords {
   readonly #options: DjangoChordsOptions;
-  readonly #adder: Batcher<ChordPart, AddPartReply>;
+  /** One queue for each chord that is being counted, so that a locked counter delays only its own chord. */
+  readonly #adders = new Map<string, Batcher<ChordPart, AddPartReply>>();
 
   constructor(options: DjangoChordsOptions) {
     this.#options = options;
-    this.#adder = new Batcher({ maxItems: 1000, maxInFlight: 1, run: (parts) => this.#addAll(parts) });
   }
 
   /**
@@ -76,7 +72,7 @@ export class DjangoChords implements Chords {
 
   async add(part: ChordPart, token: string): Promise<AddPartReply> {
     for (;;) {
-      const reply = await this.#adder.add(part);
+      const reply = await this.#enqueue(part);
       if (reply !== 'complete' || (await this.#options.locks.acquire(part.groupId, token))) return reply;
       // This was the last header task, but another worker (running a second delivery of it) has the lock for sending
       // the chord's body. That worker may die before it sends the body, so keep trying until it has finished or its
@@ -126,27 +122,29 @@ export class DjangoChords implements Chords {
     return this.#options.database.read(`chord ${groupId} not read`, (query) => findCounter(query, groupId));
   }
 
-  /** Counts a batch of finished header tasks, using one transaction per chord. */
-  async #addAll(parts: readonly ChordPart[]): Promise<(AddPartReply | Error)[]> {
-    const byChord = new Map<string, ChordPart[]>();
-    for (const part of parts) {
-      const chordParts = byChord.get(part.groupId);
-      if (chordParts === undefined) byChord.set(part.groupId, [part]);
-      else chordParts.push(part);
+  /**
+   * Counts a finished header task, in one transaction with others of its chord. Here `complete` only means that it is
+   * the chord's last task. The worker must still acquire the chord's lock before it may send the body.
+   */
+  async #enqueue(part: ChordPart): Promise<AddPartReply> {
+    const { groupId } = part;
+    const adder = this.#adders.get(groupId) ?? this.#newAdder(groupId);
+    const reply = adder.add(part);
+    if (!this.#adders.has(groupId)) {
+      this.#adders.set(groupId, adder);
+      void adder.idle().then(() => this.#adders.delete(groupId));
     }
-    const replies: Replies = new Map();
-    for (const [groupId, chordParts] of byChord) {
-      try {
-        const last = await this.#options.database.write('chord parts not counted', (query) =>
-          this.#count(query, groupId, chordParts),
-        );
-        for (const part of chordParts)
-          replies.set(part, last === null ? 'done' : last.has(part) ? 'complete' : 'counted');
-      } catch (error) {
-        for (const part of chordParts) replies.set(part, error as Error);
-      }
-    }
-    return parts.map((part) => replies.get(part) as AddPartReply | Error);
+    return reply;
+  }
+
+  #newAdder(groupId: string): Batcher<ChordPart, AddPartReply> {
+    const run = async (parts: readonly ChordPart[]): Promise<AddPartReply[]> => {
+      const last = await this.#options.database.write(`tasks of chord ${groupId} not counted`, (query) =>
+        this.#count(query, groupId, parts),
+      );
+      return parts.map((part) => (last === null ? 'done' : last.has(part) ? 'complete' : 'counted'));
+    };
+    return new Batcher({ maxItems: 1000, maxInFlight: 1, run });
   }
 
   /**
@@ -212,8 +210,8 @@ async function findCounter(query: Query, groupId: string, lock = sql``): Promise
  */
 function partOf(groupId: string, member: Member, metas: ReadonlyMap<string, TaskMeta | Error>): ChordPart {
   if (typeof member === 'string') {
-    const meta = metas.get(member) ?? new BackendError(`the result of task ${member} was not read`);
-    if (meta instanceof Error) throw meta;
+    const meta = metas.get(member) ?? pendingMeta(member);
+    if (meta instanceof Error) throw new DecodeError(`the result of task ${member} cannot be read: ${meta.message}`);
     return { groupId, groupIndex: null, taskId: member, state: meta.status, result: meta.result };
   }
   const parts = member.members.map((each) => partOf(groupId, each, metas));

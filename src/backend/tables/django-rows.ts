@@ -1,41 +1,49 @@
 /**
  * Row format of django-celery-results. Counterpart: django_celery_results/backends/database.py and models.py, 2.6.0.
  */
+import type { Config } from '../../config/config.ts';
+import { zoneOf } from '../../config/zone.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import type { EncodedPayload } from '../../protocol/serializers/serializers.ts';
-import { STARTED } from '../../protocol/states.ts';
+import { STARTED, SUCCESS } from '../../protocol/states.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import type { Row } from '../sql/driver.ts';
 import { Name } from '../sql/statement.ts';
 import type { CellCodec } from './cell-codec.ts';
-import { fitToColumn, stringColumn, timeColumn, type RowFormat } from './row-format.ts';
+import { fitToColumn, stringColumn, type ResultFormat, type RowFormat } from './row-format.ts';
 import type { Cells, TableLayout } from './table.ts';
 
 export class DjangoRows implements RowFormat {
-  readonly tasks: TableLayout = {
-    name: new Name('django_celery_results_taskresult'),
-    key: 'task_id',
-    setOnce: ['date_created'],
-    // An update leaves these columns unchanged if it has no value for them, as when a revoke is stored without the
-    // task's message. Differs from Celery, which clears them.
-    keptIfNull: ['date_started', 'task_name', 'task_args', 'task_kwargs', 'worker', 'periodic_task_name'],
-  };
-  readonly groups: TableLayout = {
-    name: new Name('django_celery_results_groupresult'),
-    key: 'group_id',
-    setOnce: ['date_created'],
-  };
+  readonly tasks: TableLayout;
+  readonly groups: TableLayout;
   readonly noTableAdvice = 'run "python manage.py migrate django_celery_results"';
   readonly #codec: CellCodec;
   readonly #isExtended: boolean;
 
-  /** @param isExtended - `result_extended` */
-  constructor(codec: CellCodec, isExtended: boolean) {
+  constructor(codec: CellCodec, config: Config) {
     this.#codec = codec;
-    this.#isExtended = isExtended;
+    this.#isExtended = config.resultExtended;
+    const stated = config.celeriacDjangoDatabaseTimezone;
+    // If Django's zone is not stated, it may be writing local times (`USE_TZ = False`). Its `TIME_ZONE` is then usually
+    // Celery's `timezone` too.
+    const zones = stated === null ? { written: 'UTC', others: [zoneOf(config)] } : { written: stated, others: [] };
+    const common = { zones, setOnce: ['date_created'] };
+    this.tasks = {
+      ...common,
+      name: new Name('django_celery_results_taskresult'),
+      key: 'task_id',
+      // An update leaves these columns unchanged if it has no value for them, as when a revoke is stored without the
+      // task's message. Differs from Celery, which clears them.
+      keptIfNull: ['date_started', 'task_name', 'task_args', 'task_kwargs', 'worker', 'periodic_task_name'],
+    };
+    this.groups = { ...common, name: new Name('django_celery_results_groupresult'), key: 'group_id' };
   }
 
-  taskRow(record: ResultRecord, _columns: ReadonlySet<string>, serializer: string | undefined): Cells {
+  async resultFormat(): Promise<ResultFormat> {
+    return 'serializer';
+  }
+
+  taskRow(record: ResultRecord, _format: ResultFormat, serializer: string | undefined): Cells {
     const extended = this.#isExtended ? record.extended : undefined;
     const encode = (value: unknown): string | null =>
       value === null || value === undefined ? null : asText(this.#codec.encode(value, serializer));
@@ -77,7 +85,7 @@ export class DjangoRows implements RowFormat {
       result: await this.#decode(row, 'result', status),
       traceback: stringColumn(row, 'traceback'),
       children: Array.isArray(children) ? (children as unknown[]) : null,
-      dateDone: timeColumn(row, 'date_done'),
+      dateDone: stringColumn(row, 'date_done'),
       groupId: null,
       parentId: null,
       extra,
@@ -89,7 +97,7 @@ export class DjangoRows implements RowFormat {
   }
 
   readGroup(row: Row): Promise<unknown> {
-    return this.#decode(row, 'result');
+    return this.#decode(row, 'result', SUCCESS);
   }
 
   async #decode(row: Row, column: string, state?: string): Promise<unknown> {

@@ -7,8 +7,8 @@ import type { BackendChoice } from '../choice.ts';
 import { openBrokerStorage, PolledBackend } from '../polled/polled-backend.ts';
 import { UnlockedChords } from '../polled/unlocked-chords.ts';
 import { retryPolicy, unlimitedRetries } from '../retry-policy.ts';
-import { Database, DriverError } from '../sql/database.ts';
-import type { Driver } from '../sql/driver.ts';
+import { Database } from '../sql/database.ts';
+import { DriverError, type Driver } from '../sql/driver.ts';
 import { mysqlDriver } from '../sql/mysql.ts';
 import { postgresqlDriver } from '../sql/postgresql.ts';
 import { sqliteDriver } from '../sql/sqlite.ts';
@@ -35,7 +35,7 @@ export async function openTables(
   for (const warning of target.warnings) logger.warn(`${choice.setting}: ${warning}`);
   const isDjango = choice.kind === 'django-db';
   const codec = new CellCodec(config);
-  const format = isDjango ? new DjangoRows(codec, config.resultExtended) : new SqlalchemyRows(codec, config);
+  const format = isDjango ? new DjangoRows(codec, config) : new SqlalchemyRows(codec, config);
   const { displayUrl } = target;
   // A worker (`retryForever`) retries database writes without limit, so that an outage does not lose the results of
   // finished tasks. Differs from Celery, which stops after `result_backend_max_retries`.
@@ -58,7 +58,7 @@ export async function openTables(
   return new PolledBackend({ results, chords, brokerStorage, logger, config });
 }
 
-function driverOf(target: DatabaseTarget): Driver {
+export function driverOf(target: DatabaseTarget): Driver {
   if (target.engine === 'sqlite') return sqliteDriver(target);
   return target.engine === 'mysql' ? mysqlDriver(target) : postgresqlDriver(target);
 }

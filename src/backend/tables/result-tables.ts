@@ -2,22 +2,22 @@
  * Stores task states and groups in SQL tables, using a RowFormat. States are written in batches, one transaction at a
  * time, so their order is preserved and batches grow with load.
  */
-import { BackendError } from '../../errors.ts';
 import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { SUCCESS, WAITING_STATES } from '../../protocol/states.ts';
-import { Batcher } from '../../util/async/batcher.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { StoreOptions } from '../backend.ts';
 import type { Groups } from '../groups.ts';
 import { checkedId } from '../ids.ts';
 import { pendingMeta } from '../meta-codec.ts';
 import type { ResultStore } from '../polled/polled-backend.ts';
-import { errorKindOf, type Database } from '../sql/database.ts';
-import type { Row } from '../sql/driver.ts';
+import type { Database } from '../sql/database.ts';
+import { errorKindOf, type Row } from '../sql/driver.ts';
 import { list, sql } from '../sql/statement.ts';
-import type { RowFormat } from './row-format.ts';
-import { CHUNK, Table, type Cells, type Condition } from './table.ts';
+import { RowBatcher } from './row-batcher.ts';
+import type { ResultFormat, RowFormat } from './row-format.ts';
+import { shortenedRecords } from './shortened-records.ts';
+import { CHUNK, Table, type Cells, type Condition, type WriteMethod } from './table.ts';
 
 export interface ResultTablesOptions {
   readonly database: Database;
@@ -29,9 +29,9 @@ export interface ResultTablesOptions {
 }
 
 interface Write {
-  readonly taskId: string;
-  readonly state: string;
+  readonly record: ResultRecord;
   readonly cells: Cells;
+  readonly serializer: string | undefined;
   readonly onlyIfWaiting: boolean;
 }
 
@@ -50,10 +50,11 @@ export class ResultTables implements ResultStore {
   readonly groups: Groups;
   readonly #groups: Table;
   readonly #options: ResultTablesOptions;
-  readonly #writer: Batcher<Write, null>;
-  readonly #reader: Batcher<string, Row | null>;
-  readonly #deleter: Batcher<string, null>;
+  readonly #writer: RowBatcher<Write, null>;
+  readonly #reader: RowBatcher<string, Row | null>;
+  readonly #deleter: RowBatcher<string, null>;
   readonly #storing = new Set<Promise<void>>();
+  #resultFormat: Promise<ResultFormat> | null = null;
 
   constructor(options: ResultTablesOptions) {
     const { database, format } = options;
@@ -61,20 +62,26 @@ export class ResultTables implements ResultStore {
     this.displayUrl = options.displayUrl;
     this.tasks = new Table(database, format.tasks);
     this.#groups = new Table(database, format.groups);
-    this.#writer = new Batcher({
+    this.#writer = new RowBatcher({
       maxItems: 200,
       maxInFlight: 1,
       maxBytes: 1024 * 1024,
       weigh: ({ cells }) => bytesOf(cells),
-      run: (writes) => runWithSingleFallback(writes, (batch) => this.#write(batch)),
+      keyOf: ({ record }) => record.taskId,
+      runBatch: (writes) => this.#write(writes, 'writeUnlessLocked'),
+      runAlone: (write) => this.#writeOrShorten(write).then(() => null),
     });
-    this.#reader = new Batcher({
+    this.#reader = new RowBatcher({
       maxItems: CHUNK,
-      run: (ids) => runWithSingleFallback(ids, (batch) => this.#read(batch)),
+      keyOf: (id) => id,
+      runBatch: (ids) => this.#read(ids),
+      runAlone: (id) => this.#read([id]).then(([row = null]) => row),
     });
-    this.#deleter = new Batcher({
+    this.#deleter = new RowBatcher({
       maxItems: CHUNK,
-      run: (ids) => runWithSingleFallback(ids, (batch) => this.#delete(batch)),
+      keyOf: (id) => id,
+      runBatch: (ids) => this.#delete(ids, 'writeUnlessLocked'),
+      runAlone: (id) => this.#delete([id], 'write').then(() => null),
     });
     this.groups = {
       save: (groupId, tuple) => this.#saveGroup(groupId, tuple),
@@ -117,7 +124,7 @@ export class ResultTables implements ResultStore {
     const { expiresSeconds } = this.#options;
     const time = Date.now() - expiresSeconds * 1000;
     if (expiresSeconds === 0 || time < 0) return;
-    for (const table of [this.tasks, this.#groups]) await table.deleteOlderThan(new Date(time));
+    for (const table of [this.tasks, this.#groups]) await table.deleteOlderThan(time);
   }
 
   async close(): Promise<void> {
@@ -126,35 +133,68 @@ export class ResultTables implements ResultStore {
     void Promise.allSettled(this.#storing).then(() => stored.abort());
     await sleep(CLOSE_MS, stored.signal);
     if (!stored.signal.aborted) {
-      const line = `${this.#storing.size} results were not stored: the database was unreachable at shutdown`;
+      const line = `${this.#storing.size} results were not stored: the database was unreachable or their rows were locked at shutdown`;
       logger.error(line, { [JSON_ONLY]: true });
     }
     database.close();
   }
 
-  async #store(record: ResultRecord, options: StoreOptions = {}): Promise<void> {
-    const { taskId, state } = record;
-    checkedId(taskId, 'task');
-    // This `await` does not reorder the states of a task. `shape()` (the table's column list) returns the same cached
-    // promise to every caller, so concurrent `store` calls continue, and queue their writes, in the order they were
-    // made.
-    const { columns } = await this.tasks.shape();
-    const cells = this.#options.format.taskRow(record, columns, options.serializer);
-    await this.#writer.add({ taskId, state, cells, onlyIfWaiting: options.onlyIfWaiting ?? false });
+  /** Returns the format of results. It is determined once, so it does not change while the process runs. */
+  #format(): Promise<ResultFormat> {
+    const { database, format } = this.#options;
+    this.#resultFormat ??= database
+      .read(`table ${format.tasks.name.path.join('.')} not read`, (query) => format.resultFormat(query, this.tasks))
+      .catch((error: unknown) => {
+        this.#resultFormat = null;
+        throw error;
+      });
+    return this.#resultFormat;
   }
 
-  async #write(writes: readonly Write[]): Promise<null[]> {
-    const [first] = writes;
+  async #store(record: ResultRecord, { serializer, onlyIfWaiting = false }: StoreOptions = {}): Promise<void> {
+    checkedId(record.taskId, 'task');
+    // This `await` does not reorder the states of a task. Every caller gets the same promise, so concurrent `store`
+    // calls continue, and queue their writes, in the order they were made.
+    const cells = this.#options.format.taskRow(record, await this.#format(), serializer);
+    await this.#writer.add({ record, cells, serializer, onlyIfWaiting });
+  }
+
+  async #write(writes: readonly Write[], how: WriteMethod): Promise<null[]> {
+    const first = writes[0]?.record;
     const what = writes.length === 1 ? `result of task ${first?.taskId} (${first?.state})` : `${writes.length} results`;
-    const shape = await this.tasks.shape();
     const merged = this.#merged(writes);
-    await this.#options.database.write(`${what} not stored`, async (query) => {
+    await this.#options.database[how](`${what} not stored`, async (query) => {
       for (const isGuarded of [false, true]) {
         const rows = merged.filter(({ onlyIfWaiting }) => onlyIfWaiting === isGuarded).map(({ cells }) => cells);
-        if (rows.length > 0) await this.tasks.upsert(query, shape, rows, isGuarded ? IF_WAITING : UNLESS_SUCCESS);
+        if (rows.length > 0) await this.tasks.upsert(query, rows, isGuarded ? IF_WAITING : UNLESS_SUCCESS);
       }
     });
     return writes.map(() => null);
+  }
+
+  /** Writes one state. If the database refuses it, writes a shorter one, so that the task still gets its state. */
+  async #writeOrShorten(write: Write): Promise<void> {
+    const { format, logger } = this.#options;
+    const refusal = await this.#refusalOf(write);
+    if (refusal === null) return;
+    for (const record of shortenedRecords(write.record)) {
+      const cells = format.taskRow(record, await this.#format(), write.serializer);
+      if ((await this.#refusalOf({ ...write, cells })) !== null) continue;
+      logger.warn(`${refusal.message}. It was stored with shorter, ASCII-only details instead`);
+      return;
+    }
+    throw refusal;
+  }
+
+  /** Writes one state. Returns the error if the database refuses its values, or null if it is stored. */
+  async #refusalOf(write: Write): Promise<Error | null> {
+    try {
+      await this.#write([write], 'write');
+      return null;
+    } catch (error) {
+      if (errorKindOf(error) === 'refused') return error as Error;
+      throw error;
+    }
   }
 
   /** Merges a batch into one write per task, with the same effect as applying the writes in order. */
@@ -162,12 +202,13 @@ export class ResultTables implements ResultStore {
     const { keptIfNull = [] } = this.tasks.layout;
     const byTask = new Map<string, Write>();
     for (const write of writes) {
-      const earlier = byTask.get(write.taskId);
-      if (earlier === undefined) byTask.set(write.taskId, write);
-      else if (write.onlyIfWaiting ? WAITING_STATES.has(earlier.state) : earlier.state !== SUCCESS) {
+      const { taskId } = write.record;
+      const earlier = byTask.get(taskId);
+      if (earlier === undefined) byTask.set(taskId, write);
+      else if (write.onlyIfWaiting ? WAITING_STATES.has(earlier.record.state) : earlier.record.state !== SUCCESS) {
         const cells = { ...write.cells };
         for (const column of keptIfNull) if (cells[column] === null) cells[column] = earlier.cells[column] ?? null;
-        byTask.set(write.taskId, { ...write, cells, onlyIfWaiting: write.onlyIfWaiting && earlier.onlyIfWaiting });
+        byTask.set(taskId, { ...write, cells, onlyIfWaiting: write.onlyIfWaiting && earlier.onlyIfWaiting });
       }
     }
     return [...byTask.values()];
@@ -178,33 +219,16 @@ export class ResultTables implements ResultStore {
     return taskIds.map((taskId) => rows.get(taskId) ?? null);
   }
 
-  async #delete(taskIds: readonly string[]): Promise<null[]> {
-    await this.tasks.delete('results not deleted', taskIds);
+  async #delete(taskIds: readonly string[], how: WriteMethod): Promise<null[]> {
+    await this.tasks.delete('results not deleted', taskIds, how);
     return taskIds.map(() => null);
   }
 
   async #saveGroup(groupId: string, tuple: ResultTuple): Promise<void> {
     const { database, format } = this.#options;
-    const row = format.groupRow(checkedId(groupId, 'group'), tuple, (await this.tasks.shape()).columns);
-    const shape = await this.#groups.shape();
-    await database.write(`group ${groupId} not stored`, (query) => this.#groups.upsert(query, shape, [row], ALWAYS));
+    const row = format.groupRow(checkedId(groupId, 'group'), tuple, await this.#format());
+    await database.write(`group ${groupId} not stored`, (query) => this.#groups.upsert(query, [row], ALWAYS));
   }
-}
-
-/** Runs a batch. If the database rejects it, retries each item separately so that only the invalid item fails. */
-async function runWithSingleFallback<Item, Result>(
-  items: readonly Item[],
-  run: (items: readonly Item[]) => Promise<Result[]>,
-): Promise<(Result | Error)[]> {
-  try {
-    return await run(items);
-  } catch (error) {
-    if (!(error instanceof BackendError) || errorKindOf(error) !== 'refused') throw error;
-    if (items.length === 1) return [error];
-  }
-  const results: (Result | Error)[] = [];
-  for (const item of items) results.push(...(await runWithSingleFallback([item], run)));
-  return results;
 }
 
 function bytesOf(cells: Cells): number {

@@ -2,30 +2,31 @@
  * Interface for converting task states and groups to and from rows, and helpers shared by the Django and SQLAlchemy
  * formats.
  */
+import type { Config } from '../../config/config.ts';
 import { DecodeError } from '../../errors.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import type { Row } from '../sql/driver.ts';
-import type { Cells, TableLayout } from './table.ts';
+import type { Query } from '../sql/session.ts';
+import type { Cells, Table, TableLayout } from './table.ts';
+
+/** Whether results are always pickled, or encoded with the result serializer. */
+export type ResultFormat = NonNullable<Config['celeriacDatabaseResultFormat']>;
 
 export interface RowFormat {
   readonly tasks: TableLayout;
   readonly groups: TableLayout;
   /** Hint that is appended to the error message when a table is missing. */
   readonly noTableAdvice: string;
+  /** Returns the format that the Python programs read. It may query the task table. */
+  resultFormat(query: Query, tasks: Table): Promise<ResultFormat>;
   /**
    * Converts a task state to a row. The set of columns is the same for every record.
-   * @param columns - the columns that the table has
    * @throws EncodeError
    */
-  taskRow(record: ResultRecord, columns: ReadonlySet<string>, serializer: string | undefined): Cells;
+  taskRow(record: ResultRecord, format: ResultFormat, serializer: string | undefined): Cells;
   /** Converts a row to a result meta. Rejects with DecodeError or ContentDisallowedError. */
   readTask(row: Row): Promise<TaskMeta>;
-  /**
-   * Converts a group to a row.
-   * @param taskColumns - the columns of the task table. Only Celery 5.7's has `children`, which shows the format that
-   * Python expects.
-   */
-  groupRow(groupId: string, tuple: ResultTuple, taskColumns: ReadonlySet<string>): Cells;
+  groupRow(groupId: string, tuple: ResultTuple, format: ResultFormat): Cells;
   readGroup(row: Row): Promise<unknown>;
 }
 
@@ -45,12 +46,4 @@ export function stringColumn(row: Row, column: string): string | null {
   // MySQL returns text columns with a binary collation as Buffers.
   if (Buffer.isBuffer(value)) return value.toString();
   throw new DecodeError(`the column ${column} of a stored result is not text`);
-}
-
-/** Reads a timestamp column as an ISO 8601 string. A value without a time zone is treated as UTC. */
-export function timeColumn(row: Row, column: string): string | null {
-  const time = stringColumn(row, column)?.replace(' ', 'T');
-  if (time === undefined) return null;
-  if (/[+-]\d\d$/u.test(time)) return `${time}:00`;
-  return /[+-]\d\d:\d\d$/u.test(time) ? time : `${time}+00:00`;
 }

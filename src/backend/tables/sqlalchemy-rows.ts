@@ -2,19 +2,22 @@
  * Row format of Celery's SQLAlchemy backend. Counterpart: celery/backends/database, 5.6.3 and 5.7.0.
  *
  * Celery 5.6 always pickles the `result` column. Celery 5.7 uses `result_serializer` but still reads pickles. It also
- * adds a `children` column, so that column shows which version the table belongs to.
+ * adds a `children` column, even if it only reads one result.
  */
 import type { Config } from '../../config/config.ts';
+import { zoneOf } from '../../config/zone.ts';
 import { DecodeError } from '../../errors.ts';
+import { loadStoredPickle } from '../../protocol/pickle/read.ts';
 import { dumpPickle, PickledResult } from '../../protocol/pickle/write.ts';
 import type { ExtendedMeta, ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
-import { READY_STATES } from '../../protocol/states.ts';
+import { PENDING, READY_STATES, SUCCESS } from '../../protocol/states.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import type { Row } from '../sql/driver.ts';
-import { Name } from '../sql/statement.ts';
-import { readPickle, type CellCodec } from './cell-codec.ts';
-import { fitToColumn, stringColumn, timeColumn, type RowFormat } from './row-format.ts';
-import type { Cells, TableLayout } from './table.ts';
+import type { Query } from '../sql/session.ts';
+import { Name, sql } from '../sql/statement.ts';
+import type { CellCodec } from './cell-codec.ts';
+import { fitToColumn, stringColumn, type ResultFormat, type RowFormat } from './row-format.ts';
+import type { Cells, Table, TableLayout } from './table.ts';
 
 /** Length of the `name`, `worker` and `queue` columns. */
 const NAME_LENGTH = 155;
@@ -26,11 +29,14 @@ export class SqlalchemyRows implements RowFormat {
   readonly noTableAdvice = 'Celery in Python makes its tables when it first uses this result_backend';
   readonly #codec: CellCodec;
   readonly #isExtended: boolean;
+  readonly #statedFormat: ResultFormat | null;
 
   constructor(codec: CellCodec, config: Config) {
     this.#codec = codec;
     this.#isExtended = config.resultExtended;
-    const layoutOf = (kind: 'task' | 'group', stem: string): TableLayout => {
+    this.#statedFormat = config.celeriacDatabaseResultFormat;
+    const zone = zoneOf(config);
+    const layoutOf = (kind: 'task' | 'group', stem: string, written: string): TableLayout => {
       const schema = config.databaseTableSchemas?.[kind];
       const name = config.databaseTableNames?.[kind];
       const inSchema = (own: string): Name =>
@@ -38,18 +44,32 @@ export class SqlalchemyRows implements RowFormat {
       return {
         name: inSchema(typeof name === 'string' && name ? name : `celery_${stem}meta`),
         key: `${stem}_id`,
+        zones: { written, others: [zone] },
         sequence: inSchema(`${stem}_id_sequence`),
         keptIfNull: ['name', 'args', 'kwargs', 'worker', 'retries', 'queue', 'stamps'],
         mayBeMissing: true,
       };
     };
-    this.tasks = layoutOf('task', 'task');
-    this.groups = layoutOf('group', 'taskset');
+    // Celery dates a task with `app.now()`, but a group with the column's default, which is in UTC.
+    this.tasks = layoutOf('task', 'task', zone);
+    this.groups = layoutOf('group', 'taskset', 'UTC');
   }
 
-  taskRow(record: ResultRecord, columns: ReadonlySet<string>): Cells {
+  /** Follows the setting, or else most of the latest results, or else the schema. */
+  async resultFormat(query: Query, tasks: Table): Promise<ResultFormat> {
+    if (this.#statedFormat !== null) return this.#statedFormat;
+    const { rows } = await query(
+      sql`SELECT SUBSTR(result, 1, 2) AS head FROM ${this.tasks.name} WHERE result IS NOT NULL ORDER BY id DESC LIMIT 10`,
+    );
+    if (rows.length === 0) return (await tasks.shape(query)).columns.has('children') ? 'serializer' : 'pickle';
+    // A tie goes to pickle, which both versions read.
+    const pickles = rows.filter(({ head }) => Buffer.isBuffer(head) && isPickle(head));
+    return pickles.length * 2 >= rows.length ? 'pickle' : 'serializer';
+  }
+
+  taskRow(record: ResultRecord, format: ResultFormat): Cells {
     const { taskId, state, children } = record;
-    const { data } = this.#codec.encodeResult(record, columns.has('children') ? this.#codec.serializer : 'pickle');
+    const { data } = this.#codec.encodeResult(record, format === 'pickle' ? 'pickle' : this.#codec.serializer);
     return {
       task_id: taskId,
       status: state,
@@ -70,23 +90,22 @@ export class SqlalchemyRows implements RowFormat {
       result: await this.#decode(row, 'result', status),
       traceback: stringColumn(row, 'traceback'),
       children: Array.isArray(children) ? (children as unknown[]) : null,
-      dateDone: timeColumn(row, 'date_done'),
+      dateDone: stringColumn(row, 'date_done'),
       groupId: null,
       parentId: null,
       extra: stringColumn(row, 'name') === null ? {} : await this.#readExtended(row),
     };
   }
 
-  groupRow(groupId: string, tuple: ResultTuple, taskColumns: ReadonlySet<string>): Cells {
-    // Store the group in the format of the Celery version that created the tables. Celery 5.7 (whose task table has a
-    // `children` column) expects the serialized tuple. Celery 5.6 unpickles the value and returns it to the application
-    // unchanged, so it needs a pickled GroupResult object.
-    const result = taskColumns.has('children') ? this.#encode(tuple) : dumpPickle(new PickledResult(tuple));
+  groupRow(groupId: string, tuple: ResultTuple, format: ResultFormat): Cells {
+    // Celery 5.6 unpickles the value and returns it to the application unchanged, so it needs a pickled GroupResult
+    // object. Celery 5.7 reads that too, and writes the serialized tuple.
+    const result = format === 'pickle' ? dumpPickle(new PickledResult(tuple)) : this.#encode(tuple);
     return { taskset_id: groupId, result, date_done: new Date() };
   }
 
   readGroup(row: Row): Promise<unknown> {
-    return this.#decode(row, 'result');
+    return this.#decode(row, 'result', SUCCESS);
   }
 
   #extendedCells(extended: ExtendedMeta | undefined): Cells {
@@ -122,13 +141,15 @@ export class SqlalchemyRows implements RowFormat {
     return Buffer.from(this.#codec.encode(value).data);
   }
 
-  async #decode(row: Row, column: string, state?: string): Promise<unknown> {
+  async #decode(row: Row, column: string, state: string = PENDING): Promise<unknown> {
     const data = row[column] ?? null;
     if (data === null) return null;
     if (!Buffer.isBuffer(data)) throw new DecodeError(`the column ${column} of a stored result is not binary`);
-    // A value that starts with 0x80 is a pickle, which Celery 5.6 writes whatever serializer is configured. The
-    // exception is a single 0x80 byte, which is msgpack for an empty map.
-    if (data[0] === PICKLE_MARK && data.length > 1) return readPickle(data, state);
-    return this.#codec.decode(data, this.#codec.contentType, state);
+    return isPickle(data) ? loadStoredPickle(data, state) : this.#codec.decode(data, this.#codec.contentType, state);
   }
+}
+
+/** A pickle starts with 0x80. That byte alone is msgpack for an empty map. */
+function isPickle(data: Buffer): boolean {
+  return data[0] === PICKLE_MARK && data.length > 1;
 }

@@ -15,13 +15,15 @@ export const LATE = { task_acks_late: true, celeriac_lease_seconds: 2, celeriac_
 
 export function inDatabase(site: () => Site): void {
   test('the cleanup task deletes old results and groups, and only those', async () => {
-    const backend = await site().app().backend();
+    // In any other zone, a row has a second reading, which is hours later.
+    const inUtc = { timezone: 'UTC' };
+    const backend = await site().app(inUtc).backend();
     const [id, fresh] = [randomUUID(), randomUUID()];
     await backend.store(record(id, 'SUCCESS'));
     await backend.groups.save(id, [[id, null], []]);
     const cleanUp = (seconds: number | null): Promise<unknown> =>
       site()
-        .app({ result_expires: seconds })
+        .app({ ...inUtc, result_expires: seconds })
         .signature('celery.backend_cleanup')
         .apply()
         .then((result) => result.get());

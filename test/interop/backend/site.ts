@@ -30,6 +30,8 @@ export interface SiteOptions {
   readonly database?: string;
   /** For both languages. */
   readonly settings?: Settings;
+  /** Django's own settings. */
+  readonly django?: Settings;
 }
 
 export class Site {
@@ -45,7 +47,7 @@ export class Site {
   readonly #env: NodeJS.ProcessEnv;
   readonly #apps: Celeriac[] = [];
 
-  constructor({ redis, kind, celery = 'today', database, settings }: SiteOptions) {
+  constructor({ redis, kind, celery = 'today', database, settings, django = {} }: SiteOptions) {
     this.kind = kind;
     this.broker = redis.freshDb();
     this.database = database ?? `sqlite:///${join(this.folder, 'db.sqlite3')}`;
@@ -68,6 +70,7 @@ export class Site {
     this.#env = {
       PYTHONPATH: join(tests, 'support', 'python'),
       DJANGO_SETTINGS_MODULE: 'django_site.settings',
+      SITE_DJANGO: JSON.stringify(django),
       SITE_CELERY: JSON.stringify({ broker_url: this.broker, ...common }),
       ...(kind === 'django-db' ? { SITE_DATABASE: this.database } : {}),
       ...(kind === 'django-cache' ? { SITE_CACHE: this.broker } : {}),

@@ -93,8 +93,10 @@ seen['states'] = states()
 
 periodic = s('node.echo', 'secret').apply_async(argsrepr='(hidden,)', headers={'periodic_task_name': 'nightly'})
 outcome(periodic)
-done = periodic.date_done
-seen['done now'] = abs(datetime.now(timezone.utc) - done.replace(tzinfo=done.tzinfo or timezone.utc)) < timedelta(minutes=5)
+# With db+, the time has no zone, so only a result of Python's own worker shows which one is right.
+reference = s('py.echo', 1).apply_async()
+outcome(reference)
+seen['done now'] = abs(reference.date_done - periodic.date_done) < timedelta(minutes=5)
 if is_django_db:
     seen['admin'] = admin_pages(periodic.id)
 

@@ -59,3 +59,4 @@ TEMPLATES = [{
 }]
 
 globals().update({f'CELERY_{name.upper()}': value for name, value in json.loads(os.environ['SITE_CELERY']).items()})
+globals().update(json.loads(os.environ.get('SITE_DJANGO', '{}')))
