@@ -122,3 +122,62 @@ export const HOLD_DEFERRED = defineScript({
     once(id, { keys: [...originKeys(keys, origin), keys.held(instance), keys.member(instance)], args: fields }),
   reply: indexes,
 });
+
+/** A position in a list or sorted set that survives changes by other processes. See lua/browse-page.lua. */
+export interface Position {
+  readonly offset: number;
+  readonly anchor: string;
+}
+
+export interface BrowseRequest {
+  readonly from: Position;
+  readonly maxCount: number;
+  /** Lowercase strings that a message must all contain outside its body. */
+  readonly containing: readonly string[];
+}
+
+function browseArguments({ from, maxCount, containing }: BrowseRequest): (string | number)[] {
+  return [from.offset, from.anchor, maxCount, ...containing];
+}
+
+const position = { offset: reply.integer, anchor: reply.text };
+const browsedPage = reply.record({
+  ...position,
+  isAtEnd: reply.flag,
+  scanned: reply.integer,
+  hits: reply.list(reply.record({ ...position, text: reply.text })),
+});
+
+export const BROWSE_LIST = defineScript({
+  file: 'broker/places/lua/browse-list.lua',
+  call: (list: string, request: BrowseRequest) => ({ keys: [list], args: browseArguments(request) }),
+  reply: browsedPage,
+});
+
+export const BROWSE_SET = defineScript({
+  file: 'broker/places/lua/browse-set.lua',
+  call: (keys: BrokerKeys, set: string, request: BrowseRequest) => ({
+    keys: [set, keys.unackedIndex, keys.unacked],
+    args: browseArguments(request),
+  }),
+  reply: browsedPage,
+});
+
+/** @returns 0 when done, otherwise the offset with which to call again */
+export const EDIT_QUEUED = defineScript({
+  file: 'broker/places/lua/edit-queued.lua',
+  call: (list: string, { offset, anchor }: Position, edited: string) => ({
+    keys: [list],
+    args: [offset, anchor, edited],
+  }),
+  reply: reply.integer,
+});
+
+export const EDIT_UNACKED = defineScript({
+  file: 'broker/places/lua/edit-unacked.lua',
+  call: (keys: BrokerKeys, field: string, before: string, edited: string) => ({
+    keys: [keys.unacked],
+    args: [field, before, edited],
+  }),
+  reply: reply.ignored,
+});

@@ -5,22 +5,14 @@
  * The keys are searched in the order in which a message moves through them (see place-names.ts), so a message that
  * advances during the search is still found. A message that is requeued during the search can be missed.
  */
-import { parseEntry, type UnackedEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { matchBindings, parseBinding } from '../routing/bindings.ts';
 import { countQueues, sizes } from './count.ts';
 import { readDeadLetterEntry } from './dead-letter-entry.ts';
+import { Locator } from './locator.ts';
 import { readMembers } from './members.ts';
 import { PLACES } from './place-names.ts';
-import { isDeferred, readMessage, type Found, type Message, type Place, type PlaceSettings } from './place.ts';
-import {
-  LOCATE,
-  SEARCH_DEAD_LETTERS,
-  SEARCH_LIST,
-  SEARCH_TAKEN,
-  SEARCH_UNACKED,
-  type SearchScript,
-} from './scripts.ts';
+import { isDeferred, readMessage, type Found, type Place, type PlaceSettings } from './place.ts';
+import { SEARCH_DEAD_LETTERS, SEARCH_LIST, SEARCH_TAKEN, SEARCH_UNACKED, type SearchScript } from './scripts.ts';
 
 export interface SearchOptions {
   readonly queues: readonly string[];
@@ -69,8 +61,6 @@ export class Search {
   readonly #settings: PlaceSettings;
   readonly #options: SearchOptions;
   readonly #places: readonly Place[];
-  /** Cache of queue names, keyed by exchange and routing key. */
-  readonly #routes = new Map<string, string>();
 
   constructor(redis: RedisPort, settings: PlaceSettings, options: SearchOptions) {
     this.#redis = redis;
@@ -158,44 +148,12 @@ export class Search {
     // The fields that have been processed. The search uses HSCAN, which may return a field twice, and each message must
     // be yielded only once.
     const seen = new Set<string>();
+    const locator = new Locator(this.#redis, keys);
     const source = { place: 'held', queue: null } as const;
     const script = this.#places.some(isDeferred) ? SEARCH_UNACKED : SEARCH_TAKEN;
     for await (const hits of this.#pages(script, [keys.unacked, keys.unackedIndex], source)) {
-      const entries: (Message & { field: string; queue: string })[] = [];
-      for (const { field, text } of hits) {
-        const entry = readUnackedEntry(text);
-        const message = entry === null || seen.has(field) ? null : readMessage(entry.raw);
-        seen.add(field);
-        if (entry !== null && message !== null) entries.push({ ...message, field, queue: await this.#queueOf(entry) });
-      }
-      if (entries.length === 0) continue;
-      for (const [i, location] of (await LOCATE.run(this.#redis, keys, entries)).entries()) {
-        const entry = entries[i];
-        if (entry === undefined || location === null) continue;
-        const { place, score, instance } = location;
-        if (place === 'parked') yield { ...entry, place, dueAt: score };
-        else if (place === 'limited') yield { ...entry, place };
-        else yield { ...entry, place: 'held', since: score, instance };
-      }
+      yield* await locator.locate(hits.filter(({ field }) => !seen.has(field) && seen.add(field)));
     }
-  }
-
-  /**
-   * Returns the queue of an `unacked` entry. celeriac stores the queue name in the entry. Python workers store the
-   * exchange and routing key, which are resolved through the bindings.
-   */
-  async #queueOf({ exchange, routingKey }: UnackedEntry): Promise<string> {
-    if (exchange === '') return routingKey;
-    const { keys } = this.#settings;
-    const route = JSON.stringify([exchange, routingKey]);
-    let queue = this.#routes.get(route);
-    if (queue === undefined) {
-      const members = (await this.#redis.command('SMEMBERS', keys.binding(exchange))) as string[];
-      const bindings = members.flatMap((member) => parseBinding(keys, member) ?? []);
-      queue = matchBindings(bindings, undefined, routingKey)[0] ?? routingKey;
-      this.#routes.set(route, queue);
-    }
-    return queue;
   }
 
   async *#inDeadLetters(): AsyncGenerator<Found> {
@@ -246,12 +204,4 @@ function splitAsideEntry(entry: string): { list: string; raw: string } {
   const colon = entry.indexOf(':');
   const [size, rest] = [Number(entry.slice(0, colon)), Buffer.from(entry.slice(colon + 1))];
   return { list: rest.subarray(0, size).toString(), raw: rest.subarray(size).toString() };
-}
-
-function readUnackedEntry(text: string): UnackedEntry | null {
-  try {
-    return parseEntry(text);
-  } catch {
-    return null;
-  }
 }

@@ -1,15 +1,15 @@
-/** `celeriac queues`: lists the queues, pauses and resumes them. Celery has no such command. */
+/** `celeriac queues`: lists the queues, pauses and resumes them. See also waiting.ts. Celery has no such command. */
 import { Command, InvalidArgumentError } from 'commander';
-import type { Celeriac } from '../../client/app.ts';
 import type { PauseReport } from '../../client/operations/pausing.ts';
 import type { QueueStatus } from '../../client/operations/queue-list.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
-import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_UNAVAILABLE } from '../base/exit-codes.ts';
 import { seconds } from '../base/options.ts';
 import { print, printJson } from '../base/printing.ts';
-import { NO_CONNECT_RETRY } from './remote.ts';
+import { table } from '../base/table.ts';
+import { waitingCommands } from './waiting.ts';
+import { withBroker } from './with-broker.ts';
 
 interface QueuesFlags {
   readonly timeout: number;
@@ -19,8 +19,8 @@ interface QueuesFlags {
 const COLUMNS = ['QUEUE', 'QUEUED', 'SCHEDULED', 'LIMITED', 'RESERVED', 'DEAD', 'OLDEST', 'CONSUMERS'];
 
 export function queuesCommand(): Command {
-  return new Command('queues')
-    .description('List the queues with their messages and consumers; pause or resume one.')
+  const queues = new Command('queues')
+    .description('List, pause and resume queues; search, revoke and start waiting tasks.')
     .addHelpText(
       'after',
       '\nExamples:\n  $ celeriac -A ./tasks.mjs queues\n  $ celeriac -A ./tasks.mjs queues pause mails\n',
@@ -30,6 +30,8 @@ export function queuesCommand(): Command {
       changeCommand('pause', 'Stop starting the tasks of a queue, until it is resumed. Running tasks continue.'),
     )
     .addCommand(changeCommand('resume', 'Start the tasks of a paused queue again.'));
+  for (const command of waitingCommands()) queues.addCommand(command);
+  return queues;
 }
 
 function listCommand(): Command {
@@ -39,7 +41,7 @@ function listCommand(): Command {
     .option('--json', 'print {"queues": [...]}')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs queues list --json\n')
     .action(async ({ timeout, json = false }: QueuesFlags, command: Command) => {
-      const queues = await withApp(command, (app) => app.control.listQueues({ timeout }));
+      const queues = await withBroker(command, (app) => app.control.listQueues({ timeout }));
       if (json) printJson({ queues: snakeCaseKeys(queues) });
       else print(table([COLUMNS, ...queues.map(queueRow)]));
     });
@@ -53,7 +55,7 @@ function changeCommand(verb: 'pause' | 'resume', description: string): Command {
     .option('--json', 'print {"confirmed": [...], "told": [...], "unconfirmed": [...], ...}')
     .addHelpText('after', `\nExample:\n  $ celeriac -A ./tasks.mjs queues ${verb} mails\n`)
     .action(async (queue: string, { timeout, json = false }: QueuesFlags, command: Command) => {
-      const report = await withApp(command, ({ control }) => control[`${verb}Queue`](queue, { timeout }));
+      const report = await withBroker(command, ({ control }) => control[`${verb}Queue`](queue, { timeout }));
       if (json) printJson(snakeCaseKeys(report));
       else for (const line of verb === 'pause' ? pauseLines(report) : resumeLines(report)) print(printable(line));
       if (report.unconfirmed.length === 0) return;
@@ -88,15 +90,6 @@ function* resumeLines({ queue, wasPaused, confirmed, told }: PauseReport): Gener
     yield `These workers consume it again: ${[...confirmed, ...told].join(', ')}.`;
 }
 
-async function withApp<T>(command: Command, use: (app: Celeriac) => Promise<T>): Promise<T> {
-  const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
-  try {
-    return await use(app);
-  } finally {
-    await app.close();
-  }
-}
-
 function queueRow(queue: QueueStatus): string[] {
   const { name, queued, scheduled, limited, reserved, deadLetters, oldest, consumers, pausedSince } = queue;
   return [
@@ -110,10 +103,4 @@ function queueRow(queue: QueueStatus): string[] {
 function age(seconds: number): string {
   if (seconds < 120) return `${seconds}s`;
   return seconds < 7200 ? `${Math.floor(seconds / 60)}m` : `${Math.floor(seconds / 3600)}h`;
-}
-
-function table(rows: readonly (readonly string[])[]): string {
-  const widths = COLUMNS.map((_name, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
-  const lines = rows.map((row) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join('  '));
-  return lines.map((line) => line.trimEnd()).join('\n');
 }

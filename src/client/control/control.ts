@@ -6,6 +6,13 @@
 import type { PauseOptions, PauseReport } from '../operations/pausing.ts';
 import type { OperationsPorts } from '../operations/ports.ts';
 import type { ListQueuesOptions, QueueStatus } from '../operations/queue-list.ts';
+import type {
+  RevokeReport,
+  RevokeWaitingOptions,
+  StartReport,
+  StartWaitingOptions,
+} from '../operations/waiting-actions.ts';
+import type { QueueSample, WaitingPage, WaitingQuery } from '../operations/waiting-list.ts';
 import { Inspect, type InspectOptions } from './inspect.ts';
 import { Mailbox, type BroadcastOptions, type MailboxPorts, type NodeReply } from './mailbox.ts';
 import type { Revoked } from './revoked.ts';
@@ -182,6 +189,38 @@ export class Control {
   async listQueues(options: ListQueuesOptions = {}): Promise<QueueStatus[]> {
     const { listQueues } = await import('../operations/queue-list.ts');
     return listQueues(this.#ports.operations(), options);
+  }
+
+  /** Lists or searches the tasks that wait, a page at a time, with secrets in their arguments masked. Not in Celery. */
+  async listWaiting(query: WaitingQuery = {}): Promise<WaitingPage> {
+    const { listWaiting } = await import('../operations/waiting-list.ts');
+    return listWaiting(this.#ports.operations(), query);
+  }
+
+  /** Estimates from a sample which tasks fill a queue. Not in Celery. */
+  async sampleQueue(queue: string): Promise<QueueSample> {
+    const { sampleQueue } = await import('../operations/waiting-list.ts');
+    return sampleQueue(this.#ports.operations(), queue);
+  }
+
+  /**
+   * Like `revoke`, but also makes the tasks' messages expire, so that the revoke holds for Python workers that start
+   * later, and however long the tasks wait. Not in Celery.
+   */
+  async revokeWaiting(taskIds: readonly string[], options: RevokeWaitingOptions = {}): Promise<RevokeReport> {
+    const { revokeWaiting } = await import('../operations/waiting-actions.ts');
+    return revokeWaiting(this.#ports.operations(), taskIds, options);
+  }
+
+  /**
+   * Moves a task that waits in Redis for its ETA to the front of its queue. Not in Celery.
+   *
+   * @returns null if no task with this id is scheduled.
+   * @throws InputError if the task cannot be started, for example because a Python worker keeps it in memory.
+   */
+  async startWaiting(taskId: string, options: StartWaitingOptions = {}): Promise<StartReport | null> {
+    const { startWaiting } = await import('../operations/waiting-actions.ts');
+    return startWaiting(this.#ports.operations(), taskId, options);
   }
 
   /**

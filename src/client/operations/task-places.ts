@@ -10,3 +10,6 @@ export const TASK_PLACES = [
   'ended',
   'unknown',
 ] as const;
+
+/** The states of a task that `app.control.listWaiting()` can report. */
+export const WAITING_STATES = ['queued', 'scheduled', 'limited', 'reserved'] as const;

@@ -1,0 +1,51 @@
+/**
+ * Changes when a waiting message runs, by editing its headers. Workers of both languages and of all releases obey
+ * those, wherever the message goes afterwards.
+ */
+import { setHeader } from '../../protocol/set-header.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import { repeatable } from '../base/once.ts';
+import { EntryReader, toFirstList } from '../holding/entries.ts';
+import { REQUEUE } from '../holding/scripts.ts';
+import { Bindings } from '../routing/bindings.ts';
+import type { Browsed } from './browser.ts';
+import type { ParkedMessage, PlaceSettings } from './place.ts';
+import { EDIT_QUEUED, EDIT_UNACKED } from './scripts.ts';
+
+/** An expiry time that has passed by any worker's clock. */
+export const LONG_EXPIRED = '2000-01-01T00:00:00+00:00';
+
+/**
+ * Sets a parked message's ETA to now, and moves it to the front of its list in one fenced step.
+ * @returns false if the message is no longer parked
+ */
+export async function startParked(
+  redis: RedisPort,
+  { keys, prioritySteps }: PlaceSettings,
+  { field, queue }: ParkedMessage,
+): Promise<boolean> {
+  const eta = new Date().toISOString().replace('Z', '000+00:00');
+  const reader = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps);
+  const { restorable } = await reader.read([field], (raw) => setHeader(raw, 'eta', eta));
+  const request = { owner: keys.parked(queue), to: 'front', messages: toFirstList(restorable) } as const;
+  return (await REQUEUE.run(redis, repeatable(keys), keys, request)).count > 0;
+}
+
+/**
+ * Makes a message expire where it is, unless it has moved or changed. The worker that takes it then stores REVOKED and
+ * ends its chord or chain, which deleting the message would not do.
+ */
+export async function expire(
+  redis: RedisPort,
+  { keys }: PlaceSettings,
+  { message, text, position }: Browsed,
+): Promise<void> {
+  const edited = setHeader(message.raw, 'expires', LONG_EXPIRED);
+  if (message.place !== 'queued') {
+    const entry = text.replace(message.raw, () => edited);
+    await EDIT_UNACKED.run(redis, keys, message.field, text, entry);
+    return;
+  }
+  for (let { offset } = position; offset > 0;)
+    offset = await EDIT_QUEUED.run(redis, message.list, { ...position, offset }, edited);
+}

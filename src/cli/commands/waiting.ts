@@ -1,0 +1,119 @@
+/** The subcommands of `celeriac queues` for the tasks that wait. Celery has no such commands. */
+import { Command, Option } from 'commander';
+import { WAITING_STATES } from '../../client/operations/task-places.ts';
+import type { QueueSample, WaitingPage, WaitingQuery } from '../../client/operations/waiting-list.ts';
+import type { WaitingTask } from '../../client/operations/waiting-task.ts';
+import { printable } from '../../log/celery-log-lines.ts';
+import { snakeCaseKeys } from '../../util/values/snake-case.ts';
+import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
+import { seconds, wholeNumber } from '../base/options.ts';
+import { print, printJson, warn } from '../base/printing.ts';
+import { table } from '../base/table.ts';
+import { withBroker } from './with-broker.ts';
+
+interface JsonFlag {
+  readonly json?: boolean;
+}
+
+interface QueueFlag {
+  readonly queue?: string;
+}
+
+const example = (line: string): string => `\nExample:\n  $ celeriac -b redis://localhost queues ${line}\n`;
+
+export function waitingCommands(): Command[] {
+  return [tasksCommand(), sampleCommand(), revokeCommand(), startCommand()];
+}
+
+function tasksCommand(): Command {
+  return new Command('tasks')
+    .description('List or search the tasks that wait, with secrets in their arguments masked.')
+    .argument('[queue]', 'name of the queue; by default all queues')
+    .addOption(new Option('--state <state>', 'only tasks in this state').choices(WAITING_STATES))
+    .option('--name <pattern>', 'only tasks with this name; * stands for any text')
+    .option('--search <text>', 'text to find in the id, name or arguments')
+    .option('--limit <n>', 'how many tasks to list', wholeNumber(1), 50)
+    .option('--cursor <cursor>', 'continue where an earlier call stopped')
+    .option('-t, --timeout <seconds>', 'how long to search', seconds, 30)
+    .option('--json', 'print {"tasks": [...], "next_cursor": ..., "stopped_early": ..., ...}')
+    .addHelpText('after', example('tasks --search ann@example.com'))
+    .action(async (queue: string | undefined, { json, ...query }: WaitingQuery & JsonFlag, command: Command) => {
+      const page = await withBroker(command, ({ control }) => control.listWaiting({ ...query, queue }));
+      if (json === true) printJson(snakeCaseKeys(page));
+      else printPage(page);
+    });
+}
+
+function printPage({ tasks, nextCursor, stoppedEarly, scanned, silentWorkers }: WaitingPage): void {
+  if (tasks.length > 0) print(table([['ID', 'QUEUE', 'STATE', 'ETA', 'TASK'], ...tasks.map(taskRow)]));
+  else if (!stoppedEarly) print('No waiting task matches.');
+  if (silentWorkers.length > 0)
+    warn(`A reserved task may be running on a worker that did not reply: ${silentWorkers.join(', ')}.`);
+  const more = stoppedEarly ? `The search stopped after ${scanned} messages.` : 'There may be more.';
+  if (nextCursor !== null) warn(`${more} Continue with --cursor ${nextCursor}`);
+}
+
+function taskRow(task: WaitingTask): string[] {
+  const { id, name, queue, state, eta, args, kwargs, isTruncated, isInWorker, worker, isRevoked } = task;
+  const where = isInWorker ? ` in ${worker ?? 'a worker'}` : '';
+  return [
+    id ?? '-',
+    queue,
+    `${state}${where}${isRevoked ? ', revoked' : ''}`,
+    eta?.toISOString() ?? '-',
+    [name ?? '-', args, kwargs, isTruncated && '(truncated)'].filter(Boolean).join(' '),
+  ].map(printable);
+}
+
+function sampleCommand(): Command {
+  return new Command('sample')
+    .description('Estimate from a sample which tasks fill a queue.')
+    .argument('<queue>', 'name of the queue')
+    .option('--json', 'print {"total": ..., "sampled": ..., "names": [...], ...}')
+    .addHelpText('after', example('sample mails'))
+    .action(async (queue: string, { json }: JsonFlag, command: Command) => {
+      const sample = await withBroker(command, ({ control }) => control.sampleQueue(queue));
+      if (json === true) printJson(snakeCaseKeys(sample));
+      else printSample(sample);
+    });
+}
+
+function printSample({ total, sampled, isSample, names }: QueueSample): void {
+  const rows = names.map(({ name, count, share }) => [
+    printable(name ?? '-'),
+    String(count),
+    `${(share * 100).toFixed(1)}%`,
+  ]);
+  print(`Queued or limited: ${total}${isSample ? `. The figures are from a sample of ${sampled}` : ''}.`);
+  if (rows.length > 0) print(table([['TASK', 'COUNT', 'SHARE'], ...rows]));
+}
+
+function revokeCommand(): Command {
+  return new Command('revoke')
+    .description('Revoke waiting tasks, also for workers that start later.')
+    .argument('<ids...>', 'ids of the tasks')
+    .option('--queue <queue>', 'their queue, to shorten the search')
+    .addHelpText('after', example('revoke 5f0c2d1e-8a37-4c1b-9f6e-2b7d4a90c3e8'))
+    .action(async (ids: string[], { queue }: QueueFlag, command: Command) => {
+      const { describeRevoke } = await import('../../client/operations/waiting-actions.ts');
+      print(describeRevoke(await withBroker(command, ({ control }) => control.revokeWaiting(ids, { queue }))));
+    });
+}
+
+function startCommand(): Command {
+  return new Command('start')
+    .description('Start a task now that waits in Redis for its ETA.')
+    .argument('<id>', 'id of the task')
+    .option('--queue <queue>', 'its queue, to shorten the search')
+    .addHelpText('after', example('start 5f0c2d1e-8a37-4c1b-9f6e-2b7d4a90c3e8'))
+    .action(async (id: string, { queue }: QueueFlag, command: Command) => {
+      const { describeStart } = await import('../../client/operations/waiting-actions.ts');
+      const report = await withBroker(command, ({ control }) => control.startWaiting(id, { queue }));
+      if (report === null)
+        throw new CommandError(
+          EX_FAILURE,
+          `Error: task ${id} is not scheduled. To see where it is: celeriac why ${id}`,
+        );
+      print(describeStart(id, report));
+    });
+}

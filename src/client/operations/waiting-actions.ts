@@ -1,0 +1,143 @@
+/** Revokes waiting tasks, and starts a scheduled task before its time. */
+import { revokedStore } from '../../broker/control/revoked-store.ts';
+import { BROWSED_PLACES, Browser, type Browsed } from '../../broker/places/browser.ts';
+import { PausedQueues } from '../../broker/places/paused-queues.ts';
+import { literalPartOf } from '../../broker/places/places.ts';
+import { expire, startParked } from '../../broker/places/reschedule.ts';
+import { InputError } from '../../errors.ts';
+import { Fleet } from './fleet.ts';
+import type { OperationsPorts } from './ports.ts';
+import { REPLY_TIMEOUT } from './waiting-list.ts';
+import { describeWaiting } from './waiting-task.ts';
+
+export interface RevokeWaitingOptions {
+  /** The tasks' queue. It shortens the search for their messages. @defaultValue all queues */
+  readonly queue?: string | undefined;
+  /** Seconds after which the search for the messages stops. @defaultValue 20 */
+  readonly timeout?: number | undefined;
+}
+
+export interface RevokeReport {
+  /** The tasks whose messages were found. They are discarded by any worker that takes them, however much later. */
+  readonly found: readonly string[];
+  /** The other tasks. They were revoked as by `revoke`, but may have started or finished already. */
+  readonly notFound: readonly string[];
+}
+
+export interface StartWaitingOptions {
+  /** The task's queue. It shortens the search for its message. @defaultValue all queues */
+  readonly queue?: string | undefined;
+  /** Called with the task's name before anything changes. It may throw to refuse. */
+  readonly check?: ((taskName: string) => void) | undefined;
+}
+
+export interface StartReport {
+  readonly queue: string;
+  /** True if the queue is paused, so that the task does not start yet. */
+  readonly isPaused: boolean;
+}
+
+const MAX_REVOKE_DELAY_SECONDS = 0.25;
+
+/**
+ * Revokes tasks, and also makes their messages expire. A revoke alone is forgotten after `worker_revoke_expires`, and
+ * never reaches a Python worker that starts later, so a task in a long or unserved queue would still run.
+ */
+export async function revokeWaiting(
+  ports: OperationsPorts,
+  ids: readonly string[],
+  { queue, timeout = 20 }: RevokeWaitingOptions = {},
+): Promise<RevokeReport> {
+  const { redis, settings } = ports;
+  const missing = new Set(ids);
+  if (missing.size === 0) return { found: [], notFound: [] };
+  const unique = [...missing];
+  // Search before revoking, because workers discard some messages as soon as they hear of the revoke, and those would
+  // be reported as not found. Do not wait for the end of a long search, though: a task could start in the meantime.
+  let revoked: Promise<unknown> | undefined;
+  const revoke = (): Promise<unknown> =>
+    (revoked ??= ports.broadcast('revoke', { task_id: unique, terminate: false, signal: 'SIGTERM' }, {}));
+  let startedAt: number | undefined;
+  for await (const hits of search(ports, unique, queue, BROWSED_PLACES)) {
+    for (const hit of hits) {
+      missing.delete(hit.message.taskId as string);
+      // A message of protocol 1 has its expiry time in the body.
+      if (hit.message.taskName !== null) await expire(redis, settings, hit);
+    }
+    const seconds = (performance.now() - (startedAt ??= performance.now())) / 1000;
+    if (missing.size === 0 || seconds >= timeout) break;
+    if (seconds >= MAX_REVOKE_DELAY_SECONDS) await revoke();
+  }
+  await revoke();
+  return { found: unique.filter((id) => !missing.has(id)), notFound: [...missing] };
+}
+
+/**
+ * Moves a task that waits in Redis for its ETA to the front of its queue. Limits and unique keys still apply to it.
+ *
+ * @returns null if no task with this id is scheduled.
+ * @throws InputError if the task waits, but cannot be started. The message says why.
+ */
+export async function startWaiting(
+  ports: OperationsPorts,
+  id: string,
+  { queue, check }: StartWaitingOptions = {},
+): Promise<StartReport | null> {
+  const { redis, settings, config } = ports;
+  let refusal: string | undefined;
+  for await (const hits of search(ports, [id], queue, ['held', 'parked', 'limited'])) {
+    for (const { message } of hits) {
+      const task = describeWaiting(message, config);
+      if (message.place !== 'parked' || !task.canStart) {
+        refusal = whyNotStartable(message, task.state === 'scheduled');
+        continue;
+      }
+      check?.(message.taskName ?? '');
+      if (task.isRevoked || (await revokedStore(config, redis, settings.keys)?.has(id, [])) === true)
+        throw new InputError(`task ${id} cannot be started now: it was revoked`);
+      if (!(await startParked(redis, settings, message))) return null;
+      return { queue: task.queue, isPaused: (await new PausedQueues(redis, settings.keys).get(task.queue)) !== null };
+    }
+  }
+  if (refusal !== undefined) throw new InputError(`task ${id} cannot be started now: ${refusal}`);
+  return null;
+}
+
+function whyNotStartable(message: Browsed['message'], isScheduled: boolean): string {
+  if (message.place === 'limited') return 'it waits for a limit, not for a time. Raise the limit instead';
+  if (message.place !== 'held') return 'it waits for another task or a free slot, not for a time';
+  return isScheduled && message.instance === null
+    ? 'a Python worker keeps it in memory until its ETA. Revoke it and send a new task instead'
+    : 'a worker has already taken it';
+}
+
+/** Yields the messages with these task ids. Yields after each call to Redis, so that the caller can stop in time. */
+async function* search(
+  ports: OperationsPorts,
+  ids: readonly string[],
+  queue: string | undefined,
+  places: readonly Browsed['message']['place'][],
+): AsyncGenerator<Browsed[]> {
+  const wanted = new Set<string | null>(ids);
+  const batches = new Browser(ports.redis, ports.settings).read({
+    queues: queue === undefined ? await (await Fleet.open(ports, REPLY_TIMEOUT)).allQueues() : [queue],
+    otherQueues: queue === undefined,
+    places,
+    containing: ids.length === 1 ? ids.map(literalPartOf) : [],
+  });
+  for await (const { hits } of batches) yield hits.filter(({ message }) => wanted.has(message.taskId));
+}
+
+/** Returns the outcome of `revokeWaiting` as sentences for the user. */
+export function describeRevoke({ found, notFound }: RevokeReport): string {
+  const count = found.length + notFound.length;
+  const revoked = `${count} ${count === 1 ? 'task' : 'tasks'} revoked.`;
+  if (notFound.length === 0) return revoked;
+  const which = count === 1 ? 'It was' : `${notFound.length} of them ${notFound.length === 1 ? 'was' : 'were'}`;
+  return `${revoked} ${which} not found waiting, and may have started or ended already.`;
+}
+
+/** Returns the outcome of `startWaiting` as a sentence for the user. */
+export function describeStart(id: string, { queue, isPaused }: StartReport): string {
+  return `Task ${id} is now at the front of queue ${queue}${isPaused ? ', which is paused' : ''}.`;
+}

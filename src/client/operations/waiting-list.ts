@@ -1,0 +1,187 @@
+/**
+ * Lists and searches the tasks that wait. All of them are read from Redis, also those in a worker's memory: a Python
+ * worker's reply to `inspect scheduled` has the real arguments instead of `argsrepr`, and a busy worker does not reply.
+ * Workers are asked only which of them has a task, and whether it has started.
+ */
+import { revokedStore } from '../../broker/control/revoked-store.ts';
+import { BROWSED_PLACES, Browser, type BrowsedPlace } from '../../broker/places/browser.ts';
+import type { HeldMessage } from '../../broker/places/place.ts';
+import { literalPartOf } from '../../broker/places/places.ts';
+import { InputError } from '../../errors.ts';
+import { idString } from '../../protocol/typed-ids.ts';
+import { globToRegExp } from '../../util/values/glob.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
+import { Fleet } from './fleet.ts';
+import type { OperationsPorts } from './ports.ts';
+import { WAITING_STATES } from './task-places.ts';
+import { describeWaiting, type WaitingState, type WaitingTask } from './waiting-task.ts';
+
+export interface WaitingQuery {
+  /** @defaultValue all queues */
+  readonly queue?: string | undefined;
+  readonly state?: WaitingState | undefined;
+  /** A task name, or a pattern with `*` wildcards. */
+  readonly name?: string | undefined;
+  /** Text to find in the id, the name or the masked arguments. Case-insensitive. */
+  readonly search?: string | undefined;
+  /** @defaultValue 50 */
+  readonly limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  readonly cursor?: string | undefined;
+  /** Seconds after which the search stops, even if the page is not full. @defaultValue 2 */
+  readonly timeout?: number | undefined;
+}
+
+export interface WaitingPage {
+  /** First the tasks in workers, then by queue those that are scheduled, limited and queued, the next to run first. */
+  readonly tasks: readonly WaitingTask[];
+  /** Null if everything has been read. */
+  readonly nextCursor: string | null;
+  /** The number of messages that were examined for this page. */
+  readonly scanned: number;
+  /** True if the time was up before the page was full. `nextCursor` continues the search. */
+  readonly stoppedEarly: boolean;
+  /** Workers that did not reply. A task that is listed as `reserved` may be running on one of them. */
+  readonly silentWorkers: readonly string[];
+}
+
+export interface QueueSample {
+  /** The number of messages that are queued or wait for a limit. */
+  readonly total: number;
+  readonly sampled: number;
+  /** False if every message was read, so that the counts are exact. */
+  readonly isSample: boolean;
+  /** The task names in the sample, the most frequent first. `share` is between 0 and 1. */
+  readonly names: readonly { readonly name: string | null; readonly count: number; readonly share: number }[];
+}
+
+/** Seconds to wait for workers. Short, because the list is complete without their replies. */
+export const REPLY_TIMEOUT = 0.5;
+/** Python workers can only list all their tasks at once, so they are not asked if workers hold more than this. */
+const MAX_INSPECTED = 2000;
+
+const PLACES_OF: Readonly<Record<WaitingState, readonly BrowsedPlace[]>> = {
+  queued: ['queued'],
+  scheduled: ['held', 'parked'],
+  limited: ['limited'],
+  reserved: ['held'],
+};
+
+/** @throws InputError if the state or the cursor is invalid. */
+export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = {}): Promise<WaitingPage> {
+  const { redis, settings, config } = ports;
+  const { queue, state, limit = 50, timeout = 2 } = query;
+  if (state !== undefined && !WAITING_STATES.includes(state))
+    throw new InputError(`the state ${JSON.stringify(state)} must be one of ${WAITING_STATES.join(', ')}`);
+  const fleet = await Fleet.open(ports, REPLY_TIMEOUT);
+  const batches = new Browser(redis, settings).read({
+    queues: queue === undefined ? await fleet.allQueues() : [queue],
+    otherQueues: queue === undefined,
+    places: state === undefined ? BROWSED_PLACES : PLACES_OF[state],
+    containing: literalsOf(query),
+    cursor: query.cursor,
+  });
+  const matches = matcherOf(query);
+  const deadline = performance.now() + timeout * 1000;
+  // One task more than the limit is collected, to know whether there is another page.
+  const found: { task: WaitingTask; cursor: string }[] = [];
+  let [holders, scanned, nextCursor] = [undefined as Holders | undefined, 0, null as string | null];
+  for await (const batch of batches) {
+    for (const { message, cursor } of batch.hits) {
+      const task = describeWaiting(message, config);
+      if (!matches(task)) continue;
+      if (message.place === 'held') holders ??= await askHolders(ports, fleet);
+      const located = message.place === 'held' ? holders?.locate(task, message) : task;
+      if (located) found.push({ task: located, cursor });
+    }
+    [scanned, nextCursor] = [scanned + batch.scanned, batch.cursor];
+    if (found.length > limit || performance.now() >= deadline) break;
+  }
+  const page = found.slice(0, limit);
+  const store = revokedStore(config, redis, settings.keys);
+  const tasks = page.map(async ({ task }) => {
+    const isRevoked = task.isRevoked || (task.id !== null && (await store?.has(task.id, [])) === true);
+    return { ...task, isRevoked, canStart: task.canStart && !isRevoked };
+  });
+  return {
+    tasks: await Promise.all(tasks),
+    nextCursor: found.length > limit ? (page.at(-1)?.cursor ?? null) : nextCursor,
+    scanned,
+    stoppedEarly: found.length < limit && nextCursor !== null,
+    silentWorkers: holders?.silent ?? [],
+  };
+}
+
+/** Estimates which tasks fill a queue, from up to 500 evenly spaced messages. */
+export async function sampleQueue({ redis, settings }: OperationsPorts, queue: string): Promise<QueueSample> {
+  const { total, names } = await new Browser(redis, settings).sample(queue);
+  const counts = new Map<string | null, number>();
+  for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);
+  return {
+    total,
+    sampled: names.length,
+    isSample: names.length < total,
+    names: [...counts]
+      .map(([name, count]) => ({ name, count, share: count / names.length }))
+      .sort((a, b) => b.count - a.count),
+  };
+}
+
+/**
+ * Returns strings that every matching message contains verbatim, so that Redis can discard most others. This only saves
+ * time: `matcherOf` decides, and it sees no hidden value.
+ */
+function literalsOf({ name = '', search = '' }: WaitingQuery): string[] {
+  // Python writes a UUID object without dashes, so a part of an id may differ from the message at each dash.
+  const texts = [name.replace(/\[.*/su, ''), search.replaceAll('-', '*')];
+  return texts.map(literalPartOf).filter((text) => text !== '');
+}
+
+function matcherOf({ state, name, search }: WaitingQuery): (task: WaitingTask) => boolean {
+  const pattern = name === undefined ? undefined : globToRegExp(name);
+  const wanted = search?.toLowerCase();
+  return (task) =>
+    (state === undefined || task.state === state) &&
+    (pattern === undefined || pattern.test(task.name ?? '')) &&
+    (wanted === undefined ||
+      [task.id, task.name, task.args, task.kwargs].some((text) => text?.toLowerCase().includes(wanted)));
+}
+
+interface Holders {
+  readonly silent: readonly string[];
+  /** Returns the task with the name of its worker, or null if it is running. */
+  locate(task: WaitingTask, message: HeldMessage): WaitingTask | null;
+}
+
+async function askHolders({ redis, settings }: OperationsPorts, fleet: Fleet): Promise<Holders> {
+  const nodeOf = new Map(fleet.members.map(({ instance, node }) => [instance, node]));
+  const [active, replying, taken] = await Promise.all([
+    fleet.request('active', { safe: true }),
+    fleet.queuesByNode(),
+    redis.command('ZCOUNT', settings.keys.unackedIndex, '-inf', Date.now() / 1000 + 60),
+  ]);
+  const isPython = (node: string): boolean => !fleet.members.some((member) => member.node === node);
+  const asked = Number(taken) > MAX_INSPECTED ? [] : [...replying.keys()].filter(isPython);
+  const waiting = await Promise.all(['scheduled', 'reserved'].map((command) => fleet.request(command, {}, asked)));
+  const leased = fleet.members.filter(({ isAlive }) => isAlive).map(({ node }) => node);
+  const running = new Map(workersByTask(active));
+  const pythonWorkers = new Map(waiting.flatMap(workersByTask));
+  return {
+    silent: [...new Set([...leased, ...(await fleet.silentNodes())])].filter((node) => !active.has(node)).sort(),
+    locate(task, { instance }) {
+      // A scheduled retry has the id of the run that sent it, which may not have ended yet.
+      if (task.state === 'reserved' && running.has(task.id)) return null;
+      return { ...task, worker: (instance === null ? pythonWorkers.get(task.id) : nodeOf.get(instance)) ?? null };
+    },
+  };
+}
+
+/** Converts the replies to `active`, `reserved` or `scheduled` to pairs of task id and node name. */
+function workersByTask(replies: ReadonlyMap<string, unknown>): [id: unknown, node: string][] {
+  return [...replies].flatMap(([node, items]) =>
+    (Array.isArray(items) ? items : []).filter(isObjectNotArray).map((item): [unknown, string] => {
+      const request = isObjectNotArray(item['request']) ? item['request'] : item;
+      return [idString(request['id']), node];
+    }),
+  );
+}

@@ -1,0 +1,138 @@
+/** Paging through and searching the tasks that wait, while the queue changes. No worker runs. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import type { WaitingQuery } from '../../../src/client/operations/waiting-list.ts';
+import { Celeriac } from '../../../src/index.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+let redis: TestRedis;
+let url: string;
+let app: Celeriac;
+
+beforeAll(async () => {
+  redis = await testRedis();
+});
+beforeEach(() => {
+  url = redis.freshDb();
+  app = new Celeriac('shop', { brokerUrl: url, celeriacSecretNames: ['iban'] });
+});
+afterEach(() => app.close());
+afterAll(() => redis.stop());
+
+const range = (from: number, to: number): string[] => Array.from({ length: to - from }, (_, i) => `t${from + i}`);
+const send = async (ids: readonly string[], name = 'mail', more = {}): Promise<void> => {
+  await app.sendTask(name, { taskId: ids[0] as string, ...more });
+  await Promise.all(ids.slice(1).map((taskId) => app.sendTask(name, { taskId, ...more })));
+};
+const idsOf = async (query: WaitingQuery) => (await app.control.listWaiting(query)).tasks.map(({ id }) => id);
+const pop = (count: number) => app.broker.command('RPOP', 'celery', count) as Promise<string[]>;
+const park = async (key: string, wait: number): Promise<string> =>
+  (await app.sendTask('later', { debounce: { key, wait } })).id;
+
+test('pages list scheduled tasks by their ETA, then queued ones by priority and age', async () => {
+  await send(range(2, 5), 'mail', { priority: 9 });
+  await send(range(0, 2));
+  const [second, first] = [await park('a', 900), await park('b', 600)];
+  const seen: unknown[] = [];
+  let cursor: string | undefined;
+  do {
+    const page = await app.control.listWaiting({ limit: 1, cursor });
+    expect(page).toMatchObject({ tasks: [{ queue: 'celery' }], stoppedEarly: false });
+    seen.push(...page.tasks.map(({ id, state, ahead, canStart }) => [id, state, ahead, canStart]));
+    cursor = page.nextCursor ?? undefined;
+  } while (cursor !== undefined);
+  expect(seen).toEqual([
+    [first, 'scheduled', null, true],
+    [second, 'scheduled', null, true],
+    ...range(0, 5).map((id, ahead) => [id, 'queued', ahead, false]),
+  ]);
+  expect(await idsOf({ state: 'scheduled' })).toEqual([first, second]);
+  await expect(app.control.listWaiting({ cursor: 'bm9uZQ' })).rejects.toThrow('the cursor is invalid');
+});
+
+test('the next page neither skips nor repeats a task when messages are taken, returned and sent', async () => {
+  await send(range(0, 2000));
+  const { nextCursor } = await app.control.listWaiting({ limit: 1500 });
+  const next = () => idsOf({ cursor: nextCursor as string, limit: 3 });
+  const taken = await pop(1200);
+  await send(['new']);
+  expect(await next()).toEqual(range(1500, 1503));
+  await app.broker.command('RPUSH', 'celery', ...taken.toReversed(), ...taken.slice(0, 5));
+  expect(await next()).toEqual(range(1500, 1503));
+  await pop(1605);
+  expect(await next()).toEqual(range(1600, 1603));
+});
+
+test('a search that runs out of time says so, and its cursor finds the rest', async () => {
+  await send(range(0, 1200));
+  await send(['wanted'], 'mail', { args: ['Zoë "Z" O\'Neil'], queue: 'other' });
+  const pages = [];
+  let cursor: string | undefined;
+  do {
+    pages.push(await app.control.listWaiting({ search: 'ZOË "z', timeout: 0, cursor }));
+    cursor = pages.at(-1)?.nextCursor ?? undefined;
+  } while (cursor !== undefined);
+  expect(pages[0]).toMatchObject({ tasks: [], stoppedEarly: true });
+  expect(pages.at(-1)).toMatchObject({ tasks: [{ id: 'wanted', queue: 'other' }], stoppedEarly: false });
+  expect(pages.reduce((sum, { scanned }) => sum + scanned, 0)).toBe(1201);
+  expect(await idsOf({ name: 'm[ab]i*', queue: 'other' })).toEqual(['wanted']);
+});
+
+test('hidden values are neither shown nor found', async () => {
+  await send(['masked'], 'pay', { kwargs: { user: 'ann', password: 'hunter2', iban: 'DE89' } });
+  await send(['custom'], 'pay', { args: ['4111'], argsrepr: '(<card>,)' });
+  await send(['long'], 'pay', { args: [`${'x'.repeat(300_000)}tail`] });
+  expect((await app.control.listWaiting()).tasks).toMatchObject([
+    { kwargs: "{'user': 'ann', 'password': '********', 'iban': '********'}", isTruncated: false },
+    { args: '(<card>,)', isTruncated: false },
+    { id: 'long', isTruncated: true },
+  ]);
+  for (const search of ['hunter2', 'DE89', '4111']) expect(await idsOf({ search })).toEqual([]);
+  expect(await idsOf({ search: 'ann' })).toEqual(['masked']);
+
+  await app.close();
+  app = new Celeriac('shop', { brokerUrl: url, celeriacHideArguments: true });
+  expect((await app.control.listWaiting({ limit: 1 })).tasks).toMatchObject([{ args: null, kwargs: null }]);
+  expect(await idsOf({ search: 'ann' })).toEqual([]);
+});
+
+test('a sample covers the whole queue, and a short queue is counted exactly', async () => {
+  await send(range(0, 3), 'old');
+  await app.broker.command('LPUSH', 'celery', 'not a message');
+  expect(await app.control.sampleQueue('celery')).toEqual({
+    ...{ total: 4, sampled: 4, isSample: false },
+    names: [
+      { name: 'old', count: 3, share: 0.75 },
+      { name: null, count: 1, share: 0.25 },
+    ],
+  });
+  await pop(4);
+  await send(range(0, 500), 'old');
+  await send(range(0, 1500), 'new', { priority: 6 });
+  expect(await app.control.sampleQueue('celery')).toMatchObject({
+    ...{ total: 2000, sampled: 500, isSample: true },
+    names: [
+      { name: 'new', share: 0.75 },
+      { name: 'old', share: 0.25 },
+    ],
+  });
+});
+
+test('revoking changes only the expiry time of the selected messages', async () => {
+  await send(range(0, 4), 'mail', { args: ['é'.repeat(100_000)] });
+  const messages = async () => (await app.broker.command('LRANGE', 'celery', 0, -1)) as string[];
+  const before = await messages();
+  expect(await app.control.revokeWaiting(['t1', 't2', 'gone'])).toEqual({ found: ['t1', 't2'], notFound: ['gone'] });
+  const expired = (raw: string): string => raw.replace('"expires": null', '"expires": "2000-01-01T00:00:00+00:00"');
+  expect(await messages()).toEqual(before.map((raw, i) => (i === 1 || i === 2 ? expired(raw) : raw)));
+  expect((await app.control.listWaiting()).tasks.map(({ isRevoked }) => isRevoked)).toEqual([false, true, true, false]);
+});
+
+test('a task that several callers start at once is queued once, and a revoked one not at all', async () => {
+  await send(['first']);
+  const [id, revoked] = [await park('a', 600), await park('b', 600)];
+  const reports = await Promise.all([1, 2, 3].map(() => app.control.startWaiting(id, { queue: 'celery' })));
+  expect(reports.filter((report) => report !== null)).toEqual([{ queue: 'celery', isPaused: false }]);
+  expect(await idsOf({ state: 'queued' })).toEqual([id, 'first']);
+  await app.control.revoke(revoked);
+  await expect(app.control.startWaiting(revoked)).rejects.toThrow('it was revoked');
+});
