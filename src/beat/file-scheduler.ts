@@ -12,7 +12,7 @@ import { scheduleContext } from './context.ts';
 import { readEntries } from './entries.ts';
 import type { Entry, EntryDefinition } from './entry.ts';
 import { RunsFile, type StoredRuns } from './runs-file.ts';
-import type { Scheduler } from './scheduler.ts';
+import type { EntryStatus, Scheduler } from './scheduler.ts';
 import type { Due, ScheduleContext } from './schedules/schedule.ts';
 import { EntrySender, RETRY_SECONDS } from './send.ts';
 
@@ -66,6 +66,16 @@ export class FileScheduler implements Scheduler {
   /** All entries with their run history, in no particular order. */
   get entries(): readonly Entry[] {
     return [...this.#plan.values()].map(({ entry }) => entry);
+  }
+
+  status(): EntryStatus[] {
+    return [...this.#plan.values()].map(({ entry: { name, task, schedule, lastRunAt, totalRunCount }, checkAt }) => ({
+      name,
+      task,
+      schedule: schedule.toString(),
+      lastRunAt: totalRunCount === 0 ? null : lastRunAt,
+      dueAt: Math.round(checkAt),
+    }));
   }
 
   /** @throws ConfigError if an entry or the schedule file is invalid. */

@@ -1,116 +1,159 @@
 /**
- * Lets operators list, run, enable and disable periodic tasks from outside the beat process. The entries come from
- * redbeat or from the app's settings.
+ * Tells operators which periodic tasks exist, which are overdue, and whether a beat runs. Works outside the beat
+ * process. Where the state of a beat cannot be known, as with Python's default scheduler, it is reported as unknown.
  */
 import type { Celeriac } from '../client/app.ts';
-import { InputError } from '../errors.ts';
-import { readEntries } from './entries.ts';
+import { ConfigError } from '../errors.ts';
+import { isPlainObject } from '../util/values/objects.ts';
+import { textOrNull } from '../util/values/text-or-null.ts';
 import { scheduleContext } from './context.ts';
-import { RedBeat } from './redbeat/redbeat.ts';
+import { readEntries, readEntry } from './entries.ts';
+import type { EntryRuns } from './entry.ts';
+import { hasOwnEntries, usesRedBeat, withRedBeat } from './manage.ts';
+import type { RedBeat } from './redbeat/redbeat.ts';
+import { readReports, type BeatReport } from './reports.ts';
 import { peekRuns } from './runs-file.ts';
-import { publishEntry } from './send.ts';
-import type { EntryDefinition } from './entry.ts';
+import type { EntryStatus } from './scheduler.ts';
+import type { Schedule } from './schedules/schedule.ts';
 
 export interface EntryOverview {
   readonly name: string;
   /** The task name, or null if the entry uses a format that only Python can read. */
   readonly task: string | null;
   readonly schedule: string;
+  /** Where the entry is defined: in Redis, in the settings of a celeriac app, or in those of a Python app. */
+  readonly source: 'redbeat' | 'settings' | 'python';
   readonly isEnabled: boolean;
-  readonly isInRedis: boolean;
+  /** True if this process knows the entry's arguments, so that it can send its task. */
+  readonly canRun: boolean;
   /** Time of the last run in Unix milliseconds, or null if none is known. */
   readonly lastRunAt: number | null;
+  /** In the past if the entry is overdue. */
   readonly nextRunAt: number | null;
+  /** Null unless the entry is overdue. An entry whose last run is unknown is never overdue. */
+  readonly overdueSeconds: number | null;
 }
 
-/** Callback that throws if the caller is not allowed to run the given task. */
-type TaskCheck = (taskName: string) => void;
+export interface BeatStatus {
+  readonly state: 'running' | 'stopped' | 'unknown';
+  /** A sentence that says how the state is known, or why it is not. */
+  readonly detail: string;
+}
+
+export interface ScheduleOverview {
+  readonly entries: readonly EntryOverview[];
+  readonly beat: BeatStatus;
+}
 
 const MAX_ENTRIES = 1000;
-
-const usesRedBeat = ({ config }: Celeriac): boolean => config.beatScheduler.startsWith('redbeat');
+/** An entry is overdue after this delay. It allows for clock skew, and for the interval of beat's reports. */
+const GRACE_MS = 60_000;
 
 /** Lists the periodic tasks. With redbeat, returns only the 1,000 entries that are due first. */
-export async function listEntries(app: Celeriac): Promise<EntryOverview[]> {
-  if (usesRedBeat(app)) return withRedBeat(app, fromRedis);
-  const runs = peekRuns(app.config.beatScheduleFilename);
-  const now = Date.now();
-  return readEntries(app).map(({ name, task, schedule }) => {
-    const { lastRunAt = now, totalRunCount = 0 } = runs?.get(name) ?? {};
-    const { isDue, nextSeconds } = schedule.isDue(lastRunAt, now, scheduleContext(app.config));
-    // An interval counts from the last run, so its next run is unknown if beat's file is unreadable or lacks this
-    // entry. Crontab and solar schedules run at fixed times, which are known without that file.
-    const isKnown = runs?.has(name) === true || schedule.toJSON()['__type__'] !== 'interval';
-    return {
-      name,
-      task,
-      schedule: schedule.toString(),
-      isEnabled: true,
-      isInRedis: false,
-      lastRunAt: totalRunCount === 0 ? null : lastRunAt,
-      nextRunAt: isKnown ? now + (isDue ? 0 : Math.round(nextSeconds * 1000)) : null,
-    };
-  });
+export async function describeSchedule(app: Celeriac): Promise<ScheduleOverview> {
+  const { entries, beat } = (await usesRedBeat(app)) ? await withRedBeat(app, fromRedBeat) : await fromSettings(app);
+  const listed = new Set(entries.map(({ name }) => name));
+  return { entries: [...entries, ...pythonEntries(app).filter(({ name }) => !listed.has(name))], beat };
 }
 
-/** Sends the task of an entry immediately. @returns the task id, or null if there is no such entry. */
-export async function runEntryNow(app: Celeriac, name: string, check: TaskCheck): Promise<string | null> {
-  const entry = await findEntry(app, name);
-  if (entry === null) return null;
-  check(entry.task);
-  return publishEntry(app, entry);
-}
-
-/** Enables or disables a redbeat entry. @returns false if there is no such entry. */
-export async function setEntryEnabled(
-  app: Celeriac,
-  name: string,
-  isEnabled: boolean,
-  check: TaskCheck,
-): Promise<boolean> {
-  if (!usesRedBeat(app))
-    throw new InputError('only entries of redbeat can be enabled and disabled: see beat_scheduler');
-  return withRedBeat(app, async (redbeat) => {
-    if (!isEnabled) return redbeat.disable(name);
-    check((await redbeat.load(name).catch(() => null))?.task ?? '');
-    return redbeat.enable(name);
-  });
-}
-
-async function findEntry(app: Celeriac, name: string): Promise<EntryDefinition | null> {
-  if (usesRedBeat(app)) return withRedBeat(app, (redbeat) => redbeat.load(name));
-  return readEntries(app).find((entry) => entry.name === name) ?? null;
-}
-
-async function fromRedis(redbeat: RedBeat): Promise<EntryOverview[]> {
-  const overviews = (await redbeat.dueTimes(MAX_ENTRIES)).map(async ({ name, dueAt }) => {
+async function fromRedBeat(redbeat: RedBeat): Promise<ScheduleOverview> {
+  const overviews = (await redbeat.dueTimes(MAX_ENTRIES)).map(async ({ name, dueAt }): Promise<EntryOverview[]> => {
     const entry = await redbeat.load(name).catch(() => undefined);
     if (entry === null) return [];
-    const {
-      task = null,
-      schedule = 'only Python can read it',
-      enabled = true,
-      lastRunAt = null,
-      totalRunCount = 0,
-    } = entry ?? {};
-    return {
-      name,
-      task,
-      schedule: schedule.toString(),
-      isEnabled: enabled,
-      isInRedis: true,
-      lastRunAt: totalRunCount === 0 ? null : lastRunAt,
-      nextRunAt: enabled && dueAt !== null ? Math.max(dueAt.getTime(), Date.now()) : null,
-    };
+    const { task = null, schedule = 'only Python can read it', enabled = true } = entry ?? {};
+    const lastRunAt = entry === undefined || entry.totalRunCount === 0 ? null : entry.lastRunAt;
+    const times = timesOf({ lastRunAt, dueAt: enabled ? (dueAt?.getTime() ?? null) : null });
+    const canRun = entry !== undefined;
+    return [{ name, task, schedule: schedule.toString(), source: 'redbeat', isEnabled: enabled, canRun, ...times }];
   });
-  return (await Promise.all(overviews)).flat().sort((a, b) => a.name.localeCompare(b.name));
+  const entries = (await Promise.all(overviews)).flat().sort((a, b) => a.name.localeCompare(b.name));
+  return { entries, beat: statusOfLock(await redbeat.isLocked(), entries) };
 }
 
-async function withRedBeat<T>(app: Celeriac, use: (redbeat: RedBeat) => Promise<T>): Promise<T> {
-  const redbeat = new RedBeat(app);
-  try {
-    return await use(redbeat);
-  } finally {
-    await redbeat.close();
+function statusOfLock(isLocked: boolean | null, entries: readonly EntryOverview[]): BeatStatus {
+  if (isLocked === null) return unknown('With redbeat_lock_key turned off, a beat leaves no sign of life in Redis.');
+  if (!isLocked) return { state: 'stopped', detail: "No beat holds redbeat's lock." };
+  // The lock outlives a beat that was killed, with Python's defaults by up to 25 minutes.
+  return entries.some(({ overdueSeconds }) => overdueSeconds !== null)
+    ? unknown("A beat holds redbeat's lock, but entries are overdue. It may be stuck, or have been killed.")
+    : { state: 'running', detail: "A beat holds redbeat's lock." };
+}
+
+async function fromSettings(app: Celeriac): Promise<ScheduleOverview> {
+  const all = await readReports(app);
+  // A manager that was started without an app shows the beats of all apps.
+  const reports = hasOwnEntries(app) ? all.filter(({ appName }) => appName === app.name) : all;
+  const reported = new Map(reports.flatMap(({ entries }) => entries).map((entry) => [entry.name, entry]));
+  const runs = peekRuns(app.config.beatScheduleFilename);
+  const own = readEntries(app).map(({ name, task, schedule }) => {
+    const [local, remote] = [timesFromRuns(app, schedule, runs?.get(name)), reported.get(name)];
+    const isCurrent = remote?.schedule === schedule.toString() && (remote.lastRunAt ?? 0) >= (local.lastRunAt ?? 0);
+    reported.delete(name);
+    return { name, task, schedule: schedule.toString(), canRun: true, ...timesOf(isCurrent ? remote : local) };
+  });
+  const others = [...reported.values()].map(({ name, task, schedule, ...times }) => ({
+    ...{ name, task, schedule, canRun: false },
+    ...timesOf(times),
+  }));
+  return {
+    entries: [...own, ...others].map((entry) => ({ ...entry, source: 'settings', isEnabled: true })),
+    beat: statusOfReports(reports),
+  };
+}
+
+function statusOfReports(reports: readonly BeatReport[]): BeatStatus {
+  if (reports.length === 0)
+    return unknown("No celeriac beat has reported. A Python beat can be seen only if it uses redbeat's scheduler.");
+  const stopped = reports.find(({ isRunning, entries }) => !isRunning && entries.length > 0);
+  if (stopped !== undefined) {
+    const since = new Date(stopped.reportedAt).toISOString();
+    return { state: 'stopped', detail: `The beat of app ${stopped.appName} last reported at ${since}.` };
   }
+  return reports.some(({ isRunning }) => isRunning)
+    ? { state: 'running', detail: 'A celeriac beat has reported within the last minute.' }
+    : unknown('No celeriac beat with periodic tasks has reported.');
+}
+
+const unknown = (detail: string): BeatStatus => ({ state: 'unknown', detail });
+
+/** Returns the entries of `celeriac_python_beat_schedule`. Only Python's beat knows when they last ran. */
+function pythonEntries(app: Celeriac): EntryOverview[] {
+  return Object.entries(app.config.celeriacPythonBeatSchedule).map(([name, given]) => {
+    const fields = isPlainObject(given) ? given : {};
+    const task = textOrNull(fields['task']);
+    const entry = { name, task, source: 'python', isEnabled: true, canRun: false } as const;
+    try {
+      const { schedule } = readEntry(name, { task, schedule: fields['schedule'], relative: fields['relative'] });
+      return { ...entry, schedule: schedule.toString(), ...timesOf(timesFromRuns(app, schedule, undefined)) };
+    } catch (error) {
+      if (!(error instanceof ConfigError)) throw error;
+      const schedule = textOrNull(fields['schedule']) ?? 'only Python can read it';
+      return { ...entry, schedule, ...timesOf({ lastRunAt: null, dueAt: null }) };
+    }
+  });
+}
+
+type Times = Pick<EntryStatus, 'lastRunAt' | 'dueAt'>;
+
+/** @param runs - the entry's record in beat's file, if there is one */
+function timesFromRuns({ config }: Celeriac, schedule: Schedule, runs: EntryRuns | undefined): Times {
+  // An interval counts from the last run, so its next run is unknown without the record. Crontab and solar schedules
+  // run at fixed times.
+  if (runs === undefined && schedule.toJSON()['__type__'] === 'interval') return { lastRunAt: null, dueAt: null };
+  const [now, context] = [Date.now(), scheduleContext(config)];
+  const { lastRunAt = now, totalRunCount = 0 } = runs ?? {};
+  const from = schedule.isDue(lastRunAt, now, context).isDue ? lastRunAt : now;
+  const { isDue, nextSeconds } = schedule.isDue(lastRunAt, from, context);
+  return {
+    lastRunAt: totalRunCount === 0 ? null : lastRunAt,
+    dueAt: isDue ? now : from + Math.round(nextSeconds * 1000),
+  };
+}
+
+function timesOf({ lastRunAt, dueAt }: Times): Pick<EntryOverview, 'lastRunAt' | 'nextRunAt' | 'overdueSeconds'> {
+  const now = Date.now();
+  if (dueAt === null) return { lastRunAt, nextRunAt: null, overdueSeconds: null };
+  return lastRunAt !== null && now - dueAt > GRACE_MS
+    ? { lastRunAt, nextRunAt: dueAt, overdueSeconds: Math.round((now - dueAt) / 1000) }
+    : { lastRunAt, nextRunAt: Math.max(dueAt, now), overdueSeconds: null };
 }

@@ -13,6 +13,17 @@ export interface Scheduler {
   open(): Promise<void>;
   /** Sends the tasks that are due. @returns the number of seconds until the next tick. */
   tick(): Promise<number>;
+  /** Returns the state of the entries. Omitted by a scheduler that keeps it in Redis, where a manager can read it. */
+  status?(): EntryStatus[];
   /** Writes any unsaved state and releases locks and connections. Idempotent. */
   close(): Promise<void>;
+}
+
+/** An entry as the console shows it. Times are in Unix milliseconds, and null if they are unknown. */
+export interface EntryStatus {
+  readonly name: string;
+  readonly task: string;
+  readonly schedule: string;
+  readonly lastRunAt: number | null;
+  readonly dueAt: number | null;
 }

@@ -9,6 +9,7 @@ import { sentences } from '../log.ts';
 import { signals } from '../signals/signals.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { BeatRemoteControl, type BeatHealth } from './remote-control.ts';
+import { startReporting } from './reports.ts';
 import type { Scheduler } from './scheduler.ts';
 import { setTimeout } from '../util/async/timers.ts';
 
@@ -31,6 +32,7 @@ export class Beat {
   #running: Promise<void> | undefined;
   #keepAlive: NodeJS.Timeout | undefined;
   #remoteControl: BeatRemoteControl | undefined;
+  #stopReporting: (() => Promise<void>) | undefined;
   /** Time of the last tick, from the monotonic clock (`performance.now()`). */
   #tickedAt = 0;
 
@@ -63,7 +65,7 @@ export class Beat {
     await Promise.race([this.#running?.catch(() => undefined), sleep(stopTimeoutMs)]);
     clearTimeout(this.#keepAlive);
     this.#remoteControl?.stop();
-    await this.#scheduler.close();
+    await Promise.all([this.#scheduler.close(), this.#stopReporting?.()]);
   }
 
   async #run(): Promise<void> {
@@ -86,9 +88,17 @@ export class Beat {
       const seconds = await this.#scheduler.tick();
       this.#tickedAt = performance.now();
       if (seconds <= 0) continue;
+      this.#startReporting();
       logger.debug(sentences.beatWaking(seconds));
       await sleep(seconds * 1000, signal);
     }
+  }
+
+  /** Called after a tick that left nothing due, because only then does the scheduler know the next runs. */
+  #startReporting(): void {
+    if (this.#stopReporting !== undefined || this.#stopping.signal.aborted) return;
+    const status = this.#scheduler.status?.bind(this.#scheduler);
+    if (status !== undefined) this.#stopReporting = startReporting(this.#app, status);
   }
 
   #openRemoteControl(): void {

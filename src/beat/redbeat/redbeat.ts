@@ -89,6 +89,16 @@ export class RedBeat {
     });
   }
 
+  /**
+   * Returns whether a beat holds the leader lock, or null if locking is disabled.
+   * @internal
+   */
+  isLocked(): Promise<boolean | null> {
+    return this.#withStore(async ({ redis, keys: { lock } }) =>
+      lock === null ? null : (await redis.command('EXISTS', lock)) === 1,
+    );
+  }
+
   /** Deletes an entry. Returns false if it did not exist. */
   delete(name: string): Promise<boolean> {
     return this.#withStore((store) => store.delete(name));

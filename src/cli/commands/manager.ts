@@ -17,6 +17,7 @@ interface ManagerFlags {
   readonly host: string;
   readonly port: number;
   readonly openAccess?: boolean;
+  readonly enableEvents?: boolean;
   readonly loglevel: Level;
   readonly logFormat?: string;
 }
@@ -29,12 +30,14 @@ export function managerCommand(): Command {
     .option('--host <address>', 'address to listen on', '127.0.0.1')
     .option('--port <n>', 'port to listen on; 0: any free port', port, 8000)
     .option('--open-access', 'for development: no login; only on a loopback address')
+    .option('--enable-events', 'keep task events on in all workers, also in those started without -E')
     .addOption(levelOption('info'))
     .option('--log-format <format>', "json, or a format in Python's %-style")
     .addHelpText(
       'after',
       '\nConfigure authentication with celeriac_manager_api_keys, celeriac_manager_jwt_secret or celeriac_manager_jwks_url.' +
         '\n\nExamples:\n  $ celeriac -A ./tasks.mjs manager --port 8000 --open-access' +
+        '\n  $ celeriac -b redis://localhost manager --open-access --enable-events' +
         `\n  $ CELERIAC_MANAGER_API_KEYS='{"ci": {"key": "<16 characters or more>", "role": "admin"}}' \\` +
         '\n    celeriac -A ./tasks.mjs manager --host 0.0.0.0\n',
     )
@@ -45,7 +48,7 @@ export function managerCommand(): Command {
         import('../../manager/manager.ts'),
       ]);
       const settings: Settings = flags.openAccess === true ? { celeriac_manager_open_access: true } : {};
-      const { app } = await loadCommandApp(command, settings);
+      const { app } = await loadCommandApp(command, settings, { isRequired: false, autoDetect: true });
       const { logFormat } = flags;
       const logger = createLogger({ level: flags.loglevel, ...(logFormat === undefined ? {} : { format: logFormat }) });
       app.configure({ logger });
@@ -57,6 +60,7 @@ export function managerCommand(): Command {
         const server = await serve(new JobManager(app), {
           host: flags.host,
           port: flags.port,
+          enableEvents: flags.enableEvents === true,
           examine: () => examine(app, 1),
         });
         const hasJobs = (await app.backend()).redis !== null;

@@ -7,8 +7,23 @@ export interface Finding {
   readonly cost: 'loses' | 'delays' | 'surprises';
   /** Describes the problem, its consequence, and the fix. */
   readonly text: string;
+  /** Set for the problems that the console can link to. */
+  readonly kind?: 'no-workers' | 'unconsumed-queue' | 'abandoned-tasks' | 'visibility-timeout';
+  /** The name of the queue, if the problem concerns one. */
+  readonly subject?: string | null;
+  /** `text` without the fix, which may be a shell command. */
+  readonly summary?: string;
 }
 
 export const loses = (text: string): Finding => ({ cost: 'loses', text });
 export const delays = (text: string): Finding => ({ cost: 'delays', text });
 export const surprises = (text: string): Finding => ({ cost: 'surprises', text });
+
+/** Creates a finding for which the console offers a link in place of the fix. */
+export function linked(
+  cost: Finding['cost'],
+  kind: NonNullable<Finding['kind']>,
+  { summary, fix, subject = null }: { summary: string; fix: string; subject?: string | null },
+): Finding {
+  return { cost, text: `${summary}: ${fix}`, kind, subject, summary };
+}

@@ -1,6 +1,6 @@
 /** Finds queues that have waiting tasks but no consumer. */
 import type { Places } from '../../broker/places/places.ts';
-import { delays, type Finding } from './finding.ts';
+import { linked, type Finding } from './finding.ts';
 
 export interface QueueFacts {
   /** The number of waiting messages per queue. */
@@ -17,11 +17,18 @@ export async function countWaiting(places: Places, queues: readonly string[]): P
 export function queueFindings({ waiting, served }: QueueFacts): Finding[] {
   const unconsumed = [...waiting].filter(([queue, count]) => count > 0 && served?.has(queue) !== true);
   const findings = unconsumed.map(([queue, count]) =>
-    delays(`${count} tasks wait in queue "${queue}", which no worker consumes: start one with -Q ${queue}`),
+    linked('delays', 'unconsumed-queue', {
+      subject: queue,
+      summary: `${count} tasks wait in queue "${queue}", which no worker consumes`,
+      fix: `start one with -Q ${queue}`,
+    }),
   );
   if (served !== null) return findings;
   return [
-    delays('No worker replies, so no task runs: start one, or check whether its event loop is blocked'),
+    linked('delays', 'no-workers', {
+      summary: 'No worker replies, so no task runs',
+      fix: 'start one, or check whether its event loop is blocked',
+    }),
     ...findings,
   ];
 }

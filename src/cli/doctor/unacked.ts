@@ -1,7 +1,7 @@
 /** Finds messages in `unacked` that no running worker is processing. */
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { delays, type Finding } from './finding.ts';
+import { linked, type Finding } from './finding.ts';
 
 export interface UnackedFacts {
   /**
@@ -41,15 +41,17 @@ export async function unackedFacts(
 export function unackedFindings({ deadWorkers, heldByDead, overdue }: UnackedFacts): Finding[] {
   if (heldByDead > 0) {
     return [
-      delays(
-        `${heldByDead} tasks are held by dead workers (${deadWorkers}), and no running worker is requeuing them: start a celeriac worker, or run celeriac recover`,
-      ),
+      linked('delays', 'abandoned-tasks', {
+        summary: `${heldByDead} tasks are held by dead workers (${deadWorkers}), and no running worker is requeuing them`,
+        fix: 'start a celeriac worker, or run celeriac recover',
+      }),
     ];
   }
   if (overdue === 0) return [];
   return [
-    delays(
-      `${overdue} tasks were taken longer ago than the visibility timeout, and have not been requeued: start a worker to requeue them`,
-    ),
+    linked('delays', 'abandoned-tasks', {
+      summary: `${overdue} tasks were taken longer ago than the visibility timeout, and have not been requeued`,
+      fix: 'start a worker to requeue them',
+    }),
   ];
 }

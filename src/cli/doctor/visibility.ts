@@ -1,6 +1,6 @@
 /** Finds workers with different visibility timeouts, which disagree on when a message counts as abandoned. */
 import type { ByNode, WorkerStats } from '../../client/control/replies.ts';
-import { surprises, type Finding } from './finding.ts';
+import { linked, type Finding } from './finding.ts';
 
 /** kombu's default visibility timeout, assumed for workers that do not report one. */
 const DEFAULT_TIMEOUT_SECONDS = 3600;
@@ -26,8 +26,9 @@ export function visibilityFindings(byNode: ReadonlyMap<string, number>, ownSecon
     return `${seconds} s: ${nodes.join(', ')}`;
   });
   return [
-    surprises(
-      `Workers have different visibility timeouts (${groups.join('; ')}), so workers with a shorter timeout rerun tasks that other workers still hold: set the same visibility_timeout in broker_transport_options everywhere`,
-    ),
+    linked('surprises', 'visibility-timeout', {
+      summary: `Workers have different visibility timeouts (${groups.join('; ')}), so workers with a shorter timeout rerun tasks that other workers still hold`,
+      fix: 'set the same visibility_timeout in broker_transport_options everywhere',
+    }),
   ];
 }

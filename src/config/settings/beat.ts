@@ -7,6 +7,11 @@ export const BEAT = {
   // This setting's variable would normally be CELERY_BEAT_SCHEDULE. Celery already uses that name for the `beat
   // --schedule` option (a file path), so the variable has the CELERIAC_ prefix instead.
   beat_schedule: row(dict, EMPTY_DICT, 'Periodic tasks by name.', { env: 'CELERIAC_BEAT_SCHEDULE' }),
+  celeriac_python_beat_schedule: row(
+    dict,
+    EMPTY_DICT,
+    "The periodic tasks that Python's beat sends, in the form of beat_schedule. The console shows them; no celeriac beat sends them.",
+  ),
   beat_scheduler: row(
     name,
     'celery.beat:PersistentScheduler',

@@ -13,6 +13,7 @@ import { Authenticator } from './auth.ts';
 import { jsonBody } from './body.ts';
 import { setPrincipal, type ApiContext } from './context.ts';
 import { cors } from './cors.ts';
+import { EventSenders } from './event-senders.ts';
 import { createRateLimiters } from './limits.ts';
 import { isLocalRequest } from './loopback.ts';
 import { ApiMetrics } from './metrics.ts';
@@ -45,6 +46,8 @@ export interface Api {
 export interface ApiOptions {
   /** Runs the checks of `celeriac doctor`, whose warnings the web console displays. @defaultValue none */
   readonly examine?: ApiContext['examine'];
+  /** Keeps the task events of all workers on, by broadcasting `enable_events` periodically. @defaultValue false */
+  readonly enableEvents?: boolean;
 }
 
 /** Matches the health check and documentation paths, which need no authentication. */
@@ -56,19 +59,24 @@ const AUTHENTICATED_OPERATIONS = OPERATIONS.filter(({ access }) => access !== 'p
  * Creates the HTTP API for a job manager.
  * @throws ConfigError if no authentication method is configured.
  */
-export async function createApi(manager: JobManager, { examine = async () => [] }: ApiOptions = {}): Promise<Api> {
+export async function createApi(
+  manager: JobManager,
+  { examine = async () => [], enableEvents = false }: ApiOptions = {},
+): Promise<Api> {
   const { config, logger } = manager.app;
   const authenticator = new Authenticator(config);
   authenticator.logAudienceWarning(logger);
   const { broker } = manager.app;
-  const hasJobs = await supportsJobs(manager);
+  // Job data is kept in the result backend's Redis.
+  const hasJobs = (await manager.app.backend()).redis !== null;
   const redis = hasJobs ? (await manager.parts()).store.redis : broker;
   const system = new System(manager.app, broker);
   const context: ApiContext = {
     manager,
     hasJobs,
-    audit: new Audit(manager, logger),
+    audit: new Audit(redis, config, logger),
     system,
+    eventSenders: new EventSenders(manager.app, enableEvents),
     metrics: new ApiMetrics(manager, hasJobs, system),
     redisHealth: new RedisHealth([redis, broker]),
     sockets: new JobSockets(manager),
@@ -147,12 +155,13 @@ export async function createApi(manager: JobManager, { examine = async () => [] 
   return { app, ...createLifecycle(context) };
 }
 
-function createLifecycle({ manager, hasJobs, system, sockets, streams }: ApiContext): Omit<Api, 'app'> {
+function createLifecycle({ manager, hasJobs, system, eventSenders, sockets, streams }: ApiContext): Omit<Api, 'app'> {
   let stopRecording: (() => Promise<void>) | undefined;
   return {
     async start() {
       if (hasJobs) await manager.start();
       system.workers.start();
+      eventSenders.start();
       stopRecording = startRecording(manager.app);
     },
     closeStreams() {
@@ -160,19 +169,10 @@ function createLifecycle({ manager, hasJobs, system, sockets, streams }: ApiCont
       streams.close();
     },
     async stop() {
+      eventSenders.stop();
       await Promise.all([stopRecording?.(), system.workers.stop(), manager.close()]);
     },
   };
-}
-
-/**
- * Returns false if results are stored somewhere other than Redis, because job data is kept in the result backend's
- * Redis. Returns true if no result backend is configured: the caller then calls `manager.parts()`, which stops the
- * startup with an explanatory error.
- */
-async function supportsJobs(manager: JobManager): Promise<boolean> {
-  const { isEnabled, redis } = await manager.app.backend();
-  return !isEnabled || redis !== null;
 }
 
 function noJobRoutes(): Router {

@@ -2,9 +2,11 @@
  * Audit log that records who changed what, when, and with what outcome. Each mutating request, even a rejected one,
  * produces a Redis stream entry and a log line. Neither contains task arguments or API keys.
  */
+import type { Config } from '../../config/config.ts';
+import { jobKeysAt } from '../../jobs/keys.ts';
 import type { Logger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
-import type { JobManager } from '../manager.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import type { Principal } from './principal.ts';
 
 const MAX_ENTRIES = 100_000;
@@ -22,11 +24,14 @@ export interface AuditEntry {
 }
 
 export class Audit {
-  readonly #manager: JobManager;
+  readonly #redis: RedisPort;
+  readonly #config: Config;
   readonly #logger: Logger;
 
-  constructor(manager: JobManager, logger: Logger) {
-    this.#manager = manager;
+  /** @param redis - the result backend's Redis, or the broker's if results are not stored in Redis */
+  constructor(redis: RedisPort, config: Config, logger: Logger) {
+    this.#redis = redis;
+    this.#config = config;
     this.#logger = logger;
   }
 
@@ -38,8 +43,8 @@ export class Audit {
     this.log(entry, at);
     try {
       const pairs = Object.entries({ at, ...fieldsOf(entry) }).flat();
-      const { store } = await this.#manager.parts();
-      await store.redis.command('XADD', store.keys.audit, 'MAXLEN', '~', MAX_ENTRIES, '*', ...pairs);
+      const { audit } = await jobKeysAt(this.#redis, this.#config);
+      await this.#redis.command('XADD', audit, 'MAXLEN', '~', MAX_ENTRIES, '*', ...pairs);
     } catch (error) {
       this.#logger.error(`the audit entry could not be written: ${formatEntry(entry)}`, { error });
     }

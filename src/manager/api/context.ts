@@ -1,7 +1,10 @@
 /** Dependencies and request helpers shared by all routes. */
 import type { Request } from 'express';
+import type { z } from 'zod';
 import type { JobManager } from '../manager.ts';
 import type { Audit } from './audit.ts';
+import type { WarningList } from './documents.ts';
+import type { EventSenders } from './event-senders.ts';
 import type { ApiMetrics } from './metrics.ts';
 import type { Principal, TaskRule } from './principal.ts';
 import type { RedisHealth } from './redis-health.ts';
@@ -9,10 +12,10 @@ import type { JobStreams } from './stream.ts';
 import type { System } from './system.ts';
 import type { JobSockets } from './websocket.ts';
 
-export interface Finding {
-  readonly cost: 'loses' | 'delays' | 'surprises';
-  readonly text: string;
-}
+export type Warning = Readonly<z.output<typeof WarningList>['warnings'][number]>;
+
+/** A finding of `celeriac doctor`. Only those that the console can act on have a kind, subject and summary. */
+export type Finding = Pick<Warning, 'cost' | 'text'> & Partial<Warning>;
 
 export interface ApiContext {
   readonly manager: JobManager;
@@ -22,6 +25,7 @@ export interface ApiContext {
   readonly hasJobs: boolean;
   readonly audit: Audit;
   readonly system: System;
+  readonly eventSenders: EventSenders;
   readonly metrics: ApiMetrics;
   readonly redisHealth: RedisHealth;
   readonly sockets: JobSockets;

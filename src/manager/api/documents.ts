@@ -4,7 +4,7 @@
  */
 import { z } from 'zod';
 import { PLACES } from '../../broker/places/place-names.ts';
-import { TASK_PLACES } from '../../client/operations/task-places.ts';
+import { TASK_PLACES, WAITING_STATES } from '../../client/operations/task-places.ts';
 import { HISTORY_STATES } from '../../history/record.ts';
 import { PERIODS, QUEUE_PERIODS } from '../../history/statistics/periods.ts';
 import { JOB_STATUSES } from '../../jobs/status.ts';
@@ -324,6 +324,48 @@ const Queue = z.object({
   paused_since: nullableString,
 });
 
+const WaitingTask = z
+  .object({
+    id: nullableString,
+    name: nullableString,
+    queue: z.string(),
+    state: z.enum(WAITING_STATES).describe('reserved: taken by a worker, but not started'),
+    args: nullableString.describe("Python's repr, with secrets hidden. Null if it is hidden or the sender gave none"),
+    kwargs: nullableString,
+    is_truncated: z.boolean().describe('args or kwargs shows only a part of the arguments'),
+    eta: nullableString,
+    sent_at: nullableString.describe('Null for messages from Python'),
+    retries: z.int(),
+    ahead: z.int().nullable().describe('For a queued task, the messages before it'),
+    is_in_worker: z.boolean().describe('A worker keeps it in memory, as Python workers do until the ETA'),
+    worker: nullableString.describe('That worker, if it is known'),
+    is_revoked: z.boolean().describe('A revoked task is listed until a worker discards it'),
+    can_start: z.boolean().describe('It waits in Redis for its ETA, and can be started now'),
+  })
+  .meta({ id: 'WaitingTask' });
+
+export const WaitingTaskList = z.object({
+  tasks: z.array(WaitingTask),
+  next_cursor: nullableString,
+  scanned: z.int().describe('Messages examined for this page'),
+  stopped_early: z.boolean().describe('The time was up before the page was full. next_cursor continues the search'),
+  silent_workers: z.array(z.string()).describe('Workers that did not reply. A reserved task may be running there'),
+});
+
+export const QueueSample = z.object({
+  total: z.int().describe('Messages that are queued or wait for a limit'),
+  sampled: z.int(),
+  is_sample: z.boolean().describe('False if every message was read'),
+  names: z.array(
+    z.object({ name: nullableString, count: z.int().describe('In the sample'), share: z.number().describe('0 to 1') }),
+  ),
+});
+
+export const SendResult = ActionResult.extend({
+  task_id: z.string(),
+  warnings: z.array(z.string()).describe('Why the task may never run'),
+});
+
 export const Limit = z.object({
   name: z.string(),
   concurrency: z.number().nullable(),
@@ -333,8 +375,13 @@ export const Limit = z.object({
 
 export const Worker = z.object({
   name: z.string(),
+  language: z.enum(['node', 'python']).nullable(),
   pool: nullableString,
   concurrency: z.number().nullable(),
+  pool_size: z.number().nullable().describe('Processes or threads; for the async pool, slots'),
+  autoscale: z.object({ min: z.number(), max: z.number() }).nullable(),
+  can_resize: z.boolean(),
+  sends_events: z.boolean().nullable().describe('Null for a Python worker that has run no task while the manager ran'),
   uptime: z.number().nullable(),
   accepted: z.number().describe('Tasks accepted since the worker started'),
   queues: z.array(z.string()),
@@ -345,9 +392,30 @@ export const Worker = z.object({
 
 export const QueueList = z.object({ queues: z.array(Queue) });
 export const LimitList = z.object({ limits: z.array(Limit) });
-export const WorkerList = z.object({ workers: z.array(Worker) });
+export const WorkerList = z.object({
+  workers: z.array(Worker),
+  keeps_events_on: z.boolean().describe('The manager was started with --enable-events'),
+});
 export const WarningList = z.object({
-  warnings: z.array(z.object({ cost: z.enum(['loses', 'delays', 'surprises']), text: z.string() })),
+  warnings: z.array(
+    z.object({
+      cost: z.enum(['loses', 'delays', 'surprises']),
+      kind: z.enum([
+        'no-workers',
+        'unconsumed-queue',
+        'abandoned-tasks',
+        'visibility-timeout',
+        'lost-worker',
+        'no-events',
+        'no-beat',
+        'overdue-schedule',
+        'other',
+      ]),
+      subject: nullableString.describe('The name of the queue, worker or schedule that the kind refers to'),
+      summary: z.string().describe('The problem, without advice for the command line'),
+      text: z.string().describe('The problem and how to fix it'),
+    }),
+  ),
 });
 
 export const Letter = z.object({
@@ -367,10 +435,19 @@ const Schedule = z.object({
   name: z.string(),
   task: nullableString,
   schedule: z.string(),
+  source: z.enum(['redbeat', 'settings', 'python']).describe('python: for display only'),
   enabled: z.boolean(),
+  can_run: z.boolean().describe("False if the manager does not know the entry's arguments"),
   can_disable: z.boolean().describe('Only entries of redbeat can be disabled'),
-  last_run: nullableString.describe("Null if it has not run, or if the manager cannot read the beat's file"),
-  next_run: nullableString,
+  last_run: nullableString.describe('Null if it has not run, or if that is unknown'),
+  next_run: nullableString.describe('In the past if the entry is overdue'),
+  overdue_seconds: z.int().nullable().describe('Null if it is not overdue, or if its last run is unknown'),
 });
 
-export const ScheduleList = z.object({ schedules: z.array(Schedule) });
+export const ScheduleList = z.object({
+  schedules: z.array(Schedule),
+  beat: z.object({
+    state: z.enum(['running', 'stopped', 'unknown']),
+    detail: z.string().describe('How the state is known, or why it is not'),
+  }),
+});

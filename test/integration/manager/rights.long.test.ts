@@ -42,6 +42,8 @@ const RULES: Readonly<Record<string, Rule>> = {
   listErrors: 'viewer',
   countPastTasks: 'viewer',
   describeQueues: 'viewer',
+  listWaitingTasks: 'viewer',
+  sampleQueue: 'viewer',
   listLimits: 'viewer',
   describeWorkers: 'viewer',
   listWarnings: 'viewer',
@@ -52,6 +54,11 @@ const RULES: Readonly<Record<string, Rule>> = {
   pauseQueue: 'admin',
   resumeQueue: 'admin',
   purgeQueue: 'admin',
+  revokeWaitingTasks: 'admin',
+  startWaitingTask: 'admin',
+  sendTask: 'admin',
+  resizePool: 'admin',
+  enableEvents: 'admin',
   changeLimit: 'admin',
   cancelConsumer: 'admin',
   shutDownWorker: 'admin',
@@ -168,7 +175,7 @@ test('each route lets in whom its rule says, and nobody else', async () => {
     // 409: the job is in another state; 503: there are no workers.
     // The routes for operators get no body, and the id of a job.
     const isRefusedLater =
-      /^\/(?:history|cluster|dead-letters|schedules)/u.test(operation.path) && [400, 404].includes(status);
+      /^\/(?:history|waiting|cluster|dead-letters|schedules)/u.test(operation.path) && [400, 404].includes(status);
     const seen = isRefusedLater || [200, 201, 409, 503].includes(status) ? 'let in' : status;
     const wanted = expected(RULES[operation.id] ?? 'admin', operation, caller, owner);
     if (seen !== wanted) wrong.push(`${operation.id} of ${owner} by ${name}: ${status}, not ${wanted}`);

@@ -3,7 +3,8 @@
  * settings.
  */
 import { z } from 'zod';
-import { listEntries, runEntryNow, setEntryEnabled } from '../../../beat/overview.ts';
+import { runEntryNow, setEntryEnabled } from '../../../beat/manage.ts';
+import { describeSchedule } from '../../../beat/overview.ts';
 import * as documents from '../documents.ts';
 import { isoTime, NoInput, operation } from './operation.ts';
 
@@ -12,19 +13,24 @@ export const SCHEDULE_OPERATIONS = [
     id: 'listSchedules',
     method: 'get',
     path: '/schedules',
-    summary: 'List periodic tasks, with their last and next run',
+    summary: 'List periodic tasks, with their last and next run, and tell whether a beat is running',
     input: NoInput,
     output: documents.ScheduleList,
     async handle({ app }) {
-      return {
-        schedules: (await listEntries(app)).map(
-          ({ name, task, schedule, isEnabled, isInRedis, lastRunAt, nextRunAt }) => ({
-            ...{ name, task, schedule, enabled: isEnabled, can_disable: isInRedis },
-            last_run: lastRunAt === null ? null : isoTime(lastRunAt),
-            next_run: nextRunAt === null ? null : isoTime(nextRunAt),
-          }),
-        ),
-      };
+      const { entries, beat } = await describeSchedule(app);
+      const schedules = entries.map(({ name, task, schedule, source, lastRunAt, nextRunAt, ...entry }) => ({
+        name,
+        task,
+        schedule,
+        source,
+        enabled: entry.isEnabled,
+        can_disable: source === 'redbeat',
+        can_run: entry.canRun,
+        last_run: lastRunAt === null ? null : isoTime(lastRunAt),
+        next_run: nextRunAt === null ? null : isoTime(nextRunAt),
+        overdue_seconds: entry.overdueSeconds,
+      }));
+      return { schedules, beat };
     },
   }),
   operation({

@@ -1,26 +1,25 @@
-/**
- * The `/cluster` routes, which manage queues, limits and workers (celeriac and Python), and list the warnings of
- * `celeriac doctor`.
- */
+/** The `/cluster` routes that manage queues and limits. */
 import { z } from 'zod';
-import { backlogOwner } from '../../../broker/base/keys.ts';
 import type { Celeriac } from '../../../client/app.ts';
 import type { PauseReport } from '../../../client/operations/pausing.ts';
 import { InputError } from '../../../errors.ts';
 import type { LimitStats } from '../../../limits/limit-config.ts';
+import { parseLimitConfig } from '../../../tasks/options/limit-options.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import * as documents from '../documents.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
+import { broadcast, CONFIRM_TIMEOUT, INSPECT_TIMEOUT, type Fields } from './replies.ts';
 
-/**
- * Seconds to wait for workers to reply to an inspect command. `CONFIRM_TIMEOUT` is the wait for them to confirm a
- * change.
- */
-const INSPECT_TIMEOUT = 1;
-const CONFIRM_TIMEOUT = 5;
+const rate = z.union([z.string().max(100), z.int(), z.null()]);
+const LimitChange = z.strictObject({
+  concurrency: z.int().nullable().optional().describe('Null for no limit; by default unchanged'),
+  rate: rate.optional().describe('Such as "10/m", or null for no limit; by default unchanged'),
+  what: z.enum(['concurrency', 'rate', 'reset']).optional().describe('Instead of concurrency and rate'),
+  value: rate.default(null).describe('With what: 5, "10/m", or null for no limit'),
+});
 
-export const QUEUE_AND_WORKER_OPERATIONS = [
+export const QUEUE_OPERATIONS = [
   operation({
     id: 'describeQueues',
     method: 'get',
@@ -100,93 +99,34 @@ export const QUEUE_AND_WORKER_OPERATIONS = [
     method: 'post',
     path: '/cluster/limits/{id}',
     summary: 'Change a limit across all workers, or reset it to the value in the code',
-    input: z.strictObject({
-      what: z.enum(['concurrency', 'rate', 'reset']),
-      value: z
-        .union([z.string().max(100), z.int(), z.null()])
-        .default(null)
-        .describe('5, "10/m", or null for no limit'),
-    }),
+    input: LimitChange,
     output: documents.ActionResult,
     async handle({ app, id, input }) {
-      const limitReplies = [...(await broadcast(app, 'limit', { name: id, ...input })).values()].filter(
-        isObjectNotArray,
-      );
-      const done = limitReplies.map(({ ok }) => textOrNull(ok)).find((ok) => ok !== null);
-      if (done !== undefined) return { message: `Changed ${done}.` };
-      // No worker confirmed the change, so report why. Python workers have no `limit` command and always reply with a
-      // KeyError. Skip those replies to find the error from a celeriac worker.
-      const reason = limitReplies.map(({ error }) => String(error)).find((error) => !error.includes('KeyError'));
-      throw new InputError(reason ?? 'no celeriac worker replied, and only a worker can change a limit');
+      const done: string[] = [];
+      for (const change of changesOf(input)) done.push(await changeLimit(app, id, change));
+      return { message: done.length === 0 ? 'Nothing was changed.' : `Changed ${done.join('; ')}.` };
     },
-  }),
-  operation({
-    id: 'describeWorkers',
-    method: 'get',
-    path: '/cluster/workers',
-    summary: 'List the workers that reply, with their pools, queues and running tasks',
-    input: NoInput,
-    output: documents.WorkerList,
-    async handle({ app }) {
-      const [stats, queues, active] = await Promise.all([
-        broadcast(app, 'stats'),
-        broadcast(app, 'active_queues'),
-        broadcast(app, 'active', { safe: true }),
-      ]);
-      const names = [...new Set([...stats.keys(), ...queues.keys(), ...active.keys()])].sort();
-      return { workers: names.map((name) => workerOf(name, stats.get(name), queues.get(name), active.get(name))) };
-    },
-  }),
-  operation({
-    id: 'cancelConsumer',
-    method: 'post',
-    path: '/cluster/workers/{id}/cancel-queue',
-    summary: 'Make a worker stop consuming a queue',
-    input: z.strictObject({ queue: z.string().min(1).max(255) }),
-    output: documents.ActionResult,
-    async handle({ app, id, input: { queue } }) {
-      const replies = await app.control.cancelConsumer(queue, {
-        destination: [id],
-        reply: true,
-        timeout: CONFIRM_TIMEOUT,
-      });
-      return replies.length === 0 ? null : { message: `${id} no longer consumes ${queue}.` };
-    },
-  }),
-  operation({
-    id: 'shutDownWorker',
-    method: 'post',
-    path: '/cluster/workers/{id}/shutdown',
-    summary: 'Shut a worker down, after its running tasks',
-    input: NoInput,
-    output: documents.ActionResult,
-    async handle({ app, id }) {
-      await app.control.shutdown({ destination: [id] });
-      return { message: `${id} was told to shut down.` };
-    },
-  }),
-  operation({
-    id: 'listWarnings',
-    method: 'get',
-    path: '/cluster/warnings',
-    summary: 'Run the checks of celeriac doctor',
-    input: NoInput,
-    output: documents.WarningList,
-    handle: async ({ examine }) => ({ warnings: await examine() }),
   }),
 ];
 
-/**
- * Broadcasts a remote control command and returns the replies by node name. Any program can reply, so callers must
- * validate them.
- */
-async function broadcast(
-  app: Celeriac,
-  command: string,
-  args: Record<string, unknown> = {},
-): Promise<Map<string, unknown>> {
-  const replies = await app.control.broadcast(command, args, { reply: true, timeout: INSPECT_TIMEOUT });
-  return new Map(replies.flatMap((reply) => Object.entries(reply)));
+/** Converts a request to the arguments of `limit` commands. Validates all of them before the first is sent. */
+function changesOf({ what, value, ...parts }: z.output<typeof LimitChange>): Fields[] {
+  const given = Object.entries(parts);
+  if (what !== undefined && given.length === 0) return [{ what, value }];
+  if (what !== undefined || value !== null) throw new InputError('give either concurrency and rate, or what and value');
+  parseLimitConfig('limit', { concurrency: parts.concurrency ?? undefined, rate: parts.rate ?? undefined });
+  return given.map(([part, partValue]) => ({ what: part, value: partValue }));
+}
+
+/** @returns the worker's description of the change */
+async function changeLimit(app: Celeriac, name: string, change: Fields): Promise<string> {
+  const replies = [...(await broadcast(app, 'limit', { name, ...change })).values()].filter(isObjectNotArray);
+  const done = replies.map(({ ok }) => textOrNull(ok)).find((ok) => ok !== null);
+  if (done !== undefined) return done;
+  // No worker confirmed the change, so report why. Python workers have no `limit` command and always reply with a
+  // KeyError. Skip those replies to find the error from a celeriac worker.
+  const reason = replies.map(({ error }) => String(error)).find((error) => !error.includes('KeyError'));
+  throw new InputError(reason ?? 'no celeriac worker replied, and only a worker can change a limit');
 }
 
 function outcomeOf(
@@ -225,30 +165,3 @@ function limitOf(name: string, reports: readonly LimitStats[]): z.output<typeof 
       .sort((a, b) => b.waiting - a.waiting),
   };
 }
-
-function workerOf(name: string, stats: unknown, queues: unknown, active: unknown): z.output<typeof documents.Worker> {
-  const { pool, uptime, total } = fieldsOf(stats);
-  return {
-    name,
-    pool: textOrNull(fieldsOf(pool)['implementation']),
-    concurrency: numberOrNull(fieldsOf(pool)['max-concurrency']),
-    uptime: numberOrNull(uptime),
-    accepted: Object.values(fieldsOf(total)).reduce<number>((sum, count) => sum + (numberOrNull(count) ?? 0), 0),
-    queues: itemsOf(queues)
-      .map((queue) => String(queue['name']))
-      .filter((queue) => backlogOwner(queue) === null),
-    active: itemsOf(active)
-      .slice(0, 100)
-      .map((task) => ({
-        id: String(task['id']),
-        name: String(task['name']),
-        started: numberOrNull(task['time_start']),
-      })),
-  };
-}
-
-const fieldsOf = (value: unknown): Readonly<Record<string, unknown>> => (isObjectNotArray(value) ? value : {});
-const itemsOf = (value: unknown): Readonly<Record<string, unknown>>[] =>
-  Array.isArray(value) ? value.map(fieldsOf) : [];
-const numberOrNull = (value: unknown): number | null =>
-  typeof value === 'number' && Number.isFinite(value) ? value : null;

@@ -1,0 +1,71 @@
+/** Lets operators run, enable and disable periodic tasks from outside the beat process. */
+import type { Celeriac } from '../client/app.ts';
+import { InputError, RedisReplyError } from '../errors.ts';
+import { readEntries } from './entries.ts';
+import type { EntryDefinition } from './entry.ts';
+import { RedBeat } from './redbeat/redbeat.ts';
+import { publishEntry } from './send.ts';
+
+/** Callback that throws if the caller is not allowed to run the given task. */
+type TaskCheck = (taskName: string) => void;
+
+/** True if the app defines periodic tasks, other than the built-in cleanup. */
+export function hasOwnEntries({ config, periodicTasks }: Celeriac): boolean {
+  return Object.keys(config.beatSchedule).length + periodicTasks.entries.size > 0;
+}
+
+/**
+ * True if `beat_scheduler` names redbeat, or if the app has no entries of its own and Redis has entries of redbeat. The
+ * latter finds the schedule of a Python project for a manager that knows only the broker's URL.
+ */
+export async function usesRedBeat(app: Celeriac): Promise<boolean> {
+  if (app.config.beatScheduler.startsWith('redbeat')) return true;
+  if (hasOwnEntries(app)) return false;
+  try {
+    return (await withRedBeat(app, (redbeat) => redbeat.dueTimes(1))).length > 0;
+  } catch (error) {
+    // The ACL of an app that does not use redbeat may forbid its keys.
+    if (error instanceof RedisReplyError) return false;
+    throw error;
+  }
+}
+
+/** Sends the task of an entry immediately. @returns the task id, or null if there is no such entry. */
+export async function runEntryNow(app: Celeriac, name: string, check: TaskCheck): Promise<string | null> {
+  const entry = await findEntry(app, name);
+  if (entry === null && Object.hasOwn(app.config.celeriacPythonBeatSchedule, name))
+    throw new InputError(`${name} is an entry of Python's beat, whose arguments are not known here: send its task`);
+  if (entry === null) return null;
+  check(entry.task);
+  return publishEntry(app, entry);
+}
+
+/** Enables or disables a redbeat entry. @returns false if there is no such entry. */
+export async function setEntryEnabled(
+  app: Celeriac,
+  name: string,
+  isEnabled: boolean,
+  check: TaskCheck,
+): Promise<boolean> {
+  if (!(await usesRedBeat(app)))
+    throw new InputError('only entries of redbeat can be enabled and disabled: see beat_scheduler');
+  return withRedBeat(app, async (redbeat) => {
+    if (!isEnabled) return redbeat.disable(name);
+    check((await redbeat.load(name).catch(() => null))?.task ?? '');
+    return redbeat.enable(name);
+  });
+}
+
+async function findEntry(app: Celeriac, name: string): Promise<EntryDefinition | null> {
+  if (await usesRedBeat(app)) return withRedBeat(app, (redbeat) => redbeat.load(name));
+  return readEntries(app).find((entry) => entry.name === name) ?? null;
+}
+
+export async function withRedBeat<T>(app: Celeriac, use: (redbeat: RedBeat) => Promise<T>): Promise<T> {
+  const redbeat = new RedBeat(app);
+  try {
+    return await use(redbeat);
+  } finally {
+    await redbeat.close();
+  }
+}

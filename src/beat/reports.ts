@@ -1,0 +1,88 @@
+/**
+ * Shares the state of a beat through Redis. The default scheduler keeps its last runs in a local file, which a manager
+ * on another host cannot read. Celery has no counterpart.
+ */
+import { brokerSettings } from '../broker/base/settings.ts';
+import type { Celeriac } from '../client/app.ts';
+import { errorMessage } from '../redis/base/classify-error.ts';
+import { withUnlimitedRetries } from '../redis/base/options.ts';
+import { openRedis } from '../redis/connection/connection.ts';
+import { periodic } from '../util/async/periodic.ts';
+import { withTimeout } from '../util/async/with-timeout.ts';
+import { isObjectNotArray } from '../util/values/objects.ts';
+import { BeatKeys } from './keys.ts';
+import type { EntryStatus } from './scheduler.ts';
+
+export interface BeatReport {
+  /** The name of the beat's app. Several apps can share a broker, each with its own beat. */
+  readonly appName: string;
+  readonly isRunning: boolean;
+  /** Unix milliseconds, by the beat's clock. */
+  readonly reportedAt: number;
+  readonly entries: readonly EntryStatus[];
+}
+
+const REPORT_SECONDS = 15;
+/** A beat counts as stopped if it has not reported for this long. */
+const ALIVE_SECONDS = 50;
+/** Older reports are ignored, so that a beat that was retired is eventually forgotten. */
+const KEEP_SECONDS = 7 * 86_400;
+const STOP_MS = 500;
+
+/** Reports now and periodically. Returns a function that reports the stop. Errors never affect the sending of tasks. */
+export function startReporting(app: Celeriac, status: () => readonly EntryStatus[]): () => Promise<void> {
+  const { target, connection, keys: brokerKeys } = brokerSettings(app.config, 'write');
+  const keys = new BeatKeys(brokerKeys);
+  const redis = openRedis(target, { ...withUnlimitedRetries(connection), holdsProcess: false });
+  const aliveKey = keys.alive(app.name);
+  const report = async (isRunning: boolean): Promise<unknown> =>
+    redis.pipeline([
+      ['HSET', keys.reports, app.name, JSON.stringify({ reportedAt: Date.now(), entries: status() })],
+      ['EXPIRE', keys.reports, KEEP_SECONDS],
+      isRunning ? ['SET', aliveKey, '1', 'EX', ALIVE_SECONDS] : ['DEL', aliveKey],
+    ]);
+  const log = (error: unknown): void => app.logger.debug(`beat: cannot report its state: ${errorMessage(error)}`);
+  const stopping = new AbortController();
+  void report(true)
+    .catch(log)
+    .then(() => periodic(REPORT_SECONDS, stopping.signal, () => report(true), log));
+  return async () => {
+    if (stopping.signal.aborted) return;
+    stopping.abort();
+    await withTimeout(STOP_MS, report(false).then(undefined, log));
+    redis.destroy();
+  };
+}
+
+/** Returns the latest report of each app's beat. Unreadable reports are omitted. */
+export async function readReports(app: Celeriac): Promise<BeatReport[]> {
+  const keys = new BeatKeys(brokerSettings(app.config, 'read').keys);
+  const pairs = (await app.broker.command('HGETALL', keys.reports)) as string[];
+  const reports = pairs.map(async (appName, i) => {
+    const report = i % 2 === 0 ? parse(pairs[i + 1] as string) : null;
+    if (report === null || report.reportedAt < Date.now() - KEEP_SECONDS * 1000) return [];
+    return [{ ...report, appName, isRunning: (await app.broker.command('EXISTS', keys.alive(appName))) === 1 }];
+  });
+  return (await Promise.all(reports)).flat();
+}
+
+function parse(text: string): Pick<BeatReport, 'reportedAt' | 'entries'> | null {
+  try {
+    const { reportedAt, entries } = JSON.parse(text) as Record<string, unknown>;
+    return isTime(reportedAt) && Array.isArray(entries) ? { reportedAt, entries: entries.filter(isStatus) } : null;
+  } catch {
+    return null;
+  }
+}
+
+function isTime(value: unknown): value is number {
+  return typeof value === 'number' && !Number.isNaN(new Date(value).getTime());
+}
+
+function isStatus(value: unknown): value is EntryStatus {
+  return (
+    isObjectNotArray(value) &&
+    ['name', 'task', 'schedule'].every((field) => typeof value[field] === 'string') &&
+    ['lastRunAt', 'dueAt'].every((field) => value[field] === null || isTime(value[field]))
+  );
+}

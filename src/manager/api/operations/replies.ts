@@ -1,0 +1,27 @@
+/** Helpers for routes that send remote control commands. Any program can reply, so every field must be validated. */
+import type { Celeriac } from '../../../client/app.ts';
+import type { BroadcastOptions } from '../../../client/control/mailbox.ts';
+import { isObjectNotArray } from '../../../util/values/objects.ts';
+
+/** Seconds to wait for workers to reply to an inspect command. */
+export const INSPECT_TIMEOUT = 1;
+/** Seconds to wait for workers to confirm a change. */
+export const CONFIRM_TIMEOUT = 5;
+
+export type Fields = Readonly<Record<string, unknown>>;
+
+/** Broadcasts a remote control command and returns the replies by node name. */
+export async function broadcast(
+  app: Celeriac,
+  command: string,
+  args: Fields = {},
+  options: BroadcastOptions = {},
+): Promise<Map<string, unknown>> {
+  const replies = await app.control.broadcast(command, args, { reply: true, timeout: INSPECT_TIMEOUT, ...options });
+  return new Map(replies.flatMap((reply) => Object.entries(reply)));
+}
+
+export const fieldsOf = (value: unknown): Fields => (isObjectNotArray(value) ? value : {});
+export const itemsOf = (value: unknown): Fields[] => (Array.isArray(value) ? value.map(fieldsOf) : []);
+export const numberOrNull = (value: unknown): number | null =>
+  typeof value === 'number' && Number.isFinite(value) ? value : null;

@@ -1,0 +1,101 @@
+/** The routes for tasks that wait: list and search them, revoke them, start one early, and send a new one. */
+import { z } from 'zod';
+import { WAITING_STATES } from '../../../client/operations/task-places.ts';
+import { describeRevoke, describeStart } from '../../../client/operations/waiting-actions.ts';
+import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
+import * as documents from '../documents.ts';
+import { rejectReservedFields } from '../reserved.ts';
+import { NoInput, operation } from './operation.ts';
+
+const text = z.string().min(1).max(1000);
+const queueHint = text.optional().describe('The queue, if it is known. It shortens the search');
+const YEAR_SECONDS = 366 * 86_400;
+
+export const WAITING_OPERATIONS = [
+  operation({
+    id: 'listWaitingTasks',
+    method: 'get',
+    path: '/waiting',
+    summary: 'List or search the tasks that wait, in one queue or in all',
+    input: z.strictObject({
+      queue: text.optional(),
+      state: z.enum(WAITING_STATES).optional(),
+      name: text.optional().describe('The name of a task; * stands for any text'),
+      search: text.optional().describe('Text to find in the id, name or masked arguments'),
+      limit: z.coerce.number().int().min(1).max(1000).default(50),
+      cursor: z.string().min(1).optional(),
+    }),
+    output: documents.WaitingTaskList,
+    handle: async ({ app, input }) =>
+      snakeCaseKeys(await app.control.listWaiting(input)) as z.output<typeof documents.WaitingTaskList>,
+  }),
+  operation({
+    id: 'sampleQueue',
+    method: 'get',
+    path: '/cluster/queues/{id}/sample',
+    summary: 'Estimate from a sample which tasks fill a queue',
+    input: NoInput,
+    output: documents.QueueSample,
+    docs: { responses: { 404: null } },
+    async handle({ app, id }) {
+      const { isSample, ...sample } = await app.control.sampleQueue(id);
+      return { ...sample, is_sample: isSample };
+    },
+  }),
+  operation({
+    id: 'revokeWaitingTasks',
+    method: 'post',
+    path: '/waiting/revoke',
+    summary: 'Revoke waiting tasks, also for workers that start later',
+    input: z.strictObject({ ids: z.array(text).min(1).max(1000), queue: queueHint }),
+    output: documents.ActionResult.extend({ not_found: z.array(z.string()) }),
+    async handle({ app, input: { ids, queue } }) {
+      const report = await app.control.revokeWaiting(ids, { queue });
+      return { message: describeRevoke(report), not_found: report.notFound };
+    },
+  }),
+  operation({
+    id: 'startWaitingTask',
+    method: 'post',
+    path: '/waiting/{id}/start',
+    summary: 'Start a task now that waits in Redis for its ETA',
+    input: z.strictObject({ queue: queueHint }),
+    output: documents.ActionResult,
+    docs: { id: 'The id of a task', responses: { 404: 'No task with this id is scheduled' } },
+    async handle({ app, id, input: { queue }, maySend }) {
+      const report = await app.control.startWaiting(id, { queue, check: maySend });
+      return report && { message: describeStart(id, report) };
+    },
+  }),
+  operation({
+    id: 'sendTask',
+    method: 'post',
+    path: '/cluster/send-task',
+    summary: 'Send a new task',
+    input: z.strictObject({
+      name: z.string().min(1).max(255),
+      args: z.array(z.unknown()).default([]),
+      kwargs: z.record(z.string(), z.unknown()).default({}),
+      queue: z.string().min(1).max(255).optional().describe("By default, as the manager's task_routes say"),
+      countdown: z.number().min(0).max(YEAR_SECONDS).optional().describe('Seconds until the task may start'),
+    }),
+    output: documents.SendResult,
+    async handle({ app, system, input: { name, args, kwargs, queue, countdown }, maySend }) {
+      maySend(name);
+      rejectReservedFields({ kwargs });
+      const result = await app.sendTask(name, {
+        args,
+        kwargs,
+        ...(queue === undefined ? {} : { queue }),
+        ...(countdown ? { countdown } : {}),
+      });
+      // The task has been sent, so a failure of these checks must not fail the request.
+      const checks = await Promise.allSettled([
+        system.workers.warningFor(name),
+        app.canvas.results.whyPending?.(result) ?? Promise.resolve(null),
+      ]);
+      const warnings = checks.flatMap((check) => (check.status === 'fulfilled' ? (check.value ?? []) : []));
+      return { message: `Sent ${name} as task ${result.id}.`, task_id: result.id, warnings };
+    },
+  }),
+];

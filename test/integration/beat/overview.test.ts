@@ -1,0 +1,136 @@
+/** What the API says about periodic tasks that are late, and about beats. */
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { readEntries } from '../../../src/beat/entries.ts';
+import { FileScheduler } from '../../../src/beat/file-scheduler.ts';
+import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
+import { Beat } from '../../../src/beat/service.ts';
+import { Celeriac, RedBeat } from '../../../src/index.ts';
+import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const HOUR_MS = 3_600_000;
+const root = keyOf('root');
+const folder = mkdtempSync(join(tmpdir(), 'beat-overview-'));
+const cleanups: (() => Promise<unknown>)[] = [];
+let redis: TestRedis;
+let api: JobApi;
+
+beforeAll(async () => {
+  redis = await testRedis();
+});
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+  await api.stop();
+});
+afterAll(async () => {
+  rmSync(folder, { recursive: true });
+  await redis.stop();
+});
+
+function beatApp(brokerUrl: string, settings: Record<string, unknown>): Celeriac {
+  const app = new Celeriac('jobs', { brokerUrl, ...settings });
+  app.configure({ logger: keepingLogger([]) });
+  cleanups.push(() => app.close());
+  return app;
+}
+
+function run(beat: Beat): Beat {
+  void beat.run();
+  cleanups.push(() => beat.stop());
+  return beat;
+}
+
+const overview = async () =>
+  (await api.ask(root, 'GET', '/schedules')).body as { schedules: Record<string, unknown>[]; beat: { state: string } };
+const warnings = async () => (await api.ask(root, 'GET', '/cluster/warnings')).body['warnings'];
+const beatIs = (state: string) => until(`beat to be ${state}`, async () => (await overview()).beat.state === state);
+
+test.each([
+  ['with', true],
+  ['without', false],
+])("a manager %s the app's schedule sees a beat on another host, and what is late once it stops", async (_, hasApp) => {
+  const url = redis.freshDb();
+  const beatSchedule = { bill: { task: 'bill', schedule: 3600 }, yearly: { task: 'close', schedule: '0 0 1 1 *' } };
+  api = await startJobApi(url, hasApp ? { beatSchedule } : {});
+  expect((await overview()).beat.state).toBe('unknown');
+
+  // The beat starts three hours ago, and runs the hourly entry once.
+  const app = beatApp(url, { beatSchedule, beatScheduleFilename: join(folder, `runs-${String(hasApp)}`) });
+  let now = Date.now() - 3 * HOUR_MS - 1000;
+  const clocks = { wall: () => now, steady: () => now };
+  const earlier = new FileScheduler(app, clocks);
+  await earlier.open();
+  now += HOUR_MS;
+  const beat = run(new Beat(app, new FileScheduler(app, clocks)));
+  await beatIs('running');
+  await beat.stop();
+
+  const { schedules, beat: status } = await overview();
+  expect(status.state).toBe('stopped');
+  expect(schedules).toMatchObject([
+    {
+      name: 'bill',
+      can_run: hasApp,
+      last_run: new Date(now).toISOString(),
+      next_run: new Date(now + HOUR_MS).toISOString(),
+    },
+    { name: 'yearly', last_run: null, overdue_seconds: null },
+  ]);
+  expect(schedules[0]?.['overdue_seconds']).toBeGreaterThanOrEqual(3600);
+  expect(await warnings()).toMatchObject([
+    { kind: 'no-beat', subject: null },
+    { kind: 'overdue-schedule', subject: 'bill', summary: expect.stringMatching(/is 6\d minutes late$/u) },
+  ]);
+});
+
+test("a manager finds redbeat's entries without a setting, and knows its beat by the lock", async () => {
+  const url = redis.freshDb();
+  api = await startJobApi(url);
+  const app = beatApp(url, { beatScheduler: 'redbeat' });
+  const redbeat = new RedBeat(app);
+  cleanups.push(() => redbeat.close());
+  for (const name of ['bill', 'never-ran', 'off']) await redbeat.save({ name, task: 'bill', schedule: 3600 });
+  const makeLate = (name: string) =>
+    app.broker.command('ZADD', 'redbeat::schedule', Date.now() / 1000 - 3600, `redbeat:${name}`);
+  for (const name of ['bill', 'off']) await redbeat.reschedule(name, new Date(Date.now() - 2 * HOUR_MS));
+  const beat = run(new Beat(app, new RedBeatScheduler(app)));
+  await until('both to run', async () => (await app.broker.command('LLEN', 'celery')) === 2);
+  expect((await overview()).beat.state).toBe('running');
+  expect(await warnings()).toEqual([]);
+  await beat.stop();
+
+  await redbeat.disable('off');
+  for (const name of ['bill', 'never-ran', 'off']) await makeLate(name);
+  const { schedules, beat: status } = await overview();
+  expect(status.state).toBe('stopped');
+  expect(schedules.map((entry) => entry['overdue_seconds'] !== null)).toEqual([true, false, false]);
+  // A beat that was killed leaves its lock behind.
+  await app.broker.command('SET', 'redbeat::lock', 'token');
+  expect((await overview()).beat.state).toBe('unknown');
+});
+
+test("Python's schedule is shown, but is never overdue and never sent", async () => {
+  const celeriacPythonBeatSchedule = {
+    nightly: { task: 'report', schedule: { __type__: 'crontab', minute: '0', hour: '4' } },
+    often: { task: 'poll', schedule: 1 },
+    custom: { task: 'moon', schedule: '<FullMoon>' },
+  };
+  api = await startJobApi(redis.freshDb(), { celeriacPythonBeatSchedule });
+  const common = { source: 'python', can_run: false, last_run: null, overdue_seconds: null };
+  expect(await overview()).toMatchObject({
+    schedules: [
+      { ...common, name: 'nightly', next_run: expect.stringContaining('T04:00:00') },
+      { ...common, name: 'often', next_run: null },
+      { ...common, name: 'custom', schedule: '<FullMoon>' },
+    ],
+    beat: { state: 'unknown' },
+  });
+  expect(await warnings()).toEqual([]);
+  expect((await api.ask(root, 'POST', '/schedules/often/run')).status).toBe(400);
+  expect(readEntries(api.app)).toEqual([]);
+});
