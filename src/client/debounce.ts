@@ -3,7 +3,7 @@
  * with no new calls. The calls share one task id, so they all get the last call's result.
  */
 import { randomUUID } from 'node:crypto';
-import type { DebounceRequest, PendingCall } from '../broker/debounce/debounced.ts';
+import type { Debounced, DebounceRequest } from '../broker/debounce/debounced.ts';
 import { ConfigError } from '../errors.ts';
 import type { SendOptions } from '../tasks/options/send-options.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
@@ -16,12 +16,12 @@ const CONFLICTING_OPTIONS = ['countdown', 'eta', 'taskId'] as const satisfies re
 const MAX_KEY_LENGTH = 256;
 
 export interface DebouncePorts {
-  /** Returns the earlier call that is still waiting under this name (`<task>:<debounce key>`), or null. */
-  readonly find: (name: string) => Promise<PendingCall | null>;
+  readonly debounced: () => Debounced;
+  readonly queue: string;
   /** True if this process revoked the task, even if the workers have not received the revoke yet. */
   readonly isRevoked: (id: string) => boolean;
-  /** Sends the call. Returns false without sending if the pending call has changed since `find`. */
-  readonly send: (options: SendOptions, place: DebounceRequest) => Promise<boolean>;
+  /** Sends the call and returns its id. Returns null without sending if the pending call has changed. */
+  readonly send: (options: SendOptions, place: DebounceRequest) => Promise<string | null>;
 }
 
 /**
@@ -31,13 +31,11 @@ export interface DebouncePorts {
 export async function sendDebounced(taskName: string, options: SendOptions, ports: DebouncePorts): Promise<string> {
   const { debounce, ...call } = options;
   const { key, wait, maxWait } = validateDebounce(taskName, debounce as Debounce, call);
-  const name = `${taskName}:${key}`;
-  for (;;) {
-    const waiting = await ports.find(name);
-    const id = waiting === null || ports.isRevoked(waiting.id) ? randomUUID() : waiting.id;
-    const place = { name, wait, maxWait, waiting };
-    if (await ports.send({ ...call, taskId: id, countdown: wait }, place)) return id;
-  }
+  return ports.debounced().call({ name: `${taskName}:${key}`, queue: ports.queue, wait, maxWait }, (request) => {
+    const { waiting } = request;
+    const taskId = waiting === null || ports.isRevoked(waiting.id) ? randomUUID() : waiting.id;
+    return ports.send({ ...call, taskId, countdown: wait }, request);
+  });
 }
 
 function validateDebounce(taskName: string, debounce: Debounce, call: SendOptions): Debounce {

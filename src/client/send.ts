@@ -108,9 +108,10 @@ export class Sender {
     if (exchange !== '')
       throw new ConfigError(`task "${taskName}": debounce needs a queue, and this task goes to exchange "${exchange}"`);
     return sendDebounced(taskName, given, {
-      find: (name) => debounced().find(name, routingKey),
+      debounced,
+      queue: routingKey,
       isRevoked: this.#ports.isRevoked,
-      send: async (options, place) => (await this.#send(taskName, options, place)) !== null,
+      send: (options, place) => this.#send(taskName, options, place),
     });
   }
 
@@ -221,7 +222,7 @@ export class Sender {
     const isQueued =
       place === undefined
         ? await producer().publish(envelope, exchange, routingKey, unique?.push)
-        : await this.#ports.debounced().park(envelope, routingKey, place);
+        : await this.#ports.debounced().park(envelope, place);
     if (!isQueued && place !== undefined) return false;
     if (afterTaskPublish.isListened) {
       await afterTaskPublish.send({ sender: String(task), body, headers, exchange, routingKey }, logger());

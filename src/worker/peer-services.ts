@@ -11,6 +11,7 @@
  */
 import { Requesters } from '../broker/control/requesters.ts';
 import { BackgroundRunner } from '../broker/background-runner.ts';
+import { QueuedRevokes } from '../broker/control/queued-revokes.ts';
 import { revokedStore } from '../broker/control/revoked-store.ts';
 import { sweepReplyQueues } from '../broker/control/reply-queue.ts';
 import { PeerRegistry } from '../broker/control/neighbour-memory.ts';
@@ -93,10 +94,23 @@ export class PeerServices {
       logger,
       signal: this.#stopController.signal,
     });
+    const store = revokedStore(config, channel.redis, keys);
+    const queued =
+      store &&
+      new QueuedRevokes({
+        redis: channel.redis,
+        settings: broker,
+        config,
+        logger,
+        signal: this.#stopController.signal,
+        queues: () => channel.queues,
+      });
+    state.queuedRevokes = queued;
     this.#revokes = new Revokes({
       state,
       backend: options.backend,
-      store: revokedStore(config, channel.redis, keys),
+      store,
+      queued,
       logger,
       endMessages: options.discardRevoked,
       onRevoked: options.onRevoked,

@@ -147,6 +147,21 @@ export class BrokerKeys {
     return this.#own('revoked-stamps');
   }
 
+  /** Sorted set of the latest revoked ids and stamps, in the order of their revokes. They do not expire. */
+  get revokeLog(): string {
+    return this.#own('revoke-log');
+  }
+
+  /** Sorted set of queues, each scored by the position in `revokeLog` up to which its messages have been searched. */
+  get revokeChecks(): string {
+    return this.#own('revoke-checks');
+  }
+
+  /** Sorted set of the delivery tags of the latest messages that were revoked while they waited. */
+  get revokedMessages(): string {
+    return this.#own('revoked-messages');
+  }
+
   /**
    * Key of one of the sets, or of the lock, that workers with the same queues use to share a search for revoked
    * messages.

@@ -38,7 +38,7 @@ const RETRY_MS = 2000;
  */
 const COOLDOWN_FACTOR = 4;
 /** Maximum number of search strings. Beyond it, the empty string is added instead, which matches every message. */
-const MAX_TERMS = 16;
+export const MAX_TERMS = 16;
 const BATCH = 200;
 
 const BEGIN = defineScript({
@@ -46,6 +46,11 @@ const BEGIN = defineScript({
   call: (keys: SearchKeys, terms: readonly string[]) => ({ keys, args: [LOCK_MS, ...terms] }),
   reply: reply.optional(reply.list(reply.text)),
 });
+
+/** Returns the name under which workers with the same queues share a search. */
+export function queueGroup(queues: readonly string[]): string {
+  return createHash('sha256').update(JSON.stringify(queues.toSorted())).digest('hex').slice(0, 16);
+}
 
 export class RevokeSearch {
   readonly #options: RevokeSearchOptions;
@@ -92,7 +97,7 @@ export class RevokeSearch {
     const counts = await this.#places.count(queues);
     const isEmpty = [...counts.values()].every(({ parked, limited }) => parked + limited === 0);
     if (isEmpty && newTerms.length > 0) return true;
-    const group = createHash('sha256').update(JSON.stringify(queues.toSorted())).digest('hex').slice(0, 16);
+    const group = queueGroup(queues);
     const keyOf = (part: string): string => settings.keys.revokeSearch(group, part);
     const keys: SearchKeys = [keyOf('next'), keyOf('current'), keyOf('lock')];
     const terms = await BEGIN.run(redis, keys, newTerms);

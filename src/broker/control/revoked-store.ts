@@ -3,9 +3,14 @@
  * Celery keeps them only in each worker's memory (celery/worker/state.py, 5.6.3), and loses them when the last worker
  * stops.
  */
+import type { Envelope } from '../../protocol/envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { jsonText } from '../../util/values/json-text.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
+import { textOrNull } from '../../util/values/text-or-null.ts';
+import { sentAtMs } from '../base/delivery-tag.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import type { Found } from '../places/place.ts';
 import { STORE_REVOKED, LOAD_REVOKED } from './scripts.ts';
 
 export interface RevokedStoreOptions {
@@ -31,6 +36,8 @@ export function revokedStore(settings: RevokedSettings, redis: RedisPort, keys: 
 /** Task ids or JSON-encoded stamps, each with the seconds since it was revoked. */
 export type Ages = Iterable<readonly [member: string, ageSeconds: number]>;
 
+type Stamps = readonly (readonly [name: string, values: unknown])[];
+
 /** Maximum number of set members per script call, so that a call does not block Redis for long. */
 const CHUNK = 1000;
 
@@ -51,14 +58,29 @@ export class RevokedStore {
   }
 
   /** Whether a task is revoked, by its id or by a stamp. A stamp has a name, and a value or a list of values. */
-  async has(id: string, stamps: readonly (readonly [name: string, values: unknown])[]): Promise<boolean> {
+  async has(id: string, stamps: Stamps): Promise<boolean> {
     const { redis, keys } = this.#options;
-    const members = stamps.flatMap(([name, values]) => [values].flat().map((value) => jsonText([name, value])));
+    const members = stampMembersOf(stamps);
     const expiries = await redis.pipeline([
       ['ZSCORE', keys.revoked, id],
       ...members.map((member) => ['ZSCORE', keys.revokedStamps, member] as const),
     ]);
     return expiries.some((end) => Number(end) * 1000 > Date.now());
+  }
+
+  /** Whether a message is revoked: as for `has`, or by an expired revoke that was made while the message existed. */
+  async hasMessage({ taskId, envelope, queue }: Pick<Found, 'taskId' | 'envelope' | 'queue'>): Promise<boolean> {
+    const { redis, keys, expiresSeconds } = this.#options;
+    const [isInForce, [tagged, checked, ...positions]] = await Promise.all([
+      this.has(taskId ?? '', stampsOf(envelope)),
+      redis.pipeline([
+        ['ZSCORE', keys.revokedMessages, tagOf(envelope)],
+        ['ZSCORE', keys.revokeChecks, queue],
+        ...logMembersOf(taskId, envelope).map((member) => ['ZSCORE', keys.revokeLog, member] as const),
+      ]),
+    ]);
+    const isUnchecked = positions.some((at) => isUncheckedFor(envelope, Number(at), Number(checked), expiresSeconds));
+    return isInForce || Number(tagged) > 0 || isUnchecked;
   }
 
   /** Returns the revoked task ids, oldest first, each with the seconds since it was revoked. */
@@ -86,6 +108,37 @@ export class RevokedStore {
     const revoked = await LOAD_REVOKED.run(redis, key);
     return revoked.map(({ member, secondsLeft }) => [member, Math.max(0, expiresSeconds - secondsLeft)]);
   }
+}
+
+/** Returns a message's delivery tag, or '' if it has none. */
+export function tagOf({ properties }: Envelope): string {
+  return textOrNull(properties['delivery_tag']) ?? '';
+}
+
+/** Returns the members of `revoke-log` that would revoke this message: its task id and each value of its stamps. */
+export function logMembersOf(id: string | null, envelope: Envelope): string[] {
+  return [...(id === null ? [] : [id]), ...stampMembersOf(stampsOf(envelope))];
+}
+
+/** Returns the task id or the stamp's name in a member of `revoke-log`. */
+export function searchNameOf(member: string): string {
+  return (member.startsWith('["') ? parse(member)?.[0] : undefined) ?? member;
+}
+
+/**
+ * Whether the revoke at `position` in the log applies to a message of a queue that is checked up to `checked`. It does
+ * not if the delivery tag shows that the message was sent after the revoke had expired.
+ */
+export function isUncheckedFor(envelope: Envelope, position: number, checked: number, expiresSeconds: number): boolean {
+  return position > checked && (sentAtMs(tagOf(envelope)) ?? 0) <= position / 1000 + expiresSeconds * 1000;
+}
+
+function stampsOf({ headers: { stamps } }: Envelope): Stamps {
+  return isObjectNotArray(stamps) ? Object.entries(stamps) : [];
+}
+
+function stampMembersOf(stamps: Stamps): string[] {
+  return stamps.flatMap(([name, values]) => [values].flat().map((value) => jsonText([name, value])));
 }
 
 function parse(member: string): [string, unknown] | null {

@@ -103,7 +103,7 @@ export const STORE_REVOKED = defineScript({
     { expiresSeconds, maxSize }: { readonly expiresSeconds: number; readonly maxSize: number },
     ages: readonly (readonly [member: string, ageSeconds: number])[],
   ) => ({
-    keys: [set, keys.expiry],
+    keys: [set, keys.expiry, keys.revokeLog],
     args: [
       Math.ceil(expiresSeconds),
       maxSize,

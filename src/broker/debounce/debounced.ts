@@ -1,8 +1,19 @@
 /**
- * Implements the `debounce` option in Redis. Each call is parked (stored in Redis until it is due) like an ETA task,
- * and replaces the pending call with the same debounce name. A worker takes the message when it is due. If the last
- * worker stops first, it moves the message to the queue's list, where a later call can still replace it.
+ * Implements the `debounce` option in Redis. Each call is parked (stored in Redis until it is due) like an ETA task, and
+ * deletes the message of the pending call with the same debounce name. A record per name identifies the latest call:
+ *
+ *   state of that call  its message                                       the next call
+ *   waiting             is parked, in a wait list, or held by a celeriac  replaces it, unless it is past its `maxWait`
+ *                       worker that has not started it                    and already waits for its turn
+ *   requeued            is in a list of its queue, or in an inbox         searches those lists, and replaces it
+ *   closed              has started or ended, is revoked or purged, or    is a new task
+ *                       is held by a Python worker
+ *
+ * A worker closes the record just before it starts the task (worker/gates/debounce-gate.ts), so a call is either
+ * replaced or run. A call that is older than the recorded one changes nothing, however late or often it reaches
+ * Redis.
  */
+import { randomUUID } from 'node:crypto';
 import { encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
@@ -11,48 +22,88 @@ import type { BrokerKeys } from '../base/keys.ts';
 import type { PlaceSettings } from '../places/place.ts';
 import { Places } from '../places/places.ts';
 
-/** The pending call for a debounce name. */
-export interface PendingCall {
-  readonly id: string;
-  /**
-   * The list that contains the call's message, and the message itself. Set only if the message has been moved to its
-   * queue's list, which the last worker does when it stops.
-   */
-  readonly queued?: { readonly list: string; readonly raw: string };
-}
+/** The message property with the debounce name. Unlike a header, it is not copied to retries and other tasks. */
+export const DEBOUNCE_PROPERTY = 'celeriac_debounce';
 
-/** The debounce parameters of a call, and the pending call that it replaces. */
-export interface DebounceRequest {
+/** One call with the `debounce` option. */
+export interface DebouncedCall {
+  /** `<task>:<debounce key>` */
   readonly name: string;
+  readonly queue: string;
   /** Seconds that must pass without another call before the task runs. */
   readonly wait: number;
   /** Maximum delay in seconds, measured from the first call. */
   readonly maxWait?: number | undefined;
-  /** The call that this one replaces. */
+}
+
+/** Orders the calls: those of one sender by `number`, others by `at`. */
+interface CallTime {
+  readonly sender: string;
+  readonly number: number;
+  /** When the call was made, in Unix seconds by Redis' clock. Never earlier than that, and null until Redis is asked. */
+  readonly at: number | null;
+}
+
+/** The call that a new one replaces. */
+interface PendingCall {
+  readonly id: string;
+  /** Its message and the lists that may contain it, if it is not in `unacked`. */
+  readonly listed?: { readonly lists: readonly string[]; readonly raw: string };
+}
+
+/** A call that is ready to be stored. */
+export interface DebounceRequest extends DebouncedCall {
+  readonly time: CallTime;
   readonly waiting: PendingCall | null;
 }
 
-function keysOf(keys: BrokerKeys, name: string, queue: string): string[] {
-  return [keys.debounce(name), keys.parked(queue), keys.unackedIndex, keys.revoked];
+/** A reply that took longer than this says too little about the time of the call, so Redis is asked again. */
+const PROMPT_REPLY_MS = 100;
+
+function keysOf(keys: BrokerKeys, name: string): string[] {
+  return [keys.debounce(name), keys.unacked, keys.unackedIndex, keys.members, keys.revoked, keys.revokeLog];
+}
+
+function argsOf(keys: BrokerKeys, { queue, maxWait }: DebouncedCall, time: CallTime): (string | number)[] {
+  return [keys.own, queue, maxWait ?? '', time.sender, time.number, time.at?.toFixed(6) ?? ''];
 }
 
 const FIND_DEBOUNCED = defineScript({
   file: 'broker/debounce/lua/find-debounced.lua',
-  call: (keys: BrokerKeys, name: string, queue: string) => ({ keys: keysOf(keys, name, queue) }),
-  reply: reply.optional(reply.record({ id: reply.text, isParked: reply.flag })),
+  call: (keys: BrokerKeys, call: DebouncedCall, time: CallTime) => ({
+    keys: keysOf(keys, call.name),
+    args: argsOf(keys, call, time),
+  }),
+  reply: reply.record({ now: reply.decimal, state: reply.text, id: reply.text, queue: reply.text }),
 });
 
 const DEBOUNCE = defineScript({
   file: 'broker/debounce/lua/debounce.lua',
-  call: (keys: BrokerKeys, { name, wait, maxWait, waiting }: DebounceRequest, queue: string, envelope: Envelope) => ({
-    keys: [...keysOf(keys, name, queue), keys.unacked, keys.expiry, ...(waiting?.queued ? [waiting.queued.list] : [])],
-    args: [
-      String(envelope.headers['id']),
-      String(envelope.properties['delivery_tag']),
-      // kombu's format for an `unacked` entry: [message, exchange, routing key].
-      `[${encodeEnvelope(envelope)}, "", ${JSON.stringify(queue)}]`,
-      ...[wait, maxWait ?? '', waiting?.id ?? '', waiting?.queued?.raw ?? ''],
-    ],
+  call: (keys: BrokerKeys, request: DebounceRequest, envelope: Envelope) => {
+    const { name, queue, wait, time, waiting } = request;
+    return {
+      keys: [...keysOf(keys, name), keys.expiry, ...(waiting?.listed?.lists ?? [])],
+      args: [
+        ...argsOf(keys, request, time),
+        String(envelope.headers['id']),
+        String(envelope.properties['delivery_tag']),
+        // kombu's format for an `unacked` entry: [message, exchange, routing key].
+        `[${encodeEnvelope(envelope)}, "", ${JSON.stringify(queue)}]`,
+        wait,
+        waiting?.id ?? '',
+        waiting?.listed?.raw ?? '',
+      ],
+    };
+  },
+  reply: reply.flag,
+});
+
+/** Closes the record of a delivered call. Returns false if a later call has replaced this one. */
+export const CLOSE_DEBOUNCED = defineScript({
+  file: 'broker/debounce/lua/close-debounced.lua',
+  call: (keys: BrokerKeys, name: string, field: string) => ({
+    keys: [keys.debounce(name), keys.unacked, keys.expiry],
+    args: [field],
   }),
   reply: reply.flag,
 });
@@ -60,28 +111,63 @@ const DEBOUNCE = defineScript({
 export class Debounced {
   readonly #redis: RedisPort;
   readonly #settings: PlaceSettings;
+  readonly #sender = randomUUID();
+  #calls = 0;
 
   constructor(redis: RedisPort, settings: PlaceSettings) {
     this.#redis = redis;
     this.#settings = settings;
   }
 
-  async find(name: string, queue: string): Promise<PendingCall | null> {
-    const last = await FIND_DEBOUNCED.run(this.#redis, this.#settings.keys, name, queue);
-    if (last === null || last.isParked) return last;
-    const { found } = await new Places(this.#redis, this.#settings).find([last.id], {
-      queues: [queue],
-      places: ['queued'],
-    });
-    const [message] = found;
-    return message?.place === 'queued' ? { id: last.id, queued: message } : null;
+  /**
+   * Makes a call, and returns the id of the task that will run it or a newer call.
+   *
+   * @param send - builds the message and passes it to `park`. Returns its task id, or null if `park` returned false.
+   */
+  async call(call: DebouncedCall, send: (request: DebounceRequest) => Promise<string | null>): Promise<string> {
+    const calledAtMs = performance.now();
+    let time: CallTime = { sender: this.#sender, number: (this.#calls += 1), at: null };
+    for (;;) {
+      const { now, state, id, queue } = await FIND_DEBOUNCED.run(this.#redis, this.#settings.keys, call, time);
+      if (state === 'newer') return id;
+      if (time.at === null) time = { ...time, at: await this.#timeOf(calledAtMs, now) };
+      const waiting = state === 'requeued' ? await this.#search(id, queue) : state === 'waiting' ? { id } : null;
+      const sent = await send({ ...call, time, waiting });
+      if (sent !== null) return sent;
+    }
   }
 
   /**
-   * Stores a call in Redis until it is due, replacing the pending one. Returns false, and writes nothing, if the
-   * pending call has changed since `find`.
+   * Stores a call in Redis until it is due, replacing the pending one. Returns false, and writes nothing, if the pending
+   * call has changed since `call` looked it up.
    */
-  park(envelope: Envelope, queue: string, request: DebounceRequest): Promise<boolean> {
-    return DEBOUNCE.run(this.#redis, this.#settings.keys, request, queue, envelope);
+  park(envelope: Envelope, request: DebounceRequest): Promise<boolean> {
+    const properties = { ...envelope.properties, [DEBOUNCE_PROPERTY]: request.name };
+    return DEBOUNCE.run(this.#redis, this.#settings.keys, request, { ...envelope, properties });
+  }
+
+  /** Returns Redis' time at the moment of the call, given the time in the first reply. That may have been resent. */
+  async #timeOf(calledAtMs: number, replied: number): Promise<number> {
+    const elapsedMs = performance.now() - calledAtMs;
+    if (elapsedMs <= PROMPT_REPLY_MS) return replied;
+    const [seconds, micros] = (await this.#redis.command('TIME')) as [string, string];
+    return Math.min(replied, Number(seconds) + Number(micros) / 1e6 - elapsedMs / 1000);
+  }
+
+  async #search(id: string, queue: string): Promise<PendingCall | null> {
+    const { keys, prioritySteps } = this.#settings;
+    const places = new Places(this.#redis, this.#settings);
+    const { found } = await places.find([id], { queues: [queue], places: ['queued', 'arriving'] });
+    // A Python worker may have run the call. Its retry has the same id, but is no debounced call.
+    const message = found.find(({ envelope }) => !envelope.headers['retries']);
+    if (message?.place === 'queued') return { id, listed: { lists: [message.list], raw: message.raw } };
+    if (message?.place !== 'arriving' || !(await this.#closesRecords(message.instance))) return null;
+    const lists = prioritySteps.map((step) => keys.inbox(message.instance, keys.list(queue, step)));
+    return { id, listed: { lists, raw: message.raw } };
+  }
+
+  /** False for a worker of an earlier release, which starts a call without closing its record. */
+  async #closesRecords(instance: string): Promise<boolean> {
+    return (await this.#redis.command('HEXISTS', this.#settings.keys.member(instance), 'debounce')) === 1;
   }
 }

@@ -166,6 +166,11 @@ export class Delivery {
     if (this.#settled === 'acknowledged') this.#settled = 'put back';
   }
 
+  /** Records that a released message is gone, because its sender has deleted it in Redis. */
+  markDeleted(): void {
+    this.#settled = 'acknowledged';
+  }
+
   /**
    * Turns `ack`, `requeue` and the like into no-ops. Used when another worker requeued the message and this process
    * fetched it again, because only the newer delivery may change the message in Redis.

@@ -19,6 +19,7 @@ import { followUps } from '../canvas/follow-ups.ts';
 import { openJobGate, type JobGate } from '../jobs/job-gate.ts';
 import { HookLimit } from '../pool/base/hook-limit.ts';
 import type { Pool } from '../pool/base/pool.ts';
+import { DebounceGate } from '../gates/debounce-gate.ts';
 import type { LimitGate } from '../gates/limit-gate.ts';
 import { PythonLocks } from '../gates/python-locks.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
@@ -132,7 +133,16 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
   });
   app.watchFollowUps();
   const pythonLocks = new PythonLocks(app);
+  const debounce: DebounceGate = new DebounceGate({
+    logger,
+    channel: ports.channel,
+    keys: ports.broker.keys,
+    signal: ports.stopSignal,
+    removeWaiting: (matches) => [...state.unreserveAll((each) => !matches(each)), ...ports.rateLimits.remove(matches)],
+    left: (request) => cleanupHooks.left(request),
+  });
   const cleanupHooks = new CleanupHooks([
+    debounce,
     pythonLocks,
     revoked,
     {
@@ -188,6 +198,7 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     park,
     reserve,
     pythonLocks,
+    debounce,
     arrivals: new ReceivedReporter(events, logger),
     onDecided: ports.demandChanged,
   });

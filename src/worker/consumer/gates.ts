@@ -7,6 +7,7 @@
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { Background } from '../../util/async/background.ts';
+import type { DebounceGate } from '../gates/debounce-gate.ts';
 import type { LimitGate } from '../gates/limit-gate.ts';
 import type { PythonLocks } from '../gates/python-locks.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
@@ -35,6 +36,7 @@ export interface GatesPorts {
   /** Returns the check that enforces the limits shared by all workers, or undefined if no task or queue has limits. */
   readonly limits: () => LimitGate | undefined;
   readonly rateLimits: RateLimits;
+  readonly debounce: Pick<DebounceGate, 'received' | 'begin'>;
   readonly pythonLocks: Pick<PythonLocks, 'starting'>;
   /** The `celeriac_max_crashes` setting. */
   readonly maxCrashes: number;
@@ -53,6 +55,7 @@ export interface GatesPorts {
 export class Gates {
   readonly #onArrival: readonly ((request: Request) => GateResult | typeof LATER)[] = [
     (request) => this.#ports.jobs?.complete(request) ?? true,
+    (request) => this.#ports.debounce.received(request),
     (request) => this.#checkOnArrival(request),
     (request) => request.hasFutureEta || this.#hasRoomUnderRateLimit(request),
     (request) => this.#reportReceived(request),
@@ -65,6 +68,8 @@ export class Gates {
   // After the checks above, the request waits for a pool slot (dispatcher.ts). The checks below run once it has one.
 
   readonly #withSlot: readonly ((request: Request) => GateResult)[] = [
+    // This comes first, because a replaced call must not store any outcome under the id that it shares.
+    (request) => this.#ports.debounce.begin(request),
     (request) => this.#checkBeforeStart(request),
     (request) => this.#jobMayStart(request),
     (request) => this.#checkCrashLimit(request),
@@ -181,6 +186,8 @@ export class Gates {
   }
 
   #checkOnArrival(request: Request): true | typeof LATER {
+    const { id, delivery } = request;
+    request.isRevoked ||= this.#ports.state.queuedRevokes?.has(id, delivery.decode(), delivery.queue) === true;
     const reason = this.#discardReason(request);
     if (reason === null) return true;
     this.#ports.arrivals.discarded(request, reason);

@@ -104,7 +104,7 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
       consumed: () => channel.declarations,
       consume: async (queue) => {
         app.queues.declare(queue);
-        await channel.consume(queue);
+        await revokes.addQueue(queue.name, () => channel.consume(queue));
       },
       cancel: (name) => channel.cancel(name),
     }),

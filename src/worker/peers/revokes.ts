@@ -4,6 +4,7 @@
  * ids only in memory.
  */
 import type { Backend } from '../../backend/backend.ts';
+import type { QueuedRevokes } from '../../broker/control/queued-revokes.ts';
 import type { RevokedStore } from '../../broker/control/revoked-store.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
@@ -15,6 +16,8 @@ export interface RevokesOptions {
   readonly backend: Backend;
   /** Persists revoked ids in Redis. Undefined if `celeriac_revoked_store` is disabled. */
   readonly store: RevokedStore | undefined;
+  /** Extends the stored revokes to the messages that outlast them. Undefined if `store` is. */
+  readonly queued: QueuedRevokes | undefined;
   readonly logger: Logger;
   /** Discards the waiting messages that have one of these newly revoked ids, or a stamp with one of these names. */
   readonly endMessages: (names: readonly string[]) => void;
@@ -31,7 +34,8 @@ export class Revokes {
 
   /** Loads the revocations made before this worker started or while it was disconnected. Never rejects. */
   async load(): Promise<void> {
-    const { state, store, endMessages } = this.#options;
+    const { state, store, queued, endMessages } = this.#options;
+    const loading = this.#try('read', async () => queued?.load());
     await this.#try('read', async () => {
       const now = monotonicSeconds();
       const added = ((await store?.loadIds()) ?? []).filter(([id]) => !state.revoked.has(id));
@@ -40,6 +44,12 @@ export class Revokes {
       for (const [name, value] of stamps) state.revokeStamps(name, [value]);
       endMessages([...added, ...stamps].map(([name]) => name));
     });
+    await loading;
+  }
+
+  /** Runs `consume`, which makes the worker consume another queue, once the revokes of that queue are known. */
+  addQueue(queue: string, consume: () => Promise<void>): Promise<void> {
+    return this.#options.queued?.addQueue(queue, consume) ?? consume();
   }
 
   /**
@@ -47,7 +57,7 @@ export class Revokes {
    * has finished, is not changed.
    */
   async keep(ids: readonly string[]): Promise<void> {
-    const { backend, store, logger, state } = this.#options;
+    const { backend, logger, state } = this.#options;
     // Store REVOKED only for tasks that have not started. `onlyIfWaiting` checks that by the stored state, but a
     // running task still looks PENDING there unless it tracks STARTED. So also leave out the tasks that are running in
     // this worker.
@@ -60,16 +70,17 @@ export class Revokes {
         logger.warn(`Failed to mark task ${id} as revoked in backend: ${String(error)}`);
       }
     });
-    const saved = this.#try('kept', async () => store?.storeIds(ids.map((id) => [id, 0])));
+    const saved = this.#storeIds(ids.map((id) => [id, 0]));
     await Promise.all([...stored, saved]);
     this.#options.endMessages(ids);
     await this.#options.onRevoked?.(ids);
   }
 
   async keepStamps(stamps: Readonly<Record<string, readonly unknown[]>>): Promise<void> {
-    const { store } = this.#options;
+    const { store, queued } = this.#options;
     await this.#try('kept', async () => {
       for (const [name, values] of Object.entries(stamps)) await store?.storeStamps(name, values);
+      queued?.stored([]);
     });
     this.#options.endMessages(Object.keys(stamps));
   }
@@ -79,7 +90,7 @@ export class Revokes {
    * unknown.
    */
   learn(revoked: ReadonlyMap<string, number>): void {
-    const { state, store } = this.#options;
+    const { state } = this.#options;
     const added: [string, number][] = [];
     const now = monotonicSeconds();
     for (const [id, given] of revoked) {
@@ -91,8 +102,16 @@ export class Revokes {
       state.revoked.add(id, time);
       added.push([id, now - time]);
     }
-    if (added.length > 0) void this.#try('kept', async () => store?.storeIds(added));
+    if (added.length > 0) void this.#storeIds(added);
     this.#options.endMessages(added.map(([id]) => id));
+  }
+
+  async #storeIds(ages: readonly [id: string, ageSeconds: number][]): Promise<void> {
+    const { store, queued } = this.#options;
+    await this.#try('kept', async () => {
+      await store?.storeIds(ages);
+      queued?.stored(ages.map(([id]) => id));
+    });
   }
 
   async #try(what: 'read' | 'kept', step: () => Promise<unknown>): Promise<void> {

@@ -2,6 +2,7 @@
  * A worker's in-memory task state, shared by the components that need it. Counterpart: the module globals in
  * celery/worker/state.py.
  */
+import type { QueuedRevokes } from '../../broker/control/queued-revokes.ts';
 import type { Config } from '../../config/config.ts';
 import type { TaskHeaders } from '../../protocol/task-message.ts';
 import { LimitedSet } from '../../util/values/limited-set.ts';
@@ -22,6 +23,8 @@ export class WorkerState {
   readonly revoked: LimitedSet;
   /** Revoked stamp values by stamp name. A task that has one of these values must not run. */
   readonly revokedStamps = new Map<string, readonly unknown[]>();
+  /** The revokes that outlast `revoked` and `revokedStamps`. Undefined if revokes are not stored in Redis. */
+  queuedRevokes: Pick<QueuedRevokes, 'has'> | undefined;
   /** IDs of late-ack tasks that succeeded. Filled only if `worker_deduplicate_successful_tasks` is enabled. */
   readonly successful: LimitedSet;
   /** The number of accepted tasks, by task name. */

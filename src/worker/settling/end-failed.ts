@@ -1,7 +1,9 @@
 /** Disposes of the message of a task that has failed permanently. */
+import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
 import { changeCrashes } from '../../protocol/crashes.ts';
 import { exceptionRepr, type WireException } from '../../protocol/exceptions.ts';
 import { asFirstAttempt } from '../../protocol/first-attempt.ts';
+import { readdress } from '../../protocol/readdress.ts';
 import type { Request } from '../request/request.ts';
 import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
@@ -35,6 +37,8 @@ export async function endFailed(
   });
 }
 
-function firstAttemptOf({ crashes, delivery: { raw } }: Request): string {
+function firstAttemptOf({ crashes, isRevoked, delivery }: Request): string {
+  // A revoke sticks to a delivery tag (broker/control/queued-revokes.ts), and must not drop a later run of the message.
+  const raw = isRevoked ? readdress(delivery.raw, newDeliveryTag(), new Map()) : delivery.raw;
   return asFirstAttempt(crashes === null ? raw : changeCrashes(raw, () => null));
 }

@@ -26,7 +26,7 @@ const PATIENCE_MS = 30_000;
 const LASTING = [
   /^(_kombu\.|celery-task(set)?-meta-|job:|checkpoint:|unacked_mutex$)|\.reply\.celery\.pidbox$/u,
   /^celeriac:(answers|chord|debounce|history|jobs?|rate|revoke-search|tasks|tasks-asked|unique|workers):/u,
-  /^celeriac:(expiry|failed|failed-index|limits|quarantine|revoked|revoked-stamps)$/u,
+  /^celeriac:(expiry|failed|failed-index|limits|quarantine|revoke-(checks|log)|revoked(-messages|-stamps)?)$/u,
 ];
 /** Keys of a running worker. */
 const OF_WORKER = /^celeriac:(members$|member:|consumers:|slot-owners$|asker:)/u;

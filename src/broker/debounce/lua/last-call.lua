@@ -1,13 +1,68 @@
--- Shared helper that reads the latest call for a debounce name.
+-- Reads the record of a debounce name, and determines the state of its call (see the table in debounced.ts).
 --
--- KEYS   1 debounce:<name>, 2 parked:<queue>, 3 unacked_index, 4 revoked
+-- KEYS  1 debounce:<name>, 2 unacked, 3 unacked_index, 4 members, 5 revoked, 6 revoke-log
+-- ARGV  1 prefix of celeriac's keys, 2 queue, 3 maximum seconds since the first call or '', 4 sender, 5 number of the
+--       call at that sender, 6 time of the call or ''
+--- @include "redis/lua/clock.lua"
 --- @include "broker/lua/fence.lua"
+--- @include "broker/lua/keys.lua"
 
--- Returns the latest call, or nil if there is none. A revoked call also gives nil, so that a later call is not revoked
--- with it. `since` is the time of the first call in the series. `is_parked` is false once the message has left the
--- `parked` set.
-local function last_call()
-  local id, tag, since, due = unpack(redis.call('HMGET', KEYS[1], 'id', 'tag', 'since', 'due'))
-  if not id or not tag or redis.call('ZSCORE', KEYS[4], id) then return nil end
-  return { id = id, tag = tag, since = since, due = tonumber(due), is_parked = owns(KEYS[3], KEYS[2], tag) }
+local function read_call()
+  return {
+    own = ARGV[1], queue = ARGV[2], max_wait = tonumber(ARGV[3]), sender = ARGV[4], number = ARGV[5], at = ARGV[6],
+  }
+end
+
+-- Returns the record, or nil if there is none. `since` is the time of the first call in the series. Earlier releases
+-- overwrite only `id`, `tag`, `since` and `due`, so the other fields count only if `of` is the present tag.
+local function read_record(default_queue)
+  local id, tag, since, of, queue, closed, sender, number, at =
+    unpack(redis.call('HMGET', KEYS[1], 'id', 'tag', 'since', 'of', 'queue', 'closed', 'sender', 'number', 'at'))
+  if not id or not tag then return nil end
+  if of ~= tag then return { id = id, tag = tag, since = since, queue = default_queue } end
+  return {
+    id = id, tag = tag, since = since, queue = queue, is_closed = closed == '1', is_marked = true,
+    sender = sender, number = tonumber(number), at = tonumber(at),
+  }
+end
+
+local function is_newer(last, call)
+  if last.sender == call.sender then return last.number > tonumber(call.number) end
+  -- A recorded time in the future means that Redis' clock was set back. It must not block new calls.
+  return last.at and call.at ~= '' and last.at > tonumber(call.at) and last.at <= tonumber(now)
+end
+
+local function escape_queue(queue) return (string.gsub(queue, '[%%:]', { ['%'] = '%25', [':'] = '%3A' })) end
+
+-- Returns the set that owns the call's entry in `unacked`, or nil if its owner may have started the task without
+-- closing the record.
+local function owner_of(last, own)
+  local owner_keys = { key_parked(own, last.queue), key_waiting(own, escape_queue(last.queue)) }
+  for _, key in ipairs(owner_keys) do
+    if owns(KEYS[3], key, last.tag) then return key end
+  end
+  if not last.is_marked then return nil end
+  for _, instance in ipairs(redis.call('ZRANGE', KEYS[4], 0, -1)) do
+    local key = own .. 'held:' .. instance
+    if owns(KEYS[3], key, last.tag) then
+      return redis.call('HEXISTS', key_member(own, instance), 'debounce') == 1 and key or nil
+    end
+  end
+end
+
+-- Returns 'newer' if the recorded call was made after `call`, 'waiting' and the set that owns its message, 'requeued'
+-- if its message can only be in a list, or 'closed'.
+local function state_of(last, call)
+  if not last then return 'closed' end
+  if is_newer(last, call) then return 'newer' end
+  -- A later call must not share the id of a revoked one.
+  local is_revoked = redis.call('ZSCORE', KEYS[5], last.id) or redis.call('ZSCORE', KEYS[6], last.id)
+  if last.is_closed or is_revoked then return 'closed' end
+  if redis.call('HEXISTS', KEYS[2], last.tag) == 0 then return 'requeued' end
+  local owner_key = owner_of(last, call.own)
+  if not owner_key then return 'closed' end
+  -- A replacement starts at the back again, so steady calls would keep the task from ever reaching its turn.
+  local is_overdue = call.max_wait and last.since + call.max_wait <= tonumber(now)
+  if is_overdue and owner_key ~= key_parked(call.own, last.queue) then return 'closed' end
+  return 'waiting', owner_key
 end

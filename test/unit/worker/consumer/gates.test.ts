@@ -27,6 +27,7 @@ function rig(more: Partial<GatesPorts> = {}, steps: string[] = []) {
     limits: () => ({ admit: passes('limits') }) as never,
     rateLimits: { admit: passes('rate limit'), requeueIfFull: () => undefined } as never,
     pythonLocks: { starting: () => true },
+    debounce: { received: () => true, begin: () => true },
     maxCrashes: 3,
     outlived: async () => [],
     park: async () => void steps.push('parked'),

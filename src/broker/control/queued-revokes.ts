@@ -1,0 +1,234 @@
+/**
+ * Keeps a revoke in force for the messages that existed when it was made, however long they wait. The set of revoked
+ * ids expires, so that an id can be used again. Celery's messages have no send time, so a search finds out which
+ * messages a revoke meant. For each queue, a revoke is in one of these states:
+ *
+ *   state      in Redis                              applies to                       next
+ *   unchecked  in `revoke-log`, above the queue's    each message of the queue that   checked, when a worker of the
+ *              position in `revoke-checks`           has the id or stamp              queue has searched its messages
+ *   checked    the delivery tags that the search     the messages with those tags     forgotten
+ *              found are in `revoked-messages`
+ *   forgotten  pushed out by `worker_revokes_max` later revokes, or later tags
+ *
+ * No state ends with time, so an outage or a queue without workers only delays the search. Each worker has a copy of
+ * this state, which is on the safe side when it is out of date.
+ */
+import type { Logger } from '../../log.ts';
+import type { Envelope } from '../../protocol/envelope.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
+import { OutageLog } from '../../util/async/outage-log.ts';
+import { sleep } from '../../util/async/sleep.ts';
+import { LimitedSet } from '../../util/values/limited-set.ts';
+import type { BrokerKeys } from '../base/keys.ts';
+import { PLACES } from '../places/place-names.ts';
+import type { PlaceSettings } from '../places/place.ts';
+import { literalPartOf, Places } from '../places/places.ts';
+import { MAX_TERMS, queueGroup } from './revoke-search.ts';
+import { isUncheckedFor, logMembersOf, searchNameOf, tagOf, type RevokedSettings } from './revoked-store.ts';
+
+export interface QueuedRevokesOptions {
+  readonly redis: RedisPort;
+  readonly settings: PlaceSettings;
+  readonly config: Omit<RevokedSettings, 'celeriacRevokedStore'>;
+  readonly logger: Logger;
+  /** Stops the searches when aborted. */
+  readonly signal: AbortSignal;
+  /** Returns the queues that the worker consumes, including paused ones. */
+  readonly queues: () => readonly string[];
+}
+
+/** Positions are scores in `revoke-log`: Redis' time in microseconds, strictly increasing. */
+interface Unchecked {
+  /** The position of each revoked id or stamp. */
+  readonly revokes: Map<string, number>;
+  /** The position up to which each queue is checked. */
+  readonly checks: ReadonlyMap<string, number>;
+}
+
+/** The lock of a search. It is renewed after each page. */
+const LOCK_MS = 10_000;
+/** The pause after a search is this multiple of its duration, so searches take at most 1% of Redis' time. */
+const COOLDOWN_FACTOR = 100;
+const MIN_COOLDOWN_MS = 200;
+const RETRY_MS = 2000;
+const BATCH = 1000;
+const LIVE_PLACES = PLACES.filter((place) => place !== 'dead-letter');
+
+const READ = defineScript({
+  file: 'broker/control/lua/read-queued-revokes.lua',
+  call: (keys: BrokerKeys, tagsAfter: number, queues: readonly string[]) => ({
+    keys: [keys.revokeLog, keys.revokeChecks, keys.revokedMessages],
+    args: [tagsAfter, ...queues],
+  }),
+  reply: reply.record({
+    checks: reply.list(reply.decimal),
+    revokes: reply.rows({ member: reply.text, position: reply.decimal }),
+    tags: reply.rows({ tag: reply.text, position: reply.decimal }),
+  }),
+});
+
+const SAVE = defineScript({
+  file: 'broker/control/lua/save-revoke-check.lua',
+  call: (keys: BrokerKeys, max: number, tags: readonly string[], upTo: number, queues: readonly string[]) => ({
+    keys: [keys.revokeChecks, keys.revokedMessages],
+    args: [max, upTo, tags.length, ...tags, ...queues],
+  }),
+  reply: reply.ignored,
+});
+
+export class QueuedRevokes {
+  readonly #options: QueuedRevokesOptions;
+  readonly #outageLog: OutageLog;
+  readonly #tags: LimitedSet;
+  #tagsReadUpTo = 0;
+  #unchecked: Unchecked = { revokes: new Map(), checks: new Map() };
+  /** The ids that were revoked after the last read of the log began, each with the number of that read. */
+  readonly #unread = new Map<string, number>();
+  #reads = 0;
+  readonly #adding = new Set<string>();
+  #isSearching = false;
+  /** True if Redis may have revokes that this worker has not read. */
+  #isStale = false;
+
+  constructor(options: QueuedRevokesOptions) {
+    this.#options = options;
+    this.#outageLog = new OutageLog(options.logger);
+    this.#tags = new LimitedSet(options.config.workerRevokesMax, Infinity, () => 0);
+  }
+
+  /** Returns true if the message was revoked while it existed, even if that revoke has expired. */
+  has(id: string | null, envelope: Envelope, queue: string): boolean {
+    if (this.#tags.size > 0 && this.#tags.has(tagOf(envelope))) return true;
+    if (this.#unread.size > 0 && id !== null && this.#unread.has(id)) return true;
+    return this.#unchecked.revokes.size > 0 && this.#matches(this.#unchecked, id, envelope, queue);
+  }
+
+  /** Call this after new revokes have been stored. @param ids - the task ids among them. */
+  stored(ids: readonly string[]): void {
+    for (const id of ids) this.#unread.set(id, this.#reads);
+    this.#searchInBackground();
+  }
+
+  /** Reads the state from Redis. This must be done before the worker takes a message. */
+  async load(): Promise<void> {
+    try {
+      await this.#read();
+    } finally {
+      this.#searchInBackground();
+    }
+  }
+
+  /** Runs `consume`, which makes the worker consume another queue, once the revokes of that queue are known. */
+  async addQueue(queue: string, consume: () => Promise<void>): Promise<void> {
+    this.#adding.add(queue);
+    try {
+      await this.load();
+      await consume();
+    } finally {
+      this.#adding.delete(queue);
+    }
+  }
+
+  async #read(): Promise<Unchecked> {
+    const { redis, settings } = this.#options;
+    const queues = [...new Set([...this.#options.queues(), ...this.#adding])];
+    const number = (this.#reads += 1);
+    const { checks, revokes, tags } = await READ.run(redis, settings.keys, this.#tagsReadUpTo, queues);
+    for (const { tag, position } of tags) {
+      this.#tags.add(tag);
+      this.#tagsReadUpTo = Math.max(this.#tagsReadUpTo, position);
+    }
+    this.#unchecked = {
+      revokes: new Map(revokes.map(({ member, position }) => [member, position])),
+      checks: new Map(queues.map((queue, i) => [queue, checks[i] ?? 0])),
+    };
+    for (const [id, before] of this.#unread) if (before < number) this.#unread.delete(id);
+    return this.#unchecked;
+  }
+
+  #matches({ revokes, checks }: Unchecked, id: string | null, envelope: Envelope, queue: string): boolean {
+    const { workerRevokeExpires } = this.#options.config;
+    return logMembersOf(id, envelope).some((member) =>
+      isUncheckedFor(envelope, revokes.get(member) ?? 0, checks.get(queue) ?? 0, workerRevokeExpires),
+    );
+  }
+
+  #searchInBackground(): void {
+    this.#isStale = true;
+    if (!this.#isSearching) void this.#searchAll();
+  }
+
+  /** Searches, or waits for another worker's search, until all revokes are checked. Never rejects. */
+  async #searchAll(): Promise<void> {
+    const { signal } = this.#options;
+    this.#isSearching = true;
+    while (!signal.aborted && (this.#isStale || this.#unchecked.revokes.size > 0)) {
+      this.#isStale = false;
+      const pauseMs = await this.#step().catch((error: unknown) => this.#failed(error));
+      await sleep(pauseMs, signal);
+    }
+    this.#isSearching = false;
+  }
+
+  /** Returns the milliseconds until the next step. */
+  async #step(): Promise<number> {
+    const { redis, settings, config } = this.#options;
+    const unchecked = await this.#read();
+    const queues = [...unchecked.checks.keys()];
+    this.#outageLog.recovered((seconds) => `Searching the queues for revoked tasks works again, after ${seconds} s`);
+    if (unchecked.revokes.size === 0) return 0;
+    const lock = settings.keys.revokeSearch(queueGroup(queues), 'check');
+    if ((await redis.command('SET', lock, 1, 'NX', 'PX', LOCK_MS)) === null)
+      return Math.max(MIN_COOLDOWN_MS, Math.min(this.#maxCooldownMs, Number(await redis.command('PTTL', lock))));
+    const since = performance.now();
+    const tags = await this.#search(unchecked, queues, lock);
+    for (let at = 0; at < tags.length; at += BATCH)
+      await SAVE.run(redis, settings.keys, config.workerRevokesMax, tags.slice(at, at + BATCH), 0, []);
+    await SAVE.run(
+      redis,
+      settings.keys,
+      config.workerRevokesMax,
+      [],
+      [...unchecked.revokes.values()].at(-1) ?? 0,
+      queues,
+    );
+    const cooldownMs = Math.min(this.#maxCooldownMs, (performance.now() - since) * COOLDOWN_FACTOR);
+    await redis.command('PEXPIRE', lock, Math.ceil(Math.max(MIN_COOLDOWN_MS, cooldownMs)));
+    return 0;
+  }
+
+  /** A revoke must be checked well before it expires, or it would apply to messages that are sent after that. */
+  get #maxCooldownMs(): number {
+    return (this.#options.config.workerRevokeExpires * 1000) / 4;
+  }
+
+  /** Returns the delivery tags of the messages that the revokes apply to. */
+  async #search(unchecked: Unchecked, queues: readonly string[], lock: string): Promise<string[]> {
+    const { redis, settings, signal } = this.#options;
+    const terms = new Set(Array.from(unchecked.revokes.keys(), (member) => literalPartOf(searchNameOf(member))));
+    const onProgress = (): void => {
+      signal.throwIfAborted();
+      redis.command('PEXPIRE', lock, LOCK_MS).catch(() => undefined);
+    };
+    const filter = { queues, onProgress, ...(terms.size > MAX_TERMS ? {} : { containing: [...terms] }) };
+    const tags = new Set<string>();
+    // A search follows the way of a message, so it can miss one that is requeued meanwhile. Hence `unacked` is also
+    // searched before the lists.
+    for (const places of [['held', 'parked', 'limited'] as const, LIVE_PLACES]) {
+      for await (const { taskId, envelope, queue } of new Places(redis, settings).scan({ ...filter, places }))
+        if (this.#matches(unchecked, taskId, envelope, queue)) tags.add(tagOf(envelope));
+    }
+    tags.delete('');
+    return [...tags];
+  }
+
+  #failed(error: unknown): number {
+    const reason = error instanceof Error ? error.message : String(error);
+    if (!this.#options.signal.aborted)
+      this.#outageLog.failed(reason, `Cannot search the queues for revoked tasks: ${reason}`);
+    this.#isStale = true;
+    return RETRY_MS;
+  }
+}
