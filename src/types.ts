@@ -19,6 +19,9 @@ export type {
 } from './client/control/replies.ts';
 export type { AppEvents, EventHandlers, ReceiverOptions, TaskEvent } from './client/events.ts';
 export type { Coverage, PastTask, RerunReport, TaskHistory, TaskPage, TaskQuery } from './client/history/history.ts';
+export type { DepartedWorker } from './client/history/departed-workers.ts';
+export type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './client/operations/workflow-types.ts';
+export type { Departure, UnfinishedTask } from './history/roster.ts';
 export type { Rerun, RerunOptions } from './client/history/rerun.ts';
 export type { ErrorGroup, TaskFilter } from './history/query.ts';
 export type { Gap } from './history/batch.ts';

@@ -110,7 +110,7 @@ export class Celeriac {
     return { redis, bindings, keys: settings.keys, prioritySteps: settings.prioritySteps, logger: this.logger };
   });
   /** Lists past tasks and reruns failed ones. Not in Celery. */
-  readonly history = new TaskHistory(() => {
+  readonly history: TaskHistory = new TaskHistory(() => {
     const { redis, settings } = this.#connection();
     const { config, deadLetters } = this;
     const send = (name: string, options: SendOptions): Promise<unknown> => this.sendTask(name, options);
@@ -122,6 +122,7 @@ export class Celeriac {
       deadLetters,
       send,
       backend: () => this.backend(),
+      operations: () => this.#operations(),
     };
   });
   #backend: Promise<Backend> | undefined;
@@ -578,6 +579,7 @@ export class Celeriac {
       queueNames: this.queues.select({ nodename: '' }).map(({ name }) => name),
       logger: this.logger,
       backend: () => this.backend(),
+      past: () => this.history.past(),
       followUps: async () => ({
         app: this,
         backend: await this.backend(),

@@ -36,17 +36,21 @@ const NAMES = {
   eta: 'eta',
   root_id: 'rootId',
   parent_id: 'parentId',
-  group_id: 'groupId',
-  chord_body_id: 'bodyId',
+  celeriac_group: 'groupId',
+  celeriac_chord_body: 'bodyId',
 } as const;
+
+/** Returns the time of an event as the history stores it, in Unix milliseconds. */
+export function eventTimeMs({ timestamp, local_received: received }: ReceivedEvent): number {
+  return Math.round(Math.max(0, Math.min(timestamp, received + MAX_SKEW_SECONDS)) * 1000);
+}
 
 /** Converts an event to a state change. Returns null if the event does not change a task's state. */
 export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change | null {
   const state = STATES.get(event.type);
   const id = idString(event['uuid']);
   if (state === undefined || typeof id !== 'string' || id === '' || id.length > MAX_NAME_LENGTH) return null;
-  const seconds = Math.max(0, Math.min(event.timestamp, event.local_received + MAX_SKEW_SECONDS));
-  const change = [id, state, Math.round(seconds * 1000), cutText(event.hostname, MAX_NAME_LENGTH)] as const;
+  const change = [id, state, eventTimeMs(event), cutText(event.hostname, MAX_NAME_LENGTH)] as const;
   if (state === 'STARTED') return change;
 
   const facts: TaskFacts = {};

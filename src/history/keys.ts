@@ -18,7 +18,7 @@ export class HistoryKeys {
    * are recorded, and the size of `events`.
    */
   readonly recorder: string;
-  /** Hash of the task states that no event has reported, by task id. */
+  /** Redis stream of the task states that no event has reported, in batches. */
   readonly findings: string;
   /** Hash of the worker processes that run or have recently left, by process. */
   readonly workers: string;

@@ -75,6 +75,8 @@ export interface TaskStep {
   readonly exception?: string;
   /** For PENDING and RECEIVED, the number of retries before this attempt. Absent if there were none. */
   readonly retries?: number;
+  /** True if no event has reported this step. Its worker may then be empty. */
+  readonly isDerived?: boolean;
 }
 
 export interface TaskRecord extends TaskFacts {
@@ -85,7 +87,7 @@ export interface TaskRecord extends TaskFacts {
   worker: string | null;
   /** The task's state changes in the order in which they happened. Each has the time on its sender's clock. */
   readonly steps: TaskStep[];
-  /** Time at which the latest event was stored, in Unix milliseconds on the clock of Redis. */
+  /** When the latest event was stored or confirmed, in Unix milliseconds. It does not depend on a worker's clock. */
   recordedAtMs?: number;
   /** One sentence that explains a state which no event has reported. */
   note?: string;

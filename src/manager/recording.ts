@@ -36,10 +36,17 @@ export function startRecording(app: Celeriac): () => Promise<void> {
   const refresh = (): Promise<unknown> => app.history.coverage().catch(() => undefined);
   if (config.celeriacHistoryMaxBytes > 0)
     void refresh().then(() => periodic(REFRESH_SECONDS, stopping.signal, refresh, () => undefined));
-  return () => {
+  const watching =
+    config.celeriacHistoryMaxBytes > 0 &&
+    app.history.watch(
+      (onEvent, onListening) =>
+        app.events.receiver({ '*': onEvent }, { routingKey: 'worker.#', wakeup: false, onListening }),
+      stopping.signal,
+    );
+  return async () => {
     stopping.abort();
     // On stopping, the recorder writes its buffered events to Redis. Limit the wait, because that write would block the
     // shutdown for as long as Redis is down.
-    return withTimeout(STOP_MS, recorder.stop());
+    await withTimeout(STOP_MS, Promise.all([recorder.stop(), watching]));
   };
 }

@@ -3,6 +3,7 @@ import { Command } from 'commander';
 import type { Celeriac } from '../../client/app.ts';
 import type { PastTask, RerunReport } from '../../client/history/history.ts';
 import { taskDocument } from '../../client/history/task-document.ts';
+import type { Workflow } from '../../client/operations/workflow-types.ts';
 import { BrokerConnectionError, InputError } from '../../errors.ts';
 import type { TaskFilter } from '../../history/query.ts';
 import { printable } from '../../log/celery-log-lines.ts';
@@ -76,18 +77,17 @@ function listCommand(): Command {
 
 function showCommand(): Command {
   return new Command('show')
-    .description('Show one task: its arguments, its steps, and its result or traceback.')
+    .description('Show one task: its arguments, its steps, its result or traceback, and its workflow.')
     .argument('<id>', 'id of the task')
     .option('--json', 'print JSON')
     .addHelpText('after', `\nExample:\n  $ celeriac tasks show ${EXAMPLE_ID}\n`)
     .action((id: string, { json }: JsonFlag, command: Command) =>
-      withApp(command, async ({ history }) => {
-        const task = await history.get(id);
-        if (task === null)
-          throw new CommandError(
-            EX_FAILURE,
-            `Error: the history has no task ${printable(id)}. "celeriac why" shows where a task is now`,
-          );
+      withApp(command, async (app) => {
+        const task = await app.history.find(id);
+        if (task === null) {
+          const { summary } = await app.why(id);
+          throw new CommandError(EX_FAILURE, printable(`Error: the history has no task ${id}. ${summary}`));
+        }
         if (json === true) {
           printJson(taskDocument(task));
           return;
@@ -97,8 +97,18 @@ function showCommand(): Command {
         for (const { time, state, worker, exception } of steps)
           print(columns([' ', time, state, worker, exception ?? '']));
         for (const text of traceback?.trimEnd().split('\n') ?? []) print(printable(text));
+        printWorkflow(await app.history.workflow(id));
       }),
     );
+}
+
+function printWorkflow({ summary, tasks, chords, unknowns, isTruncated }: Workflow): void {
+  if (tasks.length === 1 && chords.length === 0) return;
+  print(printable(`workflow: ${summary}`));
+  for (const { id, name, state, isSent, isBlocking, worker } of tasks)
+    print(columns([isBlocking ? '!' : ' ', id, state ?? (isSent ? '?' : 'not sent'), name ?? '-', worker ?? '']));
+  if (isTruncated) warn('The workflow has more tasks than are listed.');
+  for (const { text } of unknowns) warn(text);
 }
 
 function rerunCommand(): Command {
@@ -169,8 +179,15 @@ async function withApp<T>(command: Command, use: (app: Celeriac) => Promise<T>):
   }
 }
 
-function summaryOf({ id, atMs, state, name, worker, exception, result }: PastTask): string {
-  return columns([id, iso(atMs), state, name ?? '-', worker ?? '-', cutText(exception ?? result ?? '', 100)]);
+function summaryOf({ id, atMs, state, name, worker, exception, result, note }: PastTask): string {
+  return columns([
+    id,
+    iso(atMs),
+    state,
+    name ?? '-',
+    worker ?? '-',
+    cutText((state === 'FAILURE' ? exception : note) ?? exception ?? result ?? '', 100),
+  ]);
 }
 
 const columns = (texts: readonly string[]): string => texts.map(printable).join('  ').trimEnd();

@@ -4,16 +4,21 @@
  */
 import { InputError } from '../../errors.ts';
 import type { Gap } from '../../history/batch.ts';
-import { maskedTraceback } from '../../history/changes.ts';
 import { readCounters, type MinuteCounts } from '../../history/counters.ts';
-import { Failures, type Failure } from '../../history/failures.ts';
+import { Failures } from '../../history/failures.ts';
 import { HistoryKeys } from '../../history/keys.ts';
 import { groupByError, matcherOf, pageOf, type ErrorGroup, type TaskFilter } from '../../history/query.ts';
 import type { TaskRecord } from '../../history/record.ts';
 import { RecordedTasks } from '../../history/recorded-tasks.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import type { Past } from '../operations/past.ts';
+import { WorkflowGraph } from '../operations/workflow-graph.ts';
+import type { Workflow } from '../operations/workflow-types.ts';
+import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
 import { storedResult, type HistoryPorts } from './ports.ts';
 import { rerun, type Rerun, type RerunOptions } from './rerun.ts';
+import { TaskStates } from './task-states.ts';
+import type { OpenReceiver } from './watcher.ts';
 
 export type PastTask = Readonly<TaskRecord>;
 
@@ -50,13 +55,9 @@ interface Sources {
   readonly keys: HistoryKeys;
   readonly recorded: RecordedTasks;
   readonly failures: Failures;
+  readonly states: TaskStates;
 }
 
-/**
- * Allowed clock skew between failures (timestamped by Redis) and events (timestamped by the worker). An event must be
- * newer by more than this to count as later.
- */
-const CLOCK_TOLERANCE_MS = 1000;
 const MAX_RELATIVES = 500;
 
 export class TaskHistory {
@@ -86,17 +87,67 @@ export class TaskHistory {
 
   /** Returns a task by id, or null if it is not in the history. */
   async get(taskId: string): Promise<PastTask | null> {
-    const [task] = structuredClone(await this.#select(({ id }) => id === taskId));
-    if (task?.state !== 'FAILURE' || task.traceback !== undefined) return task ?? null;
-    const stored = await storedResult(this.#ports(), taskId);
-    return stored?.traceback ? { ...task, traceback: maskedTraceback(stored.traceback) } : task;
+    const { states } = await this.#refresh();
+    await states.checkOne(taskId);
+    const task = states.get(taskId);
+    return task === undefined ? null : this.#completed(task);
   }
 
-  /** Returns up to 500 tasks with the same root task as the given one (the same workflow), oldest first. */
-  async relatives({ id, rootId = id }: PastTask): Promise<PastTask[]> {
-    const tasks = await this.#select((task) => (task.rootId ?? task.id) === rootId);
+  /** Like `get`, but also finds a task that has only a stored state, such as the body of a failed chord. */
+  async find(taskId: string): Promise<PastTask | null> {
+    const recorded = await this.get(taskId);
+    if (recorded !== null || taskId === '') return recorded;
+    const { unrecordedTask } = await import('./stored-task.ts');
+    const task = await unrecordedTask(this.#ports().operations(), taskId);
+    return task && this.#completed(task);
+  }
+
+  /** Returns up to 500 tasks in the history that belong to the same workflow as the given one, oldest first. */
+  async relatives({ id, groupId }: PastTask): Promise<PastTask[]> {
+    const { states } = await this.#refresh();
+    const graph = new WorkflowGraph();
+    graph.add({ id, groupId: groupId ?? null });
+    graph.addRecorded(() => states);
+    const tasks = await this.#select((task) => graph.nodes.has(task.id));
     const firstAt = ({ steps }: PastTask): number => steps[0]?.atMs ?? 0;
     return structuredClone(tasks.sort((a, b) => firstAt(a) - firstAt(b)).slice(0, MAX_RELATIVES));
+  }
+
+  /**
+   * Returns the tasks of a workflow, including those that wait or were not sent yet, and says which ones block it.
+   * Like `app.why()`, it searches the queues and asks the workers.
+   *
+   * @param id - of any task of the workflow, or of the group that is a chord's header
+   */
+  async workflow(id: string): Promise<Workflow> {
+    const { workflow } = await import('../operations/workflow.ts');
+    return workflow(this.#ports().operations(), id);
+  }
+
+  /** Returns the workers that a manager has seen die or shut down in the last 7 days, the latest first. */
+  async departedWorkers(): Promise<DepartedWorker[]> {
+    return departedWorkers(await this.past());
+  }
+
+  /** Removes an entry from `departedWorkers`, and returns it. Returns null if there is none with this id. */
+  async dismissWorker(id: string): Promise<DepartedWorker | null> {
+    const worker = (await this.departedWorkers()).find((each) => each.id === id);
+    if (worker !== undefined) await this.#sources().states.roster.setDismissed(id, true);
+    return worker ?? null;
+  }
+
+  /** @internal */
+  async past(): Promise<Past> {
+    const { isRecording } = await this.coverage();
+    return this.#sources().states.past(isRecording);
+  }
+
+  /**
+   * Tracks the workers and checks the tasks that are quiet, until the signal aborts. The manager calls this.
+   * @internal
+   */
+  watch(openReceiver: OpenReceiver, signal: AbortSignal): Promise<void> {
+    return this.#sources().states.watch(openReceiver, signal);
   }
 
   /** Returns per-minute task counts and timings for the last `minutes` minutes, up to one day. */
@@ -119,10 +170,12 @@ export class TaskHistory {
    * @throws InputError with the reason if the task cannot be rerun
    */
   rerun(taskId: string, options: RerunOptions = {}): Promise<Rerun> {
-    const { keys, failures, recorded: known } = this.#sources();
+    const { keys, failures, recorded: known, states } = this.#sources();
     const recorded = async (id: string): Promise<TaskRecord | undefined> =>
       known.get(id) ?? (await this.#refresh()).recorded.get(id);
-    return rerun({ ...this.#ports(), historyKeys: keys, failures, recorded }, taskId, options);
+    return states.whileResending(taskId, () =>
+      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded }, taskId, options),
+    );
   }
 
   /** Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). */
@@ -141,21 +194,31 @@ export class TaskHistory {
     return { sent, refused };
   }
 
+  /** Returns a copy of the task, with its traceback or result from the result backend if no event had it. */
+  async #completed(task: TaskRecord): Promise<PastTask> {
+    const ports = this.#ports();
+    const copy = structuredClone(ports.config.celeriacHideArguments ? withoutArguments(task) : task);
+    const isLacking =
+      task.state === 'FAILURE' ? task.traceback === undefined : task.state === 'SUCCESS' && task.note !== undefined;
+    if (!isLacking) return copy;
+    const { withStoredOutcome } = await import('./stored-task.ts');
+    return withStoredOutcome(copy, await storedResult(ports, task.id), ports.config);
+  }
+
   async #failedIds(filter: TaskFilter): Promise<string[]> {
     const tasks = await this.#select(matcherOf({ ...filter, state: 'FAILURE' }));
     return tasks.sort((a, b) => a.atMs - b.atMs).map(({ id }) => id);
   }
 
   async #select(matches: (task: TaskRecord) => boolean): Promise<TaskRecord[]> {
-    const { recorded, failures } = await this.#refresh();
+    const { states } = await this.#refresh();
+    await states.checkAll();
     const hides = this.#ports().config.celeriacHideArguments;
     const selected: TaskRecord[] = [];
-    const consider = (task: TaskRecord): void => {
+    for (const task of states) {
       const shown = hides ? withoutArguments(task) : task;
       if (matches(shown)) selected.push(shown);
-    };
-    for (const task of recorded) if (!failures.all.has(task.id)) consider(task);
-    for (const failure of failures.all.values()) consider(merged(failure, recorded.get(failure.id)));
+    }
     return selected;
   }
 
@@ -166,6 +229,7 @@ export class TaskHistory {
     const refreshed = this.#refreshing.then(async () => {
       await sources.recorded.refresh();
       await sources.failures.refresh(celeriacFailedMaxAge);
+      await sources.states.refresh();
     });
     this.#refreshing = refreshed.catch(() => undefined);
     await refreshed;
@@ -180,23 +244,9 @@ export class TaskHistory {
     const { redis, keys: brokerKeys } = this.#ports();
     if (this.#opened?.redis === redis) return this.#opened;
     const keys = new HistoryKeys(brokerKeys);
-    return (this.#opened = {
-      redis,
-      keys,
-      recorded: new RecordedTasks(redis, keys),
-      failures: new Failures(redis, keys),
-    });
+    const readers = { redis, keys, recorded: new RecordedTasks(redis, keys), failures: new Failures(redis, keys) };
+    return (this.#opened = { ...readers, states: new TaskStates(this.#ports, readers) });
   }
-}
-
-function merged(
-  { failedAtMs: atMs, withoutMessage: _, ...facts }: Failure,
-  recorded: TaskRecord | undefined,
-): TaskRecord {
-  if (recorded !== undefined && (recorded.state === 'FAILURE' || recorded.atMs > atMs + CLOCK_TOLERANCE_MS))
-    return { queue: facts.queue, name: facts.name, ...recorded };
-  const step = { state: 'FAILURE', atMs, worker: facts.worker, exception: facts.exception ?? '' } as const;
-  return { ...recorded, ...facts, state: 'FAILURE', atMs, steps: [...(recorded?.steps ?? []), step] };
 }
 
 function withoutArguments({ args: _args, kwargs: _kwargs, result: _result, ...task }: TaskRecord): TaskRecord {

@@ -6,6 +6,7 @@ import type { Config } from '../../config/config.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { SendOptions } from '../../tasks/options/send-options.ts';
+import type { OperationsPorts } from '../operations/ports.ts';
 
 export interface HistoryPorts {
   readonly config: Config;
@@ -14,6 +15,7 @@ export interface HistoryPorts {
   readonly prioritySteps: readonly number[];
   readonly deadLetters: DeadLetters;
   readonly backend: () => Promise<Backend>;
+  readonly operations: () => OperationsPorts;
   readonly send: (name: string, options: SendOptions) => Promise<unknown>;
 }
 

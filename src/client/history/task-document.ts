@@ -6,6 +6,8 @@ export interface TaskDocument {
   readonly id: string;
   readonly name: string | null;
   readonly state: HistoryState;
+  /** How the state is known, unless an event has reported it. */
+  readonly note: string | null;
   readonly time: string;
   readonly queue: string | null;
   readonly worker: string | null;
@@ -27,6 +29,7 @@ export function taskDocument(task: PastTask): TaskDocument {
     id: task.id,
     name: task.name ?? null,
     state: task.state,
+    note: task.note ?? null,
     time: new Date(task.atMs).toISOString(),
     queue: task.queue ?? null,
     worker: task.worker,

@@ -19,7 +19,7 @@ export function explain(facts: Facts): Pick<Whereabouts, 'summary' | 'advice'> {
 }
 
 function where(facts: Facts): string {
-  const { place, queue, ahead, worker, state, deadLetter, resumedAs, waitsFor } = facts;
+  const { place, queue, ahead, worker, taskState, deadLetter, resumedAs, waitsFor } = facts;
   const inQueue = queue === null ? '' : ` in queue "${queue}"`;
   const behind = ahead === null ? '' : ` with ${count(ahead, 'message')} ahead of it`;
   const name = worker === null ? 'a Python worker' : `worker ${worker.name}`;
@@ -32,15 +32,20 @@ function where(facts: Facts): string {
       if (waitsFor?.kind === 'chord' || waitsFor?.kind === 'task') return 'has not been sent yet';
       return `is scheduled${inQueue}${worker === null ? '' : ` on ${name}`}`;
     case 'reserved':
-      return `was taken by ${name}${health(worker)}`;
+      return worker === null
+        ? 'was taken by a Python worker, and no responding worker lists it'
+        : `was taken by ${name}${health(worker)}`;
     case 'running':
-      return `runs on ${name}${health(worker)}`;
+      return worker?.isAlive === true ? `runs on ${name}` : `was started by ${name}${health(worker)}`;
     case 'paused':
       return 'is a paused job';
     case 'dead-letter':
       return `is a dead letter${queue === null ? '' : ` of queue "${queue}"`}: ${deadLetter?.reason ?? ''}`;
     case 'ended':
-      return resumedAs === null ? `has ended with state ${state ?? 'unknown'}` : `was resumed as job ${resumedAs}`;
+      if (resumedAs !== null) return `was resumed as job ${resumedAs}`;
+      return taskState === 'IGNORED'
+        ? 'has ended without an outcome, as after Ignore or replace'
+        : `has ended with state ${taskState ?? 'unknown'}`;
     case 'unknown':
       return notFound(facts);
   }
@@ -51,8 +56,9 @@ function health(worker: Facts['worker']): string {
   return worker?.isAlive === false ? ', which is dead' : ', which does not reply';
 }
 
-function notFound({ worker, state, gaveUp }: Facts): string {
+function notFound({ worker, state, taskState, gaveUp }: Facts): string {
   if (gaveUp.length > 0) return `was not found before the search gave up ${gaveUp.map(describeProgress).join(' and ')}`;
+  if (worker !== null && taskState === 'LOST') return `was lost: worker ${worker.name} died while it ran the task`;
   if (worker !== null)
     return `was started by worker ${worker.name}, which ${worker.isAlive === true ? 'no longer has it' : 'is gone'}`;
   const stored = state === null || state === 'PENDING' ? 'no state is stored' : `its last state was ${state}`;
@@ -105,7 +111,12 @@ function limit({ name, key, concurrency, running, rate }: Of<'limit'>): string {
 }
 
 function chord({ groupId, size, ended, missing }: Of<'chord'>): string {
-  const named = missing.slice(0, MAX_LISTED_PARTS).map(({ taskId, place }) => `${taskId} (${place})`);
+  const named = missing
+    .slice(0, MAX_LISTED_PARTS)
+    .map(
+      ({ taskId, place, state }) =>
+        `${taskId} (${state === 'LOST' || state === 'IGNORED' ? state.toLowerCase() : place})`,
+    );
   const notFoundCount = size === null ? 0 : size - ended - missing.length;
   if (missing.length > MAX_LISTED_PARTS) named.push(`${missing.length - MAX_LISTED_PARTS} more`);
   if (notFoundCount > 0) named.push(`${count(notFoundCount, 'part')} that cannot be found`);
@@ -114,7 +125,7 @@ function chord({ groupId, size, ended, missing }: Of<'chord'>): string {
 }
 
 function advice(facts: Facts): string | null {
-  const { taskId, place, queue, waitsFor, consumers, worker, deadLetter, resumedAs, state, gaveUp } = facts;
+  const { taskId, place, queue, waitsFor, consumers, worker, deadLetter, resumedAs, state, taskState, gaveUp } = facts;
   if (consumers?.length === 0 && waitsFor?.kind !== 'queue-resume' && place !== 'paused')
     return `Start a worker with -Q ${queue ?? ''}`;
   switch (waitsFor?.kind) {
@@ -126,8 +137,8 @@ function advice(facts: Facts): string | null {
       return `Resume it: celeriac jobs resume ${taskId}`;
     case 'recovery':
       return worker?.isAlive === false
-        ? 'A running celeriac worker recovers it within seconds. If none runs: celeriac recover'
-        : 'Check that worker. If it is dead, another worker restores the message after the visibility timeout';
+        ? 'A running worker recovers it: within seconds from a celeriac worker, after the visibility timeout from a Python worker. If none runs: celeriac recover'
+        : `Check ${worker === null ? 'the Python workers. If one' : 'that worker. If it'} is dead, another worker restores the message after the visibility timeout`;
     case 'limit':
       return `Wait, or raise the limit: celeriac control limit ${waitsFor.name} ${waitsFor.concurrency === null ? 'rate' : 'concurrency'} VALUE`;
     case 'slot':
@@ -138,17 +149,19 @@ function advice(facts: Facts): string | null {
       return whyAdvice(waitsFor.taskId);
     case 'chord':
       return waitsFor.missing[0] === undefined
-        ? 'A part that cannot be found runs on a Python worker, was not sent yet, or is lost. If it is lost, send the chord again'
+        ? 'A part that cannot be found was not sent yet, is lost, or runs on a Python worker without task_track_started. If it is lost, send the chord again'
         : whyAdvice(waitsFor.missing[0].taskId);
     default:
   }
   if (deadLetter !== null) return `Remove the cause, then: celeriac dead-letter requeue ${deadLetter.id}`;
   if (resumedAs !== null) return whyAdvice(resumedAs);
-  if (place === 'ended') return state === FAILURE ? `See the error: celeriac result ${taskId}` : null;
+  if (place === 'ended' && taskState === FAILURE)
+    return `See the error: celeriac ${state === FAILURE ? 'result' : 'tasks show'} ${taskId}`;
   if (place !== 'unknown') return null;
   if (gaveUp.length > 0) return 'Search further with a higher --max-messages';
-  if (worker !== null)
+  if (taskState === 'LOST')
     return 'The task is lost: send it again. With acks_late, a task survives the death of its worker';
+  if (taskState !== null) return 'How it ended is not known. Check whether it did its work before you send it again';
   return 'Check the id and the URL of Redis. The task may be purged or lost, or its result may be ignored or expired';
 }
 

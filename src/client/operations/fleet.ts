@@ -19,14 +19,14 @@ export class Fleet {
    * Names of the nodes that have a pidbox (remote control) binding in Redis. This can include killed Python workers,
    * which leave their binding behind.
    */
-  readonly #mailboxes: readonly string[];
+  readonly mailboxes: readonly string[];
   #queuesByNode: Promise<Map<string, QueueInfo[]>> | undefined;
 
   private constructor(ports: OperationsPorts, timeout: number, members: readonly Member[], mailboxes: string[]) {
     this.#ports = ports;
     this.#timeout = timeout;
     this.members = members;
-    this.#mailboxes = mailboxes;
+    this.mailboxes = mailboxes;
   }
 
   /** @param timeout - seconds to wait for a worker's reply */
@@ -53,7 +53,7 @@ export class Fleet {
 
   /** True if the node has a remote control mailbox. False if it has stopped or has remote control disabled. */
   hasMailbox(node: string): boolean {
-    return this.#mailboxes.includes(node);
+    return this.mailboxes.includes(node);
   }
 
   /**
@@ -64,7 +64,7 @@ export class Fleet {
     args: Readonly<Record<string, unknown>> = {},
     destination?: readonly string[],
   ): Promise<Map<string, unknown>> {
-    const limit = (destination ?? this.#mailboxes).length;
+    const limit = (destination ?? this.mailboxes).length;
     if (limit === 0) return new Map();
     const options = { reply: true, timeout: this.#timeout, limit, destination: destination ?? null };
     return new Map((await this.#ports.broadcast(method, args, options)).flatMap((reply) => Object.entries(reply)));
@@ -94,12 +94,18 @@ export class Fleet {
    */
   async silentNodes(): Promise<string[]> {
     const replies = await this.queuesByNode();
-    return this.#mailboxes.filter((node) => !replies.has(node) && !this.members.some((m) => m.node === node)).sort();
+    return this.mailboxes.filter((node) => !replies.has(node) && !this.members.some((m) => m.node === node)).sort();
   }
 
   /** The queues from the settings, plus those that celeriac workers consume. */
   get knownQueues(): string[] {
     return [...new Set([...this.#ports.queueNames, ...this.members.flatMap(({ queues }) => queues)])];
+  }
+
+  /** Returns `knownQueues`, plus every queue that a worker consumes. */
+  async consumedQueues(): Promise<string[]> {
+    const consumed = [...(await this.queuesByNode()).values()].flat().map(({ name }) => name);
+    return [...new Set([...this.knownQueues, ...consumed])];
   }
 
   /**
@@ -108,8 +114,8 @@ export class Fleet {
    */
   async allQueues(): Promise<string[]> {
     const { redis, settings, config } = this.#ports;
-    const [byNode, bound] = await Promise.all([
-      this.queuesByNode(),
+    const [consumed, bound] = await Promise.all([
+      this.consumedQueues(),
       boundQueues(redis, settings.keys, config).catch((error: unknown) => {
         // Redis refused the command, for example because an ACL forbids SCAN. Continue with the queues that are known
         // from the settings and the workers.
@@ -117,8 +123,7 @@ export class Fleet {
         throw error;
       }),
     ]);
-    const consumed = [...byNode.values()].flat().map(({ name }) => name);
-    return [...new Set([...this.knownQueues, ...consumed, ...bound])];
+    return [...new Set([...consumed, ...bound])];
   }
 }
 

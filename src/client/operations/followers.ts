@@ -5,7 +5,7 @@
 import type { Config } from '../../config/config.ts';
 import { readBody, type Envelope } from '../../protocol/envelope.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
-import { readTaskBody, type TaskEmbed } from '../../protocol/task-message.ts';
+import { readTaskBody, type TaskBody, type TaskEmbed } from '../../protocol/task-message.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { MAX_SIGNATURE_DEPTH } from '../../protocol/signature.ts';
 
@@ -16,13 +16,12 @@ import { MAX_SIGNATURE_DEPTH } from '../../protocol/signature.ts';
 export type Relation = 'chord' | 'task';
 
 /**
- * Returns the `embed` part of a message's body (chain, chord, callbacks, errbacks), or null if the body cannot be
- * decoded. A worker of this app would reject such a message too.
+ * Returns a message's body, or null if it cannot be decoded. A worker of this app would reject such a message too.
  */
-export async function embedOf(envelope: Envelope, config: Config): Promise<TaskEmbed | null> {
+export async function bodyOf(envelope: Envelope, config: Config): Promise<TaskBody | null> {
   const reading = { accept: acceptSet(config.acceptContent), maxBytes: config.celeriacMaxMessageBytes };
   try {
-    return readTaskBody(await readBody(envelope, reading)).embed;
+    return readTaskBody(await readBody(envelope, reading));
   } catch {
     return null;
   }

@@ -6,6 +6,7 @@ import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BroadcastOptions, NodeReply } from '../control/mailbox.ts';
+import type { Past } from './past.ts';
 
 export interface OperationsPorts {
   readonly config: Config;
@@ -15,6 +16,8 @@ export interface OperationsPorts {
   /** Names of the queues in the app's settings. */
   readonly queueNames: readonly string[];
   readonly backend: () => Promise<Backend>;
+  /** Reads the task history. The first call loads all of it. */
+  readonly past: () => Promise<Past>;
   readonly followUps: () => Promise<FollowUpPorts>;
   readonly broadcast: (
     method: string,

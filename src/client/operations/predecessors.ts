@@ -1,23 +1,13 @@
 /** Finds what an unsent task of a workflow is waiting for: the preceding task, or the header tasks of its chord. */
 import type { Found } from '../../broker/places/place.ts';
-import type { Places } from '../../broker/places/places.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
-import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { Fleet } from './fleet.ts';
-import { base64Forms, embedOf, relationTo } from './followers.ts';
 import type { OperationsPorts } from './ports.ts';
-import { queryWorkers, type WorkerReport } from './worker-reports.ts';
+import { Survey, type Surveyed } from './survey.ts';
 import type { TaskPlace, WaitsFor } from './task-location.ts';
+import { WorkflowSearch } from './workflow-search.ts';
 
-export interface PredecessorPorts extends OperationsPorts {
-  readonly places: Places;
-  readonly fleet: Fleet;
-  readonly search: SearchOptions;
-}
-
-type Predecessor = Pick<WorkerReport, 'taskId' | 'groupId' | 'relation'>;
-
-const PLACE_OF_PART: Readonly<Record<Found['place'], TaskPlace>> = {
+const PLACE_OF_MESSAGE: Readonly<Record<Found['place'], TaskPlace>> = {
   queued: 'queued',
   arriving: 'reserved',
   held: 'reserved',
@@ -31,48 +21,33 @@ const PLACE_OF_PART: Readonly<Record<Found['place'], TaskPlace>> = {
  * @param id - the id of the task, or the group id of a chord's header
  */
 export async function predecessorsOf(
-  ports: PredecessorPorts,
+  ports: OperationsPorts,
+  fleet: Fleet,
+  options: SearchOptions,
   id: string,
-  reports: readonly WorkerReport[],
 ): Promise<WaitsFor | null> {
-  if ((await chordSize(ports, id)) !== null) return chordOf(ports, id);
-  const before = reports.find(({ relation }) => relation !== null) ?? (await messageBefore(ports, id));
-  if (before === null) return null;
-  if (before.relation === 'chord' && before.groupId !== null) return chordOf(ports, before.groupId);
-  return { kind: 'task', taskId: before.taskId };
+  const search = new WorkflowSearch(ports, fleet, options);
+  await search.run(id);
+  const { graph } = search;
+  const chord = [...graph.groups].find(([groupId, { bodyIds }]) => groupId === id || bodyIds.has(id));
+  const ids =
+    chord === undefined ? [...(graph.nodes.get(id)?.after ?? [])] : graph.partsOf(chord[0]).map((part) => part.id);
+  const open = ids.filter((each) => chord?.[1].counted.has(each) !== true);
+  const surveyed = await new Survey(ports, fleet, options.maxCount ?? Infinity, options.queues).of(open);
+  const missing = [...surveyed]
+    .filter(([, { verdict }]) => verdict?.state !== 'SUCCESS')
+    .map(([taskId, each]) => ({ taskId, place: placeOf(each), state: each.verdict?.state ?? null }))
+    .sort((a, b) => Number(a.place === 'running') - Number(b.place === 'running'));
+  if (chord === undefined) return missing[0] === undefined ? null : { kind: 'task', taskId: missing[0].taskId };
+  const [groupId, { size, counted }] = chord;
+  if (size === null && missing.length === 0) return null;
+  return { kind: 'chord', groupId, size, ended: size === null ? ids.length - missing.length : counted.size, missing };
 }
 
-/**
- * Searches Redis for a message whose chain, chord, callbacks or errbacks contain the task `id`. Compressed bodies are
- * not searched.
- */
-async function messageBefore({ places, search, config }: PredecessorPorts, id: string): Promise<Predecessor | null> {
-  for await (const { place, taskId, envelope } of places.scan({ ...search, containing: base64Forms(id) })) {
-    if (place === 'dead-letter' || taskId === null) continue;
-    const embed = await embedOf(envelope, config);
-    const relation = embed === null ? null : relationTo(id, embed);
-    if (relation !== null) return { taskId, relation, groupId: textOrNull(envelope.headers['group']) };
-  }
-  return null;
-}
-
-async function chordOf(ports: PredecessorPorts, groupId: string): Promise<WaitsFor> {
-  const { places, fleet, search, backend } = ports;
-  const parts = new Map<string, TaskPlace>();
-  for await (const { place, taskId, envelope } of places.scan({ ...search, containing: [groupId] })) {
-    if (taskId !== null && envelope.headers['group'] === groupId && !parts.has(taskId))
-      parts.set(taskId, PLACE_OF_PART[place]);
-  }
-  for (const { taskId, place, groupId: group } of (await queryWorkers(fleet, groupId)).all)
-    if (group === groupId) parts.set(taskId, place);
-  const size = await chordSize(ports, groupId);
-  const ended = size === null ? [] : await (await backend()).chords.read(groupId);
-  for (const { taskId } of ended) parts.delete(taskId);
-  const missing = [...parts].map(([taskId, place]) => ({ taskId, place }));
-  return { kind: 'chord', groupId, size, ended: ended.length, missing };
-}
-
-async function chordSize({ backend }: PredecessorPorts, groupId: string): Promise<number | null> {
-  const { isEnabled, chords } = await backend();
-  return isEnabled ? chords.size(groupId) : null;
+function placeOf({ verdict, evidence: { report, message } }: Surveyed): TaskPlace {
+  if (verdict?.state === 'PAUSED') return 'paused';
+  if (report !== undefined) return report.place;
+  if (message !== undefined) return PLACE_OF_MESSAGE[message.place];
+  if (verdict?.state === 'STARTED') return 'running';
+  return verdict === null || verdict.state === 'LOST' || verdict.state === 'UNKNOWN' ? 'unknown' : 'ended';
 }

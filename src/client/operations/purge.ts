@@ -10,7 +10,7 @@ import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { InvalidTaskError, TaskRevokedError } from '../../errors.ts';
 import { toWireException } from '../../protocol/exceptions.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
-import { base64Forms, embedOf } from './followers.ts';
+import { base64Forms, bodyOf } from './followers.ts';
 import type { OperationsPorts } from './ports.ts';
 
 /**
@@ -25,7 +25,7 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
   const exception = toWireException(new TaskRevokedError('purged'));
   let failure: unknown;
   const failFollowers = async ({ envelope }: Message): Promise<void> => {
-    const embed = failure === undefined ? await embedOf(envelope, config) : null;
+    const embed = failure === undefined ? ((await bodyOf(envelope, config))?.embed ?? null) : null;
     if (embed === null) return;
     try {
       const { id, group: groupId, groupIndex } = readHeaders(envelope);

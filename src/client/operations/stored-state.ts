@@ -3,11 +3,17 @@
  * the job's status.
  */
 import { DecodeError } from '../../errors.ts';
+import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
+import { maskedText } from '../../history/masking.ts';
+import type { HistoryState } from '../../history/record.ts';
 import { factsOf } from '../../jobs/facts.ts';
 import { jobKeysAt } from '../../jobs/keys.ts';
-import { statusOf } from '../../jobs/status.ts';
-import { JobStore } from '../../jobs/store.ts';
-import { READY_STATES, STARTED } from '../../protocol/states.ts';
+import { statusOf, type JobStatus } from '../../jobs/status.ts';
+import { JobStore, type StoredJob } from '../../jobs/store.ts';
+import { exceptionRepr, readWireException } from '../../protocol/exceptions.ts';
+import type { TaskMeta } from '../../protocol/result-meta.ts';
+import { FAILURE, IGNORED, READY_STATES, STARTED } from '../../protocol/states.ts';
+import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { OperationsPorts } from './ports.ts';
@@ -16,42 +22,82 @@ export interface StoredState {
   /** The task's Celery state, or null if there is no result backend or the stored value cannot be decoded. */
   readonly state: string | null;
   readonly taskName: string | null;
-  readonly hasEnded: boolean;
-  readonly isPaused: boolean;
+  /** Set if the task has ended, or is a job that was paused. */
+  readonly outcome: HistoryState | null;
+  readonly doneAtMs: number | null;
+  /** The error of a failed task, with secrets masked. */
+  readonly exception: string | null;
   readonly resumedAs: string | null;
   /** Node name of the worker that stored the STARTED state, if that is the current state. */
   readonly startedBy: string | null;
+  /** Node name of the worker that stored the state. Needs `result_extended`. */
+  readonly worker: string | null;
+  readonly groupId: string | null;
+  readonly parentId: string | null;
 }
+
+type Ports = Pick<OperationsPorts, 'backend' | 'config'>;
 
 const NO_STATE: StoredState = {
   state: null,
   taskName: null,
-  hasEnded: false,
-  isPaused: false,
+  outcome: null,
+  doneAtMs: null,
+  exception: null,
   resumedAs: null,
   startedBy: null,
+  worker: null,
+  groupId: null,
+  parentId: null,
 };
 
-export async function storedState(ports: OperationsPorts, id: string): Promise<StoredState> {
+const JOB_OUTCOMES: Readonly<Partial<Record<JobStatus, HistoryState>>> = {
+  paused: 'PAUSED',
+  resumed: 'RESUMED',
+  completed: 'SUCCESS',
+  failed: 'FAILURE',
+  cancelled: 'REVOKED',
+};
+/** Number of results that are in memory at once. A result can be large. */
+const CHUNK = 100;
+
+export async function storedState(ports: Ports, id: string): Promise<StoredState> {
+  return (await storedStates(ports, [id])).get(id) ?? NO_STATE;
+}
+
+/** Returns the stored state of each of the tasks. */
+export async function storedStates(ports: Ports, ids: readonly string[]): Promise<Map<string, StoredState>> {
+  const states = new Map(ids.map((id) => [id, NO_STATE]));
   const backend = await ports.backend();
-  if (!backend.isEnabled) return NO_STATE;
-  const meta = await backend.fetch(id).catch((error: unknown) => {
-    if (error instanceof DecodeError) return null;
-    throw error;
-  });
-  if (meta === null) return NO_STATE;
-  const job =
-    backend.redis === null
-      ? null
-      : await new JobStore(backend.redis, await jobKeysAt(backend.redis, ports.config)).readOne(id);
-  const status = job === null ? null : statusOf(factsOf(job, meta, null), Date.now());
-  const { status: state, result, extra } = meta;
+  if (!backend.isEnabled || ids.length === 0) return states;
+  const { redis } = backend;
+  const store = redis === null ? null : new JobStore(redis, await jobKeysAt(redis, ports.config));
+  for (let from = 0; from < ids.length; from += CHUNK) {
+    const chunk = ids.slice(from, from + CHUNK);
+    const [metas, jobs] = await Promise.all([backend.fetchMany(chunk), store?.read(chunk)]);
+    for (const [at, meta] of metas.entries()) {
+      if (!(meta instanceof Error)) states.set(chunk[at] as string, stateOf(meta, jobs?.[at], ports));
+      else if (!(meta instanceof DecodeError)) throw meta;
+    }
+  }
+  return states;
+}
+
+function stateOf(meta: TaskMeta, job: StoredJob | undefined, { config }: Ports): StoredState {
+  const { status: state, result, extra, groupId, parentId, dateDone } = meta;
+  const status = job === undefined ? null : statusOf(factsOf(job, meta, null), Date.now());
+  const ready = READY_STATES.has(state) ? (state as HistoryState) : null;
+  const error = state === FAILURE ? readWireException(result) : null;
   return {
     state,
     taskName: textOrNull(extra['name']) ?? textOrNull(job?.meta?.task_name),
-    hasEnded: READY_STATES.has(state) || ['completed', 'failed', 'cancelled', 'resumed'].includes(status ?? ''),
-    isPaused: status === 'paused',
+    outcome: state === IGNORED ? 'IGNORED' : ((status === null ? null : JOB_OUTCOMES[status]) ?? ready),
+    doneAtMs: dateDone === null ? null : (parseIso8601(dateDone)?.epochMs ?? null),
+    exception: error === null ? null : maskedText(exceptionRepr(error), MAX_TEXT_LENGTH, config.celeriacSecretNames),
     resumedAs: job?.record?.resumedAs ?? null,
     startedBy: state === STARTED && isObjectNotArray(result) ? textOrNull(result['hostname']) : null,
+    worker: textOrNull(extra['worker']),
+    groupId,
+    parentId,
   };
 }

@@ -1,5 +1,6 @@
 /** Types for the result of `app.why(id)`, which reports where a task is and what it is waiting for. */
 import type { SearchProgress } from '../../broker/places/search.ts';
+import type { HistoryState } from '../../history/record.ts';
 import type { TASK_PLACES } from './task-places.ts';
 
 export type TaskPlace = (typeof TASK_PLACES)[number];
@@ -46,10 +47,14 @@ export type WaitsFor =
       readonly size: number | null;
       readonly ended: number;
       /**
-       * The unfinished header tasks that could be located. Any others are lost, not yet sent, or running on a Python
-       * worker.
+       * The unfinished header tasks that some source names. Any others were not sent yet, were purged, or were taken
+       * by a Python worker without `task_track_started`.
        */
-      readonly missing: readonly { readonly taskId: string; readonly place: TaskPlace }[];
+      readonly missing: readonly {
+        readonly taskId: string;
+        readonly place: TaskPlace;
+        readonly state: HistoryState | null;
+      }[];
     };
 
 export interface Whereabouts {
@@ -60,8 +65,14 @@ export interface Whereabouts {
   readonly summary: string;
   /** A suggested action, or null if none is needed. */
   readonly advice: string | null;
-  /** The task's Celery state, or null if there is no result backend. */
+  /** The Celery state in the result backend, or null if there is none. It is PENDING if nothing is stored. */
   readonly state: string | null;
+  /** The task's state according to all sources, as the history shows it. Null if no source knows the task. */
+  readonly taskState: HistoryState | null;
+  /** One sentence that says how `taskState` is known, unless an event has reported it. */
+  readonly note: string | null;
+  /** The error of a failed task, with secrets masked. */
+  readonly exception: string | null;
   readonly queue: string | null;
   /**
    * Number of messages ahead of the task in its queue, or among those that wait for the same concurrency or rate limit.

@@ -1,6 +1,6 @@
 /**
- * Implements `app.why()`, which locates a task without changing anything. It checks three sources in the order in which
- * a task moves through them: the broker's Redis, the workers, and the result backend.
+ * Implements `app.why()`, which locates a task without changing anything. It checks the sources in the order in which
+ * a task moves through them: the broker's Redis, the workers, the result backend, and the history.
  */
 import { revokedStore } from '../../broker/control/revoked-store.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
@@ -9,16 +9,21 @@ import { Places } from '../../broker/places/places.ts';
 import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
 import { waitPositionOf } from '../../limits/wait-position.ts';
 import { blockerOf } from '../../limits/unique/uniques.ts';
-import { REVOKED, STARTED, SUCCESS } from '../../protocol/states.ts';
+import { REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
+import { pause } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { explain } from './explain.ts';
 import { Fleet } from './fleet.ts';
 import { neededWorker } from './needed-worker.ts';
+import { openRunOf, type Run } from './open-run.ts';
+import { ABSENT_STATES, NO_PAST } from './past.ts';
 import type { OperationsPorts } from './ports.ts';
 import { predecessorsOf } from './predecessors.ts';
-import { queryWorkers, schedulerOf, type WorkerReports } from './worker-reports.ts';
+import { nearestReport, queryWorkers, schedulerOf } from './worker-reports.ts';
 import { storedState, type StoredState } from './stored-state.ts';
+import { CONFIRM_AFTER_MS } from './survey.ts';
+import { deriveState, nearestMessage, type Evidence, type Verdict } from './task-state.ts';
 import type { Facts, WaitsFor, Whereabouts, WhyOptions } from './task-location.ts';
 
 type Located = Pick<Facts, 'place'> & Partial<Facts>;
@@ -28,15 +33,14 @@ type Located = Pick<Facts, 'place'> & Partial<Facts>;
  * workers.
  */
 const MAX_ATTEMPTS = 3;
-/**
- * If a task has several messages, the one closest to running is reported. The order: taken by a worker, just popped by
- * a worker, in its queue, waiting for a limit, waiting for its ETA, dead letter.
- */
-const NEAREST_FIRST: readonly Found['place'][] = ['held', 'arriving', 'queued', 'limited', 'parked', 'dead-letter'];
+const FINAL_STATES: ReadonlySet<string> = new Set(['SUCCESS', 'FAILURE', 'REVOKED', 'RESUMED']);
 
 const NO_FACTS = {
   taskName: null,
   state: null,
+  taskState: null,
+  note: null,
+  exception: null,
   queue: null,
   ahead: null,
   consumers: null,
@@ -88,7 +92,7 @@ class TaskLocator {
       // A failed or revoked task may since have been sent again under the same id. The first attempt searches only the
       // configured queues and those of celeriac workers, so it could miss that message. Search once more, in all
       // queues, before reporting the task as ended.
-      const mayBeResent = attempt === 1 && located?.place === 'ended' && located.state !== SUCCESS;
+      const mayBeResent = attempt === 1 && located?.place === 'ended' && located.taskState !== SUCCESS;
       if (located !== null && !mayBeResent) return located;
       if (attempt === 1 && this.#options.queues === undefined)
         this.#search = { ...this.#search, queues: await this.#fleet.allQueues() };
@@ -101,40 +105,43 @@ class TaskLocator {
   async #attempt(isLast: boolean): Promise<Located | null> {
     const { found, gaveUp } = await this.#places.find([this.#id], this.#search);
     this.gaveUp = gaveUp;
-    const message = NEAREST_FIRST.flatMap((place) => found.filter((each) => each.place === place))[0];
-    const messageFacts = message === undefined ? {} : { taskName: message.taskName, queue: message.queue || null };
-    if (message?.place === 'queued' || message?.place === 'parked' || message?.place === 'limited') {
-      const stored = await storedState(this.#ports, this.#id);
-      return { ...factsIn(stored), ...messageFacts, ...(await this.#waiting(message, stored)) };
-    }
-    const reports = await queryWorkers(this.#fleet, this.#id);
-    const stored = await storedState(this.#ports, this.#id);
-    const located =
-      this.#fromReports(reports, message, stored) ??
-      ended(message, stored) ??
-      (message === undefined || message.place === 'dead-letter'
-        ? await this.#withoutMessage(reports, stored, isLast)
-        : await this.#taken(message, reports, stored, isLast));
-    return located && { ...factsIn(stored), ...messageFacts, ...located };
+    const message = nearestMessage(found);
+    const isWaiting = message?.place === 'queued' || message?.place === 'parked' || message?.place === 'limited';
+    const [id, fleet] = [this.#id, this.#fleet];
+    const { all, replied } = isWaiting ? { all: [], replied: new Set<string>() } : await queryWorkers(fleet, id);
+    const [report, stored] = [nearestReport(all, id), await storedState(this.#ports, id)];
+    // Loading the history takes time, so it is read only if it can change the answer.
+    const past = isWaiting || report !== undefined || stored.outcome === SUCCESS ? NO_PAST : await this.#ports.past();
+    const evidence = { id, stored, report, replied, message, isSearchComplete: gaveUp.length === 0, fleet, past };
+    const verdict = deriveState(evidence);
+    const run = openRunOf(past.task(id), stored.startedBy, evidence);
+    const located = isWaiting
+      ? await this.#waiting(message, stored)
+      : (fromReport(evidence, verdict) ??
+        ended(message, verdict) ??
+        (message === undefined || message.place === 'dead-letter'
+          ? await this.#withoutMessage(evidence, verdict, run, isLast)
+          : await this.#taken(message, evidence, run, isLast)));
+    return located && { ...factsIn(evidence, verdict), ...located };
   }
 
   /** Describes a task whose message is waiting in Redis and has not been taken by a worker. */
   async #waiting(message: QueuedMessage | DeferredMessage, stored: StoredState): Promise<Located> {
     const { redis, settings } = this.#ports;
-    const [own, consumers, pause, isInRevoked] = await Promise.all([
+    const [own, consumers, queuePause, isInRevoked] = await Promise.all([
       this.#waitReason(message),
       this.#fleet.consumersOf(message.queue),
       new PausedQueues(redis, settings.keys).get(message.queue),
       this.#isRevoked(message),
     ]);
-    if (stored.isPaused) return { place: 'paused', waitsFor: { kind: 'job-resume' }, consumers };
+    if (stored.outcome === 'PAUSED') return { place: 'paused', waitsFor: { kind: 'job-resume' }, consumers };
     // This is a job (a pausable task) that was paused and then resumed under a new id. The message just found is a
     // leftover that workers will drop, so report the old id as ended.
     if (stored.resumedAs !== null) return { place: 'ended' };
     const isRevoked = stored.state === REVOKED || isInRevoked;
     const isEarly = own.waitsFor?.kind === 'time' && own.waitsFor.until.getTime() > Date.now();
     let { waitsFor = null } = own;
-    if (!isEarly && pause !== null) waitsFor = { kind: 'queue-resume' };
+    if (!isEarly && queuePause !== null) waitsFor = { kind: 'queue-resume' };
     else if (!isEarly && consumers.length === 0) waitsFor = { kind: 'consumer' };
     else if (!isEarly) waitsFor = (await this.#neededWorker(message, consumers)) ?? waitsFor;
     return { ...own, consumers, waitsFor, willBeDiscarded: discardReason(message, isRevoked) };
@@ -187,86 +194,101 @@ class TaskLocator {
     }
   }
 
-  /**
-   * Locates the task from the workers' replies. Returns null if no worker lists it, or if the stored state is more
-   * recent.
-   */
-  #fromReports({ all }: WorkerReports, message: Found | undefined, stored: StoredState): Located | null {
-    const own = all.filter(({ taskId }) => taskId === this.#id);
-    const report = own.find(({ place }) => place === 'running') ?? own[0];
-    // Ignore the worker's reply if the result backend already says that the task is paused or has succeeded. The reply
-    // lags behind: a worker lists a task as running until it has stored the result and acknowledged the message.
-    if (report === undefined || stored.isPaused || (stored.state === SUCCESS && report.place === 'running'))
-      return null;
-    const { place, node, taskName } = report;
-    const until = message === undefined ? null : timeIn(message, 'eta');
-    const waitsFor: WaitsFor | null =
-      place === 'reserved'
-        ? { kind: 'slot' }
-        : place === 'scheduled' && until !== null
-          ? { kind: 'time', until }
-          : null;
-    const willBeDiscarded = place === 'running' ? null : discardReason(message, stored.state === REVOKED);
-    return { place, taskName, waitsFor, willBeDiscarded, worker: { name: node, isAlive: true } };
-  }
-
   /** Locates a task whose message was taken by a worker according to Redis, although no worker lists it. */
   async #taken(
     message: HeldMessage | ArrivingMessage,
-    { replied }: WorkerReports,
-    stored: StoredState,
+    { replied }: Evidence,
+    run: Run | null,
     isLast: boolean,
   ): Promise<Located | null> {
-    const place = stored.state === STARTED ? 'running' : 'reserved';
     const member = this.#fleet.members.find(({ instance }) => instance === message.instance);
     if (member !== undefined) {
       const worker = { name: member.node, isAlive: member.isAlive };
       if (!member.isAlive) return { place: 'reserved', worker, waitsFor: { kind: 'recovery' } };
+      const place = run?.hasStarted === true && run.worker === member.node ? 'running' : 'reserved';
       return replied.has(member.node) && !isLast ? null : { place, worker };
     }
     const until = timeIn(message, 'eta');
     const scheduler = until === null ? null : await schedulerOf(this.#fleet, this.#id);
     if (until !== null && scheduler !== null)
       return { place: 'scheduled', worker: { name: scheduler, isAlive: true }, waitsFor: { kind: 'time', until } };
-    const silent = await this.#fleet.silentNodes();
-    if (silent.length === 0 && !isLast) return null;
-    const name = stored.startedBy ?? (silent.length === 1 ? silent[0] : undefined);
-    return { place, worker: name === undefined ? null : { name, isAlive: null }, waitsFor: { kind: 'recovery' } };
+    if (!isLast && (await this.#fleet.silentNodes()).length === 0) return null;
+    // Redis does not say which Python worker holds a message. One that replies without listing the task does not.
+    const worker = run === null || run.status === 'replies' ? null : workerOf(run);
+    const place = run?.hasStarted === true && worker?.isAlive === null ? 'running' : 'reserved';
+    return { place, worker, waitsFor: { kind: 'recovery' } };
   }
 
   /** Locates a task that has no message, is not listed by any worker and has not finished. */
   async #withoutMessage(
-    reports: WorkerReports,
-    { startedBy: name }: StoredState,
+    { past }: Evidence,
+    verdict: Verdict | null,
+    run: Run | null,
     isLast: boolean,
   ): Promise<Located | null> {
-    if (name !== null && !reports.replied.has(name)) {
-      if (this.#fleet.members.some(({ node, isAlive }) => node === name && isAlive))
-        return { place: 'running', worker: { name, isAlive: true } };
-      if ((await this.#fleet.silentNodes()).includes(name))
-        return { place: 'running', worker: { name, isAlive: null } };
+    if (run?.status === 'alive' || run?.status === 'silent') {
+      const hasLease = this.#fleet.members.some(({ node, isAlive }) => node === run.worker && isAlive);
+      if (verdict?.state !== 'IGNORED')
+        return {
+          place: run.hasStarted ? 'running' : 'reserved',
+          worker: { name: run.worker, isAlive: hasLease || null },
+        };
     }
-    if (!isLast) return null;
-    if (name !== null) return { place: 'unknown', worker: { name, isAlive: reports.replied.has(name) } };
-    const ports = { ...this.#ports, places: this.#places, fleet: this.#fleet, search: this.#search };
-    const waitsFor = await predecessorsOf(ports, this.#id, reports.all);
-    return waitsFor === null ? { place: 'unknown' } : { place: 'scheduled', waitsFor };
+    const recorded = past.task(this.#id);
+    if (!isLast) {
+      // The task may have ended a moment ago, and its last event may still be on its way.
+      if (verdict !== null && ABSENT_STATES.has(verdict.state) && verdict.state !== recorded?.state)
+        await pause(CONFIRM_AFTER_MS / (MAX_ATTEMPTS - 1));
+      return null;
+    }
+    // A task that replaced itself with a workflow runs again as the last task of that workflow.
+    const mayFollow = verdict === null || verdict.state === 'IGNORED' || verdict.state === 'UNKNOWN';
+    const waitsFor = mayFollow ? await predecessorsOf(this.#ports, this.#fleet, this.#search, this.#id) : null;
+    const isSender = waitsFor?.kind === 'task' && waitsFor.taskId === recorded?.parentId;
+    if (waitsFor !== null && !isSender) return { place: 'scheduled', waitsFor };
+    if (verdict?.state === 'IGNORED' || verdict?.state === 'REJECTED') return { place: 'ended' };
+    return { place: 'unknown', worker: run?.hasStarted === true ? workerOf(run) : null };
   }
+}
+
+/** Locates a task from a worker's reply. Returns null if no worker lists it, or if the stored state is more recent. */
+function fromReport({ report, message, stored }: Evidence, verdict: Verdict | null): Located | null {
+  if (report === undefined || verdict?.state === 'PAUSED') return null;
+  const { place, node } = report;
+  if (place === 'running' && verdict?.state !== 'STARTED') return null;
+  const until = message === undefined ? null : timeIn(message, 'eta');
+  const waitsFor: WaitsFor | null =
+    place === 'reserved' ? { kind: 'slot' } : place === 'scheduled' && until !== null ? { kind: 'time', until } : null;
+  const willBeDiscarded = place === 'running' ? null : discardReason(message, stored.state === REVOKED);
+  return { place, waitsFor, willBeDiscarded, worker: { name: node, isAlive: true } };
 }
 
 /**
  * Returns the location of a task that is finished, paused or a dead letter, or null if it can still run without
  * intervention.
  */
-function ended(message: Found | undefined, stored: StoredState): Located | null {
-  if (stored.isPaused) return { place: 'paused', waitsFor: { kind: 'job-resume' } };
-  if (message?.place === 'dead-letter' && stored.state !== SUCCESS)
+function ended(message: Found | undefined, verdict: Verdict | null): Located | null {
+  if (verdict?.state === 'PAUSED') return { place: 'paused', waitsFor: { kind: 'job-resume' } };
+  if (message?.place === 'dead-letter' && verdict?.state !== SUCCESS)
     return { place: 'dead-letter', deadLetter: { id: message.deadLetterId, reason: message.reason } };
-  return stored.hasEnded ? { place: 'ended' } : null;
+  return FINAL_STATES.has(verdict?.state ?? '') ? { place: 'ended' } : null;
 }
 
-function factsIn({ state, taskName, resumedAs }: StoredState): Partial<Facts> {
-  return { state, taskName, resumedAs };
+function workerOf({ worker: name, status }: Run): NonNullable<Facts['worker']> {
+  return { name, isAlive: status === 'alive' || status === 'silent' ? null : status === 'replies' };
+}
+
+function factsIn({ id, stored, message, report, past }: Evidence, verdict: Verdict | null): Partial<Facts> {
+  const recorded = past.task(id);
+  return {
+    state: stored.state,
+    taskState: verdict?.state ?? null,
+    note: verdict?.note ?? null,
+    exception: verdict?.state === 'FAILURE' ? (stored.exception ?? recorded?.exception ?? null) : null,
+    taskName: report?.taskName ?? message?.taskName ?? stored.taskName ?? recorded?.name ?? null,
+    queue: message?.queue || null,
+    resumedAs: stored.resumedAs,
+  };
 }
 
 /** Returns why a task that has not started will be discarded, or null if it can still run. */

@@ -2,6 +2,7 @@
  * Queries the workers about a task. A task that was acknowledged early has no message in Redis, so only its worker
  * knows about it.
  */
+import type { Follower } from '../../protocol/followers.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
@@ -19,6 +20,8 @@ export interface WorkerReport {
    * errbacks (`task`). Null if this is the requested task itself, or a member of the requested group.
    */
   readonly relation: Relation | null;
+  /** The tasks that this one will cause. Only celeriac workers list them. */
+  readonly followers: readonly Follower[];
 }
 
 export interface WorkerReports {
@@ -37,18 +40,49 @@ const PLACES: ReadonlyMap<unknown, WorkerReport['place']> = new Map([
  * a workflow or belong to the group `id`. Python workers ignore that argument.
  */
 export async function queryWorkers(fleet: Fleet, id: string): Promise<WorkerReports> {
-  const replies = await fleet.request('query_task', { ids: [id], celeriac_related: true });
-  const all = [...replies].flatMap(([node, reply]) =>
-    Object.entries(isObjectNotArray(reply) ? reply : {}).flatMap(([taskId, entry]) => {
+  return reportsIn(await fleet.request('query_task', { ids: [id], celeriac_related: true }));
+}
+
+/** Asks all workers which of the tasks they have. */
+export async function queryTasks(fleet: Fleet, ids: readonly string[]): Promise<WorkerReports> {
+  return reportsIn(ids.length === 0 ? new Map() : await fleet.request('query_task', { ids }));
+}
+
+/** Returns the report about a task. If several workers have it, one that runs it counts. */
+export function nearestReport(reports: readonly WorkerReport[], id: string): WorkerReport | undefined {
+  const own = reports.filter(({ taskId }) => taskId === id);
+  return own.find(({ place }) => place === 'running') ?? own[0];
+}
+
+/** Returns the ids of the tasks that are running on workers other than celeriac's. */
+export async function activeTasks(fleet: Fleet): Promise<string[]> {
+  const others = fleet.mailboxes.filter((name) => !fleet.members.some(({ node }) => node === name));
+  const items = [...(await fleet.request('active', { safe: true }, others)).values()].flat();
+  return items.flatMap((item) => (isObjectNotArray(item) && textOrNull(idString(item['id']))) || []);
+}
+
+function reportsIn(replies: ReadonlyMap<string, unknown>): WorkerReports {
+  // A worker that replies with an error has not said that it lacks the tasks.
+  const valid = [...replies].filter(([, reply]) => isObjectNotArray(reply) && typeof reply['error'] !== 'string');
+  const all = valid.flatMap(([node, reply]) =>
+    Object.entries(reply as object).flatMap(([taskId, entry]) => {
       const [state, info] = Array.isArray(entry) ? (entry as unknown[]) : [];
       const place = PLACES.get(state);
       if (place === undefined || !isObjectNotArray(info)) return [];
       const relation = info['relation'] === 'chord' || info['relation'] === 'task' ? info['relation'] : null;
       const [taskName, groupId] = [textOrNull(info['type']), textOrNull(info['group'])];
-      return [{ taskId, taskName, node, place, groupId, relation } satisfies WorkerReport];
+      const followers = Array.isArray(info['followers']) ? info['followers'].flatMap(followerIn) : [];
+      return [{ taskId, taskName, node, place, groupId, relation, followers } satisfies WorkerReport];
     }),
   );
-  return { all, replied: new Set(replies.keys()) };
+  return { all, replied: new Set(valid.map(([node]) => node)) };
+}
+
+function followerIn(item: unknown): Follower[] {
+  const { id, name, after, groupId, bodyOf } = isObjectNotArray(item) ? item : {};
+  if (typeof id !== 'string' || id === '' || !Array.isArray(after)) return [];
+  const before = after.filter((each): each is string => typeof each === 'string' && each !== '');
+  return [{ id, name: textOrNull(name), after: before, groupId: textOrNull(groupId), bodyOf: textOrNull(bodyOf) }];
 }
 
 /**

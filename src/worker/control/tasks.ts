@@ -3,6 +3,7 @@
  * celery/worker/control.py, 5.6.3.
  */
 import { pyStr } from '../../protocol/exceptions.ts';
+import { followersOf } from '../../protocol/followers.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import type { Config } from '../../config/config.ts';
 import { relationTo } from '../../client/operations/followers.ts';
@@ -82,6 +83,9 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
   };
 }
 
+/** Maximum number of later tasks that a reply lists for each request. */
+const MAX_FOLLOWERS = 100;
+
 /**
  * Returns the requests that `celeriac why` needs for an id: the task itself, the members of a group with that id, and
  * the tasks that will send it later.
@@ -91,7 +95,8 @@ function related(id: string, state: string, requests: Iterable<Request>): [strin
     const { group } = request.headers;
     const relation = request.id === id ? null : relationTo(id, request.body.embed);
     if (request.id !== id && group !== id && relation === null) return [];
-    return [[request.id, [state, { ...requestInfo(request, true), group, relation }]]];
+    const followers = followersOf(request.id, group, request.body.embed, MAX_FOLLOWERS);
+    return [[request.id, [state, { ...requestInfo(request, true), group, relation, followers }]]];
   });
 }
 

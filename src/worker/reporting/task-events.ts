@@ -7,7 +7,8 @@
 import type { EventDispatcher } from '../../events/dispatcher.ts';
 import type { EventFields } from '../../events/event.ts';
 import { toAwareIsoString } from '../../protocol/values/iso8601.ts';
-import type { TaskHeaders } from '../../protocol/task-message.ts';
+import { followersOf } from '../../protocol/followers.ts';
+import type { TaskEmbed, TaskHeaders } from '../../protocol/task-message.ts';
 import { idToWrite } from '../../protocol/typed-ids.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskType } from '../request/task-type.ts';
@@ -16,7 +17,8 @@ import type { TaskType } from '../request/task-type.ts';
 export type ReceivedEventHeaders = Pick<
   TaskHeaders,
   'id' | 'task' | 'shadow' | 'argsrepr' | 'kwargsrepr' | 'rootId' | 'parentId' | 'retries' | 'eta' | 'expires'
->;
+> &
+  Partial<Pick<TaskHeaders, 'group'>>;
 
 /**
  * Returns true if the sender already emitted `task-received` for this message, which a celeriac worker does for a
@@ -30,6 +32,15 @@ export function isReportedBySender({ lang, retries, eta }: TaskHeaders): boolean
 }
 
 const optionalId = (id: string | null): unknown => (id === null ? null : idToWrite(id));
+
+/**
+ * Differs from Celery: `task-received` names the task's group and the body of its chord. Nothing else connects the
+ * parts of a chord once their messages are gone.
+ */
+function groupFields(group: string, embed: TaskEmbed | undefined): EventFields {
+  const [body] = followersOf(null, group, { chord: embed?.chord }, 1);
+  return { celeriac_group: group, ...(body !== undefined && { celeriac_chord_body: body.id }) };
+}
 
 /** The reason why a task ends as REVOKED. `duplicate` means that another task owns its `unique` key. */
 export type RevokeReason = 'revoked' | 'expired' | 'terminated' | 'duplicate';
@@ -50,7 +61,7 @@ export class TaskEvents {
    * Sends `task-received`, once per message. For a task with an ETA, it is sent when a worker first sees the message,
    * and not again when it is due.
    */
-  received(type: TaskType, headers: ReceivedEventHeaders): void {
+  received(type: TaskType, headers: ReceivedEventHeaders, embed?: TaskEmbed): void {
     if (!this.isEnabled(type)) return;
     this.#events.send('task-received', {
       uuid: idToWrite(headers.id),
@@ -62,6 +73,7 @@ export class TaskEvents {
       retries: headers.retries,
       eta: toAwareIsoString(headers.eta),
       expires: toAwareIsoString(headers.expires),
+      ...(headers.group != null && groupFields(headers.group, embed)),
     });
   }
 

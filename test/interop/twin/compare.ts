@@ -22,6 +22,8 @@ const OF_THE_RUN: Readonly<Record<string, 'gone' | 'there'>> = {
   clock: 'gone',
   pid: 'gone',
   utcoffset: 'gone',
+  celeriac_group: 'gone',
+  celeriac_chord_body: 'gone',
   runtime: 'there',
   traceback: 'there',
   expiration: 'there',

@@ -5,8 +5,7 @@ import { taskDocument } from '../../../client/history/task-document.ts';
 import { parseQuantity } from '../../../config/env-values.ts';
 import { ForbiddenError, InputError } from '../../../errors.ts';
 import type { TaskFilter } from '../../../history/query.ts';
-import { HISTORY_STATES } from '../../../history/record.ts';
-import { READY_STATES } from '../../../protocol/states.ts';
+import { HISTORY_STATES, OPEN_STATES } from '../../../history/record.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
 import * as documents from '../documents.ts';
 import { isoTime, NoInput, operation, pluralize } from './operation.ts';
@@ -55,7 +54,7 @@ export const HISTORY_OPERATIONS = [
     input: NoInput,
     output: documents.PastTaskDocument,
     async handle({ app, id }) {
-      const task = await app.history.get(id);
+      const task = await app.history.find(id);
       if (task === null) return null;
       const relatives = (await app.history.relatives(task)).map(taskDocument);
       return {
@@ -143,7 +142,11 @@ export const HISTORY_OPERATIONS = [
     input: TaskSelection.extend({ terminate: z.boolean().default(false).describe('Also terminate running tasks') }),
     output: documents.ActionResult,
     async handle({ app, input: { terminate, ...selection } }) {
-      const ids = await selectTaskIds(app, selection, (taskState) => !READY_STATES.has(taskState));
+      const ids = await selectTaskIds(
+        app,
+        selection,
+        (taskState) => OPEN_STATES.has(taskState) || taskState === 'UNKNOWN',
+      );
       if (ids.length > 0) await app.control.revoke(ids, { terminate });
       return { message: `${pluralize(ids.length, 'task')} revoked.` };
     },

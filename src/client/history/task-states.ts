@@ -1,0 +1,163 @@
+/** The history's view of tasks, in which events and kept failures are corrected by what the other sources show. */
+import type { Failures } from '../../history/failures.ts';
+import { basisOf, Findings, type Finding } from '../../history/findings.ts';
+import type { HistoryKeys } from '../../history/keys.ts';
+import type { TaskRecord } from '../../history/record.ts';
+import type { RecordedTasks } from '../../history/recorded-tasks.ts';
+import { Roster } from '../../history/roster.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import type { Past } from '../operations/past.ts';
+import type { OperationsPorts } from '../operations/ports.ts';
+import { taskInRoster } from './departed-workers.ts';
+import type { HistoryPorts } from './ports.ts';
+import type { StateChecker } from './state-checker.ts';
+import { withFailure, withFindings } from './task-view.ts';
+import type { OpenReceiver } from './watcher.ts';
+
+interface Readers {
+  readonly redis: RedisPort;
+  readonly keys: HistoryKeys;
+  readonly recorded: RecordedTasks;
+  readonly failures: Failures;
+}
+
+export class TaskStates {
+  readonly roster: Roster;
+  readonly #ports: () => HistoryPorts;
+  readonly #readers: Readers;
+  readonly #findings: Findings;
+  #checker: Promise<StateChecker> | undefined;
+  /** True in a manager. Other processes only read, and keep their findings to themselves. */
+  #isWatching = false;
+
+  constructor(ports: () => HistoryPorts, readers: Readers) {
+    this.#ports = ports;
+    this.#readers = readers;
+    this.#findings = new Findings(readers.redis, readers.keys);
+    this.roster = new Roster(readers.redis, readers.keys);
+  }
+
+  /** Reads the new findings. Call it after the events have been read. */
+  refresh(): Promise<void> {
+    return this.#findings.refresh((id) => this.#readers.recorded.get(id) !== undefined);
+  }
+
+  get(id: string): TaskRecord | undefined {
+    const [recorded, failure] = [this.#readers.recorded.get(id), this.#readers.failures.all.get(id)];
+    const findings = recorded === undefined ? [] : this.#findings.of(recorded);
+    if (failure !== undefined) return withFailure(failure, recorded, findings);
+    return recorded && withFindings(recorded, findings);
+  }
+
+  *[Symbol.iterator](): Generator<TaskRecord> {
+    const { recorded, failures } = this.#readers;
+    for (const task of recorded) if (!failures.all.has(task.id)) yield withFindings(task, this.#findings.of(task));
+    for (const id of failures.all.keys()) yield this.get(id) as TaskRecord;
+  }
+
+  async past(isRecording: boolean): Promise<Past> {
+    const { gaps } = this.#readers.recorded;
+    const workers = await this.roster.read();
+    return {
+      workers,
+      task: (id) => this.get(id) ?? taskInRoster(workers, id),
+      tasks: () => this,
+      hasGap: (fromMs, toMs) =>
+        (toMs === undefined && !isRecording) ||
+        gaps.some((gap) => gap.toMs >= fromMs && gap.fromMs <= (toMs ?? Infinity)),
+    };
+  }
+
+  /** Checks the quiet tasks, unless a manager does that. */
+  async checkAll(): Promise<void> {
+    const { redis, keys, recorded } = this.#readers;
+    if (this.#isWatching || recorded.sinceMs === null || (await redis.command('EXISTS', keys.watcher)) === 1) return;
+    await this.#check((checker) => checker.checkDue());
+  }
+
+  async checkOne(id: string): Promise<void> {
+    const task = this.get(id);
+    if (task !== undefined && task.state !== 'SUCCESS' && task.state !== 'FAILURE')
+      await this.#check((checker) => checker.checkOne(task));
+  }
+
+  /**
+   * Sends a failed task again, and notes that. No event shows it until a worker receives the message.
+   * @param send - sends the task, or throws
+   */
+  async whileResending<T>(id: string, send: () => Promise<T>): Promise<T> {
+    const [basis, atMs] = [this.#basisOf(id), Date.now()];
+    const sent = await send();
+    if (basis === null) return sent;
+    const finding = {
+      id,
+      basis,
+      state: 'PENDING',
+      worker: null,
+      note: 'It was sent again.',
+      atMs,
+      foundAtMs: atMs,
+    } as const;
+    this.#findings.remember(finding);
+    await this.#store([finding]).catch((error: unknown) => this.#warn(error));
+    return sent;
+  }
+
+  /** Tracks the workers and checks quiet tasks, for all readers, until the signal aborts. */
+  async watch(openReceiver: OpenReceiver, signal: AbortSignal): Promise<void> {
+    const operations = untilAborted(this.#ports().operations(), signal);
+    const [{ Watcher }, checker] = await Promise.all([import('./watcher.ts'), this.#createChecker(operations)]);
+    if (signal.aborted) return;
+    this.#isWatching = true;
+    await new Watcher({ operations, keys: this.#readers.keys, checker, openReceiver }).run(signal);
+    this.#isWatching = false;
+  }
+
+  /** The history stays readable if another source is not, such as the result backend. */
+  async #check(run: (checker: StateChecker) => Promise<void>): Promise<void> {
+    this.#checker ??= this.#createChecker(this.#ports().operations());
+    await this.#checker.then(run).catch((error: unknown) => this.#warn(error));
+  }
+
+  async #createChecker(operations: OperationsPorts): Promise<StateChecker> {
+    const { StateChecker } = await import('./state-checker.ts');
+    return new StateChecker({
+      operations,
+      basisOf: (id) => this.#basisOf(id),
+      onFindings: async (findings) => {
+        for (const finding of findings) this.#findings.remember(finding);
+        if (this.#isWatching) await this.#store(findings);
+      },
+    });
+  }
+
+  #basisOf(id: string): string | null {
+    const task = this.#readers.recorded.get(id);
+    return task === undefined ? null : basisOf(task);
+  }
+
+  #store(findings: readonly Finding[]): Promise<void> {
+    return this.#findings.store(
+      findings,
+      this.#readers.recorded.sinceMs ?? 0,
+      this.#ports().config.celeriacHistoryMaxAge,
+    );
+  }
+
+  #warn(error: unknown): void {
+    this.#ports()
+      .operations()
+      .logger.warn(`The history may show outdated states: ${String(error)}`);
+  }
+}
+
+/** These ports open connections on demand, which work that is still in progress must not do once the app has closed. */
+function untilAborted(ports: OperationsPorts, signal: AbortSignal): OperationsPorts {
+  const guarded =
+    <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
+    async (...args: Args): Promise<Result> => {
+      signal.throwIfAborted();
+      return call(...args);
+    };
+  return { ...ports, past: guarded(ports.past), backend: guarded(ports.backend), broadcast: guarded(ports.broadcast) };
+}

@@ -1,0 +1,178 @@
+/**
+ * The manager's background work on the history: it tracks the workers, and checks quiet tasks. Of several managers,
+ * the one with an expiring lock does it. The lock only saves work: a roster or finding that is written twice is the
+ * same.
+ */
+import { randomUUID } from 'node:crypto';
+import type { EventReceiver, ReceivedEvent } from '../../events/receiver.ts';
+import type { HistoryKeys } from '../../history/keys.ts';
+import { Roster, type WorkerProcess } from '../../history/roster.ts';
+import { periodic } from '../../util/async/periodic.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
+import { Fleet } from '../operations/fleet.ts';
+import type { OperationsPorts } from '../operations/ports.ts';
+import { unfinishedTasks } from './departed-workers.ts';
+import { QUIET_MS, type StateChecker } from './state-checker.ts';
+import { WorkerTracker, type Identity } from './worker-tracker.ts';
+
+/** Creates a receiver of worker events. `onListening` is called whenever the subscription starts. */
+export type OpenReceiver = (onEvent: (event: ReceivedEvent) => void, onListening: () => void) => EventReceiver;
+
+export interface WatcherPorts {
+  readonly operations: OperationsPorts;
+  readonly keys: HistoryKeys;
+  readonly checker: StateChecker;
+  readonly openReceiver: OpenReceiver;
+}
+
+const ROUND_SECONDS = 1;
+const REPLY_SECONDS = 1;
+const LOCK_MS = 10_000;
+/** Interval at which the time of a worker's last sign of life is stored. Other changes are stored at once. */
+const STORE_EVERY_MS = 10_000;
+const WARN_EVERY_MS = 60_000;
+const MAX_EVENTS = 10_000;
+const MAX_NAME_LENGTH = 255;
+const TYPES: ReadonlySet<string> = new Set(['worker-online', 'worker-heartbeat', 'worker-offline']);
+
+export class Watcher {
+  readonly #ports: WatcherPorts;
+  readonly #roster: Roster;
+  readonly #token = randomUUID();
+  /** Null while another manager has the lock. */
+  #tracker: WorkerTracker | null = null;
+  #events: ReceivedEvent[] = [];
+  /** What is stored for each process, apart from the fields that every heartbeat changes. */
+  readonly #stored = new WeakMap<WorkerProcess, string>();
+  #storedAllAt = -Infinity;
+  #roundAt = 0;
+  #warnedAt = -Infinity;
+
+  constructor(ports: WatcherPorts) {
+    this.#ports = ports;
+    this.#roster = new Roster(ports.operations.redis, ports.keys);
+  }
+
+  /** Watches until the signal aborts. Never rejects. */
+  async run(signal: AbortSignal): Promise<void> {
+    const onError = (error: unknown): void => {
+      if (signal.aborted || performance.now() - this.#warnedAt < WARN_EVERY_MS) return;
+      this.#warnedAt = performance.now();
+      this.#ports.operations.logger.warn(`Cannot check the states of workers and tasks: ${String(error)}`);
+    };
+    const receiver = this.#ports.openReceiver(
+      (event) => this.#onEvent(event),
+      () => this.#tracker?.resume(Date.now()),
+    );
+    const stopListening = (): void => void receiver.stop().catch(onError);
+    signal.addEventListener('abort', stopListening);
+    let isListening = false;
+    const trackWorkers = async (): Promise<void> => {
+      if (!isListening) await receiver.start();
+      isListening = true;
+      await this.#trackWorkers();
+    };
+    if (!signal.aborted) await trackWorkers().catch(onError);
+    void periodic(ROUND_SECONDS, signal, () => this.#checkTasks(), onError);
+    await periodic(ROUND_SECONDS, signal, trackWorkers, onError);
+    await this.#release().catch(onError);
+  }
+
+  #onEvent(event: ReceivedEvent): void {
+    const isValid =
+      TYPES.has(event.type) && Number.isSafeInteger(event.pid) && event.hostname.length <= MAX_NAME_LENGTH;
+    if (!isValid) return;
+    if (this.#events.length < MAX_EVENTS) this.#events.push(event);
+    else this.#tracker?.resume(Date.now());
+  }
+
+  async #trackWorkers(): Promise<void> {
+    if (!(await this.#lock())) {
+      [this.#tracker, this.#events] = [null, []];
+      return;
+    }
+    const tracker = (this.#tracker ??= new WorkerTracker(await this.#roster.read(), Date.now()));
+    const fleet = await Fleet.open(this.#ports.operations, REPLY_SECONDS);
+    // If Redis was unreachable or this process was stopped, the silence was not the workers'.
+    if (this.#roundAt > 0 && Date.now() - this.#roundAt > LOCK_MS) tracker.resume(Date.now());
+    this.#roundAt = Date.now();
+    const events = [...this.#events];
+    const replies = await this.#identify(tracker.namesToAsk(events, fleet, Date.now()));
+    this.#events.splice(0, events.length);
+    const silent = tracker.processes.filter(({ status, tasks }) => status !== 'online' && tasks !== null);
+    const theirTasks = new Map(silent.map((process) => [process, process.tasks ?? []]));
+    tracker.update(events, replies, fleet, Date.now());
+    for (const [{ id, status }, tasks] of theirTasks) {
+      if (status !== 'online') continue;
+      this.#ports.checker.expedite(tasks.map((task) => task.id));
+      await this.#roster.setDismissed(id, false);
+    }
+    await this.#roster.remove(tracker.prune(Date.now()));
+    await this.#store(tracker, performance.now() - this.#storedAllAt > STORE_EVERY_MS);
+  }
+
+  async #checkTasks(): Promise<void> {
+    if (this.#tracker === null) return;
+    const { checker, operations } = this.#ports;
+    const { processes } = this.#tracker;
+    const past = await operations.past();
+    // Wait for a worker's last events, and until the stored roster, from which states are derived, has its departure.
+    const isStored = ({ id, status }: WorkerProcess): boolean =>
+      past.workers.some((other) => other.id === id && other.status === status);
+    const departed = processes.filter(
+      (process) => process.status !== 'online' && Date.now() - process.lastSeenMs > QUIET_MS && isStored(process),
+    );
+    for (const [process, tasks] of unfinishedTasks(departed, processes, past)) {
+      if (process.tasks === null) checker.expedite(tasks.map(({ id }) => id));
+      process.tasks = tasks;
+    }
+    await checker.checkDue();
+  }
+
+  async #identify(names: readonly string[]): Promise<Identity[]> {
+    if (names.length === 0) return [];
+    const options = { reply: true, timeout: REPLY_SECONDS, destination: names, limit: names.length };
+    const identities: Identity[] = [];
+    const callback = (reply: Readonly<Record<string, unknown>>): void => {
+      for (const [name, stats] of Object.entries(reply)) identities.push(...identityOf(name, stats));
+    };
+    await this.#ports.operations.broadcast('stats', {}, { ...options, callback });
+    return identities;
+  }
+
+  async #store({ processes }: WorkerTracker, includesTimes: boolean): Promise<void> {
+    const changed = processes
+      .map((process) => [process, JSON.stringify({ ...process, lastSeenMs: 0, active: 0 })] as const)
+      .filter(
+        ([process, text]) => this.#stored.get(process) !== text || (includesTimes && process.status === 'online'),
+      );
+    await this.#roster.write(changed.map(([process]) => process));
+    for (const [process, text] of changed) this.#stored.set(process, text);
+    if (includesTimes) this.#storedAllAt = performance.now();
+  }
+
+  async #lock(): Promise<boolean> {
+    const { redis } = this.#ports.operations;
+    const { watcher } = this.#ports.keys;
+    await redis.command('SET', watcher, this.#token, 'NX', 'PX', LOCK_MS);
+    const isOurs = (await redis.command('GET', watcher)) === this.#token;
+    if (isOurs) await redis.command('PEXPIRE', watcher, LOCK_MS);
+    return isOurs;
+  }
+
+  async #release(): Promise<void> {
+    const tracker = this.#tracker;
+    if (tracker === null) return;
+    this.#tracker = null;
+    await this.#store(tracker, true);
+    await this.#ports.operations.redis.command('DEL', this.#ports.keys.watcher);
+  }
+}
+
+/** Reads a reply to `stats` that has just arrived. Any program can reply, so it is validated. */
+function identityOf(name: string, stats: unknown): Identity[] {
+  const { pid, uptime, pool } = isObjectNotArray(stats) ? stats : {};
+  if (!Number.isSafeInteger(pid) || typeof uptime !== 'number' || !(uptime >= 0 && uptime < 1e9)) return [];
+  const isSolo = isObjectNotArray(pool) && /\bconcurrency\.solo\b/u.test(String(pool['implementation']));
+  return [{ name, pid: pid as number, startedMs: Math.round(Date.now() - uptime * 1000), isSolo }];
+}

@@ -1,0 +1,177 @@
+/** Implements `app.history.workflow()`: the tasks of a workflow with their states, and what blocks it. */
+import { Fleet } from './fleet.ts';
+import type { OperationsPorts } from './ports.ts';
+import { Survey, type Surveyed } from './survey.ts';
+import type { Node, WorkflowGraph } from './workflow-graph.ts';
+import { WorkflowSearch } from './workflow-search.ts';
+import type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './workflow-types.ts';
+
+const MAX_TASKS = 500;
+const MAX_MESSAGES = 100_000;
+const REPLY_SECONDS = 1;
+/** Maximum number of blocking tasks that the summary names. */
+const MAX_NAMED = 3;
+
+export async function workflow(ports: OperationsPorts, id: string): Promise<Workflow> {
+  if (typeof id !== 'string' || id === '') throw new TypeError('workflow() needs the id of a task');
+  const [fleet, past] = await Promise.all([Fleet.open(ports, REPLY_SECONDS), ports.past()]);
+  const queues = await fleet.allQueues();
+  const search = new WorkflowSearch(ports, fleet, { queues, otherQueues: true, maxCount: MAX_MESSAGES });
+  await search.run(id);
+  const { graph } = search;
+  const isDone = ({ id: taskId, groupId }: Node): number =>
+    Number(past.task(taskId)?.state === 'SUCCESS' || graph.groups.get(groupId ?? '')?.counted.has(taskId) === true);
+  const isCentral = ({ id: taskId, after }: Node): number => Number(taskId === id || after.size > 1);
+  const all = [...graph.nodes.values()];
+  const kept = new Set(
+    all.toSorted((a, b) => isCentral(b) - isCentral(a) || isDone(a) - isDone(b)).slice(0, MAX_TASKS),
+  );
+  const nodes = all.filter((node) => kept.has(node));
+  const surveyed = await new Survey(ports, fleet, MAX_MESSAGES, queues).of(nodes.map((node) => node.id));
+  const chords = chordsOf(graph);
+  const tasks = inOrder(nodes.map((node) => taskOf(node, surveyed, graph, chords)));
+  const unknowns = unknownsOf(tasks, chords, surveyed.get(id));
+  if (!search.isComplete) {
+    const text = `A queue has more than ${MAX_MESSAGES.toLocaleString('en-US')} messages, and was not searched to its end.`;
+    unknowns.push({ text, setting: null });
+  }
+  const isTruncated = graph.isTruncated || nodes.length < all.length;
+  return { summary: summaryOf(tasks, chords), tasks, chords, unknowns, isTruncated };
+}
+
+function chordsOf(graph: WorkflowGraph): WorkflowChord[] {
+  return [...graph.groups].flatMap(([groupId, { bodyIds, size, counted }]) => {
+    const [bodyId = null] = bodyIds;
+    if (size === null && bodyId === null) return [];
+    const named = new Set([...counted, ...graph.partsOf(groupId).map(({ id }) => id)]).size;
+    const finished = size === null ? null : counted.size;
+    return [{ groupId, bodyId, size, finished, unidentified: Math.max(0, (size ?? 0) - named) }];
+  });
+}
+
+function taskOf(
+  node: Node,
+  surveyed: ReadonlyMap<string, Surveyed>,
+  graph: WorkflowGraph,
+  chords: readonly WorkflowChord[],
+): WorkflowTask {
+  const { id, groupId } = node;
+  const { verdict, evidence } = surveyed.get(id) as Surveyed;
+  const { stored, message, report, past } = evidence;
+  const recorded = past.task(id);
+  const after = [...node.after].filter((before) => surveyed.has(before));
+  const state = verdict?.state ?? null;
+  const isOutstanding = (before: string): boolean => {
+    const other = surveyed.get(before)?.verdict;
+    // A task without a stored result has still ended if its chord has counted it.
+    return other == null ? !isCounted(graph, before) : other.state !== 'SUCCESS';
+  };
+  const waits =
+    after.some(isOutstanding) ||
+    chords.some((chord) => chord.unidentified > 0 && graph.group(chord.groupId).bodyIds.has(id));
+  // A task that a failure before it has failed, or that replaced itself with a chord, has a state but no run.
+  const hasRun =
+    (recorded !== undefined && state !== 'IGNORED') || (message ?? report) !== undefined || stored.startedBy !== null;
+  const isSent = after.length === 0 || (state !== null && (hasRun || !waits)) || isCounted(graph, id);
+  const hasEnded =
+    state === 'SUCCESS' || (state === null && (isCounted(graph, id) || hasSuccessor(id, graph, surveyed)));
+  return {
+    id,
+    name: node.name ?? recorded?.name ?? stored.taskName ?? message?.taskName ?? report?.taskName ?? null,
+    state,
+    isSent,
+    after,
+    groupId,
+    worker: verdict?.worker ?? null,
+    queue: message?.queue || (recorded?.queue ?? null),
+    exception: state === 'FAILURE' ? (recorded?.exception ?? stored.exception) : null,
+    note: verdict?.note ?? null,
+    isBlocking: !hasEnded && (isSent || !waits),
+  };
+}
+
+function isCounted({ nodes, groups }: WorkflowGraph, id: string): boolean {
+  return groups.get(nodes.get(id)?.groupId ?? '')?.counted.has(id) === true;
+}
+
+/** True if a task that follows this one has been sent. */
+function hasSuccessor(id: string, { nodes }: WorkflowGraph, surveyed: ReadonlyMap<string, Surveyed>): boolean {
+  return [...surveyed].some(([other, { verdict }]) => verdict !== null && nodes.get(other)?.after.has(id) === true);
+}
+
+/** Sorts tasks so that each comes after those that it follows. */
+function inOrder(tasks: readonly WorkflowTask[]): WorkflowTask[] {
+  const left = new Map(tasks.map((task) => [task.id, task]));
+  const sorted: WorkflowTask[] = [];
+  const visit = (id: string): void => {
+    const task = left.get(id);
+    if (task === undefined) return;
+    left.delete(id);
+    for (const before of task.after) visit(before);
+    sorted.push(task);
+  };
+  for (const { id } of tasks) visit(id);
+  return sorted;
+}
+
+function unknownsOf(
+  tasks: readonly WorkflowTask[],
+  chords: readonly WorkflowChord[],
+  own: Surveyed | undefined,
+): Unknown[] {
+  const unknowns: Unknown[] = [];
+  const add = (setting: string, text: string): void => void unknowns.push({ text, setting });
+  const unidentified = chords.reduce((sum, chord) => sum + chord.unidentified, 0);
+  if (unidentified > 0)
+    add(
+      'task_track_started',
+      `${count(unidentified, 'part')} cannot be identified. Such a part may not have been sent yet, or have been purged. ` +
+        'If a Python worker runs it or died with it, only task_track_started shows which chord it belongs to.',
+    );
+  if (chords.some(({ bodyId }) => bodyId === null))
+    add(
+      'task_acks_late',
+      "The chord's body is named only in the messages of its parts. A Python worker keeps the message of a running " +
+        'task in Redis only with task_acks_late.',
+    );
+  if (tasks.length === 1 && chords.length === 0 && own !== undefined) {
+    const { verdict, evidence } = own;
+    const { stored, message, fleet, past } = evidence;
+    const worker = verdict?.worker;
+    const isNode =
+      fleet.members.some(({ node }) => node === worker) ||
+      past.workers.some(({ name, language }) => name === worker && language === 'node');
+    if (verdict === null)
+      add(
+        'task_acks_late',
+        'No source knows this id. The body of a chord whose remaining parts run on Python workers is known only with ' +
+          'task_acks_late.',
+      );
+    else if (!isNode && message === undefined && (stored.state ?? 'PENDING') === 'PENDING')
+      add(
+        'task_track_started',
+        'Whether this task is a part of a chord is not known. A Python worker shows that only in a stored state, which ' +
+          'a running task has with task_track_started.',
+      );
+  } else if (tasks.some(({ name }) => name === null))
+    add('result_extended', 'The name of a finished task is known only from its events, or with result_extended.');
+  return unknowns;
+}
+
+function summaryOf(tasks: readonly WorkflowTask[], chords: readonly WorkflowChord[]): string {
+  const blocking = tasks.filter(({ isBlocking }) => isBlocking);
+  const named = blocking.slice(0, MAX_NAMED).map(({ id, name, state, isSent, worker }) => {
+    const where = worker === null || state === 'PENDING' ? '' : ` on ${worker}`;
+    return `${name === null ? id : `${name}[${id}]`} (${state ?? (isSent ? 'not found' : 'not sent')}${where})`;
+  });
+  if (blocking.length > MAX_NAMED) named.push(count(blocking.length - MAX_NAMED, 'more task'));
+  const unidentified = chords.reduce((sum, chord) => sum + chord.unidentified, 0);
+  if (unidentified > 0) named.push(`${count(unidentified, 'part')} that cannot be identified`);
+  if (named.length === 0) return 'All known tasks of this workflow have finished.';
+  const open = chords.find(({ size, finished }) => size !== null && (finished ?? 0) < size);
+  const subject =
+    open === undefined ? 'The workflow' : `Chord ${open.groupId} has ${open.finished} of ${open.size} parts, and`;
+  return `${subject} is held up by ${named.join(', ')}.`;
+}
+
+const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
