@@ -329,7 +329,7 @@ export class Celeriac {
    * workers. Not in Celery.
    */
   async why(taskId: string, options: WhyOptions = {}): Promise<Whereabouts> {
-    const { why } = await import('./operations/why.ts');
+    const { why } = await import('./operations/on-demand.ts');
     return why(this.#operations(), taskId, options);
   }
 

@@ -8,6 +8,7 @@ import { HistoryKeys } from '../history/keys.ts';
 import { Recorder } from '../history/recorder.ts';
 import { periodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
+import { Watcher } from './watching/watcher.ts';
 
 const REFRESH_SECONDS = 5;
 const STOP_MS = 2000;
@@ -38,11 +39,11 @@ export function startRecording(app: Celeriac): () => Promise<void> {
     void refresh().then(() => periodic(REFRESH_SECONDS, stopping.signal, refresh, () => undefined));
   const watching =
     config.celeriacHistoryMaxBytes > 0 &&
-    app.history.watch(
-      (onEvent, onListening) =>
+    new Watcher({
+      ...app.history.watchPorts(stopping.signal),
+      openReceiver: (onEvent, onListening) =>
         app.events.receiver({ '*': onEvent }, { routingKey: 'worker.#', wakeup: false, onListening }),
-      stopping.signal,
-    );
+    }).run(stopping.signal);
   return async () => {
     stopping.abort();
     // On stopping, the recorder writes its buffered events to Redis. Limit the wait, because that write would block the

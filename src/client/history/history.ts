@@ -17,8 +17,7 @@ import type { Workflow } from '../operations/workflow-types.ts';
 import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
 import { storedResult, type HistoryPorts } from './ports.ts';
 import { rerun, type Rerun, type RerunOptions } from './rerun.ts';
-import { TaskStates } from './task-states.ts';
-import type { OpenReceiver } from './watcher.ts';
+import { TaskStates, type WatchPorts } from './task-states.ts';
 
 export type PastTask = Readonly<TaskRecord>;
 
@@ -97,7 +96,7 @@ export class TaskHistory {
   async find(taskId: string): Promise<PastTask | null> {
     const recorded = await this.get(taskId);
     if (recorded !== null || taskId === '') return recorded;
-    const { unrecordedTask } = await import('./stored-task.ts');
+    const { unrecordedTask } = await import('../operations/on-demand.ts');
     const task = await unrecordedTask(this.#ports().operations(), taskId);
     return task && this.#completed(task);
   }
@@ -120,7 +119,7 @@ export class TaskHistory {
    * @param id - of any task of the workflow, or of the group that is a chord's header
    */
   async workflow(id: string): Promise<Workflow> {
-    const { workflow } = await import('../operations/workflow.ts');
+    const { workflow } = await import('../operations/on-demand.ts');
     return workflow(this.#ports().operations(), id);
   }
 
@@ -143,11 +142,11 @@ export class TaskHistory {
   }
 
   /**
-   * Tracks the workers and checks the tasks that are quiet, until the signal aborts. The manager calls this.
+   * Returns what a manager needs to check the quiet tasks for all readers, until the signal aborts.
    * @internal
    */
-  watch(openReceiver: OpenReceiver, signal: AbortSignal): Promise<void> {
-    return this.#sources().states.watch(openReceiver, signal);
+  watchPorts(signal: AbortSignal): WatchPorts {
+    return this.#sources().states.watchPorts(signal);
   }
 
   /** Returns per-minute task counts and timings for the last `minutes` minutes, up to one day. */
@@ -201,7 +200,7 @@ export class TaskHistory {
     const isLacking =
       task.state === 'FAILURE' ? task.traceback === undefined : task.state === 'SUCCESS' && task.note !== undefined;
     if (!isLacking) return copy;
-    const { withStoredOutcome } = await import('./stored-task.ts');
+    const { withStoredOutcome } = await import('../operations/on-demand.ts');
     return withStoredOutcome(copy, await storedResult(ports, task.id), ports.config);
   }
 

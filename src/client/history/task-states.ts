@@ -10,9 +10,8 @@ import type { Past } from '../operations/past.ts';
 import type { OperationsPorts } from '../operations/ports.ts';
 import { taskInRoster } from './departed-workers.ts';
 import type { HistoryPorts } from './ports.ts';
-import type { StateChecker } from './state-checker.ts';
+import type { CheckerPorts, StateChecker } from './state-checker.ts';
 import { withFailure, withFindings } from './task-view.ts';
-import type { OpenReceiver } from './watcher.ts';
 
 interface Readers {
   readonly redis: RedisPort;
@@ -21,14 +20,18 @@ interface Readers {
   readonly failures: Failures;
 }
 
+export interface WatchPorts extends CheckerPorts {
+  readonly keys: HistoryKeys;
+}
+
 export class TaskStates {
   readonly roster: Roster;
   readonly #ports: () => HistoryPorts;
   readonly #readers: Readers;
   readonly #findings: Findings;
   #checker: Promise<StateChecker> | undefined;
-  /** True in a manager. Other processes only read, and keep their findings to themselves. */
-  #isWatching = false;
+  /** Set in a manager. Other processes only read, and keep their findings to themselves. */
+  #watching: AbortSignal | undefined;
 
   constructor(ports: () => HistoryPorts, readers: Readers) {
     this.#ports = ports;
@@ -71,7 +74,7 @@ export class TaskStates {
   /** Checks the quiet tasks, unless a manager does that. */
   async checkAll(): Promise<void> {
     const { redis, keys, recorded } = this.#readers;
-    if (this.#isWatching || recorded.sinceMs === null || (await redis.command('EXISTS', keys.watcher)) === 1) return;
+    if (this.#isWatching() || recorded.sinceMs === null || (await redis.command('EXISTS', keys.watcher)) === 1) return;
     await this.#check((checker) => checker.checkDue());
   }
 
@@ -103,32 +106,33 @@ export class TaskStates {
     return sent;
   }
 
-  /** Tracks the workers and checks quiet tasks, for all readers, until the signal aborts. */
-  async watch(openReceiver: OpenReceiver, signal: AbortSignal): Promise<void> {
-    const operations = untilAborted(this.#ports().operations(), signal);
-    const [{ Watcher }, checker] = await Promise.all([import('./watcher.ts'), this.#createChecker(operations)]);
-    if (signal.aborted) return;
-    this.#isWatching = true;
-    await new Watcher({ operations, keys: this.#readers.keys, checker, openReceiver }).run(signal);
-    this.#isWatching = false;
+  /** Makes this process one that stores its findings for all readers, until the signal aborts. */
+  watchPorts(signal: AbortSignal): WatchPorts {
+    this.#watching = signal;
+    return { ...this.#checkerPorts(untilAborted(this.#ports().operations(), signal)), keys: this.#readers.keys };
   }
 
   /** The history stays readable if another source is not, such as the result backend. */
   async #check(run: (checker: StateChecker) => Promise<void>): Promise<void> {
-    this.#checker ??= this.#createChecker(this.#ports().operations());
+    this.#checker ??= import('../operations/on-demand.ts').then(
+      ({ StateChecker }) => new StateChecker(this.#checkerPorts(this.#ports().operations())),
+    );
     await this.#checker.then(run).catch((error: unknown) => this.#warn(error));
   }
 
-  async #createChecker(operations: OperationsPorts): Promise<StateChecker> {
-    const { StateChecker } = await import('./state-checker.ts');
-    return new StateChecker({
+  #checkerPorts(operations: OperationsPorts): CheckerPorts {
+    return {
       operations,
       basisOf: (id) => this.#basisOf(id),
       onFindings: async (findings) => {
         for (const finding of findings) this.#findings.remember(finding);
-        if (this.#isWatching) await this.#store(findings);
+        if (this.#isWatching()) await this.#store(findings);
       },
-    });
+    };
+  }
+
+  #isWatching(): boolean {
+    return this.#watching?.aborted === false;
   }
 
   #basisOf(id: string): string | null {

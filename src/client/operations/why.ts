@@ -12,7 +12,6 @@ import { blockerOf } from '../../limits/unique/uniques.ts';
 import { REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { pause } from '../../util/async/sleep.ts';
-import { isObjectNotArray } from '../../util/values/objects.ts';
 import { explain } from './explain.ts';
 import { Fleet } from './fleet.ts';
 import { neededWorker } from './needed-worker.ts';
@@ -160,10 +159,9 @@ class TaskLocator {
   }
 
   /** True if the revokes stored in Redis match the task's id or one of its stamps. */
-  async #isRevoked({ envelope: { headers } }: Found): Promise<boolean> {
+  async #isRevoked(message: Found): Promise<boolean> {
     const { config, redis, settings } = this.#ports;
-    const stamps = Object.entries(isObjectNotArray(headers['stamps']) ? headers['stamps'] : {});
-    return (await revokedStore(config, redis, settings.keys)?.has(this.#id, stamps)) ?? false;
+    return (await revokedStore(config, redis, settings.keys)?.hasMessage(message)) ?? false;
   }
 
   /** Returns what the message is waiting for, assuming that its queue is not paused and has a consumer. */

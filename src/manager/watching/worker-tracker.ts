@@ -10,7 +10,7 @@ import { randomUUID } from 'node:crypto';
 import type { ReceivedEvent } from '../../events/receiver.ts';
 import { eventTimeMs } from '../../history/changes.ts';
 import { ROSTER_MAX_AGE_MS, type Departure, type WorkerProcess } from '../../history/roster.ts';
-import type { Fleet } from '../operations/fleet.ts';
+import type { Fleet } from '../../client/operations/fleet.ts';
 
 /** What a worker's reply to `stats` says about its process. */
 export interface Identity {

@@ -5,23 +5,20 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { EventReceiver, ReceivedEvent } from '../../events/receiver.ts';
-import type { HistoryKeys } from '../../history/keys.ts';
 import { Roster, type WorkerProcess } from '../../history/roster.ts';
 import { periodic } from '../../util/async/periodic.ts';
+import { sleep } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import { Fleet } from '../operations/fleet.ts';
-import type { OperationsPorts } from '../operations/ports.ts';
-import { unfinishedTasks } from './departed-workers.ts';
-import { QUIET_MS, type StateChecker } from './state-checker.ts';
+import { Fleet } from '../../client/operations/fleet.ts';
+import type { WatchPorts } from '../../client/history/task-states.ts';
+import { unfinishedTasks } from '../../client/history/departed-workers.ts';
+import { QUIET_MS, StateChecker } from '../../client/history/state-checker.ts';
 import { WorkerTracker, type Identity } from './worker-tracker.ts';
 
 /** Creates a receiver of worker events. `onListening` is called whenever the subscription starts. */
-export type OpenReceiver = (onEvent: (event: ReceivedEvent) => void, onListening: () => void) => EventReceiver;
+type OpenReceiver = (onEvent: (event: ReceivedEvent) => void, onListening: () => void) => EventReceiver;
 
-export interface WatcherPorts {
-  readonly operations: OperationsPorts;
-  readonly keys: HistoryKeys;
-  readonly checker: StateChecker;
+export interface WatcherPorts extends WatchPorts {
   readonly openReceiver: OpenReceiver;
 }
 
@@ -38,6 +35,7 @@ const TYPES: ReadonlySet<string> = new Set(['worker-online', 'worker-heartbeat',
 export class Watcher {
   readonly #ports: WatcherPorts;
   readonly #roster: Roster;
+  readonly #checker: StateChecker;
   readonly #token = randomUUID();
   /** Null while another manager has the lock. */
   #tracker: WorkerTracker | null = null;
@@ -46,10 +44,13 @@ export class Watcher {
   readonly #stored = new WeakMap<WorkerProcess, string>();
   #storedAllAt = -Infinity;
   #roundAt = 0;
+  /** True while the subscription to worker events is refused. */
+  #isUnsubscribed = false;
   #warnedAt = -Infinity;
 
   constructor(ports: WatcherPorts) {
     this.#ports = ports;
+    this.#checker = new StateChecker(ports);
     this.#roster = new Roster(ports.operations.redis, ports.keys);
   }
 
@@ -60,22 +61,35 @@ export class Watcher {
       this.#warnedAt = performance.now();
       this.#ports.operations.logger.warn(`Cannot check the states of workers and tasks: ${String(error)}`);
     };
-    const receiver = this.#ports.openReceiver(
-      (event) => this.#onEvent(event),
-      () => this.#tracker?.resume(Date.now()),
-    );
-    const stopListening = (): void => void receiver.stop().catch(onError);
-    signal.addEventListener('abort', stopListening);
-    let isListening = false;
-    const trackWorkers = async (): Promise<void> => {
-      if (!isListening) await receiver.start();
-      isListening = true;
-      await this.#trackWorkers();
-    };
-    if (!signal.aborted) await trackWorkers().catch(onError);
+    void this.#listen(signal, onError);
+    const trackWorkers = (): Promise<void> => this.#trackWorkers();
+    await trackWorkers().catch(onError);
     void periodic(ROUND_SECONDS, signal, () => this.#checkTasks(), onError);
     await periodic(ROUND_SECONDS, signal, trackWorkers, onError);
     await this.#release().catch(onError);
+  }
+
+  /** Subscribes to worker events. Until that succeeds, the workers are tracked by their replies alone. */
+  async #listen(signal: AbortSignal, onError: (error: unknown) => void): Promise<void> {
+    while (!signal.aborted) {
+      const receiver = this.#ports.openReceiver(
+        (event) => this.#onEvent(event),
+        () => this.#tracker?.resume(Date.now()),
+      );
+      const stop = (): void => void receiver.stop().catch(onError);
+      signal.addEventListener('abort', stop);
+      try {
+        await receiver.start();
+        this.#isUnsubscribed = false;
+        return;
+      } catch (error) {
+        this.#isUnsubscribed = true;
+        signal.removeEventListener('abort', stop);
+        stop();
+        onError(error);
+      }
+      await sleep(LOCK_MS, signal);
+    }
   }
 
   #onEvent(event: ReceivedEvent): void {
@@ -96,15 +110,16 @@ export class Watcher {
     // If Redis was unreachable or this process was stopped, the silence was not the workers'.
     if (this.#roundAt > 0 && Date.now() - this.#roundAt > LOCK_MS) tracker.resume(Date.now());
     this.#roundAt = Date.now();
+    if (this.#isUnsubscribed) for (const process of tracker.processes) process.heartbeatSeconds = null;
     const events = [...this.#events];
     const replies = await this.#identify(tracker.namesToAsk(events, fleet, Date.now()));
     this.#events.splice(0, events.length);
-    const silent = tracker.processes.filter(({ status, tasks }) => status !== 'online' && tasks !== null);
-    const theirTasks = new Map(silent.map((process) => [process, process.tasks ?? []]));
+    const departed = tracker.processes.filter(({ status, tasks }) => status !== 'online' && tasks !== null);
+    const theirTasks = new Map(departed.map((process) => [process, process.tasks ?? []]));
     tracker.update(events, replies, fleet, Date.now());
     for (const [{ id, status }, tasks] of theirTasks) {
       if (status !== 'online') continue;
-      this.#ports.checker.expedite(tasks.map((task) => task.id));
+      this.#checker.expedite(tasks.map((task) => task.id));
       await this.#roster.setDismissed(id, false);
     }
     await this.#roster.remove(tracker.prune(Date.now()));
@@ -113,9 +128,8 @@ export class Watcher {
 
   async #checkTasks(): Promise<void> {
     if (this.#tracker === null) return;
-    const { checker, operations } = this.#ports;
     const { processes } = this.#tracker;
-    const past = await operations.past();
+    const past = await this.#ports.operations.past();
     // Wait for a worker's last events, and until the stored roster, from which states are derived, has its departure.
     const isStored = ({ id, status }: WorkerProcess): boolean =>
       past.workers.some((other) => other.id === id && other.status === status);
@@ -123,10 +137,10 @@ export class Watcher {
       (process) => process.status !== 'online' && Date.now() - process.lastSeenMs > QUIET_MS && isStored(process),
     );
     for (const [process, tasks] of unfinishedTasks(departed, processes, past)) {
-      if (process.tasks === null) checker.expedite(tasks.map(({ id }) => id));
+      if (process.tasks === null) this.#checker.expedite(tasks.map(({ id }) => id));
       process.tasks = tasks;
     }
-    await checker.checkDue();
+    await this.#checker.checkDue();
   }
 
   async #identify(names: readonly string[]): Promise<Identity[]> {

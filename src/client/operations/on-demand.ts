@@ -1,0 +1,5 @@
+/** The operations that locate tasks. Few programs need them, so they are loaded together at the first use. */
+export { StateChecker } from '../history/state-checker.ts';
+export { unrecordedTask, withStoredOutcome } from '../history/stored-task.ts';
+export { why } from './why.ts';
+export { workflow } from './workflow.ts';
