@@ -1,5 +1,6 @@
 /** Lets operators run, enable and disable periodic tasks from outside the beat process. */
 import type { Celeriac } from '../client/app.ts';
+import { isGiven } from '../config/config.ts';
 import { InputError, RedisReplyError } from '../errors.ts';
 import { readEntries } from './entries.ts';
 import type { EntryDefinition } from './entry.ts';
@@ -21,6 +22,8 @@ export function hasOwnEntries({ config, periodicTasks }: Celeriac): boolean {
 export async function usesRedBeat(app: Celeriac): Promise<boolean> {
   if (app.config.beatScheduler.startsWith('redbeat')) return true;
   if (hasOwnEntries(app)) return false;
+  // `celeriac adopt` writes this setting instead of `beat_scheduler`, which would let our beat send Python's entries.
+  if (isGiven(app.config, 'redbeat_key_prefix')) return true;
   try {
     return (await withRedBeat(app, (redbeat) => redbeat.dueTimes(1))).length > 0;
   } catch (error) {

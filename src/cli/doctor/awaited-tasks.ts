@@ -2,7 +2,7 @@
 import { readMessage } from '../../broker/places/place.ts';
 import type { Places } from '../../broker/places/places.ts';
 import { describeNeeded, neededWorker, type NeededWorkerPorts } from '../../client/operations/needed-worker.ts';
-import { delays, type Finding } from './finding.ts';
+import { linked, type Finding } from './finding.ts';
 
 export interface AwaitedTaskPorts extends NeededWorkerPorts {
   readonly places: Places;
@@ -31,7 +31,8 @@ export async function awaitedTaskFindings(
       const needed = await neededWorker(ports, { queue, task }, replies);
       if (needed === null) continue;
       const summary = `Task ${task} in queue "${queue}" waits for ${describeNeeded(needed)}`;
-      findings.push(delays(`${summary}: no responding worker of the queue has it. Start one with -Q ${queue}`));
+      const fix = `no responding worker of the queue has it. Start one with -Q ${queue}`;
+      findings.push(linked('delays', 'unconsumed-queue', { subject: queue, summary, fix }));
     }
   }
   return findings;

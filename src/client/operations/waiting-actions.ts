@@ -40,8 +40,8 @@ export interface StartReport {
 const MAX_REVOKE_DELAY_SECONDS = 0.25;
 
 /**
- * Revokes tasks, and also makes their messages expire. A revoke alone is forgotten after `worker_revoke_expires`, and
- * never reaches a Python worker that starts later, so a task in a long or unserved queue would still run.
+ * Revokes tasks, and also makes their messages expire. Python workers keep revokes only in memory and for a limited
+ * time, so with a revoke alone they could still run a task from a long or unserved queue.
  */
 export async function revokeWaiting(
   ports: OperationsPorts,
@@ -93,7 +93,7 @@ export async function startWaiting(
         continue;
       }
       check?.(message.taskName ?? '');
-      if (task.isRevoked || (await revokedStore(config, redis, settings.keys)?.has(id, [])) === true)
+      if (task.isRevoked || (await revokedStore(config, redis, settings.keys)?.hasMessage(message)) === true)
         throw new InputError(`task ${id} cannot be started now: it was revoked`);
       if (!(await startParked(redis, settings, message))) return null;
       return { queue: task.queue, isPaused: (await new PausedQueues(redis, settings.keys).get(task.queue)) !== null };

@@ -4,7 +4,7 @@
  * Workers are asked only which of them has a task, and whether it has started.
  */
 import { revokedStore } from '../../broker/control/revoked-store.ts';
-import { BROWSED_PLACES, Browser, type BrowsedPlace } from '../../broker/places/browser.ts';
+import { BROWSED_PLACES, Browser, type Browsed, type BrowsedPlace } from '../../broker/places/browser.ts';
 import type { HeldMessage } from '../../broker/places/place.ts';
 import { literalPartOf } from '../../broker/places/places.ts';
 import { InputError } from '../../errors.ts';
@@ -84,23 +84,24 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
   const matches = matcherOf(query);
   const deadline = performance.now() + timeout * 1000;
   // One task more than the limit is collected, to know whether there is another page.
-  const found: { task: WaitingTask; cursor: string }[] = [];
+  const found: (Browsed & { task: WaitingTask })[] = [];
   let [holders, scanned, nextCursor] = [undefined as Holders | undefined, 0, null as string | null];
   for await (const batch of batches) {
-    for (const { message, cursor } of batch.hits) {
+    for (const hit of batch.hits) {
+      const { message } = hit;
       const task = describeWaiting(message, config);
       if (!matches(task)) continue;
       if (message.place === 'held') holders ??= await askHolders(ports, fleet);
       const located = message.place === 'held' ? holders?.locate(task, message) : task;
-      if (located) found.push({ task: located, cursor });
+      if (located) found.push({ ...hit, task: located });
     }
     [scanned, nextCursor] = [scanned + batch.scanned, batch.cursor];
     if (found.length > limit || performance.now() >= deadline) break;
   }
   const page = found.slice(0, limit);
   const store = revokedStore(config, redis, settings.keys);
-  const tasks = page.map(async ({ task }) => {
-    const isRevoked = task.isRevoked || (task.id !== null && (await store?.has(task.id, [])) === true);
+  const tasks = page.map(async ({ task, message }) => {
+    const isRevoked = task.isRevoked || (await store?.hasMessage(message)) === true;
     return { ...task, isRevoked, canStart: task.canStart && !isRevoked };
   });
   return {

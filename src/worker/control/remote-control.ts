@@ -76,7 +76,7 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
   const loopDelay = new LoopDelayMeter();
   const bodyOf = (envelope: Envelope): unknown => readBody(envelope, { accept, maxBytes: maxBodyBytes });
   const deferred = new DeferredTasks({ channel, keys, places: new Places(redis, broker), nodename, bodyOf });
-  const ownStats = celeriacStats(loopDelay, () => deferred.countParked());
+  const ownStats = celeriacStats(options, loopDelay, () => deferred.countParked());
   return new Pidbox({
     nodename,
     clock: app.clock,
@@ -122,6 +122,7 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
  * so that they are not mistaken for Celery's.
  */
 function celeriacStats(
+  { pool, events }: Pick<RemoteControlOptions, 'pool' | 'events'>,
   loopDelay: LoopDelayMeter,
   parked: () => Promise<Readonly<Record<string, number>>>,
 ): () => Promise<Readonly<Record<string, unknown>>> {
@@ -140,6 +141,8 @@ function celeriacStats(
         },
         memory: { heap_used: heapUsed, heap_total: heapTotal, external },
         parked: await parked(),
+        pool_size: pool.size,
+        sends_task_events: events.sendsTasks,
       },
     };
   };
