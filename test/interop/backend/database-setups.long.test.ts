@@ -277,6 +277,17 @@ app.backend.store_result('running', {'at': pathlib.PurePosixPath('a')}, 'PROGRES
   });
 });
 
+test('Celery 5.7 reads the results and groups that are pickled for Celery 5.6', async () => {
+  const site = await new Site({ redis, kind: 'db+', celery: 'today' }).migrate();
+  const backend = await site.app({ celeriac_database_result_format: 'pickle' }).backend();
+  await backend.store({ ...record('part', 'SUCCESS', { a: 1 }), children: [[['child', null], null]] });
+  await backend.groups.save('group', [['group', null], [[['part', null], null]]]);
+  const program = `part = app.GroupResult.restore('group').results[0]
+print(json.dumps([part.result, [child.id for child in part.children]]))`;
+  expect(await site.python(program)).toEqual([{ a: 1 }, ['child']]);
+  await site.close();
+});
+
 test('errbacks run even if the database refuses every form of the failure', async () => {
   const site = await new Site({ redis, kind: 'db+' }).migrate();
   await connect(site.database)(`CREATE TRIGGER refuse BEFORE INSERT ON celery_taskmeta WHEN NEW.status = 'FAILURE'
