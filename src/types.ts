@@ -18,7 +18,7 @@ export type {
   WorkerStats,
 } from './client/control/replies.ts';
 export type { AppEvents, EventHandlers, ReceiverOptions, TaskEvent } from './client/events.ts';
-export type { Coverage, PastTask, RerunReport, TaskHistory, TaskPage, TaskQuery } from './client/history/history.ts';
+export type { PastTask, RerunReport, TaskHistory, TaskPage, TaskQuery } from './client/history/history.ts';
 export type { DepartedWorker } from './client/history/departed-workers.ts';
 export type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './client/operations/workflow-types.ts';
 export type { Departure, UnfinishedTask } from './history/roster.ts';
@@ -26,7 +26,19 @@ export type { Rerun, RerunOptions } from './client/history/rerun.ts';
 export type { ErrorGroup, TaskFilter } from './history/query.ts';
 export type { Gap } from './history/batch.ts';
 export type { MinuteCounts } from './history/counters.ts';
-export type { HistoryState, TaskFacts, TaskRecord, TaskStep } from './history/record.ts';
+export type { Coverage } from './history/coverage.ts';
+export type { FailureGroup } from './history/error-groups.ts';
+export type { Rates } from './history/statistics/flow.ts';
+export type { Period, QueuePeriod } from './history/statistics/periods.ts';
+export type { QueueStatistics, QueueStatisticsQuery, QueueTrend } from './history/statistics/queue-statistics.ts';
+export type {
+  Figures,
+  TaskStatistics,
+  TaskStatisticsQuery,
+  TaskStatisticsRow,
+} from './history/statistics/task-statistics.ts';
+export type { SuggestionQuery, Suggestions } from './history/suggestions.ts';
+export type { ErrorOrigin, HistoryState, TaskFacts, TaskRecord, TaskStep } from './history/record.ts';
 export type { PeriodicCall, PeriodicOptions } from './client/periodic.ts';
 export type { ClientTask } from './client/task.ts';
 export type {

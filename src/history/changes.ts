@@ -5,8 +5,10 @@
 import type { ReceivedEvent } from '../events/receiver.ts';
 import { idString } from '../protocol/typed-ids.ts';
 import { cutText } from '../util/values/cut-text.ts';
+import { originOf } from './error-origin.ts';
 import { maskedText } from './masking.ts';
 import type { Change, HistoryState, TaskFacts } from './record.ts';
+import type { SecretNames } from './secret-names.ts';
 
 const STATES: ReadonlyMap<string, HistoryState> = new Map([
   ['task-sent', 'PENDING'],
@@ -46,7 +48,7 @@ export function eventTimeMs({ timestamp, local_received: received }: ReceivedEve
 }
 
 /** Converts an event to a state change. Returns null if the event does not change a task's state. */
-export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change | null {
+export function changeOf(event: ReceivedEvent, hidesArguments: boolean, secretNames: SecretNames): Change | null {
   const state = STATES.get(event.type);
   const id = idString(event['uuid']);
   if (state === undefined || typeof id !== 'string' || id === '' || id.length > MAX_NAME_LENGTH) return null;
@@ -63,10 +65,14 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change 
     ? (['exception'] as const)
     : (['args', 'kwargs', 'result', 'exception'] as const)) {
     const value = event[field];
-    if (typeof value === 'string') facts[field] = maskedText(value, MAX_TEXT_LENGTH);
+    if (typeof value === 'string') facts[field] = maskedText(value, MAX_TEXT_LENGTH, secretNames);
   }
-  const { traceback, runtime, retries } = event;
-  if (typeof traceback === 'string' && traceback !== '') facts.traceback = maskedTraceback(traceback);
+  const { traceback, runtime, retries, celeriac_sent_at: sentAt } = event;
+  if (typeof traceback === 'string' && traceback !== '') facts.traceback = maskedTraceback(traceback, secretNames);
+  // Use the whole traceback, because the part that is kept may have only the frames of libraries.
+  const origin = state === 'FAILURE' && typeof traceback === 'string' ? originOf(traceback) : undefined;
+  if (origin !== undefined) facts.origin = origin;
+  if (typeof sentAt === 'number' && sentAt > 0 && sentAt < 1e11) facts.sentAtMs = Math.round(sentAt * 1000);
   if (typeof runtime === 'number' && runtime >= 0 && runtime < 1e9) facts.runtime = Math.round(runtime * 1e4) / 1e4;
   if (typeof retries === 'number' && Number.isSafeInteger(retries) && retries > 0) facts.retries = retries;
   return [...change, facts];
@@ -76,11 +82,11 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean): Change 
  * Masks secrets in a traceback and shortens it. Both ends are kept, because Python prints the error message last and
  * JavaScript prints it first.
  */
-export function maskedTraceback(text: string): string {
+export function maskedTraceback(text: string, secretNames: SecretNames): string {
   const half = MAX_TRACEBACK_LENGTH / 2;
-  if (text.length <= MAX_TRACEBACK_LENGTH) return maskedText(text, MAX_TRACEBACK_LENGTH);
+  if (text.length <= MAX_TRACEBACK_LENGTH) return maskedText(text, MAX_TRACEBACK_LENGTH, secretNames);
   // Keep the start and the end of a long traceback, and begin the end part at a line break. Secrets are recognized by
   // their name, as in `token='abc'`, so a cut in mid-line could drop the name and leave the value unmasked.
   const end = text.slice(-half);
-  return `${maskedText(text, half)}\n...${maskedText(end.slice(Math.max(0, end.indexOf('\n'))), half)}`;
+  return `${maskedText(text, half, secretNames)}\n...${maskedText(end.slice(Math.max(0, end.indexOf('\n'))), half, secretNames)}`;
 }

@@ -4,12 +4,10 @@
  */
 import type { RedisPort } from '../redis/base/port.ts';
 import { HOUR_MS, type HistoryKeys } from './keys.ts';
-import type { Change } from './record.ts';
 import type { Increment } from './scripts.ts';
+import type { Occurrence } from './tracker.ts';
 
 const MINUTE_MS = 60_000;
-/** Maximum number of tasks that are tracked between being sent and starting, to measure how long they wait. */
-const MAX_WAITING = 200_000;
 
 export interface MinuteCounts {
   /** Start of the minute, in Unix milliseconds. */
@@ -18,52 +16,35 @@ export interface MinuteCounts {
   readonly failed: number;
   readonly retried: number;
   /**
-   * Average time that tasks waited before they started, in seconds. Null if no task started in this minute. The wait
-   * begins when the task is sent (or received, if there is no sent event), or at its ETA if that is later.
+   * Average time that tasks waited before they started, in seconds, from when they were sent or from their ETA. Null if
+   * that is known of no task that started in this minute.
    */
   readonly waitSeconds: number | null;
+  /** The number of tasks that started in this minute, and whose wait is not known. */
+  readonly withoutWait: number;
   /** Average run time of the successful tasks, in seconds. Null if no task succeeded in this minute. */
   readonly runSeconds: number | null;
 }
 
-type Counter = 'succeeded' | 'failed' | 'retried' | 'runUs' | 'waits' | 'waitMs';
+/**
+ * Earlier releases count the starts as `waits`. Their `waitMs` is not read, because it leaves out the time in the
+ * queue.
+ */
+type Counter = Occurrence['kind'] | 'runUs' | 'waitedMs' | 'waits';
 
-/** Converts task state changes to increments of the per-minute counters. */
-export class Tally {
-  readonly #waitingSince = new Map<string, number>();
-
-  count(changes: readonly Change[]): Increment[] {
-    const sums = new Map<string, Increment>();
-    const add = (atMs: number, counter: Counter, by: number): void => {
-      const field = `${Math.floor(atMs / MINUTE_MS)}:${counter}`;
-      sums.set(field, { atMs, field, by: (sums.get(field)?.by ?? 0) + Math.round(by) });
-    };
-    for (const [id, state, atMs, , facts] of changes) {
-      const since = this.#waitingSince.get(id);
-      if (state === 'PENDING' || state === 'RECEIVED') {
-        if (since === undefined) this.#waitingSince.set(id, Math.max(atMs, Date.parse(facts?.eta ?? '') || 0));
-        continue;
-      }
-      // Any other event ends the task's wait, except RETRY. A worker sends the retry message before it emits the RETRY
-      // event, so the next attempt's RECEIVED event may have come first, and the stored time then belongs to that
-      // attempt.
-      if (state !== 'RETRY') this.#waitingSince.delete(id);
-      if (state === 'STARTED' && since !== undefined) {
-        add(atMs, 'waits', 1);
-        add(atMs, 'waitMs', Math.max(0, atMs - since));
-      } else if (state === 'SUCCESS') {
-        add(atMs, 'succeeded', 1);
-        add(atMs, 'runUs', (facts?.runtime ?? 0) * 1e6);
-      } else if (state === 'FAILURE' || state === 'RETRY') {
-        add(atMs, state === 'FAILURE' ? 'failed' : 'retried', 1);
-      }
-    }
-    for (const id of this.#waitingSince.keys()) {
-      if (this.#waitingSince.size <= MAX_WAITING) break;
-      this.#waitingSince.delete(id);
-    }
-    return [...sums.values()];
+/** Converts what has happened to tasks to increments of the per-minute counters. */
+export function incrementsOf(occurrences: readonly Occurrence[]): Increment[] {
+  const sums = new Map<string, Increment>();
+  const add = (atMs: number, counter: Counter, by: number): void => {
+    const field = `${Math.floor(atMs / MINUTE_MS)}:${counter}`;
+    sums.set(field, { atMs, field, by: (sums.get(field)?.by ?? 0) + Math.round(by) });
+  };
+  for (const { kind, atMs, seconds = 0 } of occurrences) {
+    add(atMs, kind, 1);
+    if (kind === 'waited') add(atMs, 'waitedMs', seconds * 1e3);
+    else if (kind === 'succeeded') add(atMs, 'runUs', seconds * 1e6);
   }
+  return [...sums.values()];
 }
 
 /** Returns the counts for each minute from `fromMs` to `toMs`. */
@@ -84,7 +65,8 @@ export async function readCounters(
       succeeded: sum('succeeded'),
       failed: sum('failed'),
       retried: sum('retried'),
-      waitSeconds: sum('waits') === 0 ? null : sum('waitMs') / sum('waits') / 1000,
+      waitSeconds: sum('waited') === 0 ? null : sum('waitedMs') / sum('waited') / 1000,
+      withoutWait: Math.max(0, sum('started') + sum('waits') - sum('waited')),
       runSeconds: sum('succeeded') === 0 ? null : sum('runUs') / sum('succeeded') / 1e6,
     };
   });

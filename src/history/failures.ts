@@ -5,8 +5,10 @@
 import type { Config } from '../config/config.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import type { HistoryKeys } from './keys.ts';
+import { maskFacts } from './masking.ts';
 import type { TaskFacts } from './record.ts';
 import { KEEP_FAILURE, RESEND_FAILURE, type Bounds } from './scripts.ts';
+import type { SecretNames } from './secret-names.ts';
 
 export interface FailureFacts extends TaskFacts {
   readonly name: string;
@@ -63,9 +65,11 @@ export function storeFailure(
 export class Failures {
   readonly #redis: RedisPort;
   readonly #keys: HistoryKeys;
+  readonly #secretNames: SecretNames;
   #known: ReadonlyMap<string, Failure> = new Map();
 
-  constructor(redis: RedisPort, keys: HistoryKeys) {
+  constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames) {
+    this.#secretNames = secretNames;
     this.#redis = redis;
     this.#keys = keys;
   }
@@ -95,7 +99,10 @@ export class Failures {
       )[];
       for (const [position, entry] of page.entries()) {
         const text = texts[position];
-        if (typeof text === 'string') known.set(entry.id, { ...(JSON.parse(text) as FailureFacts), ...entry });
+        if (typeof text !== 'string') continue;
+        const failure = { ...(JSON.parse(text) as FailureFacts), ...entry };
+        maskFacts(failure, this.#secretNames);
+        known.set(entry.id, failure);
       }
     }
     this.#known = known;

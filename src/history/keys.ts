@@ -13,9 +13,13 @@ export class HistoryKeys {
   readonly failedIndex: string;
   /** Redis stream of task events, in batches. It also notes the periods during which nothing was recorded. */
   readonly events: string;
+  /** Redis stream with a copy of each failed task in `events`, in batches. */
+  readonly recordedFailures: string;
+  /** The time that the statistics cover, as JSON. */
+  readonly span: string;
   /**
    * Hash that says which job manager process is currently writing task events to `events`, the time up to which events
-   * are recorded, and the size of `events`.
+   * are recorded, and the size of each stream.
    */
   readonly recorder: string;
   /** Redis stream of the task states that no event has reported, in batches. */
@@ -31,6 +35,8 @@ export class HistoryKeys {
     this.failed = `${this.#own}failed`;
     this.failedIndex = `${this.#own}failed-index`;
     this.events = `${this.#own}history:events`;
+    this.recordedFailures = `${this.#own}history:failures`;
+    this.span = `${this.#own}history:statistics`;
     this.recorder = `${this.#own}history:recorder`;
     this.findings = `${this.#own}history:findings`;
     this.workers = `${this.#own}history:workers`;
@@ -40,6 +46,11 @@ export class HistoryKeys {
   /** Hash of the per-minute counters for the hour that contains `atMs`. */
   counters(atMs: number): string {
     return `${this.#own}history:counters:${Math.floor(atMs / HOUR_MS)}`;
+  }
+
+  /** One bucket of a table of statistics. Buckets of `stepMs` are numbered from the Unix epoch. */
+  bucket(table: string, stepMs: number, number: number): string {
+    return `${this.span}:${table}:${stepMs / 1000}:${number}`;
   }
 
   /** Lock that exists while a client is resending this task. */

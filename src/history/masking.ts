@@ -2,9 +2,11 @@
  * Masks secrets in the strings that the history stores: the Python `repr` of arguments and results, and error messages.
  */
 import { cutText } from '../util/values/cut-text.ts';
+import type { TaskFacts } from './record.ts';
 import { isSecretKey, isSecretLabel, type SecretNames } from './secret-names.ts';
 
 const STARS = '********';
+const TEXTS = ['args', 'kwargs', 'result', 'exception', 'traceback'] as const;
 
 /** One way to write a name and its value. */
 interface Notation {
@@ -77,7 +79,7 @@ const ESCAPED_STRING = /(\\{1,2})".*?(?<!\\)\1"/uy;
  *
  * @param secretNames - the setting `celeriac_secret_names`
  */
-export function maskedText(input: string, maxLength: number, secretNames: SecretNames = []): string {
+export function maskedText(input: string, maxLength: number, secretNames: SecretNames): string {
   const text = cutText(
     input.includes('://') ? input.slice(0, 2 * maxLength).replace(URL_PASSWORD, '$1**@') : input,
     maxLength,
@@ -93,6 +95,14 @@ export function maskedText(input: string, maxLength: number, secretNames: Secret
   }
   masked += text.slice(done);
   return masked.includes('Bearer ') || masked.includes('eyJ') ? masked.replace(TOKEN, STARS) : masked;
+}
+
+/** Masks the stored texts of a task again, in place, for secrets that their writer did not know. */
+export function maskFacts(facts: Pick<TaskFacts, (typeof TEXTS)[number]>, secretNames: SecretNames): void {
+  for (const field of TEXTS) {
+    const text = facts[field];
+    if (typeof text === 'string') facts[field] = maskedText(text, Infinity, secretNames);
+  }
 }
 
 /** Returns the positions of the values with secret names, ordered by their start. They can overlap. */

@@ -1,10 +1,11 @@
 /** Filters, paginates and groups the tasks in the history. */
 import { InputError } from '../errors.ts';
 import { globToRegExp } from '../util/values/glob.ts';
+import { errorPatternOf, groupIdOf } from './error-groups.ts';
 import { HISTORY_STATES, type HistoryState, type TaskRecord } from './record.ts';
 
 export interface TaskFilter {
-  /** The task's state, such as `FAILURE`. Case-insensitive. */
+  /** The task's state, such as `FAILURE`, or `FINISHED` for SUCCESS and FAILURE. Case-insensitive. */
   readonly state?: string | undefined;
   /** A task name, or a pattern with `*` wildcards. */
   readonly name?: string | undefined;
@@ -17,6 +18,12 @@ export interface TaskFilter {
   readonly search?: string | undefined;
   /** Matches the failed tasks of one error group. Pass the `error` property of an `ErrorGroup`. */
   readonly error?: string | undefined;
+  /** Matches the failed tasks of one `FailureGroup`. Pass its `id`. */
+  readonly group?: string | undefined;
+  /** Matches the successful tasks that ran for at least this many seconds. */
+  readonly minRuntime?: number | undefined;
+  /** Matches the tasks that were retried, or if false those that were not. */
+  readonly retried?: boolean | undefined;
 }
 
 /** A group of failed tasks whose error messages differ only in numbers and ids. */
@@ -30,37 +37,42 @@ export interface ErrorGroup {
 }
 
 /** Alternative state names that are accepted in filters. */
-const SYNONYMS: Readonly<Record<string, HistoryState>> = {
-  FAILED: 'FAILURE',
-  SUCCEEDED: 'SUCCESS',
-  RUNNING: 'STARTED',
+const SYNONYMS: Readonly<Record<string, readonly HistoryState[]>> = {
+  FAILED: ['FAILURE'],
+  SUCCEEDED: ['SUCCESS'],
+  RUNNING: ['STARTED'],
+  FINISHED: ['SUCCESS', 'FAILURE'],
 };
 
-/** Parses a state name or one of its synonyms, ignoring case. @throws InputError if the state is unknown */
-export function parseState(text: string): HistoryState {
+/** Returns the states that a name stands for, ignoring case. @throws InputError if the state is unknown */
+export function parseStates(text: string): readonly HistoryState[] {
   const name = text.trim().toUpperCase();
-  const state = Object.hasOwn(SYNONYMS, name) ? SYNONYMS[name] : HISTORY_STATES.find((known) => known === name);
-  if (state !== undefined) return state;
+  const states = SYNONYMS[name] ?? HISTORY_STATES.filter((known) => known === name);
+  if (states.length > 0) return states;
   const message = `must be one of ${HISTORY_STATES.join(', ')}`;
   throw new InputError(`the state ${JSON.stringify(text)} ${message}`, [{ path: 'state', message }]);
 }
 
 /** Returns a predicate that tests a task against the filter. @throws InputError if the state is unknown */
 export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
-  const { queue, worker, error } = filter;
-  const state = filter.state === undefined ? undefined : parseState(filter.state);
+  const { queue, worker, error, group, minRuntime, retried } = filter;
+  const states = filter.state === undefined ? undefined : parseStates(filter.state);
   const name = filter.name === undefined ? undefined : globToRegExp(filter.name);
   const [fromMs, toMs] = [filter.since?.getTime() ?? -Infinity, filter.until?.getTime() ?? Infinity];
   const search = filter.search ? new RegExp(filter.search.replace(/[$()*+.?[\\\]^{|}]/gu, '\\$&'), 'iu') : undefined;
   const has = (text: string | undefined): boolean => text !== undefined && search?.test(text) === true;
   return (task) =>
-    (state === undefined || task.state === state) &&
+    (states === undefined || states.includes(task.state)) &&
     task.atMs >= fromMs &&
     task.atMs <= toMs &&
     (queue === undefined || task.queue === queue) &&
     (worker === undefined || task.worker === worker) &&
-    (name === undefined || name.test(task.name ?? '')) &&
-    (error === undefined || (task.state === 'FAILURE' && errorOf(task) === error)) &&
+    // A name can contain characters that have a meaning in patterns.
+    (name === undefined || task.name === filter.name || name.test(task.name ?? '')) &&
+    (minRuntime === undefined || (task.state === 'SUCCESS' && (task.runtime ?? -1) >= minRuntime)) &&
+    (retried === undefined || wasRetried(task) === retried) &&
+    (group === undefined || (task.state === 'FAILURE' && groupIdOf(task) === group)) &&
+    (error === undefined || (task.state === 'FAILURE' && errorPatternOf(task) === error)) &&
     (search === undefined ||
       has(task.id) ||
       has(task.name) ||
@@ -68,6 +80,10 @@ export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
       has(task.kwargs) ||
       has(task.result) ||
       has(task.exception));
+}
+
+function wasRetried({ retries = 0, steps }: TaskRecord): boolean {
+  return retries > 0 || steps.some(({ state }) => state === 'RETRY');
 }
 
 type Position = Pick<TaskRecord, 'atMs' | 'id'>;
@@ -101,7 +117,7 @@ export function groupByError(tasks: readonly TaskRecord[]): ErrorGroup[] {
   const groups = new Map<string, { error: string; count: number; names: string[]; lastAtMs: number }>();
   for (const task of tasks) {
     if (task.state !== 'FAILURE') continue;
-    const error = errorOf(task);
+    const error = errorPatternOf(task);
     const group = groups.get(error) ?? { error, count: 0, names: [], lastAtMs: 0 };
     groups.set(error, group);
     group.count += 1;
@@ -110,11 +126,4 @@ export function groupByError(tasks: readonly TaskRecord[]): ErrorGroup[] {
       group.names.push(task.name);
   }
   return [...groups.values()].sort((a, b) => b.count - a.count);
-}
-
-function errorOf({ exception = 'unknown error' }: TaskRecord): string {
-  return exception
-    .slice(0, 200)
-    .toWellFormed()
-    .replace(/\b(?:[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|(?=[a-f]*\d)[\da-f]{8,}|0x[\da-f]+|\d+)\b/giu, '#');
 }

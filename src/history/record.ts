@@ -43,16 +43,16 @@ export const OPEN_STATES: ReadonlySet<string> = new Set<HistoryState>([
  */
 export interface TaskFacts {
   name?: string;
-  /**
-   * The task's queue. Events include it only if `task_send_sent_event` is enabled. It is always set for tasks that
-   * failed on a celeriac worker.
-   */
+  /** The task's queue. celeriac workers report it. For Python workers, the sender needs `task_send_sent_event`. */
   queue?: string;
   args?: string;
   kwargs?: string;
   result?: string;
   exception?: string;
   traceback?: string;
+  origin?: ErrorOrigin;
+  /** When the message was sent, in Unix milliseconds, if a celeriac worker could read that from the message. */
+  sentAtMs?: number;
   /** The task's run time, in seconds. */
   runtime?: number;
   retries?: number;
@@ -63,6 +63,13 @@ export interface TaskFacts {
   groupId?: string;
   /** If the task is a part of a chord, the id of the chord's body. */
   bodyId?: string;
+}
+
+/** The innermost frame of the application in the traceback of a failure. */
+export interface ErrorOrigin {
+  readonly file: string;
+  readonly line: number;
+  readonly function: string | null;
 }
 
 /** One state change of a task. */

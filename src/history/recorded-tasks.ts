@@ -1,92 +1,127 @@
-/** Builds an in-memory view of tasks from the recorded events. Each refresh reads only the new stream entries. */
+/**
+ * Builds an in-memory view of tasks from the two streams that a manager records. The stream of events has all tasks.
+ * The stream of failures has a copy of each failed task, and its own limits, so that successes cannot displace them.
+ */
 import type { RedisPort } from '../redis/base/port.ts';
-import { decodeBatch, type Gap } from './batch.ts';
+import { BatchReader } from './batch-reader.ts';
+import type { Batch, Gap } from './batch.ts';
 import type { HistoryKeys } from './keys.ts';
+import { maskFacts } from './masking.ts';
 import { applyChange, type TaskRecord } from './record.ts';
+import type { SecretNames } from './secret-names.ts';
 
-const PAGE = 50;
-
-/** Returns the timestamp of a stream entry id, in Unix milliseconds. */
-const timeOf = (entryId: string): number => Number.parseInt(entryId, 10);
+/** Tasks by id, ordered by the latest stream entry that mentions each task. */
+type Tasks = Map<string, { readonly record: TaskRecord; readonly entryMs: number }>;
 
 export class RecordedTasks {
-  readonly #redis: RedisPort;
-  readonly #keys: HistoryKeys;
-  /** Tasks by id, ordered by the latest stream entry that mentions each task. */
-  readonly #tasks = new Map<string, { readonly record: TaskRecord; readonly entryMs: number }>();
+  readonly #events: BatchReader;
+  readonly #failures: BatchReader;
+  readonly #secretNames: SecretNames;
+  readonly #tasks: Tasks = new Map();
+  readonly #failed: Tasks = new Map();
   #gaps: readonly Gap[] = [];
-  #lastEntry: string | null = null;
   #sinceMs: number | null = null;
 
-  constructor(redis: RedisPort, keys: HistoryKeys) {
-    this.#redis = redis;
-    this.#keys = keys;
+  constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames) {
+    this.#events = new BatchReader(redis, keys.events);
+    this.#failures = new BatchReader(redis, keys.recordedFailures);
+    this.#secretNames = secretNames;
   }
 
   get gaps(): readonly Gap[] {
     return this.#gaps;
   }
 
-  /** Time of the oldest stream entry in Unix milliseconds, or null if the stream is empty. */
+  /** Time of the oldest entry of the events in Unix milliseconds, or null if there is none. */
   get sinceMs(): number | null {
     return this.#sinceMs;
   }
 
+  /** Time of the oldest copy of a failure in Unix milliseconds, or null if there is none. */
+  get failuresSinceMs(): number | null {
+    return this.#failed.values().next().value?.record.atMs ?? null;
+  }
+
+  get hasEvents(): boolean {
+    return this.#tasks.size > 0;
+  }
+
   get(id: string): TaskRecord | undefined {
-    return this.#tasks.get(id)?.record;
+    const [task, copy] = [this.#tasks.get(id)?.record, this.#failed.get(id)?.record];
+    // The copy has more steps if the first events of the task have been trimmed.
+    const isPartial = task?.state === 'FAILURE' && task.steps.length < (copy?.steps.length ?? 0);
+    return task === undefined || isPartial ? copy : task;
   }
 
   *[Symbol.iterator](): Generator<TaskRecord> {
-    for (const { record } of this.#tasks.values()) yield record;
+    for (const [id, { record }] of this.#tasks) yield record.state === 'FAILURE' ? (this.get(id) ?? record) : record;
+    for (const [id, { record }] of this.#failed) if (!this.#tasks.has(id)) yield record;
+  }
+
+  /**
+   * Returns what the stream of failures lacks, because a manager of an earlier release recorded only the events: newer
+   * failures, oldest first, and the ids of tasks that have run again.
+   */
+  uncopied(): { failed: TaskRecord[]; resolved: string[] } {
+    const copiedUntilMs = [...this.#failed.values()].at(-1)?.entryMs ?? 0;
+    const [failed, resolved]: [TaskRecord[], string[]] = [[], []];
+    for (const [id, { record, entryMs }] of this.#tasks) {
+      if (record.state === 'FAILURE' && entryMs > copiedUntilMs) failed.push(record);
+      else if (record.state !== 'FAILURE' && entryMs > (this.#failed.get(id)?.entryMs ?? Infinity)) resolved.push(id);
+    }
+    return { failed, resolved };
   }
 
   /** Reads the new stream entries. Must not be called concurrently. */
   async refresh(): Promise<void> {
-    const [oldest] = await this.#read('-', 1);
-    this.#forgetBefore(oldest === undefined ? null : timeOf(oldest.id));
-    for (let isMore = oldest !== undefined; isMore;) {
-      const entries = await this.#read(this.#lastEntry === null ? '-' : `(${this.#lastEntry}`, PAGE);
-      for (const { id, batch } of entries) this.#add(id, batch);
-      isMore = entries.length === PAGE;
-    }
+    const [sinceMs, failuresSinceMs] = await Promise.all([this.#events.oldestMs(), this.#failures.oldestMs()]);
+    this.#sinceMs = sinceMs;
+    forgetBefore(this.#tasks, sinceMs);
+    forgetBefore(this.#failed, failuresSinceMs);
+    // Drop the gaps (periods without recording) that ended before the oldest remaining stream entry. Allow 10 s of
+    // slack: a gap is written shortly after it ends, so it is slightly older than the entry that contains it.
+    this.#gaps = this.#gaps.filter(({ toMs }) => sinceMs !== null && toMs >= sinceMs - 10_000);
+    if (sinceMs !== null) await this.#events.readNew((batch, entryMs) => this.#addEvents(batch, entryMs));
+    if (failuresSinceMs !== null) await this.#failures.readNew((batch, entryMs) => this.#addFailures(batch, entryMs));
   }
 
-  #add(entryId: string, bytes: Buffer): void {
-    const { changes, gaps } = decodeBatch(bytes);
-    const entryMs = timeOf(entryId);
-    for (const change of changes) {
-      const [id] = change;
+  #addEvents(batch: Batch, entryMs: number): void {
+    const isMasked = this.#isMasked(batch);
+    for (const change of batch.changes) {
+      const [id, , , , facts] = change;
+      if (!isMasked && facts !== undefined) maskFacts(facts, this.#secretNames);
       const known = this.#tasks.get(id);
       const record = applyChange(known?.record, change, entryMs);
       if (known?.entryMs === entryMs) continue;
       this.#tasks.delete(id);
       this.#tasks.set(id, { record, entryMs });
     }
-    if (gaps.length > 0) this.#gaps = [...this.#gaps, ...gaps];
-    this.#lastEntry = entryId;
+    if (batch.gaps.length > 0) this.#gaps = [...this.#gaps, ...batch.gaps];
   }
 
-  /**
-   * Drops the tasks and gaps that were trimmed from the stream, so that the stream's limits also bound memory use.
-   *
-   * @param sinceMs - time of the oldest stream entry, or null if the stream is empty
-   */
-  #forgetBefore(sinceMs: number | null): void {
-    this.#sinceMs = sinceMs;
-    for (const [id, { entryMs }] of this.#tasks) {
-      if (sinceMs !== null && entryMs >= sinceMs) break;
-      this.#tasks.delete(id);
+  #addFailures({ failed = [], resolved = [] }: Batch, entryMs: number): void {
+    for (const id of resolved) this.#failed.delete(id);
+    for (const record of failed) {
+      for (const texts of [record, ...record.steps]) maskFacts(texts, this.#secretNames);
+      record.recordedAtMs ??= entryMs;
+      this.#failed.delete(record.id);
+      this.#failed.set(record.id, { record, entryMs });
     }
-    // Drop the gaps (periods without recording) that ended before the oldest remaining stream entry. Allow 10 s of
-    // slack: a gap is written shortly after it ends, so it is slightly older than the entry that contains it.
-    this.#gaps = this.#gaps.filter(({ toMs }) => sinceMs !== null && toMs >= sinceMs - 10_000);
   }
 
-  async #read(from: string, count: number): Promise<{ id: string; batch: Buffer }[]> {
-    const reply = await this.#redis.commandBuffers('XRANGE', this.#keys.events, from, '+', 'COUNT', count);
-    return (reply as [Buffer, Buffer[]][]).map(([id, fields]) => ({
-      id: id.toString(),
-      batch: fields[3] ?? Buffer.alloc(0),
-    }));
+  /** False if the batch was recorded by an earlier release, or before a name was added to `celeriac_secret_names`. */
+  #isMasked({ secretNames }: Batch): boolean {
+    return secretNames !== undefined && this.#secretNames.every((name) => secretNames.includes(name));
+  }
+}
+
+/**
+ * Drops the tasks that were trimmed from a stream, so that the stream's limits also bound memory use.
+ * @param sinceMs - time of the oldest stream entry, or null if the stream is empty
+ */
+function forgetBefore(tasks: Tasks, sinceMs: number | null): void {
+  for (const [id, { entryMs }] of tasks) {
+    if (sinceMs !== null && entryMs >= sinceMs) break;
+    tasks.delete(id);
   }
 }

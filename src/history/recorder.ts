@@ -1,10 +1,11 @@
 /**
- * Writes the task events of all workers to Redis. Every job manager process runs a recorder, but only the one that
- * holds an expiring lock in Redis (the lease) subscribes to events. It subscribes after acquiring the lease, and each
- * write checks the lease, so no event is recorded twice. The time between one recorder and the next is stored as a gap
- * in the history.
+ * Writes the task events of all workers to Redis, with the statistics. Every job manager process runs a recorder, but
+ * only the one that holds an expiring lock in Redis (the lease) subscribes to events. It subscribes after acquiring the
+ * lease, and each write checks the lease, so no event is recorded twice. The time between one recorder and the next is
+ * stored as a gap in the history.
  */
 import { randomUUID } from 'node:crypto';
+import type { PlaceSettings } from '../broker/places/place.ts';
 import type { EventReceiver, ReceivedEvent } from '../events/receiver.ts';
 import type { Logger } from '../log.ts';
 import type { RedisPort } from '../redis/base/port.ts';
@@ -12,16 +13,28 @@ import { infoFields, infoText } from '../redis/connection/server-info.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { encodeBatch, type Gap } from './batch.ts';
 import { changeOf } from './changes.ts';
-import { Tally } from './counters.ts';
+import { incrementsOf } from './counters.ts';
 import type { HistoryKeys } from './keys.ts';
-import type { Change } from './record.ts';
-import { BEGIN_RECORDING, RECORD, type Bounds, type Recording } from './scripts.ts';
+import type { Change, TaskRecord } from './record.ts';
+import type { RecordedTasks } from './recorded-tasks.ts';
+import { BEGIN_RECORDING, RECORD, type Appending, type Bounds, type Recording } from './scripts.ts';
+import type { SecretNames } from './secret-names.ts';
+import { Collector } from './statistics/collector.ts';
+import { Tracker } from './tracker.ts';
 
 export interface RecorderPorts {
   readonly redis: RedisPort;
   readonly keys: HistoryKeys;
+  readonly places: PlaceSettings;
+  /** The limits for the events. `bytes` is also the limit for the statistics. */
   readonly bounds: Bounds;
+  readonly failureBounds: Bounds;
   readonly hidesArguments: boolean;
+  readonly secretNames: SecretNames;
+  /** Returns the up-to-date view of what has been recorded. */
+  readonly recorded: () => Promise<RecordedTasks>;
+  /** Returns the names of the queues whose depth is sampled. */
+  readonly queues: () => Promise<readonly string[]>;
   readonly logger: Logger;
   /**
    * Creates the event receiver. `onListening` is called each time the subscription starts, including after a reconnect.
@@ -29,7 +42,18 @@ export interface RecorderPorts {
   readonly receiver: (onEvent: (event: ReceivedEvent) => void, onListening: () => void) => EventReceiver;
 }
 
+/** The state of one period in which this process holds the lease. */
+interface Term {
+  readonly bounds: Bounds;
+  readonly failureBounds: Bounds;
+  readonly tracker: Tracker;
+  readonly collector: Collector;
+}
+
 const WRITE_EVERY_MS = 250;
+const SAMPLE_EVERY_MS = 5000;
+/** Maximum number of failures in one write, of those that an earlier release has recorded. */
+const BATCH_FAILURES = 500;
 const LEASE_MS = 10_000;
 /**
  * Interval at which an idle recorder renews its lease (the lock that allows it to record), and at which other processes
@@ -39,7 +63,7 @@ const IDLE_MS = 3000;
 const BATCH_CHANGES = 3000;
 /** Maximum number of buffered events. If Redis does not accept writes fast enough, further events are dropped. */
 const MAX_PENDING = 100_000;
-/** Maximum fraction of Redis' `maxmemory` that the history may use. */
+/** Maximum fraction of Redis' `maxmemory` that the events may use. The failures and statistics may each use half as much. */
 const MEMORY_SHARE = 0.1;
 const WARN_EVERY_MS = 60_000;
 
@@ -91,8 +115,8 @@ export class Recorder {
    */
   async #record(token: string, recordedUntil: number): Promise<void> {
     const { redis, keys, receiver: open } = this.#ports;
-    const bounds = await this.#boundsOnThisServer();
-    const tally = new Tally();
+    const maxBytes = await this.#maxBytesOnThisServer();
+    const ended = new AbortController();
     [this.#pending, this.#gaps, this.#droppingSince] = [[], [], null];
     // Each time the subscription starts, the second callback below records the time since `listenedUntil` as a gap (a
     // period without recording). After a reconnect, events can arrive just before that callback. If they advanced
@@ -116,19 +140,49 @@ export class Recorder {
     this.#stopping.signal.addEventListener('abort', stopListening);
     try {
       if (!this.#isStopping()) await receiver.start();
-      for (let number = 1, writtenAt = -Infinity; ;) {
+      const sinceMs = Date.now();
+      const recorded = await this.#ports.recorded();
+      const { bounds, failureBounds } = this.#ports;
+      const term: Term = {
+        bounds: { ...bounds, bytes: Math.min(bounds.bytes, maxBytes) },
+        failureBounds: { ...failureBounds, bytes: Math.min(failureBounds.bytes, Math.floor(maxBytes / 2)) },
+        tracker: new Tracker((id) => recorded.get(id)),
+        collector: await Collector.open(this.#ports, Math.min(bounds.bytes, maxBytes / 2), sinceMs),
+      };
+      let number = 1;
+      for (const copies of catchUp(term, recorded)) {
+        const recording = { token, number: number++, leaseMs: LEASE_MS, untilMs: recordedUntil, ...copies };
+        if (!(await RECORD.run(redis, keys, recording))) return;
+      }
+      void this.#sample(term.collector, AbortSignal.any([ended.signal, this.#stopping.signal]));
+      for (let writtenAt = -Infinity; ;) {
         if (this.#pending.length < BATCH_CHANGES) await sleep(WRITE_EVERY_MS, this.#stopping.signal);
         listenedUntil = Math.max(listenedUntil, lastEventAt);
         const isLast = this.#isStopping() && this.#pending.length <= BATCH_CHANGES;
-        const isIdle = this.#pending.length + this.#gaps.length === 0;
+        const isIdle = this.#pending.length + this.#gaps.length === 0 && !term.collector.isDue;
         if (isIdle && !isLast && performance.now() - writtenAt < IDLE_MS) continue;
-        const recording = { token, number: number++, leaseMs: isLast ? 0 : LEASE_MS, ...this.#nextBatch(tally) };
-        if (!(await RECORD.run(redis, keys, recording, bounds)) || isLast) return;
+        const batch = await this.#nextBatch(term, isLast);
+        const recording = { token, number: number++, leaseMs: isLast ? 0 : LEASE_MS, ...batch };
+        if (!(await RECORD.run(redis, keys, recording)) || isLast) return;
         writtenAt = performance.now();
       }
     } finally {
+      ended.abort();
       this.#stopping.signal.removeEventListener('abort', stopListening);
       await receiver.stop();
+    }
+  }
+
+  async #sample(collector: Collector, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        const queues = await this.#ports.queues();
+        signal.throwIfAborted();
+        await collector.sample(queues);
+      } catch (error) {
+        if (!this.#isStopping() && error !== signal.reason) this.#warn(`Cannot sample the queues: ${String(error)}`);
+      }
+      await sleep(SAMPLE_EVERY_MS, signal);
     }
   }
 
@@ -140,29 +194,36 @@ export class Recorder {
       );
       return;
     }
-    const change = changeOf(event, this.#ports.hidesArguments);
+    const change = changeOf(event, this.#ports.hidesArguments, this.#ports.secretNames);
     if (change !== null) this.#pending.push(change);
   }
 
-  #nextBatch(tally: Tally): Omit<Recording, 'token' | 'number' | 'leaseMs'> {
+  async #nextBatch(term: Term, isLast: boolean): Promise<Omit<Recording, 'token' | 'number' | 'leaseMs'>> {
     if (this.#droppingSince !== null)
       this.#gaps.push({ fromMs: this.#droppingSince, toMs: Date.now(), reason: 'fell-behind' });
     this.#droppingSince = null;
     const changes = this.#pending.splice(0, BATCH_CHANGES);
     const gaps = this.#gaps.splice(0);
+    const untilMs = Math.min(Date.now(), this.#pending[0]?.[2] ?? Infinity);
+    const { secretNames } = this.#ports;
+    const batch = changes.length + gaps.length === 0 ? null : encodeBatch({ changes, gaps, secretNames });
+    const finished = changes.filter(([, state]) => state === 'SUCCESS' || state === 'FAILURE' || state === 'REVOKED');
+    const { occurrences, failed, resolved } = term.tracker.observe(changes, Date.now());
+    term.collector.count(occurrences, gaps);
+    // Readers take the time of the stream entry, which is on the clock of Redis.
+    const copies = failed.map(({ recordedAtMs: _, ...record }) => record);
     return {
-      untilMs: Math.min(Date.now(), this.#pending[0]?.[2] ?? Infinity),
-      batch: changes.length + gaps.length === 0 ? null : encodeBatch({ changes, gaps }),
-      finishedTasks: changes.filter(([, state]) => state === 'SUCCESS' || state === 'FAILURE' || state === 'REVOKED')
-        .length,
-      increments: tally.count(changes),
+      untilMs,
+      events: { batch, tasks: finished.length, bounds: term.bounds },
+      failures: failuresOf(term, copies, resolved),
+      increments: incrementsOf(occurrences),
+      replacements: await term.collector.flush(untilMs, isLast),
     };
   }
 
-  async #boundsOnThisServer(): Promise<Bounds> {
-    const { redis, bounds } = this.#ports;
-    const maxmemory = Number(infoFields(await infoText(redis)).get('maxmemory'));
-    return maxmemory > 0 ? { ...bounds, bytes: Math.min(bounds.bytes, Math.floor(maxmemory * MEMORY_SHARE)) } : bounds;
+  async #maxBytesOnThisServer(): Promise<number> {
+    const maxmemory = Number(infoFields(await infoText(this.#ports.redis)).get('maxmemory'));
+    return maxmemory > 0 ? Math.floor(maxmemory * MEMORY_SHARE) : Infinity;
   }
 
   #isStopping(): boolean {
@@ -173,5 +234,27 @@ export class Recorder {
     if (performance.now() - this.#warnedAt < WARN_EVERY_MS) return;
     this.#warnedAt = performance.now();
     this.#ports.logger.warn(text);
+  }
+}
+
+function failuresOf({ failureBounds }: Term, failed: readonly TaskRecord[], resolved: readonly string[]): Appending {
+  const batch = failed.length + resolved.length === 0 ? null : encodeBatch({ failed, resolved });
+  return { batch, tasks: failed.length, bounds: failureBounds };
+}
+
+/** Yields the writes that copy the failures which a manager of an earlier release has recorded only as events. */
+function* catchUp(
+  term: Term,
+  recorded: RecordedTasks,
+): Generator<Omit<Recording, 'token' | 'number' | 'leaseMs' | 'untilMs'>> {
+  const { failed: all, resolved } = recorded.uncopied();
+  const failed = all.slice(-term.failureBounds.tasks);
+  while (failed.length + resolved.length > 0) {
+    yield {
+      events: { batch: null, tasks: 0, bounds: term.bounds },
+      failures: failuresOf(term, failed.splice(0, BATCH_FAILURES), resolved.splice(0)),
+      increments: [],
+      replacements: [],
+    };
   }
 }

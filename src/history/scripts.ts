@@ -15,6 +15,21 @@ export interface Increment {
   readonly by: number;
 }
 
+/** A string key to overwrite. */
+export interface Replacement {
+  readonly key: string;
+  readonly value: Buffer;
+  readonly ttlMs: number;
+}
+
+/** What to append to a stream, and the limits to which it is then trimmed. */
+export interface Appending {
+  readonly batch: Buffer | null;
+  /** How much the batch counts toward `bounds.tasks`. */
+  readonly tasks: number;
+  readonly bounds: Bounds;
+}
+
 export interface Recording {
   readonly token: string;
   /** Sequence number of the batch, which lets Redis ignore a batch that is sent twice. Starts at 1 for each token. */
@@ -22,9 +37,10 @@ export interface Recording {
   /** How long this process keeps the lock that makes it the only event recorder. 0 releases the lock. */
   readonly leaseMs: number;
   readonly untilMs: number;
-  readonly batch: Buffer | null;
-  readonly finishedTasks: number;
+  readonly events: Appending;
+  readonly failures: Appending;
   readonly increments: readonly Increment[];
+  readonly replacements: readonly Replacement[];
 }
 
 /** TTL of the counters. Charts show the last 24 hours. */
@@ -65,14 +81,40 @@ export const RECORD = defineScript({
   file: 'history/lua/record.lua',
   call: (
     keys: HistoryKeys,
-    { token, number, leaseMs, untilMs, batch, finishedTasks, increments }: Recording,
-    bounds: Bounds,
+    { token, number, leaseMs, untilMs, events, failures, increments, replacements }: Recording,
   ) => ({
-    keys: [keys.recorder, keys.events, ...increments.map(({ atMs }) => keys.counters(atMs))],
+    keys: [
+      ...[keys.recorder, keys.events, keys.recordedFailures],
+      ...increments.map(({ atMs }) => keys.counters(atMs)),
+      ...replacements.map(({ key }) => key),
+    ],
     args: [
-      ...[token, number, leaseMs, untilMs, batch ?? '', finishedTasks, ...boundsOf(bounds), COUNTERS_MS],
+      ...[token, number, leaseMs, untilMs, COUNTERS_MS, increments.length],
+      ...[events, failures].flatMap(({ batch, tasks, bounds }) => [batch ?? '', tasks, ...boundsOf(bounds)]),
       ...increments.flatMap(({ field, by }) => [field, by]),
+      ...replacements.flatMap(({ value, ttlMs }) => [value, ttlMs]),
     ],
   }),
   reply: reply.flag,
+});
+
+/** Limits for the search of a marker in one list, which keep the script within a few milliseconds. */
+const MAX_COMPARED = { messages: 20_000, bytes: 16_777_216, markerBytes: 262_144 };
+
+export const COUNT_ARRIVALS = defineScript({
+  file: 'history/lua/count-arrivals.lua',
+  call: (limited: string, lists: readonly { key: string; marker: Buffer | undefined }[]) => ({
+    keys: [limited, ...lists.map(({ key }) => key)],
+    args: [
+      MAX_COMPARED.messages,
+      MAX_COMPARED.bytes,
+      MAX_COMPARED.markerBytes,
+      ...lists.map(({ marker }) => marker ?? ''),
+    ],
+  }),
+  reply: reply.record({
+    limited: reply.integer,
+    lists: reply.list(reply.record({ length: reply.integer, arrived: reply.integer, marker: reply.bytes })),
+  }),
+  binary: true,
 });

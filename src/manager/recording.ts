@@ -3,28 +3,42 @@
  * fast.
  */
 import { brokerSettings } from '../broker/base/settings.ts';
+import { readMembers } from '../broker/places/members.ts';
 import type { Celeriac } from '../client/app.ts';
 import { HistoryKeys } from '../history/keys.ts';
 import { Recorder } from '../history/recorder.ts';
 import { periodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { Watcher } from './watching/watcher.ts';
+import { BoundQueues } from './api/bound-queues.ts';
 
 const REFRESH_SECONDS = 5;
 const STOP_MS = 2000;
+/** Nobody waits for this scan of the keys, so it may take only a five-hundredth of the time of Redis. */
+const SCAN_CACHE_FACTOR = 500;
 
 /** Starts recording task events. Returns a function that stops the recording. */
 export function startRecording(app: Celeriac): () => Promise<void> {
   const { config, logger } = app;
+  const places = brokerSettings(config, 'write');
   const recorder = new Recorder({
     redis: app.broker,
-    keys: new HistoryKeys(brokerSettings(config, 'write').keys),
+    keys: new HistoryKeys(places.keys),
+    places,
     bounds: {
       seconds: config.celeriacHistoryMaxAge,
       tasks: config.celeriacHistoryMaxTasks,
       bytes: config.celeriacHistoryMaxBytes,
     },
+    failureBounds: {
+      seconds: config.celeriacFailedMaxAge,
+      tasks: config.celeriacFailedMaxTasks,
+      bytes: config.celeriacFailedMaxBytes,
+    },
     hidesArguments: config.celeriacHideArguments,
+    secretNames: config.celeriacSecretNames,
+    recorded: () => app.history.recorded(),
+    queues: queueFinder(app),
     logger,
     receiver: (onEvent, onListening) =>
       app.events.receiver({ '*': onEvent }, { routingKey: 'task.#', wakeup: false, onListening }),
@@ -50,4 +64,16 @@ export function startRecording(app: Celeriac): () => Promise<void> {
     // shutdown for as long as Redis is down.
     await withTimeout(STOP_MS, Promise.all([recorder.stop(), watching]));
   };
+}
+
+/** Returns a function that lists the queues that are configured, bound, or consumed by a celeriac worker. */
+function queueFinder({ broker, config, queues }: Celeriac): () => Promise<string[]> {
+  const { keys } = brokerSettings(config, 'write');
+  const bound = new BoundQueues(broker, config, SCAN_CACHE_FACTOR);
+  return async () => [
+    ...queues.select({ nodename: '' }).map(({ name }) => name),
+    ...(await readMembers(broker, keys)).flatMap((member) => member.queues),
+    // The Redis user may not be allowed to run SCAN.
+    ...(await bound.names().catch(() => [])),
+  ];
 }

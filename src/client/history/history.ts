@@ -3,13 +3,25 @@
  * task events of all workers, which the manager (celeriac's HTTP server) records.
  */
 import { InputError } from '../../errors.ts';
-import type { Gap } from '../../history/batch.ts';
 import { readCounters, type MinuteCounts } from '../../history/counters.ts';
+import { readCoverage, type Coverage } from '../../history/coverage.ts';
+import { groupFailures, type FailureGroup } from '../../history/error-groups.ts';
 import { Failures } from '../../history/failures.ts';
 import { HistoryKeys } from '../../history/keys.ts';
 import { groupByError, matcherOf, pageOf, type ErrorGroup, type TaskFilter } from '../../history/query.ts';
 import type { TaskRecord } from '../../history/record.ts';
 import { RecordedTasks } from '../../history/recorded-tasks.ts';
+import {
+  readQueueStatistics,
+  type QueueStatistics,
+  type QueueStatisticsQuery,
+} from '../../history/statistics/queue-statistics.ts';
+import {
+  readTaskStatistics,
+  type TaskStatistics,
+  type TaskStatisticsQuery,
+} from '../../history/statistics/task-statistics.ts';
+import { suggestionsOf, type SuggestionQuery, type Suggestions } from '../../history/suggestions.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { Past } from '../operations/past.ts';
 import { WorkflowGraph } from '../operations/workflow-graph.ts';
@@ -34,14 +46,8 @@ export interface TaskPage {
   /** Total number of matching tasks across all pages. */
   readonly total: number;
   readonly nextCursor: string | null;
-}
-
-export interface Coverage {
-  /** True if a manager (celeriac's HTTP server) is currently recording task events in Redis. */
-  readonly isRecording: boolean;
-  /** Time of the oldest recorded event in milliseconds since the epoch, or null if there is none. */
-  readonly sinceMs: number | null;
-  readonly gaps: readonly Gap[];
+  /** The number of tasks whose queue is not known, and that match the rest of the filter. */
+  readonly withoutQueue: number;
 }
 
 export interface RerunReport {
@@ -73,15 +79,28 @@ export class TaskHistory {
    * Returns one page of the tasks that match the query, newest first.
    * @throws InputError if the state or cursor is invalid
    */
-  async list({ limit = 100, cursor = null, ...filter }: TaskQuery = {}): Promise<TaskPage> {
-    const matching = await this.#select(matcherOf(filter));
+  async list({ limit = 100, cursor = null, queue, ...filter }: TaskQuery = {}): Promise<TaskPage> {
+    const ofAnyQueue = await this.#select(matcherOf(filter));
+    const matching = queue === undefined ? ofAnyQueue : ofAnyQueue.filter(matcherOf({ queue }));
+    const withoutQueue = ofAnyQueue.reduce((count, task) => count + Number(task.queue === undefined), 0);
     const { tasks, nextCursor } = pageOf(matching, limit, cursor);
-    return { tasks: structuredClone(tasks), total: matching.length, nextCursor };
+    return { tasks: structuredClone(tasks), total: matching.length, nextCursor, withoutQueue };
   }
 
   /** Returns the failed tasks that match the filter, grouped by error. */
   async errors(filter: TaskFilter = {}): Promise<ErrorGroup[]> {
     return groupByError(await this.#select(matcherOf({ ...filter, state: 'FAILURE' })));
+  }
+
+  /** Returns the failed tasks that match the filter, grouped by the type and origin of their error. */
+  async failureGroups(filter: TaskFilter = {}): Promise<FailureGroup[]> {
+    const matches = matcherOf({ ...filter, state: 'FAILURE' });
+    return groupFailures(await this.#select(({ state }) => state === 'FAILURE'), matches);
+  }
+
+  /** Returns the task names, queues and workers in the history. */
+  async suggestions(query: SuggestionQuery = {}): Promise<Suggestions> {
+    return suggestionsOf(await this.#select(() => true), query);
   }
 
   /** Returns a task by id, or null if it is not in the history. */
@@ -156,11 +175,35 @@ export class TaskHistory {
     return readCounters(redis, keys, now - (Math.min(minutes, 1440) - 1) * 60_000, now);
   }
 
-  /** Returns the period for which events were recorded, including any gaps. */
+  /**
+   * Returns counts, failure rates and run times by task name or queue, for a period of up to 30 days and the one before.
+   * @throws InputError if the period is unknown
+   */
+  taskStatistics(query: TaskStatisticsQuery = {}): Promise<TaskStatistics> {
+    const { redis, keys } = this.#sources();
+    return readTaskStatistics(redis, keys, query);
+  }
+
+  /**
+   * Returns the depth of each queue over time, its rates in and out, and the time until it is empty.
+   * @throws InputError if the period is unknown
+   */
+  queueStatistics(query: QueueStatisticsQuery = {}): Promise<QueueStatistics> {
+    const { redis, keys } = this.#sources();
+    return readQueueStatistics(redis, keys, query);
+  }
+
+  /** Returns the periods that the events, failures and statistics cover, including any gaps. */
   async coverage(): Promise<Coverage> {
-    const { redis, keys, recorded } = await this.#refresh();
-    const isRecording = Number(await redis.command('HGET', keys.recorder, 'lease')) > Date.now();
-    return { isRecording, sinceMs: recorded.sinceMs, gaps: recorded.gaps };
+    return readCoverage(await this.#refresh());
+  }
+
+  /**
+   * Returns the up-to-date view of the recorded events, which the recorder shares.
+   * @internal
+   */
+  async recorded(): Promise<RecordedTasks> {
+    return (await this.#refresh()).recorded;
   }
 
   /**
@@ -240,10 +283,15 @@ export class TaskHistory {
    * after `close()`.
    */
   #sources(): Sources {
-    const { redis, keys: brokerKeys } = this.#ports();
+    const { redis, keys: brokerKeys, config } = this.#ports();
     if (this.#opened?.redis === redis) return this.#opened;
     const keys = new HistoryKeys(brokerKeys);
-    const readers = { redis, keys, recorded: new RecordedTasks(redis, keys), failures: new Failures(redis, keys) };
+    const readers = {
+      redis,
+      keys,
+      recorded: new RecordedTasks(redis, keys, config.celeriacSecretNames),
+      failures: new Failures(redis, keys, config.celeriacSecretNames),
+    };
     return (this.#opened = { ...readers, states: new TaskStates(this.#ports, readers) });
   }
 }

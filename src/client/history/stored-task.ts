@@ -39,7 +39,8 @@ export async function unrecordedTask(ports: OperationsPorts, id: string): Promis
 /** Adds the stored result or traceback, if the stored state is the task's. */
 export function withStoredOutcome(task: TaskRecord, meta: TaskMeta | null, config: Config): TaskRecord {
   if (meta?.status !== task.state) return task;
-  if (task.state === 'FAILURE') return meta.traceback ? { ...task, traceback: maskedTraceback(meta.traceback) } : task;
+  if (task.state === 'FAILURE')
+    return meta.traceback ? { ...task, traceback: maskedTraceback(meta.traceback, config.celeriacSecretNames) } : task;
   if (config.celeriacHideArguments) return task;
   return { ...task, result: maskedText(pyRepr(meta.result), MAX_TEXT_LENGTH, config.celeriacSecretNames) };
 }

@@ -1,4 +1,5 @@
 /** The periods that statistics cover, and the buckets of time into which each is divided. */
+import { InputError } from '../../errors.ts';
 
 export const PERIODS = ['1h', '6h', '24h', '7d', '30d'] as const;
 export const QUEUE_PERIODS = ['15m', ...PERIODS] as const;
@@ -31,3 +32,10 @@ export const QUEUE_RESOLUTIONS: Readonly<Record<QueuePeriod, Resolution>> = {
   '7d': { stepMs: 3 * HOUR_MS, steps: 56 },
   '30d': { stepMs: 12 * HOUR_MS, steps: 60 },
 };
+
+/** @throws InputError if the period is unknown */
+export function resolutionOf<Name extends string>(all: Readonly<Record<Name, Resolution>>, period: Name): Resolution {
+  if (Object.hasOwn(all, period)) return all[period];
+  const message = `must be one of ${Object.keys(all).join(', ')}`;
+  throw new InputError(`the period ${JSON.stringify(period)} ${message}`, [{ path: 'period', message }]);
+}

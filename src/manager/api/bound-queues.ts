@@ -7,7 +7,7 @@ import type { Config } from '../../config/config.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 
 /**
- * A scan result is cached for at least this long, or for `CACHE_FACTOR` times the duration of the scan if that is
+ * A scan result is cached for at least this long, or by default for `CACHE_FACTOR` times the duration of the scan if that is
  * longer.
  */
 const MIN_CACHE_MS = 5000;
@@ -16,10 +16,12 @@ const CACHE_FACTOR = 50;
 export class BoundQueues {
   readonly #redis: RedisPort;
   readonly #config: Config;
+  readonly #cacheFactor: number;
   #cached: Promise<readonly string[]> | undefined;
   #freshUntil = -Infinity;
 
-  constructor(redis: RedisPort, config: Config) {
+  constructor(redis: RedisPort, config: Config, cacheFactor = CACHE_FACTOR) {
+    this.#cacheFactor = cacheFactor;
     this.#redis = redis;
     this.#config = config;
   }
@@ -39,7 +41,7 @@ export class BoundQueues {
     const { keys } = brokerSettings(this.#config, 'read');
     const queues = await boundQueues(this.#redis, keys, this.#config);
     const now = performance.now();
-    this.#freshUntil = now + Math.max(MIN_CACHE_MS, (now - startedAt) * CACHE_FACTOR);
+    this.#freshUntil = now + Math.max(MIN_CACHE_MS, (now - startedAt) * this.#cacheFactor);
     return queues;
   }
 }

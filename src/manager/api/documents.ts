@@ -188,7 +188,12 @@ export const Coverage = z
   })
   .meta({ id: 'Coverage' });
 
-export const PastTaskList = z.object({ tasks: z.array(PastTask), total: z.int(), next_cursor: nullableString });
+export const PastTaskList = z.object({
+  tasks: z.array(PastTask),
+  total: z.int(),
+  next_cursor: nullableString,
+  coverage: Coverage,
+});
 
 export const PastTaskDocument = z.object({
   task: PastTask,
@@ -197,6 +202,7 @@ export const PastTaskDocument = z.object({
 
 export const ErrorList = z.object({
   errors: z.array(z.object({ error: z.string(), count: z.int(), names: z.array(z.string()), last: z.string() })),
+  coverage: Coverage,
 });
 
 export const CountsDocument = z.object({
@@ -206,13 +212,14 @@ export const CountsDocument = z.object({
       succeeded: z.int(),
       failed: z.int(),
       retried: z.int(),
-      wait: z.number().nullable().describe('Mean seconds until the start'),
+      wait: z.number().nullable().describe('Mean seconds from sending to the start; null if that is known of no task'),
       runtime: z.number().nullable().describe('Mean seconds of successful runs'),
     }),
   ),
   is_recording: z.boolean(),
   since: nullableString.describe('The time of the oldest event that is kept'),
   gaps: z.array(Gap),
+  coverage: Coverage,
 });
 
 export const ErrorGroupList = z.object({

@@ -4,6 +4,7 @@
  *
  * Each method first checks whether task events are enabled, so disabled events cost only a few field reads per task.
  */
+import { sentAtMs } from '../../broker/base/delivery-tag.ts';
 import type { EventDispatcher } from '../../events/dispatcher.ts';
 import type { EventFields } from '../../events/event.ts';
 import { toAwareIsoString } from '../../protocol/values/iso8601.ts';
@@ -18,7 +19,10 @@ export type ReceivedEventHeaders = Pick<
   TaskHeaders,
   'id' | 'task' | 'shadow' | 'argsrepr' | 'kwargsrepr' | 'rootId' | 'parentId' | 'retries' | 'eta' | 'expires'
 > &
-  Partial<Pick<TaskHeaders, 'group'>>;
+  Partial<Pick<TaskHeaders, 'group'>> & {
+    /** Set for a retry that goes to another queue. */
+    readonly queue?: string | undefined;
+  };
 
 /**
  * Returns true if the sender already emitted `task-received` for this message, which a celeriac worker does for a
@@ -42,6 +46,15 @@ function groupFields(group: string, embed: TaskEmbed | undefined): EventFields {
   return { celeriac_group: group, ...(body !== undefined && { celeriac_chord_body: body.id }) };
 }
 
+/**
+ * Differs from Celery: `task-received` has the queue, as `task-sent` does, and the time of sending in Unix seconds if
+ * the message tells it. Otherwise a monitor knows neither unless every sender has `task_send_sent_event`.
+ */
+function arrivalFields({ delivery, envelope }: Request): EventFields {
+  const atMs = sentAtMs(envelope.properties['delivery_tag']);
+  return { queue: delivery.queue, ...(atMs !== null && { celeriac_sent_at: atMs / 1000 }) };
+}
+
 /** The reason why a task ends as REVOKED. `duplicate` means that another task owns its `unique` key. */
 export type RevokeReason = 'revoked' | 'expired' | 'terminated' | 'duplicate';
 
@@ -60,8 +73,10 @@ export class TaskEvents {
   /**
    * Sends `task-received`, once per message. For a task with an ETA, it is sent when a worker first sees the message,
    * and not again when it is due.
+   *
+   * @param request - absent for a retry that this worker has sent, and not received
    */
-  received(type: TaskType, headers: ReceivedEventHeaders, embed?: TaskEmbed): void {
+  received(type: TaskType, headers: ReceivedEventHeaders, request?: Request): void {
     if (!this.isEnabled(type)) return;
     this.#events.send('task-received', {
       uuid: idToWrite(headers.id),
@@ -73,7 +88,9 @@ export class TaskEvents {
       retries: headers.retries,
       eta: toAwareIsoString(headers.eta),
       expires: toAwareIsoString(headers.expires),
-      ...(headers.group != null && groupFields(headers.group, embed)),
+      ...(headers.group != null && groupFields(headers.group, request?.body.embed)),
+      ...(headers.queue !== undefined && { queue: headers.queue }),
+      ...(request !== undefined && arrivalFields(request)),
     });
   }
 

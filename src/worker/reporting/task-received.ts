@@ -21,7 +21,7 @@ export class ReceivedReporter {
   received(request: Request): void {
     const { type, headers, delivery } = request;
     if (delivery.isDue) return;
-    if (!isReportedBySender(headers)) this.#events.received(type, headers, request.body.embed);
+    if (!isReportedBySender(headers)) this.#events.received(type, headers, request);
     emitReceived(headers, this.#logger);
     this.#log(request);
   }

@@ -20,12 +20,13 @@ export async function endFailed(
   action: 'ack' | 'drop',
   exception: WireException,
   ports: SettlementPorts,
+  traceback: string | null = null,
 ): Promise<void> {
   const { delivery, type } = request;
   const isDeadLetter = type.deadLetterQueue !== null || request.isPoison;
   // Add the task to the failure history in Redis, from which it can be run again. The write is not awaited: it uses the
   // same connection as the ack below, so Redis still stores it before the message is removed.
-  ports.recordFailure?.(request, exceptionRepr(exception), isDeadLetter ? null : firstAttemptOf(request));
+  ports.recordFailure?.(request, exceptionRepr(exception), isDeadLetter ? null : firstAttemptOf(request), traceback);
   if (!isDeadLetter) return endHold(request, action, ports);
   const isHeld = request.takeAck();
   if (isHeld && action === 'drop') ports.events.rejected(request, false);

@@ -21,6 +21,7 @@ export async function fail(
   if ('error' in ending) request.lateError = ending.error;
   await storeFailure(request, failure, ports);
   const isSettled = await runHooksOrFail(request, ending, ports);
-  if (!isSettled) await endFailed(request, request.type.acksOnFailure ? 'ack' : 'drop', failure.exception, ports);
+  if (!isSettled)
+    await endFailed(request, request.type.acksOnFailure ? 'ack' : 'drop', failure.exception, ports, failure.traceback);
   reportFailure(request, failure, ports);
 }

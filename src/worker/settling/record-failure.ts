@@ -2,6 +2,7 @@
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Config } from '../../config/config.ts';
 import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
+import { originOf } from '../../history/error-origin.ts';
 import { failureBounds, storeFailure, type FailureFacts } from '../../history/failures.ts';
 import { HistoryKeys } from '../../history/keys.ts';
 import { maskedText } from '../../history/masking.ts';
@@ -13,7 +14,12 @@ import type { Request } from '../request/request.ts';
 /**
  * @param message - the raw message, reset to its first attempt. Null if the message is kept as a dead letter instead.
  */
-export type RecordFailure = (request: Request, exception: string, message: string | null) => void;
+export type RecordFailure = (
+  request: Request,
+  exception: string,
+  message: string | null,
+  traceback: string | null,
+) => void;
 
 const WARN_EVERY_MS = 60_000;
 
@@ -27,19 +33,23 @@ export function createFailureRecorder(
   if (bounds === null) return undefined;
   const keys = new HistoryKeys(broker.keys);
   let warnedAt = -Infinity;
-  return (request, exception, message) => {
-    const facts = factsOf(request, exception, message === null, config.celeriacHideArguments);
-    storeFailure(broker.redis, keys, bounds, { id: request.id, facts, message: message ?? '' }).catch(
-      (error: unknown) => {
-        if (performance.now() - warnedAt < WARN_EVERY_MS) return;
-        warnedAt = performance.now();
-        logger.warn(`The message of a failed task was not kept, so the task cannot be run again: ${String(error)}`);
-      },
-    );
+  return (request, exception, message, traceback) => {
+    const facts = factsOf(request, exception, message === null, config);
+    const origin = traceback === null ? undefined : originOf(traceback);
+    storeFailure(broker.redis, keys, bounds, {
+      id: request.id,
+      facts: { ...facts, ...(origin && { origin }) },
+      message: message ?? '',
+    }).catch((error: unknown) => {
+      if (performance.now() - warnedAt < WARN_EVERY_MS) return;
+      warnedAt = performance.now();
+      logger.warn(`The message of a failed task was not kept, so the task cannot be run again: ${String(error)}`);
+    });
   };
 }
 
-function factsOf(request: Request, exception: string, isDeadLetter: boolean, hidesArguments: boolean): FailureFacts {
+function factsOf(request: Request, exception: string, isDeadLetter: boolean, config: Config): FailureFacts {
+  const masked = (text: string | null): string => maskedText(text ?? '', MAX_TEXT_LENGTH, config.celeriacSecretNames);
   const { id, type, kwargs, delivery, hostname } = request;
   const { task, argsrepr, kwargsrepr, retries, rootId, parentId } = request.headers;
   const isJob = type.isJob || isJobMessage(request.headers.custom, kwargs);
@@ -47,10 +57,8 @@ function factsOf(request: Request, exception: string, isDeadLetter: boolean, hid
     name: task,
     queue: delivery.queue,
     worker: hostname,
-    exception: maskedText(exception, MAX_TEXT_LENGTH),
-    ...(hidesArguments
-      ? {}
-      : { args: maskedText(argsrepr ?? '', MAX_TEXT_LENGTH), kwargs: maskedText(kwargsrepr ?? '', MAX_TEXT_LENGTH) }),
+    exception: masked(exception),
+    ...(config.celeriacHideArguments ? {} : { args: masked(argsrepr), kwargs: masked(kwargsrepr) }),
     ...(retries > 0 && { retries }),
     ...(rootId !== null && rootId !== id && { rootId }),
     ...(parentId !== null && { parentId }),

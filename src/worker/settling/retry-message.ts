@@ -83,6 +83,7 @@ export async function sendRetry(
   return {
     ...headers,
     ...({ parentId, argsrepr, kwargsrepr, retries, eta, expires } as Partial<ReceivedEventHeaders>),
+    queue: options.queue,
   };
 }
 

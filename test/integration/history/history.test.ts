@@ -258,9 +258,12 @@ describe('with managers', () => {
     const { app } = await shop();
     const keys = new HistoryKeys(new BrokerKeys());
     await app.broker.command('HSET', keys.recorder, 'until', 1000);
+    const bounds = { seconds: 3600, tasks: 100, bytes: 100_000 };
     const recorder = new Recorder({
       ...{ redis: app.broker, keys, hidesArguments: false, logger: keepingLogger() },
-      bounds: { seconds: 3600, tasks: 100, bytes: 100_000 },
+      ...{ bounds, failureBounds: bounds, secretNames: [], places: { keys: new BrokerKeys(), prioritySteps: [0] } },
+      recorded: () => app.history.recorded(),
+      queues: () => Promise.resolve([]),
       receiver: (onEvent, onListening) =>
         app.events.receiver(
           {},

@@ -115,7 +115,11 @@ test('the same events with the same fields', async () => {
     .filter(({ by, channel }) => by !== 'client' && channel?.startsWith('/0.celeryev/task') === true)
     .flatMap(({ body_decoded: body }) => eventsOf(body));
   await until('as many events as were recorded', () => events.length >= expected.length);
-  expect(byTask(events)).toEqual(byTask(expected));
+  // Beyond Celery's fields, `task-received` has the queue, and the time at which a celeriac worker sent a retry.
+  const received = events.filter(({ type, eta }) => type === 'task-received' && eta === null);
+  expect(new Set(received.map(({ queue }) => queue))).toEqual(new Set(['celery']));
+  const shared = events.map(({ queue: _queue, celeriac_sent_at: _sentAt, ...event }) => event);
+  expect(byTask(shared)).toEqual(byTask(expected));
   // Monitors show what they hear last: a task whose next attempt waits is to be in state RETRY.
   const retried = events.filter(({ type }) => type === 'task-retried');
   expect(retried.length).toBeGreaterThan(0);

@@ -2,10 +2,11 @@ import { expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import type { ReceivedEvent } from '../../../src/events/receiver.ts';
 import { changeOf } from '../../../src/history/changes.ts';
-import { Tally } from '../../../src/history/counters.ts';
+import { incrementsOf } from '../../../src/history/counters.ts';
 import { maskedText } from '../../../src/history/masking.ts';
 import { groupByError, matcherOf, pageOf } from '../../../src/history/query.ts';
 import { applyChange, type Change, type TaskRecord } from '../../../src/history/record.ts';
+import { Tracker } from '../../../src/history/tracker.ts';
 import { pyRepr } from '../../../src/protocol/values/python-repr.ts';
 
 const fold = (changes: readonly Change[]): TaskRecord =>
@@ -26,21 +27,33 @@ test.each([
   ['bad token: expired\n    at read (/app/keys.js:1:2)', 'bad token: expired\n    at read (/app/keys.js:1:2)'],
   ["{'routing_key': 'mails'}", "{'routing_key': 'mails'}"],
 ])('%s is kept as %s', (text, masked) => {
-  expect(maskedText(text, 1024)).toBe(masked);
+  expect(maskedText(text, 1024, [])).toBe(masked);
 });
 
 test('a secret of any shape is hidden, wherever the text is cut', () => {
   fc.assert(
     fc.property(fc.jsonValue(), fc.string(), fc.nat(200), (other, noise, most) => {
       const text = pyRepr({ other: JSON.stringify(other).length, password: [noise, other, 'hunter2'], after: 1 });
-      expect(maskedText(text, most)).not.toContain('hunter');
+      expect(maskedText(text, most, [])).not.toContain('hunter');
     }),
     { seed: 39 },
   );
 });
 
 test('an event with fields of any type is stored or dropped, and never throws', () => {
-  const fields = ['uuid', 'name', 'args', 'kwargs', 'result', 'runtime', 'retries', 'eta', 'traceback', 'root_id'];
+  const fields = [
+    'uuid',
+    'name',
+    'args',
+    'kwargs',
+    'result',
+    'runtime',
+    'retries',
+    'eta',
+    'traceback',
+    'root_id',
+    'celeriac_sent_at',
+  ];
   const noise = fc.dictionary(fc.constantFrom(...fields), fc.anything());
   fc.assert(
     fc.property(
@@ -51,25 +64,16 @@ test('an event with fields of any type is stored or dropped, and never throws', 
         const change = changeOf(
           { uuid: 'a', ...more, type, hostname: 'w', timestamp, local_received: 1e9 } as unknown as ReceivedEvent,
           false,
+          [],
         );
         if (change === null) return;
         expect(new Date(change[2]).getTime()).not.toBeNaN();
-        expect(new Tally().count([change]).every(({ by }) => Number.isSafeInteger(by))).toBe(true);
+        const { occurrences } = new Tracker(() => undefined).observe([change], 1e12);
+        expect(incrementsOf(occurrences).every(({ by }) => Number.isSafeInteger(by))).toBe(true);
       },
     ),
     { seed: 39 },
   );
-});
-
-test('the wait of a task counts from its ETA', () => {
-  const increments = new Tally().count([
-    ['a', 'RECEIVED', 1000, 'w', { eta: new Date(5000).toISOString() }],
-    ['a', 'STARTED', 5250, 'w'],
-  ]);
-  expect(increments).toMatchObject([
-    { field: '0:waits', by: 1 },
-    { field: '0:waitMs', by: 250 },
-  ]);
 });
 
 const failed = (id: string, atMs: number, exception: string): TaskRecord =>

@@ -78,12 +78,14 @@ function documentOf(
       id,
       time: time.toISOString(),
       queue,
-      reason: maskedText(reason, MAX_PREVIEW_LENGTH),
+      reason: maskedText(reason, MAX_PREVIEW_LENGTH, config.celeriacSecretNames),
       task: taskName,
       task_id: taskId,
     },
     size: message.length,
-    message: config.celeriacHideArguments ? null : maskedText(previewOf(message.toString()), MAX_PREVIEW_LENGTH),
+    message: config.celeriacHideArguments
+      ? null
+      : maskedText(previewOf(message.toString()), MAX_PREVIEW_LENGTH, config.celeriacSecretNames),
   };
 }
 

@@ -6,6 +6,7 @@ import { MONITORING_OPERATIONS } from './monitoring.ts';
 import type { Operation } from './operation.ts';
 import { QUEUE_OPERATIONS } from './queues.ts';
 import { SCHEDULE_OPERATIONS } from './schedules.ts';
+import { STATISTICS_OPERATIONS } from './statistics.ts';
 import { SYSTEM_OPERATIONS } from './system.ts';
 import { WAITING_OPERATIONS } from './waiting.ts';
 import { WARNING_OPERATIONS } from './warnings.ts';
@@ -15,6 +16,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...JOB_OPERATIONS,
   ...SYSTEM_OPERATIONS,
   ...HISTORY_OPERATIONS,
+  ...STATISTICS_OPERATIONS,
   ...WAITING_OPERATIONS,
   ...QUEUE_OPERATIONS,
   ...WORKER_OPERATIONS,

@@ -1,0 +1,91 @@
+/** Groups failed tasks by the type of their error and the place in the application that raised it. */
+import { createHash } from 'node:crypto';
+import { originOf } from './error-origin.ts';
+import type { ErrorOrigin, TaskRecord } from './record.ts';
+
+export interface FailureGroup {
+  /** Identifies the group in the filter `group`. It stays the same across deployments. */
+  readonly id: string;
+  /** The class of the error, such as `KeyError`. */
+  readonly type: string;
+  /** The innermost frame of the application in the latest failure, or null if it has no traceback. */
+  readonly origin: ErrorOrigin | null;
+  /** The error of the latest failure. */
+  readonly exception: string;
+  readonly count: number;
+  /** The task names in this group, the most frequent first. */
+  readonly names: readonly { readonly name: string; readonly count: number }[];
+  /** Time of the group's oldest failure in the history, even if the filter excludes that failure. */
+  readonly firstAtMs: number;
+  readonly lastAtMs: number;
+  readonly lastTaskId: string;
+}
+
+const UNKNOWN_ERROR = 'unknown error';
+/** The class in the `repr` of an error. Celery wraps an error that it cannot pickle, and names its class second. */
+const TYPE = /^(?:UnpickleableExceptionWrapper\('[^']*', '|<)?([\p{L}\w.$]{1,200})/u;
+/** A function name that V8 has made up, and that different functions of one file can share. */
+const UNNAMED = /<anonymous>|<lambda>|^Object\./u;
+
+/** Returns a task's error message, with each number and id replaced by `#`. */
+export function errorPatternOf({ exception = UNKNOWN_ERROR }: TaskRecord): string {
+  return exception
+    .slice(0, 200)
+    .toWellFormed()
+    .replace(/\b(?:[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|(?=[a-f]*\d)[\da-f]{8,}|0x[\da-f]+|\d+)\b/giu, '#');
+}
+
+const typeOf = ({ exception = '' }: TaskRecord): string => TYPE.exec(exception)?.[1] ?? UNKNOWN_ERROR;
+
+/** Earlier releases stored no origin. */
+function originOfTask({ origin, traceback }: TaskRecord): ErrorOrigin | undefined {
+  return origin ?? (traceback === undefined ? undefined : originOf(traceback));
+}
+
+/**
+ * Returns the id of a failed task's group. It leaves out what a deployment changes: the directory of the release and,
+ * in a named function, the line. Otherwise every old error would look new afterwards.
+ */
+export function groupIdOf(task: TaskRecord): string {
+  const origin = originOfTask(task);
+  const place = origin && [
+    origin.file
+      .split(/[/\\]/u)
+      .slice(-2)
+      .filter((part, at, parts) => at === parts.length - 1 || !/\d/u.test(part)),
+    origin.function === null || UNNAMED.test(origin.function) ? origin.line : origin.function,
+  ];
+  const key = JSON.stringify([typeOf(task), place ?? errorPatternOf(task)]);
+  return createHash('sha256').update(key).digest('hex').slice(0, 16);
+}
+
+/** Returns the groups of the failed tasks that match, largest first. */
+export function groupFailures(failed: readonly TaskRecord[], matches: (task: TaskRecord) => boolean): FailureGroup[] {
+  const groups = new Map<string, { firstAtMs: number; tasks: TaskRecord[] }>();
+  for (const task of failed) {
+    const id = groupIdOf(task);
+    const group = groups.get(id) ?? { firstAtMs: Infinity, tasks: [] };
+    groups.set(id, group);
+    group.firstAtMs = Math.min(group.firstAtMs, task.atMs);
+    if (matches(task)) group.tasks.push(task);
+  }
+  return [...groups]
+    .flatMap(([id, { firstAtMs, tasks }]) => (tasks.length === 0 ? [] : { id, firstAtMs, ...summaryOf(tasks) }))
+    .sort((a, b) => b.count - a.count || b.lastAtMs - a.lastAtMs);
+}
+
+function summaryOf(tasks: readonly TaskRecord[]): Omit<FailureGroup, 'id' | 'firstAtMs'> {
+  const last = tasks.reduce((latest, task) => (task.atMs >= latest.atMs ? task : latest));
+  const counts = new Map<string, number>();
+  for (const { name } of tasks) if (name !== undefined) counts.set(name, (counts.get(name) ?? 0) + 1);
+  const origin = originOfTask(last);
+  return {
+    type: typeOf(last),
+    origin: origin === undefined ? null : { ...origin },
+    exception: last.exception ?? UNKNOWN_ERROR,
+    count: tasks.length,
+    names: [...counts].map(([name, count]) => ({ name, count })).sort((a, b) => b.count - a.count),
+    lastAtMs: last.atMs,
+    lastTaskId: last.id,
+  };
+}

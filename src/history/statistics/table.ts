@@ -1,0 +1,110 @@
+/**
+ * The storage of statistics. A table has one row per name and bucket of time, at several resolutions. Each bucket is
+ * one compressed string with a size limit and an expiry, so neither the number of names nor time can make a table
+ * exceed its share of Redis, and Redis never does more than copy a string.
+ */
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import type { RedisPort } from '../../redis/base/port.ts';
+import type { HistoryKeys } from '../keys.ts';
+import type { Resolution } from './periods.ts';
+
+export interface Table<Row> {
+  /** Part of the Redis keys. */
+  readonly name: string;
+  /** The finest comes first, and its step divides all others. */
+  readonly resolutions: readonly Resolution[];
+  /** How many periods of each resolution are kept. */
+  readonly periods: number;
+  /** The fraction of the statistics' bytes that this table may use. */
+  readonly share: number;
+  empty(): Row;
+  /** Adds a later row to an earlier one. */
+  add(sum: Row, row: Row): void;
+  /** If a bucket is too large, the rows with the least weight lose their names. */
+  weight(row: Row): number;
+  encode(row: Row): number[];
+  decode(numbers: readonly number[]): Row;
+}
+
+export interface Bucket<Row> {
+  readonly rows: Map<string, Row>;
+  /** The sum of the rows that did not fit. */
+  readonly rest: Row;
+}
+
+/** The names are apart from the numbers, which compresses better. */
+type Stored = [names: string[], rows: number[][], rest: number[]];
+
+/** Returns the row with this name, after creating it if necessary. */
+export function rowOf<Row>(table: Table<Row>, rows: Map<string, Row>, name: string): Row {
+  let row = rows.get(name);
+  if (row === undefined) rows.set(name, (row = table.empty()));
+  return row;
+}
+
+/** Returns the number of the bucket that contains a time. */
+export function bucketAt(atMs: number, { stepMs }: Resolution): number {
+  return Math.floor(atMs / stepMs);
+}
+
+/** Returns how many buckets of a resolution exist at most. */
+export function bucketsKept({ periods }: Table<unknown>, { steps }: Resolution): number {
+  return periods * steps + 1;
+}
+
+/** Compresses a bucket to at most `maxBytes`, by adding as many rows as necessary to its rest. */
+export function encodeBucket<Row>(table: Table<Row>, { rows, rest }: Bucket<Row>, maxBytes: number): Buffer {
+  const kept = [...rows]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, row]) => ({ name, row, numbers: table.encode(row), isKept: true }));
+  const byWeight = kept.toSorted((a, b) => table.weight(b.row) - table.weight(a.row));
+  const sum = table.empty();
+  table.add(sum, rest);
+  for (;;) {
+    const chosen = kept.filter(({ isKept }) => isKept);
+    const stored: Stored = [chosen.map(({ name }) => name), chosen.map(({ numbers }) => numbers), table.encode(sum)];
+    const bytes = deflateRawSync(JSON.stringify(stored), { level: 4 });
+    if (bytes.length <= maxBytes || chosen.length === 0) return bytes;
+    for (const dropped of byWeight.splice(Math.floor((chosen.length * 0.9 * maxBytes) / bytes.length))) {
+      dropped.isKept = false;
+      table.add(sum, dropped.row);
+    }
+  }
+}
+
+/** Returns null if the bucket does not exist or is corrupt, so that the other buckets stay readable. */
+export async function readBucket<Row>(
+  redis: RedisPort,
+  keys: HistoryKeys,
+  table: Table<Row>,
+  { stepMs }: Resolution,
+  number: number,
+): Promise<Bucket<Row> | null> {
+  const bytes = (await redis.commandBuffers('GET', keys.bucket(table.name, stepMs, number))) as Buffer | null;
+  if (bytes === null) return null;
+  try {
+    const [names, rows, rest] = JSON.parse(inflateRawSync(bytes).toString()) as Stored;
+    return { rows: new Map(names.map((name, at) => [name, table.decode(rows[at] ?? [])])), rest: table.decode(rest) };
+  } catch {
+    return null;
+  }
+}
+
+/** How many buckets are read at once. Between such reads, the process can do other work. */
+const READ_AT_ONCE = 4;
+
+/** Yields `count` buckets, starting with number `first`. */
+export async function* readBuckets<Row>(
+  redis: RedisPort,
+  keys: HistoryKeys,
+  table: Table<Row>,
+  resolution: Resolution,
+  { first, count }: { readonly first: number; readonly count: number },
+): AsyncGenerator<Bucket<Row> | null> {
+  for (let done = 0; done < count; done += READ_AT_ONCE) {
+    const length = Math.min(READ_AT_ONCE, count - done);
+    yield* await Promise.all(
+      Array.from({ length }, (_, at) => readBucket(redis, keys, table, resolution, first + done + at)),
+    );
+  }
+}

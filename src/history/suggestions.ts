@@ -1,0 +1,37 @@
+/** Collects the values that are worth offering in the filters of the history. */
+import type { TaskRecord } from './record.ts';
+
+export interface SuggestionQuery {
+  /** A substring to find in the values. Case-insensitive. */
+  readonly search?: string | undefined;
+  /** Maximum number of values of each kind. @defaultValue 200 */
+  readonly limit?: number | undefined;
+}
+
+/** Each list is sorted. If there are too many values, it has the most frequent ones. */
+export interface Suggestions {
+  readonly names: readonly string[];
+  readonly queues: readonly string[];
+  readonly workers: readonly string[];
+  readonly isTruncated: boolean;
+}
+
+export function suggestionsOf(
+  tasks: readonly TaskRecord[],
+  { search = '', limit = 200 }: SuggestionQuery,
+): Suggestions {
+  const valuesOf = (field: 'name' | 'queue' | 'worker'): string[] => {
+    const counts = new Map<string, number>();
+    for (const { [field]: value } of tasks) if (value) counts.set(value, (counts.get(value) ?? 0) + 1);
+    return [...counts]
+      .filter(([value]) => value.toLowerCase().includes(search.toLowerCase()))
+      .sort(([, a], [, b]) => b - a)
+      .map(([value]) => value);
+  };
+  const [names, queues, workers] = [valuesOf('name'), valuesOf('queue'), valuesOf('worker')];
+  const first = (values: string[]): string[] => values.slice(0, limit).sort();
+  return {
+    ...{ names: first(names), queues: first(queues), workers: first(workers) },
+    isTruncated: [names, queues, workers].some(({ length }) => length > limit),
+  };
+}

@@ -1,0 +1,155 @@
+/** The routes that summarize past tasks: by error, by minute, by task name and by queue. */
+import { z } from 'zod';
+import type { Celeriac } from '../../../client/app.ts';
+import type { TaskFilter } from '../../../history/query.ts';
+import { PERIODS, QUEUE_PERIODS } from '../../../history/statistics/periods.ts';
+import { SORT_KEYS, type Figures } from '../../../history/statistics/task-statistics.ts';
+import { coverageOfStatistics, coverageOfTasks, gapDocuments, RATES_MISSING } from '../coverage.ts';
+import * as documents from '../documents.ts';
+import { Filter, filterOf, text } from './history-filter.ts';
+import { isoTime, operation } from './operation.ts';
+
+const MAX_GROUPS = 100;
+const MAX_NAMES_OF_GROUP = 5;
+
+const limit = (byDefault: number, max: number) => z.coerce.number().int().min(1).max(max).default(byDefault);
+
+export const STATISTICS_OPERATIONS = [
+  operation({
+    id: 'listErrors',
+    method: 'get',
+    path: '/history/errors',
+    summary: 'Group failed tasks by their error; the 100 largest groups',
+    input: Filter,
+    output: documents.ErrorList,
+    async handle({ app, input }) {
+      const filter = filterOf(input);
+      const groups = await app.history.errors(filter);
+      return {
+        errors: groups.slice(0, MAX_GROUPS).map(({ lastAtMs, ...group }) => ({ ...group, last: isoTime(lastAtMs) })),
+        coverage: await coverageOfFailures(app, filter),
+      };
+    },
+  }),
+  operation({
+    id: 'listErrorGroups',
+    method: 'get',
+    path: '/history/error-groups',
+    summary: 'Group failed tasks by the type and origin of their error; the 100 largest groups',
+    input: Filter,
+    output: documents.ErrorGroupList,
+    async handle({ app, input }) {
+      const filter = filterOf(input);
+      const groups = await app.history.failureGroups(filter);
+      return {
+        groups: groups.slice(0, MAX_GROUPS).map(({ names, firstAtMs, lastAtMs, lastTaskId, ...group }) => ({
+          ...group,
+          names: names.slice(0, MAX_NAMES_OF_GROUP),
+          name_count: names.length,
+          first_seen: isoTime(firstAtMs),
+          last_seen: isoTime(lastAtMs),
+          last_task_id: lastTaskId,
+        })),
+        total: groups.length,
+        coverage: await coverageOfFailures(app, filter),
+      };
+    },
+  }),
+  operation({
+    id: 'countPastTasks',
+    method: 'get',
+    path: '/history/counts',
+    summary: 'Count tasks by the minute, and list the gaps in the recording',
+    input: z.strictObject({ minutes: limit(60, 1440) }),
+    output: documents.CountsDocument,
+    async handle({ app, input }) {
+      const [counts, { isRecording, sinceMs, gaps }] = await Promise.all([
+        app.history.counts(input.minutes),
+        app.history.coverage(),
+      ]);
+      const fromMs = counts[0]?.atMs ?? 0;
+      const wait = counts.reduce((sum, { withoutWait }) => sum + withoutWait, 0);
+      return {
+        minutes: counts.map(({ atMs, waitSeconds, runSeconds, withoutWait: _, ...rest }) => ({
+          time: isoTime(atMs),
+          ...rest,
+          wait: waitSeconds,
+          runtime: runSeconds,
+        })),
+        is_recording: isRecording,
+        since: sinceMs === null ? null : isoTime(sinceMs),
+        gaps: gapDocuments(gaps, fromMs),
+        coverage: await coverageOfStatistics(app, { fromMs, needsEvents: true }, { wait }),
+      };
+    },
+  }),
+  operation({
+    id: 'suggestFilters',
+    method: 'get',
+    path: '/history/suggestions',
+    summary: 'List the task names, queues and workers in the history',
+    input: z.strictObject({ search: text.describe('Text to find in the values'), limit: limit(200, 1000) }),
+    output: documents.Suggestions,
+    async handle({ app, input }) {
+      const { isTruncated, ...values } = await app.history.suggestions(input);
+      return { ...values, is_truncated: isTruncated };
+    },
+  }),
+  operation({
+    id: 'getTaskStatistics',
+    method: 'get',
+    path: '/statistics/tasks',
+    summary: 'Get counts, failure rates and run times by task name or queue, for a period and the one before',
+    input: z.strictObject({
+      period: z.enum(PERIODS).default('24h'),
+      by: z.enum(['name', 'queue']).default('name'),
+      search: text.describe('Text to find in the names'),
+      sort: z.enum(SORT_KEYS).default('count').describe('trend: p95 divided by the p95 of the period before'),
+      order: z.enum(['asc', 'desc']).optional().describe('By default asc for name, otherwise desc'),
+      limit: limit(100, 1000),
+    }),
+    output: documents.TaskStatistics,
+    async handle({ app, input }) {
+      const found = await app.history.taskStatistics(input);
+      const { fromMs, accuracy, total } = found;
+      const unknowns = { [input.by]: found.unattributed, wait: found.withoutWait, 'rare-names': found.overflow };
+      return {
+        ...{ period: input.period, from: isoTime(fromMs), to: isoTime(found.toMs), step: found.stepMs / 1000 },
+        ...{ previous_from: isoTime(found.previousFromMs), accuracy, total, all: figuresOf(found.all) },
+        rows: found.rows.map(({ name, previous, series, ...figures }) => ({
+          name,
+          ...figuresOf(figures),
+          previous: previous && figuresOf(previous),
+          series,
+        })),
+        coverage: await coverageOfStatistics(app, { fromMs: found.previousFromMs, needsEvents: true }, unknowns),
+      };
+    },
+  }),
+  operation({
+    id: 'getQueueStatistics',
+    method: 'get',
+    path: '/statistics/queues',
+    summary: 'Get the depth of each queue over time, its rates in and out, and the time until it is empty',
+    input: z.strictObject({ period: z.enum(QUEUE_PERIODS).default('1h'), queue: text, limit: limit(50, 500) }),
+    output: documents.QueueStatistics,
+    async handle({ app, input }) {
+      const { fromMs, toMs, stepMs, queues, total } = await app.history.queueStatistics(input);
+      const coverage = await coverageOfStatistics(app, { fromMs, needsEvents: false }, {});
+      if (queues.some(({ rates }) => rates.source === 'unknown')) coverage.missing.push(RATES_MISSING);
+      return {
+        ...{ period: input.period, from: isoTime(fromMs), to: isoTime(toMs), step: stepMs / 1000, total, coverage },
+        queues: queues.map(({ secondsUntilEmpty, ...queue }) => ({ ...queue, seconds_until_empty: secondsUntilEmpty })),
+      };
+    },
+  }),
+];
+
+function figuresOf({ failureRate, ...figures }: Figures): z.output<typeof documents.TaskStatistics>['all'] {
+  return { ...figures, failure_rate: failureRate };
+}
+
+async function coverageOfFailures(app: Celeriac, filter: TaskFilter): Promise<z.output<typeof documents.Coverage>> {
+  const page = filter.queue === undefined ? null : await app.history.list({ ...filter, state: 'FAILURE', limit: 1 });
+  return coverageOfTasks(app, { ...filter, state: 'FAILURE' }, { queue: page?.withoutQueue ?? 0 });
+}
