@@ -111,16 +111,17 @@ export class Celeriac {
   });
   /** Lists past tasks and reruns failed ones. Not in Celery. */
   readonly history: TaskHistory = new TaskHistory(() => {
-    const { redis, settings } = this.#connection();
+    const { redis, settings, bindings } = this.#connection();
     const { config, deadLetters } = this;
-    const send = (name: string, options: SendOptions): Promise<unknown> => this.sendTask(name, options);
     return {
       config,
       redis,
       keys: settings.keys,
       prioritySteps: settings.prioritySteps,
       deadLetters,
-      send,
+      bindings,
+      app: this,
+      send: (name, options, push) => this.#sender.sendThrough(name, options, push),
       backend: () => this.backend(),
       operations: () => this.#operations(),
     };

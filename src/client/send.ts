@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { newDeliveryTag } from '../broker/base/delivery-tag.ts';
 import { hostname } from 'node:os';
 import type { Debounced, DebounceRequest } from '../broker/debounce/debounced.ts';
-import type { Producer } from '../broker/routing/producer.ts';
+import type { Producer, Push } from '../broker/routing/producer.ts';
 import type { Bindings } from '../broker/routing/bindings.ts';
 import type { Queues } from '../broker/routing/queues.ts';
 import { deliveryModeOf } from '../broker/routing/read-queue.ts';
@@ -64,6 +64,8 @@ export type PublishOptions = Pick<SendOptions, 'queue' | 'exchange' | 'routingKe
    * Set for a debounced call: identifies the earlier call with the same task and debounce key, which this one replaces.
    */
   readonly place?: DebounceRequest;
+  /** Writes the message to Redis instead of the producer. */
+  readonly push?: Push;
 };
 
 const ORIGIN = anonNodename(process.pid, hostname());
@@ -93,6 +95,11 @@ export class Sender {
     return (await this.#send(taskName, options)) as string;
   }
 
+  /** Builds a task's message like `send`, and lets `push` write it to Redis. */
+  async sendThrough(taskName: string, given: SendOptions, push: Push): Promise<void> {
+    await this.#send(taskName, this.#withDecorator(taskName, given), undefined, push);
+  }
+
   /**
    * For a task defined in Python, adds the options of its `@app.task(...)` decorator, as listed in the
    * `celeriac_python_tasks` setting. As in Celery, call options override the decorator, which overrides the routes.
@@ -119,7 +126,7 @@ export class Sender {
    * Builds and publishes the message. Returns the task id, or null if a debounced call lost a race with another call
    * and was not sent.
    */
-  async #send(taskName: string, given: SendOptions, place?: DebounceRequest): Promise<string | null> {
+  async #send(taskName: string, given: SendOptions, place?: DebounceRequest, push?: Push): Promise<string | null> {
     const config = this.#ports.config();
     const { routeName, addToParent = true, ...call } = given;
     const routed = checkedOptions(this.#ports.routes().apply(routeName ?? taskName, call));
@@ -166,6 +173,7 @@ export class Sender {
       ...options,
       ...(priority === undefined ? {} : { priority }),
       ...(place === undefined ? {} : { place }),
+      ...(push === undefined ? {} : { push }),
       serializer,
       compression: options.compression ?? config.taskCompression ?? undefined,
     });
@@ -221,7 +229,7 @@ export class Sender {
     if (unique !== undefined && place !== undefined) await unique.stamp(headers);
     const isQueued =
       place === undefined
-        ? await producer().publish(envelope, exchange, routingKey, unique?.push)
+        ? await producer().publish(envelope, exchange, routingKey, options.push ?? unique?.push)
         : await this.#ports.debounced().park(envelope, place);
     if (!isQueued && place !== undefined) return false;
     if (afterTaskPublish.isListened) {

@@ -7,7 +7,7 @@ import type { RedisPort } from '../redis/base/port.ts';
 import type { HistoryKeys } from './keys.ts';
 import { maskFacts } from './masking.ts';
 import type { TaskFacts } from './record.ts';
-import { KEEP_FAILURE, RESEND_FAILURE, type Bounds } from './scripts.ts';
+import { KEEP_FAILURE, type Bounds } from './scripts.ts';
 import type { SecretNames } from './secret-names.ts';
 
 export interface FailureFacts extends TaskFacts {
@@ -116,21 +116,5 @@ export class Failures {
     ])) as [string | null, [string | null, string | null]];
     if (time === null || facts === null) return null;
     return { failure: { ...(JSON.parse(facts) as FailureFacts), id, failedAtMs: Number(time) }, message };
-  }
-
-  /**
-   * Pushes the failed task's message to the given Redis queue lists and deletes the stored failure. Returns false if
-   * the failure is no longer stored.
-   */
-  resend(failure: Failure, message: Buffer, lists: readonly string[]): Promise<boolean> {
-    return RESEND_FAILURE.run(this.#redis, this.#keys, failure, message, lists);
-  }
-
-  /**
-   * Deletes a stored failure without sending its message, because the task was already resent from its stored result.
-   * If the task has failed again since, that newer failure is kept.
-   */
-  async forget(failure: Failure): Promise<void> {
-    await this.resend(failure, Buffer.alloc(0), []);
   }
 }

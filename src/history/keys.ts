@@ -28,9 +28,12 @@ export class HistoryKeys {
   readonly workers: string;
   /** Expiring lock of the job manager that currently writes `findings` and `workers`. */
   readonly watcher: string;
+  /** The broker's stream of dead letters, from which a task can also be rerun. */
+  readonly deadLetters: string;
   readonly #own: string;
 
-  constructor({ own }: BrokerKeys) {
+  constructor({ own, quarantine }: BrokerKeys) {
+    this.deadLetters = quarantine;
     this.#own = own;
     this.failed = `${this.#own}failed`;
     this.failedIndex = `${this.#own}failed-index`;
@@ -53,8 +56,18 @@ export class HistoryKeys {
     return `${this.span}:${table}:${stepMs / 1000}:${number}`;
   }
 
-  /** Lock that exists while a client is resending this task. */
+  /** Lock of the worker that settles this task's failure, or of the client that reruns it. */
   rerunLock(taskId: string): string {
     return `${this.#own}rerun:${taskId}`;
+  }
+
+  /** Exists if a client has reset this task's extended result for a rerun, but has not sent the task. */
+  unsentRerun(taskId: string): string {
+    return `${this.#own}rerun-unsent:${taskId}`;
+  }
+
+  /** Exists if the client with this lock token has sent its rerun. */
+  rerunReceipt(token: string): string {
+    return `${this.#own}rerun-sent:${token}`;
   }
 }

@@ -57,18 +57,61 @@ export const KEEP_FAILURE = defineScript({
   reply: reply.ignored,
 });
 
-export const RESEND_FAILURE = defineScript({
-  file: 'history/lua/resend-failure.lua',
-  call: (
-    keys: HistoryKeys,
-    failure: { id: string; failedAtMs: number },
-    message: Buffer,
-    lists: readonly string[],
-  ) => ({
-    keys: [keys.failed, keys.failedIndex, ...lists],
-    args: [failure.id, failure.failedAtMs, message],
+/** What a rerun's message is made from. The kept failure of `failedAtMs` is deleted along with any source. */
+export type RerunSource =
+  | { readonly kind: 'failure'; readonly failedAtMs: number }
+  | { readonly kind: 'dead-letter'; readonly letterId: string; readonly failedAtMs: number | undefined }
+  | { readonly kind: 'result'; readonly failedAtMs: number | undefined };
+
+export interface RerunMessage {
+  readonly source: RerunSource;
+  readonly text: string;
+  readonly lists: readonly string[];
+}
+
+export type RerunReply = 'sent' | 'dropped' | 'overtaken';
+
+/** How long Redis remembers that a rerun was sent, for a client whose reply was lost and for those that wait for it. */
+const RECEIPT_SECONDS = 60;
+
+export const BEGIN_RERUN = defineScript({
+  file: 'history/lua/begin-rerun.lua',
+  call: (keys: HistoryKeys, id: string, token: string, lockSeconds: number, unsentSeconds: number) => ({
+    keys: [keys.rerunLock(id), keys.unsentRerun(id)],
+    args: [token, lockSeconds, unsentSeconds],
   }),
   reply: reply.flag,
+});
+
+export const SEND_RERUN = defineScript({
+  file: 'history/lua/send-rerun.lua',
+  call: (keys: HistoryKeys, id: string, token: string, { source, text, lists }: RerunMessage) => ({
+    keys: [
+      keys.rerunLock(id),
+      keys.rerunReceipt(token),
+      keys.unsentRerun(id),
+      keys.failed,
+      keys.failedIndex,
+      keys.deadLetters,
+      ...lists,
+    ],
+    args: [
+      id,
+      token,
+      RECEIPT_SECONDS,
+      text,
+      source.kind,
+      source.failedAtMs ?? '',
+      source.kind === 'dead-letter' ? source.letterId : '',
+    ],
+  }),
+  reply: (found) => reply.text(found) as RerunReply,
+});
+
+export const RELEASE_RERUN_LOCK = defineScript({
+  file: 'history/lua/release-rerun-lock.lua',
+  call: (keys: HistoryKeys, id: string, token: string) => ({ keys: [keys.rerunLock(id)], args: [token] }),
+  reply: reply.ignored,
 });
 
 export const BEGIN_RECORDING = defineScript({

@@ -1,38 +1,49 @@
 /**
- * Resets a task's state to PENDING for a rerun, so that callers wait for the new run. The reset happens before the
- * message is sent, because afterward it could overwrite the new result.
+ * Resets results to PENDING for a rerun, so that callers wait for the new run. The reset happens before the message is
+ * sent, because afterward it could overwrite the new result.
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { ExtendedMeta, ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
-import { PENDING } from '../../protocol/states.ts';
+import { FAILURE, PENDING } from '../../protocol/states.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
-/**
- * Resets the tasks to PENDING and calls `send`. If `send` rejects, their previous states are restored. An extended
- * result keeps its arguments throughout, because it may be their only copy.
- */
-export async function withPendingState(
-  backend: Backend,
-  taskIds: readonly string[],
-  send: () => Promise<unknown>,
-): Promise<void> {
-  const metas = backend.isEnabled ? await backend.fetchMany(taskIds) : [];
-  const records: ResultRecord[] = [];
-  for (const [at, taskId] of taskIds.entries()) {
-    const meta = metas[at];
-    if (meta instanceof Error) await backend.forget(taskId);
-    else if (meta !== undefined && meta.status !== PENDING) records.push(recordOf(taskId, meta));
+const AS_PENDING = { state: PENDING, result: null, traceback: null, children: [], dateDone: null };
+
+/** The failures that are stored for a task, and for the tasks that failed along with it. */
+export class FailedResults {
+  readonly #backend: Backend;
+  readonly #records: readonly ResultRecord[];
+
+  private constructor(backend: Backend, records: readonly ResultRecord[]) {
+    this.#backend = backend;
+    this.#records = records;
   }
-  const pending = { state: PENDING, result: null, traceback: null, children: [], dateDone: null };
-  try {
-    await Promise.all(records.map((record) => backend.store({ ...record, ...pending })));
-    await send();
-  } catch (error) {
-    // The rerun failed to start, so put the old states back. But if only Redis's reply was lost, the message was sent
-    // and the task may be running. `onlyIfWaiting` keeps this write from overwriting a state that such a run has
-    // stored.
-    await Promise.allSettled(records.map((record) => backend.store(record, { onlyIfWaiting: true })));
-    throw error;
+
+  /** Reads the results of these tasks. A result that cannot be decoded is deleted, which also makes it PENDING. */
+  static async read(backend: Backend, taskIds: readonly string[]): Promise<FailedResults> {
+    const metas = backend.isEnabled ? await backend.fetchMany(taskIds) : [];
+    const records: ResultRecord[] = [];
+    for (const [at, taskId] of taskIds.entries()) {
+      const meta = metas[at];
+      if (meta instanceof Error) await backend.forget(taskId);
+      else if (meta?.status === FAILURE) records.push(recordOf(taskId, meta));
+    }
+    return new FailedResults(backend, records);
+  }
+
+  /** An extended result keeps its arguments, because it may be their only copy. */
+  async reset(): Promise<void> {
+    // Wait for every write, so that none can land after `restore`.
+    const writes = await Promise.allSettled(
+      this.#records.map((record) => this.#backend.store({ ...record, ...AS_PENDING })),
+    );
+    const failed = writes.find((write) => write.status === 'rejected');
+    if (failed !== undefined) throw failed.reason;
+  }
+
+  /** Stores the failures again, after a rerun that was certainly not sent. Never rejects. */
+  async restore(): Promise<void> {
+    await Promise.allSettled(this.#records.map((record) => this.#backend.store(record, { onlyIfWaiting: true })));
   }
 }
 

@@ -2,6 +2,9 @@
 import type { Backend } from '../../backend/backend.ts';
 import type { DeadLetters } from '../../broker/admin/dead-letters.ts';
 import type { BrokerKeys } from '../../broker/base/keys.ts';
+import type { Bindings } from '../../broker/routing/bindings.ts';
+import type { Push } from '../../broker/routing/producer.ts';
+import type { CanvasApp } from '../../canvas/canvas-app.ts';
 import type { Config } from '../../config/config.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -16,7 +19,10 @@ export interface HistoryPorts {
   readonly deadLetters: DeadLetters;
   readonly backend: () => Promise<Backend>;
   readonly operations: () => OperationsPorts;
-  readonly send: (name: string, options: SendOptions) => Promise<unknown>;
+  readonly bindings: Bindings;
+  readonly app: CanvasApp;
+  /** Builds a task message as `sendTask` does, and lets `push` write it to Redis. */
+  readonly send: (name: string, options: SendOptions, push: Push) => Promise<void>;
 }
 
 /** Returns the task's stored result meta, or null if there is no result backend. */

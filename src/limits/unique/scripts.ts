@@ -115,7 +115,7 @@ export type EnterResult =
    */
   | ({ readonly kind: 'ended'; readonly of: string; readonly isStored: boolean } & ParkDelay);
 
-interface Released {
+export interface Released {
   /** True if other calls wait for the key, and should be checked again now. */
   readonly isAwaited: boolean;
 }

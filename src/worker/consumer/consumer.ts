@@ -36,6 +36,8 @@ import type { UniqueGate } from '../gates/unique-gate.ts';
 import { failUnknownTask } from './unknown-task.ts';
 import { zoneOf } from '../../config/zone.ts';
 import { createFailureRecorder } from '../settling/record-failure.ts';
+import { RerunDelay } from '../settling/rerun-delay.ts';
+import { HistoryKeys } from '../../history/keys.ts';
 import { CleanupHooks } from '../settling/cleanup-hooks.ts';
 import { ReceivedReporter } from '../reporting/task-received.ts';
 import { Gates } from './gates.ts';
@@ -159,7 +161,9 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     },
   ]);
   const hooks = new HookLimit(pool, systemClock);
+  const rerunDelay = new RerunDelay(ports.channel.redis, new HistoryKeys(ports.broker.keys));
   const settlement = new Settlement({
+    rerunDelay,
     backend,
     jobs,
     clearCheckpoint: (id) =>
@@ -214,6 +218,7 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     logger,
   });
   const unknown = {
+    rerunDelay,
     backend,
     followUps: followers,
     events,

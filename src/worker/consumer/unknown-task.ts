@@ -11,6 +11,7 @@ import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { FAILURE } from '../../protocol/states.ts';
 import { emitUnknown } from '../reporting/worker-signals.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
+import type { RerunDelay } from '../settling/rerun-delay.ts';
 import type { TaskIdentity } from './receiver.ts';
 import type { TaskEvents } from '../reporting/task-events.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
@@ -18,6 +19,7 @@ import type { TaskObserver } from '../reporting/task-observer.ts';
 export interface UnknownTaskPorts {
   readonly backend: Backend;
   readonly followUps: FollowUps;
+  readonly rerunDelay: RerunDelay;
   readonly events: TaskEvents;
   readonly observer: TaskObserver | undefined;
   readonly hidesArguments: boolean;
@@ -35,11 +37,12 @@ export async function failUnknownTask(
   delivery: Delivery,
   task: TaskIdentity,
   error: NotRegisteredError,
-  { backend, followUps, events, observer, hidesArguments, resultExtended, logger }: UnknownTaskPorts,
+  { backend, followUps, rerunDelay, events, observer, hidesArguments, resultExtended, logger }: UnknownTaskPorts,
 ): Promise<void> {
   const { id, task: name, group: groupId, groupIndex } = task;
   const exception = toWireException(error);
   logger.error(sentences.unknownTask(name, hidesArguments ? HIDDEN : delivery.raw), { task_id: id, task_name: name });
+  await rerunDelay.begin(delivery, id);
   await backend.store({
     taskId: id,
     state: FAILURE,
@@ -52,6 +55,7 @@ export async function failUnknownTask(
   const embed = await task.readEmbed();
   if (embed !== null) await followUps.followCancelled({ id, groupId, groupIndex, ...embed }, exception, FAILURE);
   await delivery.deadLetter(error.message);
+  rerunDelay.end(delivery);
   observer?.unknown();
   emitUnknown(delivery, task, error, logger);
 }

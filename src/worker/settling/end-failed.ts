@@ -1,4 +1,4 @@
-/** Disposes of the message of a task that has failed permanently. */
+/** Stores the permanent failure of a task, and disposes of its message, in a way that lets the task be rerun. */
 import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
 import { changeCrashes } from '../../protocol/crashes.ts';
 import { exceptionRepr, type WireException } from '../../protocol/exceptions.ts';
@@ -6,10 +6,22 @@ import { asFirstAttempt } from '../../protocol/first-attempt.ts';
 import { readdress } from '../../protocol/readdress.ts';
 import type { Request } from '../request/request.ts';
 import { endHold } from './end-hold.ts';
+import type { Failure } from './failure-value.ts';
 import type { SettlementPorts } from './ports.ts';
+import { storeFailure } from './store.ts';
 
 /** Maximum length of the error stored with a dead letter. The task result contains the full error. */
 const MAX_REASON_LENGTH = 1000;
+
+/** Stores a failure after which the task is neither retried nor redelivered, and adds it to the failure history. */
+export async function storeFinalFailure(request: Request, failure: Failure, ports: SettlementPorts): Promise<void> {
+  await ports.rerunDelay?.begin(request.delivery, request.id);
+  await storeFailure(request, failure, ports);
+  // The write is not awaited: it uses the same connection as the ack, so Redis stores it before the message is removed.
+  const message = isDeadLetter(request) ? null : firstAttemptOf(request);
+  const recording = ports.recordFailure?.(request, exceptionRepr(failure.exception), message, failure.traceback);
+  if (recording !== undefined) ports.rerunDelay?.include(request.delivery, recording);
+}
 
 /**
  * Acknowledges or drops a failed task's message, or keeps it as a dead letter. It becomes a dead letter if the task has
@@ -20,14 +32,9 @@ export async function endFailed(
   action: 'ack' | 'drop',
   exception: WireException,
   ports: SettlementPorts,
-  traceback: string | null = null,
 ): Promise<void> {
   const { delivery, type } = request;
-  const isDeadLetter = type.deadLetterQueue !== null || request.isPoison;
-  // Add the task to the failure history in Redis, from which it can be run again. The write is not awaited: it uses the
-  // same connection as the ack below, so Redis still stores it before the message is removed.
-  ports.recordFailure?.(request, exceptionRepr(exception), isDeadLetter ? null : firstAttemptOf(request), traceback);
-  if (!isDeadLetter) return endHold(request, action, ports);
+  if (!isDeadLetter(request)) return endHold(request, action, ports);
   const isHeld = request.takeAck();
   if (isHeld && action === 'drop') ports.events.rejected(request, false);
   await delivery.deadLetterFailed({
@@ -36,6 +43,10 @@ export async function endFailed(
     reason: exceptionRepr(exception).slice(0, MAX_REASON_LENGTH),
     deadLetterQueue: type.deadLetterQueue,
   });
+}
+
+function isDeadLetter({ type, isPoison }: Request): boolean {
+  return type.deadLetterQueue !== null || isPoison;
 }
 
 function firstAttemptOf({ crashes, isRevoked, delivery }: Request): string {

@@ -4,11 +4,10 @@
  */
 import type { Ending } from '../../tasks/hooks.ts';
 import type { Request } from '../request/request.ts';
-import { endFailed } from './end-failed.ts';
+import { endFailed, storeFinalFailure } from './end-failed.ts';
 import type { Failure } from './failure-value.ts';
 import { runHooksOrFail } from './hooks.ts';
 import type { SettlementPorts } from './ports.ts';
-import { storeFailure } from './store.ts';
 import { reportFailure } from './log-outcome.ts';
 
 /** @param ending - the outcome that is passed to the task's hooks, such as `onFailure`. */
@@ -19,9 +18,8 @@ export async function fail(
   ending: Ending = { kind: 'failure' },
 ): Promise<void> {
   if ('error' in ending) request.lateError = ending.error;
-  await storeFailure(request, failure, ports);
+  await storeFinalFailure(request, failure, ports);
   const isSettled = await runHooksOrFail(request, ending, ports);
-  if (!isSettled)
-    await endFailed(request, request.type.acksOnFailure ? 'ack' : 'drop', failure.exception, ports, failure.traceback);
+  if (!isSettled) await endFailed(request, request.type.acksOnFailure ? 'ack' : 'drop', failure.exception, ports);
   reportFailure(request, failure, ports);
 }

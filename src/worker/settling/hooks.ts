@@ -31,7 +31,7 @@ export async function runHooksOrFail(
   // If the task itself failed, dispose of its message as for any failure, which may keep it as a dead letter to be run
   // again later. If only a hook threw, just remove the message: the task has succeeded or its retry is already sent, so
   // it must not be run again.
-  if (ending.kind === 'failure') await endFailed(request, action, stored.exception, ports, stored.traceback);
+  if (ending.kind === 'failure') await endFailed(request, action, stored.exception, ports);
   else await endHold(request, action, ports);
   reportFailure(request, stored, ports);
   if (second !== null) {

@@ -14,6 +14,7 @@ import type { FollowUps } from '../canvas/follow-ups.ts';
 import type { JobGate } from '../jobs/job-gate.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 import type { RecordFailure } from './record-failure.ts';
+import type { RerunDelay } from './rerun-delay.ts';
 import type { CleanupHooks } from './cleanup-hooks.ts';
 
 export interface SettlementPorts {
@@ -39,6 +40,8 @@ export interface SettlementPorts {
   readonly clearCheckpoint?: (id: string) => Promise<void>;
   /** Adds a failed task to the failure history. Undefined if the history is disabled. */
   readonly recordFailure?: RecordFailure | undefined;
+  /** Makes a rerun wait until the task's failure is settled. */
+  readonly rerunDelay?: RerunDelay;
   readonly cleanupHooks: CleanupHooks;
   readonly observer?: TaskObserver | undefined;
   /** Handles callbacks, errbacks, chains and chords. */

@@ -13,13 +13,14 @@ import type { Request } from '../request/request.ts';
 
 /**
  * @param message - the raw message, reset to its first attempt. Null if the message is kept as a dead letter instead.
+ * @returns a promise that never rejects.
  */
 export type RecordFailure = (
   request: Request,
   exception: string,
   message: string | null,
   traceback: string | null,
-) => void;
+) => Promise<void>;
 
 const WARN_EVERY_MS = 60_000;
 
@@ -36,7 +37,7 @@ export function createFailureRecorder(
   return (request, exception, message, traceback) => {
     const facts = factsOf(request, exception, message === null, config);
     const origin = traceback === null ? undefined : originOf(traceback);
-    storeFailure(broker.redis, keys, bounds, {
+    return storeFailure(broker.redis, keys, bounds, {
       id: request.id,
       facts: { ...facts, ...(origin && { origin }) },
       message: message ?? '',

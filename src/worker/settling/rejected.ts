@@ -10,10 +10,9 @@ import { signals } from '../../signals/signals.ts';
 import type { RejectedOutcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
 import { emitFailure } from '../reporting/worker-signals.ts';
-import { endFailed } from './end-failed.ts';
+import { endFailed, storeFinalFailure } from './end-failed.ts';
 import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
-import { storeFailure } from './store.ts';
 
 export async function reject(
   request: Request,
@@ -29,7 +28,7 @@ export async function reject(
   // order in Celery.
   if (signals.taskPostrun.isListened) await ports.finish(request, { kind: 'over', state: 'REJECTED' });
   if (requeue) return endHold(request, 'requeue', ports);
-  await storeFailure(request, { exception, traceback: null, children }, ports);
+  await storeFinalFailure(request, { exception, traceback: null, children }, ports);
   await emitFailure(request, error, logger);
   events.failed(request, text, null);
   await endFailed(request, 'drop', exception, ports);

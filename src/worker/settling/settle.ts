@@ -120,6 +120,7 @@ export class Settlement {
       await endHold(request, 'drop', ports);
     } finally {
       ports.jobs?.forget(request.delivery);
+      ports.rerunDelay?.end(request.delivery);
       if (isInstrumented()) await ports.report?.(request, settledOf(request, outcome, ports.maxCrashes));
       // This is in `finally` so that `taskPostrun` is sent even if storing the outcome threw. Receivers that got
       // `taskPrerun` for this run rely on it to see the run finish.

@@ -8,7 +8,7 @@ import { exitStatus } from '../../util/system/process-signals.ts';
 import { hasRetriesLeft } from '../request/continuation.ts';
 import type { Request } from '../request/request.ts';
 import { emitFailure } from '../reporting/worker-signals.ts';
-import { endFailed } from './end-failed.ts';
+import { endFailed, storeFinalFailure } from './end-failed.ts';
 import { endHold } from './end-hold.ts';
 import { crashesAfter, exceedsCrashLimit, poisonError } from './poison.ts';
 import type { SettlementPorts } from './ports.ts';
@@ -28,7 +28,7 @@ export async function settleTimeout(
   const isFinal = request.isAcknowledged || request.type.acksOnTimeout;
   // Log first, so that the timeout is recorded even if the worker dies during the next steps.
   logger.error(sentences.hardTimeLimit(request.name, request.id, limitSeconds), failureFields(request, exception));
-  await storeFailure(request, { exception, traceback: null }, ports);
+  await (isFinal ? storeFinalFailure : storeFailure)(request, { exception, traceback: null }, ports);
   if (isFinal) await endFailed(request, 'ack', exception, ports);
   else await endHold(request, 'requeue', ports);
   if (isFinal) events.failed(request, exceptionRepr(exception), null);
@@ -56,7 +56,7 @@ export async function settleLost(request: Request, outcome: LostOutcome, ports: 
     failureFields(request, exception),
   );
   if (isRequeued && !isPoison) return endHold(request, 'requeue', ports, crashes ?? undefined);
-  await storeFailure(request, { exception, traceback: null }, ports);
+  await storeFinalFailure(request, { exception, traceback: null }, ports);
   await endFailed(request, acksOnFailure ? 'ack' : 'drop', exception, ports);
   events.failed(request, exceptionRepr(exception), null);
   await emitFailure(request, error, logger);

@@ -12,6 +12,8 @@ import { NoInput, operation, pluralize } from './operation.ts';
 
 /** Maximum number of tasks that one request can rerun or revoke, so that it finishes before a proxy times out. */
 const MAX_BULK_TASKS = 5000;
+/** A dry run precedes a confirmation, so it must answer quickly. */
+const MAX_DRY_RUN_TASKS = 100;
 
 const TaskSelection = z.strictObject({
   ids: z.array(z.string().min(1)).min(1).max(1000).optional(),
@@ -62,9 +64,13 @@ export const HISTORY_OPERATIONS = [
     input: TaskSelection.extend({
       args: z.array(z.unknown()).optional().describe('With one id: other positional arguments'),
       kwargs: z.record(z.string(), z.unknown()).optional().describe('With one id: keyword arguments to change'),
+      dry_run: z
+        .boolean()
+        .default(false)
+        .describe(`Only report what would happen to the first ${MAX_DRY_RUN_TASKS} tasks`),
     }),
     output: documents.RerunResult,
-    async handle({ app, input: { args, kwargs, ...selection }, maySend }) {
+    async handle({ app, input: { args, kwargs, dry_run: dryRun, ...selection }, maySend }) {
       if ((args ?? kwargs) !== undefined && selection.ids?.length !== 1)
         throw new InputError('args and kwargs require exactly one id');
       const ids = await selectTaskIds(app, selection, (taskState) => taskState === 'FAILURE');
@@ -78,9 +84,14 @@ export const HISTORY_OPERATIONS = [
           throw error instanceof ForbiddenError && ids.length > 1 ? new InputError(error.message) : error;
         }
       };
-      const { sent, refused } = await app.history.rerunAll(ids, { args, kwargs, check });
+      const { sent, refused } = await app.history.rerunAll(dryRun ? ids.slice(0, MAX_DRY_RUN_TASKS) : ids, {
+        args,
+        kwargs,
+        check,
+        dryRun,
+      });
       return {
-        message: `${pluralize(sent.length, 'task')} sent again${refused.length === 0 ? '' : `, ${refused.length} refused`}.`,
+        message: `${pluralize(sent.length, 'task')} ${dryRun ? 'would be ' : ''}sent again${refused.length === 0 ? '' : `, ${refused.length} refused`}.`,
         sent: sent.map(({ taskId: id, notes }) => ({ id, notes })),
         refused: refused.map(({ taskId: id, reason }) => ({ id, reason })),
       };

@@ -1,0 +1,225 @@
+/**
+ * Works out how a failed task can be rerun, without changing anything. The message comes from the first of these sources
+ * that has it: the failures that celeriac workers keep, the dead letters, or a result stored with `result_extended`.
+ * Arguments are never reconstructed from a `repr`.
+ */
+import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
+import { priorityStep } from '../../broker/base/priorities.ts';
+import { unsentTasks } from '../../canvas/follow-ups/unsent-tasks.ts';
+import { InputError } from '../../errors.ts';
+import type { Failure, Failures } from '../../history/failures.ts';
+import type { HistoryKeys } from '../../history/keys.ts';
+import type { TaskFacts } from '../../history/record.ts';
+import type { RerunMessage, RerunSource } from '../../history/scripts.ts';
+import { decodeEnvelope, encodeEnvelope, readBody, type Envelope } from '../../protocol/envelope.ts';
+import { RERUN_HEADER } from '../../protocol/origin.ts';
+import type { TaskMeta } from '../../protocol/result-meta.ts';
+import { SENT_AT } from '../../protocol/sent-at.ts';
+import { acceptSet } from '../../protocol/serializers/serializers.ts';
+import { FAILURE, PENDING } from '../../protocol/states.ts';
+import { readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
+import { textOrNull } from '../../util/values/text-or-null.ts';
+import { storedResult, type HistoryPorts } from './ports.ts';
+import { isChanged, replaceArguments, reprsOf, withOverrides, type ArgumentChanges } from './rerun-arguments.ts';
+import { queuesForRoutingKey } from './source-queue.ts';
+
+export interface RerunPorts extends HistoryPorts {
+  readonly historyKeys: HistoryKeys;
+  readonly failures: Failures;
+  /** Returns the task's details from the recorded events. */
+  readonly recorded: (taskId: string) => Promise<TaskFacts | undefined>;
+}
+
+export interface RerunPlan {
+  readonly taskName: string;
+  readonly notes: readonly string[];
+  readonly source: RerunSource;
+  /** Ids of the later tasks of its chain, which the rerun can still complete. */
+  readonly following: readonly string[];
+  /** Builds the message and passes it to `push`. */
+  readonly publish: (push: (message: RerunMessage) => Promise<void>) => Promise<void>;
+}
+
+/** A complete message that a worker has kept, and the queues that it goes to. */
+interface KeptMessage {
+  readonly taskName: string;
+  readonly envelope: Envelope;
+  readonly queues: readonly string[];
+  readonly source: RerunSource;
+}
+
+const CHORD_NOTE = "It is a part of a chord. If the chord has failed already, the chord's body will not run.";
+const RESULT_NOTE = 'It is sent from its stored result, which has no chain, chord or callbacks: these will not run.';
+
+/** @throws InputError with the reason if the task cannot be rerun */
+export async function planRerun(ports: RerunPorts, taskId: string, changes: ArgumentChanges): Promise<RerunPlan> {
+  const [kept, stored] = await Promise.all([ports.failures.read(taskId), storedResult(ports, taskId)]);
+  const state = stored?.status ?? PENDING;
+  // The state is PENDING if the task's result was ignored or has expired, or if a client died during a rerun.
+  if (state !== FAILURE && state !== PENDING) refuse(taskId, `its state is ${state}, and only failed tasks run again`);
+  const failure = kept?.failure;
+  if (failure?.withoutMessage === 'job') refuse(taskId, 'it is a job: use "celeriac jobs restart"');
+  const message =
+    kept === null || kept.message === null
+      ? await deadLetterOf(ports, taskId, failure)
+      : keptFailure(kept.failure, kept.message);
+  return message === null
+    ? fromResult(ports, taskId, stored, failure, changes)
+    : fromMessage(ports, taskId, message, changes);
+}
+
+export function refuse(taskId: string, reason: string): never {
+  throw new InputError(`task ${taskId} cannot run again: ${reason}`);
+}
+
+function keptFailure({ name, queue, failedAtMs }: Failure, raw: string): KeptMessage {
+  return { taskName: name, envelope: decodeEnvelope(raw), queues: [queue], source: { kind: 'failure', failedAtMs } };
+}
+
+async function deadLetterOf(
+  ports: RerunPorts,
+  taskId: string,
+  failure: Failure | undefined,
+): Promise<KeptMessage | null> {
+  const letter = await ports.deadLetters.get(taskId);
+  if (letter === null || letter.taskName === null) return null;
+  const envelope = decodeEnvelope(letter.message.toString());
+  const queues = letter.queue === '' ? await routedQueues(ports, envelope) : [letter.queue];
+  if (queues.length === 0) refuse(taskId, 'its dead letter has no queue to return to');
+  const source = { kind: 'dead-letter', letterId: letter.id, failedAtMs: failure?.failedAtMs } as const;
+  return { taskName: letter.taskName, envelope, queues, source };
+}
+
+async function routedQueues({ bindings }: RerunPorts, envelope: Envelope): Promise<string[]> {
+  const { exchange, routing_key: routingKey } = deliveryInfoOf(envelope);
+  return typeof exchange === 'string' && exchange !== '' ? bindings.lookup(exchange, textOrNull(routingKey) ?? '') : [];
+}
+
+async function fromMessage(
+  ports: RerunPorts,
+  taskId: string,
+  { taskName, envelope, queues, source }: KeptMessage,
+  changes: ArgumentChanges,
+): Promise<RerunPlan> {
+  const body = await bodyOf(ports, envelope);
+  if (isChanged(changes)) {
+    if (body === null)
+      refuse(taskId, 'its arguments cannot be changed, since its message is of protocol 1 or cannot be read here');
+    replaceArguments(ports.config, envelope, body, changes);
+  }
+  // A chord that the task is a part of is not in the chain, but in the `chord` option. It is not reset, because it
+  // cannot complete once it has failed.
+  const following = (body?.embed.chain ?? []).flatMap((step) => unsentTasks(step, ports.app));
+  const isChordPart = (body?.embed.chord ?? null) !== null || following.some(({ isPart }) => isPart);
+  return {
+    taskName,
+    source,
+    notes: isChordPart ? [CHORD_NOTE] : [],
+    following: following.map(({ id }) => id),
+    publish: (push) => push(rerunMessage(ports, envelope, queues, source)),
+  };
+}
+
+async function fromResult(
+  ports: RerunPorts,
+  taskId: string,
+  stored: TaskMeta | null,
+  failure: Failure | undefined,
+  changes: ArgumentChanges,
+): Promise<RerunPlan> {
+  const hasFailed =
+    stored?.status === FAILURE || (await ports.redis.command('EXISTS', ports.historyKeys.unsentRerun(taskId))) === 1;
+  if (!hasFailed && failure === undefined) refuse(taskId, 'no failure of it is stored');
+  const { name, args, kwargs, queue: routingKey } = stored?.extra ?? {};
+  const taskName = textOrNull(name);
+  if (taskName === null || !Array.isArray(args) || !isObjectNotArray(kwargs)) {
+    refuse(
+      taskId,
+      failure?.withoutMessage === 'too-large'
+        ? 'its message was too large to keep: raise celeriac_failed_max_bytes'
+        : 'its arguments are not stored. For Python workers set result_extended = True (django-db stores only their text); ' +
+            'for celeriac workers leave celeriac_keep_failed on',
+    );
+  }
+  if (!hasFailed) refuse(taskId, 'it has been sent again already');
+  // Logs and events show a task's arguments as `argsrepr`, which the original sender may have customized to mask
+  // secrets. A stored result lacks that text, so take it from the task history instead of printing the real arguments.
+  const known = failure ?? (await ports.recorded(taskId));
+  const queue = failure?.queue ?? (await sourceQueue(ports, taskId, textOrNull(routingKey), known?.queue));
+  const options = {
+    taskId,
+    ...withOverrides({ args, kwargs }, changes),
+    ...reprsOf(ports.config, { args, kwargs }, { argsrepr: known?.args, kwargsrepr: known?.kwargs }, changes),
+    ...(queue === undefined ? {} : { queue }),
+  };
+  const source = { kind: 'result', failedAtMs: failure?.failedAtMs } as const;
+  const publish: RerunPlan['publish'] = (push) =>
+    ports.send(taskName, options, async (envelope, targets) => {
+      const queues = queue === undefined ? targets.map((target) => target.queue) : [queue];
+      if (queues.length === 0) refuse(taskId, 'its route leads to no queue');
+      // The queue's exchange could deliver it to further queues, so address it to the queue itself.
+      if (queue !== undefined) envelope.properties['delivery_info'] = { exchange: '', routing_key: queue };
+      await push(rerunMessage(ports, envelope, queues, source));
+      return true;
+    });
+  return { taskName, source, notes: [RESULT_NOTE], following: [], publish };
+}
+
+/**
+ * Returns the queue that a task came from, or undefined if nothing is known about it and the routes must decide.
+ *
+ * @param recorded - the queue in the task's events. For a message that was sent to an exchange, that is only a hint.
+ */
+async function sourceQueue(
+  ports: RerunPorts,
+  taskId: string,
+  routingKey: string | null,
+  recorded: string | undefined,
+): Promise<string | undefined> {
+  if (routingKey === null) return recorded;
+  const queues = await queuesForRoutingKey(ports, routingKey);
+  if (queues.length === 1) return queues[0];
+  if (recorded !== undefined && queues.includes(recorded)) return recorded;
+  return refuse(
+    taskId,
+    `its result names only the routing key "${routingKey}", which leads to the queues ${queues.join(', ')}. ` +
+      'Send it as a new task, or set task_send_sent_event in its sender, so that the history records the queue',
+  );
+}
+
+/** Turns a message into a new call, which has nothing left of the earlier delivery. */
+function rerunMessage(
+  { keys, prioritySteps }: RerunPorts,
+  envelope: Envelope,
+  queues: readonly string[],
+  source: RerunSource,
+): RerunMessage {
+  const { [SENT_AT]: _sentAt, redelivered: _inHeaders, ...headers } = envelope.headers;
+  const { redelivered: _inInfo, ...info } = deliveryInfoOf(envelope);
+  // The failed message may still be in `unacked` under its delivery tag, so the rerun needs another one.
+  const properties = { ...envelope.properties, delivery_info: info, delivery_tag: newDeliveryTag() };
+  const step = priorityStep(envelope.properties['priority'], prioritySteps);
+  return {
+    source,
+    text: encodeEnvelope({ ...envelope, headers: { ...headers, [RERUN_HEADER]: true }, properties }),
+    lists: queues.map((queue) => keys.list(queue, step)),
+  };
+}
+
+function deliveryInfoOf({ properties: { delivery_info: info } }: Envelope): Readonly<Record<string, unknown>> {
+  return isObjectNotArray(info) ? info : {};
+}
+
+/**
+ * Decodes a message's body. Returns null for protocol 1, or for a serializer that only the worker's app has. Such a
+ * message can still be resent unchanged.
+ */
+async function bodyOf({ config }: RerunPorts, envelope: Envelope): Promise<TaskBody | null> {
+  try {
+    const accept = acceptSet([envelope.contentType ?? 'json']);
+    return readTaskBody(await readBody(envelope, { accept, maxBytes: config.celeriacMaxMessageBytes }));
+  } catch {
+    return null;
+  }
+}
