@@ -20,6 +20,7 @@ import { maxPopMs } from './fetching/blocking-waits.ts';
 import { NO_DEMAND } from './fetching/demand.ts';
 import { FanoutConsumer, isBroadcastQueue } from './fetching/fanout-consumer.ts';
 import { Fetcher } from './fetching/fetcher.ts';
+import { Numbering, type NumberingRules } from './fetching/numbering.ts';
 import { SkippedTasks } from './fetching/skipped-tasks.ts';
 import { ThrottledTasks } from './fetching/throttled-tasks.ts';
 import type { Delivery } from './holding/delivery.ts';
@@ -66,6 +67,7 @@ export class Channel {
   readonly #maintenance: Maintenance;
   /** Undefined unless a broadcast queue is consumed. */
   readonly #fanout: FanoutConsumer | undefined;
+  #numbering: Numbering | undefined;
   #fetcher: Fetcher | undefined;
   #maintenanceDone: Promise<void> | undefined;
   #warning: string | undefined;
@@ -193,6 +195,12 @@ export class Channel {
     return this.#background.runWithRetry(label, run);
   }
 
+  /** Makes the channel give positions to these messages. Call it in `prepare`, before the first message is taken. */
+  async number(rules: NumberingRules): Promise<void> {
+    this.#numbering = new Numbering(this.redis, this.#options.keys, this.#queues.sources, rules);
+    await this.#numbering.maintain();
+  }
+
   /** Notifies the fetcher that the number of messages the worker can accept may have changed. */
   demandChanged(): void {
     this.#fetcher?.demandChanged();
@@ -245,6 +253,8 @@ export class Channel {
 
   /** Requeues deliveries in order, without marking them as redelivered. */
   async requeueUnmarked(deliveries: readonly Delivery[], end: 'front' | 'back' = 'front'): Promise<void> {
+    // No worker may want these messages for a long time, so ordered tasks must not wait for them.
+    for (const delivery of deliveries) delivery.markSorted();
     await this.#holds.requeue<unknown>(deliveries, (unacked, fields) =>
       end === 'front' ? unacked.requeueFront(fields, false) : unacked.requeueBack(fields),
     );
@@ -337,6 +347,7 @@ export class Channel {
   }
 
   async #maintainWaitLists(hasWaiting: boolean): Promise<void> {
+    await this.#numbering?.maintain();
     if (this.waiting !== undefined) await this.waiting.maintain();
     else if (hasWaiting) await this.#options.onWaiting?.();
   }
@@ -399,6 +410,7 @@ export class Channel {
         sources: this.#queues.sources,
         skippedTasks: this.skippedTasks,
         throttled: this.throttled,
+        numbering: this.#numbering,
         demand: () => (mayTake() ? demand() : NO_DEMAND),
         waiting: () => (mayTake() ? this.waiting : undefined),
         deliver: (deliveries) => this.#deliverFromLists(deliveries),

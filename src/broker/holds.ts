@@ -99,8 +99,8 @@ export class Holds {
     await Promise.all(
       ours
         .toReversed()
-        .map(({ delivery: { queue, raw }, priority }) =>
-          unacked.undoAck(keys.list(queue, priorityStep(priority, prioritySteps)), raw),
+        .map(({ delivery: { queue, stored }, priority }) =>
+          unacked.undoAck(keys.list(queue, priorityStep(priority, prioritySteps)), stored),
         ),
     );
     return ours.length;

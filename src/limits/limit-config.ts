@@ -6,7 +6,7 @@
 import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { isPlainObject } from '../util/values/objects.ts';
-import { DECLARE_LIMITS, INSPECT_LIMITS, REOPEN_WAIT_LISTS } from './scripts.ts';
+import { DECLARE_LIMITS, REOPEN_WAIT_LISTS } from './scripts.ts';
 
 /** The config of one limit. Durations are in seconds. */
 export interface LimitConfig {
@@ -74,7 +74,7 @@ export async function reopenWaitLists(
     do {
       const reply = await redis.command('ZSCAN', keys.waitLists(queue), cursor, 'COUNT', 500);
       const [next, found] = reply as [string, string[]];
-      const own = found.filter((k, i) => i % 2 === 0 && names.has(nameOf(k)));
+      const own = found.filter((limitKey, i) => i % 2 === 0 && names.has(splitLimitKey(limitKey).name));
       if (own.length > 0) await REOPEN_WAIT_LISTS.run(redis, keys, queue, ended, own);
       cursor = next;
     } while (cursor !== '0');
@@ -82,9 +82,12 @@ export async function reopenWaitLists(
   await redis.command('PUBLISH', keys.opened, '');
 }
 
-function nameOf(k: string): string {
-  const colon = k.indexOf(':');
-  return colon === -1 ? k : k.slice(0, colon);
+/** Splits `<limit name>[:<value of by>]`. The name stays percent-encoded. */
+export function splitLimitKey(limitKey: string): { name: string; key: string | null } {
+  const colon = limitKey.indexOf(':');
+  return colon === -1
+    ? { name: limitKey, key: null }
+    : { name: limitKey.slice(0, colon), key: limitKey.slice(colon + 1) };
 }
 
 /** Returns the current config of a limit, or undefined if no limit has this name. */
@@ -94,13 +97,13 @@ export async function readLimitConfig(
   name: string,
 ): Promise<LimitConfig | undefined> {
   const text = (await redis.command('HGET', keys.limits, name)) as string | null;
-  return text === null ? undefined : parse(text);
+  return text === null ? undefined : parseStoredConfig(text);
 }
 
-/** Parses a stored limit config. A corrupt config is treated as unlimited, as in the Lua scripts. */
-function parse(text: string): LimitConfig & { readonly given?: string } {
+/** Parses a stored limit config. A missing or corrupt config is treated as unlimited, as in the Lua scripts. */
+export function parseStoredConfig(text: unknown): LimitConfig & { readonly given?: string } {
   try {
-    const config: unknown = JSON.parse(text);
+    const config: unknown = JSON.parse(String(text));
     return isPlainObject(config) ? config : {};
   } catch {
     return {};
@@ -125,64 +128,4 @@ export async function changeLimitConfig(
   await redis.command('HSET', keys.limits, name, JSON.stringify({ ...after, given }));
   await reopenWaitLists(redis, keys, queues, [name]);
   return true;
-}
-
-export interface LimitStats {
-  readonly concurrency: number | null;
-  readonly rate: string | null;
-  /** Number of running tasks across all workers, by key. The key is `*` if the limit is not partitioned by key. */
-  readonly running: Readonly<Record<string, number>>;
-  /** Number of tasks that are waiting for the limit in this worker's queues, by key. */
-  readonly waiting: Readonly<Record<string, number>>;
-}
-
-/** Maximum number of counters (one per limit and `by` value) that `inspectLimits` reports. */
-const MAX_KEYS = 200;
-
-export async function inspectLimits(
-  redis: RedisPort,
-  keys: BrokerKeys,
-  instance: string,
-  queues: readonly string[],
-  /**
-   * Returns true if the limit was removed from this worker's code. A removed limit is reported only while tasks still
-   * count against it.
-   */
-  isStale: (name: string) => boolean,
-): Promise<Record<string, LimitStats>> {
-  const [limits, counted] = await Promise.all([
-    redis.command('HGETALL', keys.limits) as Promise<string[]>,
-    INSPECT_LIMITS.run(redis, keys, instance, queues, MAX_KEYS),
-  ]);
-  const stats = new Map<string, { running: [string, number][]; waiting: [string, number][] }>();
-  const of = (name: string): { running: [string, number][]; waiting: [string, number][] } => {
-    const own = stats.get(name) ?? { running: [], waiting: [] };
-    stats.set(name, own);
-    return own;
-  };
-  const configs = new Map<string, LimitConfig>();
-  for (let i = 0; i < limits.length; i += 2) {
-    const name = limits[i] as string;
-    configs.set(name, parse(limits[i + 1] as string));
-    if (!isStale(name)) of(name);
-  }
-  for (const { k, running, waiting } of counted) {
-    const name = nameOf(k);
-    const own = of(name);
-    const key = name === k ? '*' : k.slice(name.length + 1);
-    if (running > 0) own.running.push([key, running]);
-    if (waiting > 0) own.waiting.push([key, waiting]);
-  }
-  return Object.fromEntries(
-    [...stats].map(([name, { running, waiting }]) => {
-      const { concurrency = null, rate = null } = configs.get(name) ?? {};
-      const limitStats = {
-        concurrency,
-        rate,
-        running: Object.fromEntries(running),
-        waiting: Object.fromEntries(waiting),
-      };
-      return [decodeURIComponent(name), limitStats];
-    }),
-  );
 }

@@ -7,7 +7,7 @@ import type { IdempotentCalls } from '../broker/holding/idempotent-calls.ts';
 import type { PlaceSettings } from '../broker/places/place.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { Coalescer } from '../util/async/coalescer.ts';
-import { abandonedPermits } from './retained-permits.ts';
+import { abandonedPermits, type JobLookup } from './retained-permits.ts';
 import { RELEASE_RETAINED, RELEASE_PERMITS, type PermitRelease } from './scripts.ts';
 
 export interface PermitsOptions {
@@ -16,6 +16,7 @@ export interface PermitsOptions {
   readonly calls: IdempotentCalls;
   readonly instance: () => string;
   readonly queues: () => readonly string[];
+  readonly currentJob: JobLookup;
   /**
    * Called when released permits may let waiting messages of these queues start. The queue names are escaped as in
    * Redis keys.
@@ -73,11 +74,11 @@ export class Permits {
    * permits with those in Redis.
    */
   async maintain(): Promise<void> {
-    const { redis, settings, instance, queues } = this.#options;
+    const { redis, settings, instance, queues, currentJob } = this.#options;
     const owners = (await redis.command('SMEMBERS', settings.keys.permitOwners)) as string[];
     for (const owner of owners) if (owner !== instance()) await this.#releaseAll(owner, true);
     await this.#reconcile(instance());
-    for (const { id, since } of await abandonedPermits(redis, settings, queues()))
+    for (const { id, since } of await abandonedPermits(redis, settings, queues(), currentJob))
       await this.releaseRetained(id, since);
   }
 

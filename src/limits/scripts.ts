@@ -1,8 +1,9 @@
 /**
  * Typed wrappers for the Lua scripts of limits. Each script does a bounded amount of work. The stored data is described
- * in lua/counts.lua and lua/wait-lists.lua.
+ * in lua/ledger.lua, lua/records.lua and lua/wait-lists.lua.
  */
 import type { BrokerKeys } from '../broker/base/keys.ts';
+import { holdKeys } from '../broker/holding/scripts.ts';
 import * as reply from '../redis/scripting/reply.ts';
 import { defineScript } from '../redis/scripting/script.ts';
 
@@ -17,8 +18,10 @@ export interface AdmissionRequest {
   readonly limitKeys: readonly string[];
   /** The element of `limitKeys` whose limit has `keepOrder` set, or null if there is none. */
   readonly ordered: string | null;
+  /** With `keepOrder`, the ids of the earlier attempts or tasks whose position the message inherits. */
+  readonly continuedIds: readonly string[];
   readonly expiresAtMs: number | null;
-  /** True if the message was delivered before. If it has to wait, it joins the front of the wait list. */
+  /** True if the message was delivered before. Unless it has a position, it joins the front of a wait list. */
   readonly isFirst: boolean;
 }
 
@@ -27,7 +30,7 @@ export interface PermitRelease {
   /** True if the task ran. If false, its start is also refunded to the rate limit. */
   readonly hasRun: boolean;
   /**
-   * True if the task will be delivered again. With `keepOrder`, it then keeps its share of the limit, so that no later
+   * True if the task will be delivered again, or continues. With `keepOrder`, it then keeps its share of the limit, so that no later
    * task overtakes it.
    */
   readonly comesAgain: boolean;
@@ -38,73 +41,102 @@ export interface PermitRelease {
 const bit = (value: boolean): string => (value ? '1' : '');
 const setOf = (names: readonly string[]): string =>
   JSON.stringify(Object.fromEntries(names.map((name) => [name, true])));
-const backlogsOf = (keys: BrokerKeys, queues: readonly string[]): string =>
-  JSON.stringify(Object.fromEntries(queues.map((queue) => [keys.escapeQueue(queue), keys.backlog(queue)])));
+
+/** What both scripts that start tasks need to know about the calling worker. */
+interface CallingWorker {
+  readonly instance: string;
+  /** The queues that have a backlog list. */
+  readonly shownQueues: readonly string[];
+  /** For each task with a `rateLimit`, how many of its messages may start. */
+  readonly tokens: ReadonlyMap<string, number>;
+}
+
+export interface AdmittingWorker extends CallingWorker {
+  /** The number of free slots. */
+  readonly free: number;
+  /** How many more messages the worker may prefetch if their limits have headroom. */
+  readonly ahead: number;
+}
+
+export interface StartingWorker extends CallingWorker {
+  readonly maxCount: number;
+  /** The script takes no more messages once it has this many bytes. */
+  readonly maxBytes: number;
+  /** What the worker does with a task, by name. Tasks that are not listed stay in their wait lists. */
+  readonly tasks: Readonly<Record<string, 'runs' | 'rejects'>>;
+}
+
+function workerJson(keys: BrokerKeys, { shownQueues, tokens, ...rest }: AdmittingWorker | StartingWorker): string {
+  const backlogs = Object.fromEntries(shownQueues.map((queue) => [keys.escapeQueue(queue), keys.backlog(queue)]));
+  return JSON.stringify({ ...rest, backlogs, tokens: Object.fromEntries(tokens) });
+}
 
 /**
- * The result of the limit check for one message. `permit`: it may start, and this names its share of the limits.
- * `open`: its limits allow a start, but it waits in Redis because the worker has no free slot. Null: it waits for a
- * limit, or this worker no longer owns it.
+ * The result of the limit check for one message.
+ *
+ * - `permit`: it may start, and this names its share of the limits.
+ * - `open`: its limits allow a start, but it waits in Redis for a free slot or its turn.
+ * - `delayed`: it waits in Redis for a token or for an unsorted message. Another worker may be able to start it first.
+ * - `closed`: it waits for a limit, or this worker no longer owns it.
  */
-export type AdmissionResult = { readonly permit: string } | 'open' | null;
+export type AdmissionResult = { readonly permit: string } | 'open' | 'delayed' | 'closed';
 
 export const ADMIT = defineScript({
   file: 'limits/lua/admit.lua',
   call: (
     keys: BrokerKeys,
-    worker: { instance: string; free: number; ahead: number; shownQueues: readonly string[] },
-    messages: readonly (AdmissionRequest & { field: string; queue: string; permit: string })[],
+    worker: AdmittingWorker,
+    messages: readonly (AdmissionRequest & { field: string; queue: string; permit: string; position: number | null })[],
   ) => ({
-    keys: [keys.unackedIndex, keys.held(worker.instance), keys.permits(worker.instance), keys.permitOwners],
+    keys: [...holdKeys(keys, worker.instance), keys.permits(worker.instance), keys.permitOwners],
     args: [
-      ...[keys.own, worker.instance, worker.free, worker.ahead, backlogsOf(keys, worker.shownQueues)],
-      ...messages.flatMap(({ field, permit, queue, isFirst, task, expiresAtMs, id, ordered, limitKeys }) => [
-        ...[field, permit, keys.escapeQueue(queue), bit(isFirst), task, expiresAtMs === null ? '' : expiresAtMs / 1000],
-        ...[ordered === null ? '' : id, ordered ?? '', limitKeys.length, ...limitKeys],
+      keys.own,
+      workerJson(keys, worker),
+      ...messages.flatMap(({ limitKeys, continuedIds, expiresAtMs, ...message }) => [
+        message.field,
+        message.permit,
+        keys.escapeQueue(message.queue),
+        bit(message.isFirst),
+        message.task,
+        message.id,
+        message.position ?? '',
+        expiresAtMs === null ? '' : expiresAtMs / 1000,
+        message.ordered ?? '',
+        limitKeys.length,
+        continuedIds.length,
+        ...limitKeys,
+        ...continuedIds,
       ]),
     ],
   }),
-  reply: reply.list<AdmissionResult>((each) =>
-    each === null ? null : each === 0 ? 'open' : { permit: reply.text(each) },
-  ),
+  reply: reply.list<AdmissionResult>((each) => {
+    if (typeof each === 'number') return each === 0 ? 'open' : 'delayed';
+    return each === null ? 'closed' : { permit: reply.text(each) };
+  }),
 });
 
 export const START_WAITING = defineScript({
   file: 'limits/lua/start-waiting.lua',
-  call: (
-    keys: BrokerKeys,
-    call: {
-      instance: string;
-      queues: readonly string[];
-      maxCount: number;
-      maxBytes: number;
-      /**
-       * Maximum number of messages to take per task name, or false for a task that the worker will reject. Tasks that
-       * are not listed stay in their wait lists.
-       */
-      wanted: Readonly<Record<string, number | false>>;
-      ended: readonly string[];
-      shownQueues: readonly string[];
-    },
-  ) => ({
+  call: (keys: BrokerKeys, worker: StartingWorker, queues: readonly string[], ended: readonly string[]) => ({
     keys: [
-      ...[keys.unacked, keys.unackedIndex, keys.held(call.instance), keys.member(call.instance)],
-      ...[keys.permits(call.instance), keys.permitOwners],
+      ...holdKeys(keys, worker.instance),
+      keys.member(worker.instance),
+      keys.permits(worker.instance),
+      keys.permitOwners,
     ],
-    args: [
-      ...[keys.own, call.instance, call.maxCount, call.maxBytes, JSON.stringify(call.wanted), setOf(call.ended)],
-      ...[backlogsOf(keys, call.shownQueues), ...call.queues.map((queue) => keys.escapeQueue(queue))],
-    ],
+    args: [keys.own, setOf(ended), workerJson(keys, worker), ...queues.map((queue) => keys.escapeQueue(queue))],
   }),
   reply: reply.record({
     secondsToNext: reply.optional(reply.decimal),
     taken: reply.rows({
       number: reply.integer,
       field: reply.text,
+      task: reply.text,
       permit: reply.optional(reply.text),
       entry: reply.text,
     }),
     unknown: reply.rows({ number: reply.integer, task: reply.text }),
+    withoutToken: reply.list(reply.text),
     hasLeftSome: reply.flag,
   }),
 });
@@ -141,7 +173,7 @@ export const CHECK_RETAINED = defineScript({
     keys: [keys.retained, keys.retainedChecks, keys.unacked],
     args: [keys.own, ...found.flatMap(({ id, since, field }) => [id, since, field])],
   }),
-  reply: reply.rows({ id: reply.text, since: reply.text, lineName: reply.text }),
+  reply: reply.rows({ id: reply.text, since: reply.text, escapedQueue: reply.text }),
 });
 
 export const REOPEN_WAIT_LISTS = defineScript({
@@ -164,11 +196,27 @@ export const MAINTAIN_WAIT_LISTS = defineScript({
 
 export const INSPECT_LIMITS = defineScript({
   file: 'limits/lua/inspect-limits.lua',
-  call: (keys: BrokerKeys, instance: string, queues: readonly string[], maxCount: number) => ({
-    keys: [keys.permits(instance)],
+  call: (keys: BrokerKeys, queues: readonly string[], maxCount: number) => ({
+    // The script needs no key, but Redis Cluster needs one to find the app's hash slot.
+    keys: [keys.limits],
     args: [keys.own, maxCount, ...queues.map((queue) => keys.escapeQueue(queue))],
   }),
-  reply: reply.rows({ k: reply.text, running: reply.integer, waiting: reply.integer }),
+  reply: reply.rows({ limitKey: reply.text, length: reply.integer }),
+});
+
+export const READ_PERMITS = defineScript({
+  file: 'limits/lua/read-permits.lua',
+  call: (keys: BrokerKeys, instance: string) => ({ keys: [keys.permits(instance), keys.members], args: [instance] }),
+  reply: reply.record({
+    isAlive: reply.flag,
+    permits: reply.rows({ limitKey: reply.text, taskId: reply.optional(reply.text) }),
+  }),
+});
+
+export const READ_RETAINED = defineScript({
+  file: 'limits/lua/read-retained.lua',
+  call: (keys: BrokerKeys, cursor: string) => ({ keys: [keys.retained], args: [cursor] }),
+  reply: reply.record({ cursor: reply.text, permits: reply.rows({ limitKey: reply.text, taskId: reply.text }) }),
 });
 
 export const DECLARE_LIMITS = defineScript({

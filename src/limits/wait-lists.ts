@@ -9,16 +9,24 @@ import type { StartedEntry, WaitListSource } from '../broker/base/waiting.ts';
 import { IdempotentCalls } from '../broker/holding/idempotent-calls.ts';
 import type { Delivery } from '../broker/holding/delivery.ts';
 import type { PlaceSettings } from '../broker/places/place.ts';
+import { pythonConsumers } from '../broker/places/python-consumers.ts';
 import type { Logger } from '../log.ts';
 import type { RedisPort, SubscriberPort } from '../redis/base/port.ts';
 import { Coalescer } from '../util/async/coalescer.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { restoreLimits, type LimitConfig } from './limit-config.ts';
-import { pythonConsumers } from './python-consumers.ts';
-import { ADMIT, MAINTAIN_WAIT_LISTS, START_WAITING, type AdmissionRequest, type AdmissionResult } from './scripts.ts';
+import {
+  ADMIT,
+  MAINTAIN_WAIT_LISTS,
+  START_WAITING,
+  type AdmissionRequest,
+  type AdmissionResult,
+  type StartingWorker,
+} from './scripts.ts';
 import { permitId, Permits, type PermitsOptions } from './permits.ts';
+import { refundUnused, type TokenSource } from './tokens.ts';
 
-export interface WaitListsOptions extends Pick<PermitsOptions, 'lost'> {
+export interface WaitListsOptions extends Pick<PermitsOptions, 'lost' | 'currentJob'> {
   readonly redis: RedisPort;
   readonly subscriber: SubscriberPort;
   readonly settings: PlaceSettings;
@@ -31,8 +39,9 @@ export interface WaitListsOptions extends Pick<PermitsOptions, 'lost'> {
   readonly free: () => number;
   /** Returns how many more messages this worker may prefetch while they wait for a slot. */
   readonly ahead: () => number;
-  /** Returns the maximum number of messages that the worker can take now, for each registered task name. */
-  readonly wanted: () => Record<string, number>;
+  /** The names of the registered tasks. */
+  readonly tasks: readonly string[];
+  readonly tokens: TokenSource;
   /**
    * Returns true if no worker at all can run a task that is not registered in this worker. Returns false while task
    * discovery is still in progress.
@@ -44,6 +53,8 @@ export interface WaitListsOptions extends Pick<PermitsOptions, 'lost'> {
   readonly limitConfigs?: ReadonlyMap<string, LimitConfig>;
   /** The queues that use fair scheduling (`fairBy`). */
   readonly fairQueues: readonly string[];
+  /** For how long a Python worker counts as a consumer of a queue after it was last seen. */
+  readonly memorySeconds: number;
   /** The queues that have a backlog list, which exposes the number of waiting messages to tools that use LLEN. */
   readonly shownQueues: readonly string[];
   readonly isLimited: (task: string, queue: string) => boolean;
@@ -94,8 +105,8 @@ export class WaitLists implements WaitListSource {
   #unknownTasks: readonly string[] = [];
   #permitNumber = 0;
   #admitting = 0;
-  #sorting = 0;
-  #sorted: ReadonlySet<string>;
+  #fairPending = 0;
+  #fairQueues: ReadonlySet<string>;
   #fullUntil = 0;
   #dueAt = 0;
   /**
@@ -106,7 +117,7 @@ export class WaitLists implements WaitListSource {
 
   constructor(options: WaitListsOptions) {
     this.#options = options;
-    this.#sorted = new Set(options.fairQueues);
+    this.#fairQueues = new Set(options.fairQueues);
     const { redis, settings, logger, instance } = options;
     const closed = this.#closed.signal;
     this.#calls = new IdempotentCalls({ redis, keys: settings.keys, logger, instance: instance(), closed });
@@ -122,11 +133,11 @@ export class WaitLists implements WaitListSource {
   }
 
   get fairQueues(): ReadonlySet<string> {
-    return this.#sorted;
+    return this.#fairQueues;
   }
 
   get fairPending(): number {
-    return this.#sorting;
+    return this.#fairPending;
   }
 
   /**
@@ -165,7 +176,7 @@ export class WaitLists implements WaitListSource {
   /** Checks in Redis whether a message's limits let it start. The result is passed to `admission.onResult`. */
   admit(admission: Admission): void {
     admission.delivery.isCheckingLimit = true;
-    if (this.#sorted.has(admission.delivery.queue)) this.#sorting += 1;
+    if (this.#fairQueues.has(admission.delivery.queue)) this.#fairPending += 1;
     else this.#admitting += 1;
     this.#admissions.add(admission);
   }
@@ -176,32 +187,38 @@ export class WaitLists implements WaitListSource {
   }
 
   async take(instance: string, queues: readonly string[], maxCount: number, maxBytes: number): Promise<StartedEntry[]> {
-    const { redis, settings, free, isUnknownEverywhere, ended, shownQueues, declined } = this.#options;
-    const wanted = {
-      ...this.#options.wanted(),
-      ...Object.fromEntries(this.#unknownTasks.map((task) => [task, false as const])),
-    };
+    const { redis, settings, free, isUnknownEverywhere, ended, shownQueues, declined, tasks, tokens } = this.#options;
     const hadUnannouncedOpening = this.#hasUnannouncedOpening;
     this.#hasUnannouncedOpening = false;
     // Clear the time of the next poll before the script runs, not after it. If another worker announces free capacity
     // meanwhile, `poll` sets the time to 0 (poll now), and clearing it afterwards would lose that request.
     this.#dueAt = Infinity;
-    const call = { instance, queues, maxCount, maxBytes, wanted, ended, shownQueues };
-    const { secondsToNext, taken, unknown, hasLeftSome } = await START_WAITING.run(redis, settings.keys, call).catch(
-      (error: unknown) => {
-        this.#dueAt = Date.now() + MAX_POLL_MS;
-        declined();
-        throw error;
-      },
-    );
+    const worker = {
+      instance,
+      maxCount,
+      maxBytes,
+      shownQueues,
+      tasks: this.#taskTable(),
+      tokens: tokens.borrow(tasks),
+    };
+    const reply = await START_WAITING.run(redis, settings.keys, worker, queues, ended).catch((error: unknown) => {
+      refundUnused(tokens, worker.tokens, []);
+      this.#dueAt = Date.now() + MAX_POLL_MS;
+      declined();
+      throw error;
+    });
+    const { secondsToNext, taken, unknown, withoutToken, hasLeftSome } = reply;
+    const started = taken.filter(({ permit }) => permit !== null).map(({ task }) => task);
+    refundUnused(tokens, worker.tokens, started);
     const queueOf = (number: number): string => queues[number - 1] as string;
     this.#unknownTasks = unknown
       .filter(({ number, task }) => isUnknownEverywhere(queueOf(number), task))
       .map(({ task }) => task);
     const pauseMs = this.#unknownTasks.length > 0 ? 0 : secondsToNext === null ? MAX_POLL_MS : secondsToNext * 1000;
     if ((pauseMs <= 1 && taken.length >= free()) || (hasLeftSome && hadUnannouncedOpening)) void this.#notifyPeers();
-    this.#dueAt = Math.min(this.#dueAt, Date.now() + Math.min(Math.max(pauseMs, MIN_POLL_MS), MAX_POLL_MS));
-    if (taken.every(({ permit }) => permit === null)) declined();
+    const nextMs = Math.min(pauseMs, MAX_POLL_MS, ...withoutToken.map((task) => tokens.msUntilToken(task)));
+    this.#dueAt = Math.min(this.#dueAt, Date.now() + Math.max(nextMs, MIN_POLL_MS));
+    if (started.length === 0) declined();
     return taken.map(({ number, field, permit, entry }) => ({
       queue: queueOf(number),
       field,
@@ -256,17 +273,30 @@ export class WaitLists implements WaitListSource {
     this.#options.subscriber.destroy();
   }
 
+  #taskTable(): StartingWorker['tasks'] {
+    return Object.fromEntries([
+      ...this.#options.tasks.map((task) => [task, 'runs'] as const),
+      ...this.#unknownTasks.map((task) => [task, 'rejects'] as const),
+    ]);
+  }
+
   async #admitAll(batch: readonly Admission[]): Promise<void> {
     const instance = this.#options.instance();
-    const verdicts = await this.#requestAdmission(batch, instance);
+    const { tokens } = this.#options;
+    const borrowed = tokens.borrow(new Set(batch.map(({ task }) => task)));
+    const verdicts = await this.#requestAdmission(batch, instance, borrowed);
+    const started = batch.filter((_, i) => typeof verdicts[i] === 'object').map(({ task }) => task);
+    refundUnused(tokens, borrowed, started);
     let isWaiting = false;
     for (const [i, { delivery, task, onResult }] of batch.entries()) {
-      const verdict = verdicts[i] ?? null;
+      const verdict = verdicts[i] ?? 'closed';
       delivery.isCheckingLimit = false;
-      if (this.#sorting > 0 && this.#sorted.has(delivery.queue)) this.#sorting -= 1;
+      // The script has deleted the message's record as unsorted.
+      delivery.onSorted = undefined;
+      if (this.#fairPending > 0 && this.#fairQueues.has(delivery.queue)) this.#fairPending -= 1;
       else if (this.#admitting > 0) this.#admitting -= 1;
       if (verdict === 'open') this.#fullUntil = Date.now() + FULL_MS;
-      else if (verdict === null) this.#limitedUntil.set(task, Date.now() + LIMITED_MS);
+      else if (typeof verdict === 'string') this.#limitedUntil.set(task, Date.now() + LIMITED_MS);
       else {
         delivery.permit = permitId(instance, verdict.permit);
         this.permits.add(delivery.permit);
@@ -275,14 +305,19 @@ export class WaitLists implements WaitListSource {
       onResult(delivery.permit !== null);
     }
     if (isWaiting) this.poll();
+    if (verdicts.includes('delayed')) void this.#notifyPeers();
   }
 
-  async #requestAdmission(batch: readonly Admission[], instance: string): Promise<readonly AdmissionResult[]> {
+  async #requestAdmission(
+    batch: readonly Admission[],
+    instance: string,
+    tokens: ReadonlyMap<string, number>,
+  ): Promise<readonly AdmissionResult[]> {
     const { redis, settings, logger, free, ahead, shownQueues } = this.#options;
-    const worker = { instance, free: free(), ahead: ahead(), shownQueues };
+    const worker = { instance, free: free(), ahead: ahead(), shownQueues, tokens };
     const messages = batch.map((admission) => {
-      const { field, queue } = admission.delivery;
-      return { ...admission, field, queue, permit: String((this.#permitNumber += 1)) };
+      const { field, queue, position } = admission.delivery;
+      return { ...admission, field, queue, position, permit: String((this.#permitNumber += 1)) };
     });
     try {
       return await this.#calls.retry('admit', () => ADMIT.run(redis, settings.keys, worker, messages));
@@ -293,6 +328,7 @@ export class WaitLists implements WaitListSource {
       if (this.#closed.signal.aborted) return [];
       const tasks = [...new Set(batch.map(({ task }) => task))].join(', ');
       logger.error(`Cannot check limits in Redis, so these tasks run without their limits: ${tasks}`, { error });
+      for (const { delivery } of batch) delivery.markSorted();
       return batch.map(() => ({ permit: '' }));
     }
   }
@@ -302,17 +338,17 @@ export class WaitLists implements WaitListSource {
    * lists, so the Python worker would always find the queue empty.
    */
   async #checkForPythonWorkers(): Promise<void> {
-    const { redis, settings, logger, fairQueues } = this.#options;
-    const sorted = new Set<string>();
+    const { redis, settings, logger, fairQueues, memorySeconds } = this.#options;
+    const fair = new Set<string>();
     for (const queue of fairQueues) {
-      const others = await pythonConsumers(redis, settings.keys, queue);
-      if (others.length === 0) sorted.add(queue);
-      else if (this.#sorted.has(queue))
+      const others = await pythonConsumers(redis, settings.keys, queue, memorySeconds);
+      if (others.length === 0) fair.add(queue);
+      else if (this.#fairQueues.has(queue))
         logger.warn(
           `Fair scheduling is off for queue "${queue}": ${others.join(', ')} also consumes it and does not support fairBy`,
         );
     }
-    this.#sorted = sorted;
+    this.#fairQueues = fair;
   }
 
   #opened(escapedQueues: readonly string[]): void {

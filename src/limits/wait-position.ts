@@ -3,15 +3,24 @@ import type { BrokerKeys } from '../broker/base/keys.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import * as reply from '../redis/scripting/reply.ts';
 import { defineScript } from '../redis/scripting/script.ts';
-import type { LimitConfig } from './limit-config.ts';
+import { permitHolders, summarize, type PermitUse } from './holders.ts';
+import { parseStoredConfig, splitLimitKey } from './limit-config.ts';
 
-export interface WaitPosition {
+export interface WaitPosition extends PermitUse {
+  /**
+   * What the message's wait list is waiting for.
+   *
+   * - `permit`: a permit of the limit `name`
+   * - `turn`: the turn of its `fairBy` key
+   * - `token`: a token of the task's `rateLimit`, on any worker
+   * - `unsorted`: the limit has a free permit, but a worker has taken an older message and not read its key yet
+   * - `slot`: the limit has a free permit, and no worker has asked for the message yet
+   */
+  readonly reason: 'permit' | 'turn' | 'token' | 'unsorted' | 'slot';
   readonly name: string;
   readonly key: string | null;
-  /** `concurrency` and `rate` are both null if the message waits only for fair scheduling (`fairBy`). */
   readonly concurrency: number | null;
   readonly rate: string | null;
-  readonly running: number;
   /**
    * Number of items ahead of the message in its wait list. Items of removed messages are counted until they reach the
    * front.
@@ -25,11 +34,16 @@ const MAX_WAIT_LISTS = 100;
 
 const FIND_IN_WAIT_LISTS = defineScript({
   file: 'limits/lua/find-in-wait-lists.lua',
-  call: (waitLists: readonly string[], field: string, first: number) => ({
-    keys: waitLists,
+  call: (unsorted: string, waitLists: readonly string[], field: string, first: number) => ({
+    keys: [unsorted, ...waitLists],
     args: [field, first, MAX_POSITIONS],
   }),
-  reply: reply.record({ number: reply.integer, position: reply.integer, hasMore: reply.flag }),
+  reply: reply.record({
+    number: reply.integer,
+    index: reply.integer,
+    hasMore: reply.flag,
+    isBehindUnsorted: reply.flag,
+  }),
 });
 
 /** Returns the limit and position of a waiting message, or null if the message is no longer in a wait list. */
@@ -43,24 +57,36 @@ export async function waitPositionOf(
   for (let at = 0; at < names.length; at += MAX_WAIT_LISTS) {
     const waitLists = names.slice(at, at + MAX_WAIT_LISTS).map((name) => keys.waitList(queue, name));
     for (let first = 0; ; first += MAX_POSITIONS) {
-      const { number, position, hasMore } = await FIND_IN_WAIT_LISTS.run(redis, waitLists, field, first);
-      if (number > 0) return { ...(await limitOf(redis, keys, names[at + number - 1] as string)), ahead: position };
+      const { number, index, hasMore, isBehindUnsorted } = await FIND_IN_WAIT_LISTS.run(
+        redis,
+        keys.unsorted(queue),
+        waitLists,
+        field,
+        first,
+      );
+      if (number > 0)
+        return { ...(await limitOf(redis, keys, names[at + number - 1] as string, isBehindUnsorted)), ahead: index };
       if (!hasMore) break;
     }
   }
   return null;
 }
 
-async function limitOf(redis: RedisPort, keys: BrokerKeys, waitList: string): Promise<Omit<WaitPosition, 'ahead'>> {
+async function limitOf(
+  redis: RedisPort,
+  keys: BrokerKeys,
+  waitList: string,
+  isBehindUnsorted: boolean,
+): Promise<Omit<WaitPosition, 'ahead'>> {
   const limitKey = limitKeyOf(waitList);
-  const [name = ''] = limitKey.split(':', 1);
-  const [text, running] = await redis.pipeline([
-    ['HGET', keys.limits, name],
-    ['GET', keys.running(limitKey)],
-  ]);
-  const { concurrency = null, rate = null } = parseLimitConfig(text);
-  const key = limitKey === name ? null : limitKey.slice(name.length + 1);
-  return { name: decodeURIComponent(name), key, concurrency, rate, running: Number(running) };
+  const { name, key } = splitLimitKey(limitKey);
+  const { concurrency = null, rate = null } = parseStoredConfig(await redis.command('HGET', keys.limits, name));
+  const use = summarize(concurrency === null ? [] : (await permitHolders(redis, keys)).get(limitKey));
+  const limit = { name: decodeURIComponent(name), key, concurrency, rate, ...use };
+  if (rate !== null || use.running + use.reserved >= (concurrency ?? Infinity)) return { ...limit, reason: 'permit' };
+  if (isBehindUnsorted) return { ...limit, reason: 'unsorted' };
+  if (concurrency === null && name.startsWith('turns/')) return { ...limit, reason: 'turn' };
+  return { ...limit, reason: concurrency === null && name.startsWith('rateLimit/') ? 'token' : 'slot' };
 }
 
 /**
@@ -70,13 +96,4 @@ async function limitOf(redis: RedisPort, keys: BrokerKeys, waitList: string): Pr
 function limitKeyOf(waitList: string): string {
   const [, bytes, rest] = /^behind\/(\d+):(.*)$/su.exec(waitList) ?? [];
   return rest === undefined ? waitList : Buffer.from(rest).subarray(0, Number(bytes)).toString();
-}
-
-/** Parses a stored limit config. A corrupt config is treated as unlimited. */
-function parseLimitConfig(text: unknown): LimitConfig {
-  try {
-    return (JSON.parse(String(text)) as LimitConfig | null) ?? {};
-  } catch {
-    return {};
-  }
 }

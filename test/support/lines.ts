@@ -25,11 +25,14 @@ export function openLines(url: string, redis: RedisPort, overrides: Partial<Wait
     queues: () => ['celery'],
     free: () => (worker.blocked > 0 ? 0 : 100),
     ahead: () => 0,
-    wanted: () => ({ t: 1_000_000 }),
+    tasks: ['t'],
+    tokens: { borrow: () => new Map(), refund: () => undefined, msUntilToken: () => 0 },
+    currentJob: () => Promise.resolve(null),
     isUnknownEverywhere: () => false,
     lost: () => undefined,
     ended: [],
     fairQueues: [],
+    memorySeconds: 600,
     shownQueues: [],
     isLimited: () => true,
     declined: () => undefined,
@@ -56,7 +59,7 @@ export async function stand(
   const delivery = new Delivery({ instance: 'w' } as Holder, field, 'celery', message);
   const worker = workers.get(lines) as { blocked: number };
   worker.blocked += Number(mustWait);
-  const plain = { task: 't', id: field, ordered: null, expiresAtMs: null, isFirst: false };
+  const plain = { task: 't', id: field, ordered: null, continuedIds: [], expiresAtMs: null, isFirst: false };
   lines.admit({ ...plain, ...(typeof limit === 'string' ? { limitKeys: [limit] } : limit), delivery, onResult });
   await lines.idle();
   worker.blocked -= Number(mustWait);

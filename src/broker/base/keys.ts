@@ -209,6 +209,16 @@ export class BrokerKeys {
     return this.#own(`lines:${this.escapeQueue(queue)}`);
   }
 
+  /** String with the latest position that a message was given (fetching/numbering.ts). */
+  get position(): string {
+    return this.#own('position');
+  }
+
+  /** Sorted set of a queue's `keepOrder` messages that were taken but whose key is not known yet, scored by position. */
+  unsorted(queue: string): string {
+    return this.#own(`unsorted:${this.escapeQueue(queue)}`);
+  }
+
   /** Hash of the definitions of concurrency and rate limits, by limit name. */
   get limits(): string {
     return this.#own('limits');

@@ -7,6 +7,7 @@ import type { Envelope } from '../../protocol/envelope.ts';
 import type { Sources } from '../base/sources.ts';
 import { Claim } from '../holding/claim.ts';
 import { Delivery } from '../holding/delivery.ts';
+import { splitPosition } from '../holding/position.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import type { FilledInboxes } from './blocking-waits.ts';
 import type { Inboxes } from './inboxes.ts';
@@ -19,8 +20,8 @@ export interface ArrivalsOptions {
   readonly intake: Intake;
   readonly deliver: (deliveries: Delivery[]) => void;
   /**
-   * Returns false if the task may have to wait for a concurrency or rate limit, or if only other workers have
-   * the task registered.
+   * Returns false if the task may have to wait for a concurrency or rate limit, if it needs a position, or if only other
+   * workers have the task registered.
    */
   readonly mayStartAtOnce: (envelope: Envelope, queue: string) => boolean;
   /**
@@ -73,6 +74,7 @@ export class Arrivals {
       // BLMOVE fills) contains, or the inbox belongs to an id that this process had before it was declared dead and
       // registered again. The regular fetch then handles these inboxes.
       if (message === undefined || inbox !== inboxes.of(list)) return 0;
+      if (splitPosition(message).position !== null) return 0;
       const valid = intake.validate(message);
       if (valid instanceof Error || valid.isRewritten) return 0;
       const { raw, envelope } = valid;

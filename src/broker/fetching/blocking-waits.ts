@@ -3,6 +3,9 @@
  * Redis list owned by this instance. Each list has its own connection, opened on first use. The fetcher then takes the
  * message from the inbox, or requeues it if no slot is free.
  *
+ * A worker that numbers messages (numbering.ts) only peeks: its BLMOVE puts the message back where it was, and the
+ * fetcher takes it from the list.
+ *
  * Redis serves blocked clients in arrival order, and Python workers reissue their BRPOP every second. While a list has
  * traffic, celeriac reissues its pop about as often. Otherwise it would get nearly every message
  * (docs/contributing/adr/0003).
@@ -18,6 +21,8 @@ export interface BlockingWaitsOptions {
   readonly leaseSeconds: number;
   /** Returns the key of this worker's private list into which BLMOVE moves the messages of `list`. */
   readonly inboxOf: (list: string) => string;
+  /** Returns true if the next message must stay in `list`. */
+  readonly mustPeek: (list: string) => boolean;
   /** Returns true if the worker has a free slot for another message. */
   readonly mayPop: () => boolean;
   /** Opens a connection that never resends a command. */
@@ -37,6 +42,8 @@ interface Watch {
   pending: Promise<void> | undefined;
   /** Timeout of the BLMOVE that is in flight, or 0 if there is none. */
   blockingMs: number;
+  /** True if the latest BLMOVE leaves the message in its list. */
+  isPeeking: boolean;
   /** When a pop last returned a message, as a `performance.now()` value. */
   usedAt: number;
   /** True once the list is no longer consumed. */
@@ -158,7 +165,7 @@ export class BlockingWaits {
   }
 
   #unwanted(): Watch[] {
-    return [...this.#watches.values()].filter((watch) => !this.#wanted.includes(watch));
+    return [...this.#watches.values()].filter((watch) => !watch.isPeeking && !this.#wanted.includes(watch));
   }
 
   async #unblock(watches: Iterable<Watch>): Promise<void> {
@@ -184,6 +191,7 @@ export class BlockingWaits {
       clientId: undefined,
       pending: undefined,
       blockingMs: 0,
+      isPeeking: false,
       usedAt: -Infinity,
       isDropped: false,
     };
@@ -207,18 +215,20 @@ export class BlockingWaits {
         inbox = this.#options.inboxOf(list);
         const requeueCount = this.#requeueCount;
         watch.blockingMs = this.#popMs(watch);
+        watch.isPeeking = this.#options.mustPeek(list);
         const moved = await port.commandBuffers(
           'BLMOVE',
           list,
-          inbox,
+          watch.isPeeking ? list : inbox,
           'RIGHT',
-          'LEFT',
+          watch.isPeeking ? 'RIGHT' : 'LEFT',
           (watch.blockingMs / 1000).toFixed(3),
         );
         watch.blockingMs = 0;
         if (moved === null) continue;
         watch.usedAt = performance.now();
-        this.#markFilled(inbox, list, this.#requeueCount === requeueCount ? (moved as Buffer) : undefined);
+        if (watch.isPeeking) this.#options.wakeup.notify();
+        else this.#markFilled(inbox, list, this.#requeueCount === requeueCount ? (moved as Buffer) : undefined);
         return;
       }
     } catch (error) {

@@ -65,6 +65,7 @@ export class Fetcher {
       logger,
       leaseSeconds: options.leaseSeconds,
       inboxOf: (list) => this.#inboxes.of(list),
+      mustPeek: (list) => options.numbering?.mustPeek(list) === true,
       mayPop: () => options.demand().free > 0,
       open: options.openBlocking,
       commands: redis,
@@ -304,11 +305,12 @@ export class Fetcher {
   }
 
   /**
-   * Returns false if this worker leaves the task to other workers, or if a concurrency or rate limit may delay it. A
-   * message without a task name cannot be checked, so it gives false as soon as either applies to any task.
+   * Returns false if this worker leaves the task to other workers, if the message needs a position, or if a limit may
+   * delay it. A message without a task name cannot be checked, so it gives false as soon as that applies to any task.
    */
   #mayStartAtOnce(task: unknown, queue: string): boolean {
-    const { skippedTasks, waiting } = this.#options;
+    const { skippedTasks, waiting, numbering } = this.#options;
+    if (numbering?.appliesTo(task, queue) === true) return false;
     const limits = waiting();
     if (skippedTasks.text === '' && limits === undefined) return true;
     return typeof task === 'string' && !skippedTasks.has(queue, task) && limits?.mayDelay(task, queue) !== true;

@@ -81,7 +81,7 @@ export class FromLists {
 
   async #take(demand: Demand, inboxes: readonly Inbox[], lists: SourceLists, refill?: Refill): Promise<number> {
     if (lists.keys.length === 0) return 0;
-    const { redis, keys, sources, skippedTasks, waiting, maxMessageBytes } = this.#options;
+    const { redis, keys, sources, skippedTasks, waiting, numbering, maxMessageBytes } = this.#options;
     const { unacked } = this.#intake;
     const request = {
       free: Math.min(demand.free, MAX_BATCH),
@@ -96,6 +96,7 @@ export class FromLists {
       skipped: text,
       marks: marks.text,
       limited: refill === undefined ? (waiting()?.limited ?? '') : '',
+      numbering: numbering?.requestFor(unacked.instance) ?? '',
     };
     const reply = await this.#inboxes.emptying(inboxes, () =>
       TAKE.run(redis, keys, unacked.instance, lists, request, filters),

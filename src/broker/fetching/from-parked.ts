@@ -5,6 +5,7 @@ import type { BrokerKeys } from '../base/keys.ts';
 import type { Sources } from '../base/sources.ts';
 import { MAX_BATCH, MAX_BATCH_BYTES } from './demand.ts';
 import type { Intake } from './intake.ts';
+import type { Numbering } from './numbering.ts';
 import { TAKE_DUE } from './scripts.ts';
 
 /** Polling interval for ETA messages that other processes have stored in Redis. */
@@ -20,6 +21,7 @@ export interface FromParkedOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
   readonly sources: Sources;
+  readonly numbering?: Numbering | undefined;
 }
 
 export class FromParked {
@@ -51,7 +53,7 @@ export class FromParked {
 
   /** Takes and delivers up to `limit` due messages. @returns the number taken */
   async take(limit: number): Promise<number> {
-    const { redis, keys, sources } = this.#options;
+    const { redis, keys, sources, numbering } = this.#options;
     const { unacked } = this.#intake;
     const queues = sources.rotated((this.#round += 1));
     // Clear the next poll time before the Redis call, not after it. While the call is in flight, this worker may store
@@ -65,6 +67,7 @@ export class FromParked {
       queues,
       Math.min(limit, MAX_BATCH),
       MAX_BATCH_BYTES,
+      numbering?.requestFor(unacked.instance) ?? '',
     );
     if (taken.length > 0 || secondsToNext !== null) this.#usedAt = performance.now();
     const pollMs = performance.now() - this.#usedAt > QUIET_AFTER_MS ? QUIET_POLL_MS : POLL_MS;

@@ -17,15 +17,19 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { repeatable } from '../base/once.ts';
 import { Delivery } from '../holding/delivery.ts';
 import { InFlight } from '../holding/in-flight.ts';
+import { splitPosition } from '../holding/position.ts';
 import { READ_ENTRIES, REVEAL } from '../holding/scripts.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import { MAX_BATCH, MAX_BATCH_BYTES } from './demand.ts';
+import type { Numbering } from './numbering.ts';
 
 export interface IntakeOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
   readonly logger: Logger;
   readonly maxMessageBytes: number;
+  /** Set if the worker has tasks whose messages need a position. */
+  readonly numbering?: Numbering | undefined;
   /** Receives every batch; must not throw. */
   readonly deliver: (deliveries: Delivery[]) => void;
   /** Called with the messages that other workers requeued while they considered this worker dead. */
@@ -83,13 +87,16 @@ export class Intake {
     const deliveries: Delivery[] = [];
     const rewritten = new Set<Delivery>();
     for (const fetched of batch) {
-      const valid = this.validate(fetched.message);
+      const { position, message } =
+        typeof fetched.message === 'number' ? { ...fetched, position: null } : splitPosition(fetched.message);
+      const valid = this.validate(message);
       if (valid instanceof Error) {
-        this.#reject(unacked, fetched, valid);
+        this.#reject(unacked, { ...fetched, message }, position, valid);
         continue;
       }
       const delivery = new Delivery(unacked, fetched.field, fetched.queue, valid.raw, valid.envelope, state === 'due');
       delivery.permit = fetched.permit ?? null;
+      this.#setPosition(delivery, position);
       deliveries.push(delivery);
       if (valid.isRewritten) rewritten.add(delivery);
     }
@@ -129,6 +136,12 @@ export class Intake {
     }
   }
 
+  #setPosition(delivery: Delivery, position: number | null): void {
+    if (position === null) return;
+    delivery.position = position;
+    if (delivery.permit === null) this.#options.numbering?.track(delivery);
+  }
+
   #deliver(deliveries: Delivery[]): void {
     for (const delivery of deliveries) this.inFlight.add(delivery);
     if (deliveries.length > 0) this.#options.deliver(deliveries);
@@ -152,7 +165,12 @@ export class Intake {
     sent.resolve(true);
   }
 
-  #reject(unacked: Unacked, { field, queue, message }: Fetched, { message: reason }: Error): void {
+  #reject(
+    unacked: Unacked,
+    { field, queue, message }: Fetched,
+    position: number | null,
+    { message: reason }: Error,
+  ): void {
     const { logger, keys } = this.#options;
     logger.critical(
       `Can't decode message of queue "${queue}": ${printable(reason)}. Its ${sizeOf(message)} bytes are kept in ${keys.quarantine}`,
@@ -160,6 +178,7 @@ export class Intake {
     // Register the invalid message as in flight until it has been moved from `unacked` to the dead letters. Otherwise
     // `reconcile` could find it in Redis, conclude that this process never received it, and process it a second time.
     const delivery = new Delivery(unacked, field, queue, '');
+    this.#setPosition(delivery, position);
     this.inFlight.add(delivery);
     delivery.deadLetter(reason).catch((error: unknown) => logger.error('Could not store a dead letter', { error }));
   }

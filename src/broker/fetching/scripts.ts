@@ -31,6 +31,23 @@ export interface TakeFilters {
   readonly skipped: string;
   readonly marks: string;
   readonly limited: string;
+  /** A `NumberingRequest`. */
+  readonly numbering: string;
+}
+
+/** `numbered`: the message gets a position. `ordered`: it is also recorded as unsorted. */
+export type Treatment = 'numbered' | 'ordered';
+
+/** Tells the scripts that take messages which of them need a position (lua/numbering.lua). */
+export interface NumberingRequest {
+  readonly instance: string;
+  readonly counterKey: string;
+  /** By task name, in each of its JSON spellings. */
+  readonly tasks: Readonly<Record<string, Treatment>>;
+  /** For a message without a task header. */
+  readonly unnamed: Treatment;
+  /** By queue name as JSON. With `isOrdered`, all messages of the queue are ordered. */
+  readonly queues: Readonly<Record<string, { readonly unsortedKey: string; readonly isOrdered: boolean }>>;
 }
 
 const index: reply.Reader<number> = (position) => reply.integer(position) - 1;
@@ -51,6 +68,7 @@ export const TAKE = defineScript({
       filters.skipped,
       filters.marks,
       filters.limited,
+      filters.numbering,
       ...lists.queuesJson,
     ],
   }),
@@ -67,12 +85,29 @@ export const TAKE = defineScript({
 /** In the reply, `queue` is an index into `queues`. */
 export const TAKE_DUE = defineScript({
   file: 'broker/fetching/lua/take-due.lua',
-  call: (keys: BrokerKeys, instance: string, queues: readonly string[], maxCount: number, maxBytes: number) => ({
+  call: (
+    keys: BrokerKeys,
+    instance: string,
+    queues: readonly string[],
+    maxCount: number,
+    maxBytes: number,
+    numbering: string,
+  ) => ({
     keys: [...holdKeys(keys, instance), keys.member(instance), ...queues.map((queue) => keys.parked(queue))],
-    args: [maxCount, maxBytes],
+    args: [maxCount, maxBytes, numbering, ...queues.map((queue) => JSON.stringify(queue))],
   }),
   reply: reply.record({
     taken: reply.rows({ queue: index, field: reply.text, entry: reply.text }),
     secondsToNext: reply.optional(reply.decimal),
   }),
+});
+
+/** @returns the number of records deleted */
+export const PRUNE_UNSORTED = defineScript({
+  file: 'broker/fetching/lua/prune-unsorted.lua',
+  call: (keys: BrokerKeys, queue: string, lists: readonly string[]) => ({
+    keys: [keys.unsorted(queue), ...lists],
+    args: [keys.own],
+  }),
+  reply: reply.integer,
 });

@@ -168,6 +168,6 @@ function tableOf(tasks: readonly string[], tags: readonly string[] = []): Record
 }
 
 /** Returns the possible JSON spellings of a name. Python escapes non-ASCII characters, and other encoders do not. */
-function spellings(name: string): string[] {
+export function spellings(name: string): string[] {
   return [...new Set([JSON.stringify(name), asciiString(name)])].map((text) => text.slice(1, -1));
 }

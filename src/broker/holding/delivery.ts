@@ -4,6 +4,7 @@ import type { Crashes } from '../../protocol/crashes.ts';
 import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import type { FailedMessage, Holder } from '../base/holder.ts';
 import { Claim } from './claim.ts';
+import { withPosition } from './position.ts';
 import type { Unacked } from './unacked.ts';
 
 const notOwned = (): Promise<boolean> => Promise.resolve(false);
@@ -26,10 +27,18 @@ type Settlement = 'acknowledged' | 'requeued' | 'parked' | 'quarantined' | 'kept
  */
 export class Delivery {
   readonly queue: string;
-  /** The envelope as received, not decoded. */
+  /** The envelope as received, not decoded, and without its position. */
   readonly raw: string;
   /** True if the message waited in Redis and is now due by the Redis clock, regardless of the local clock. */
   readonly isDue: boolean;
+  /**
+   * When the message first left its list, in microseconds of Redis' clock. No two messages get the same time, and a
+   * redelivered message keeps its own. Null unless the task has `keepOrder` or `unique`, and while its ETA is in the
+   * future (fetching/numbering.ts).
+   */
+  position: number | null = null;
+  /** Set while Redis may record the message as unsorted. Deletes that record. */
+  onSorted: (() => void) | undefined;
   /**
    * Identifies the task's share of its concurrency or rate limit, to be released when the task finishes. '' if there is
    * nothing to release, and null if the task has not passed a limit check.
@@ -72,6 +81,11 @@ export class Delivery {
    */
   get field(): string {
     return this.#claim?.field ?? this.#field;
+  }
+
+  /** The envelope with its position, for code that writes it back to Redis. */
+  get stored(): string {
+    return withPosition(this.raw, this.position);
   }
 
   get instance(): string {
@@ -119,6 +133,16 @@ export class Delivery {
    */
   whenHoldSent(): true | Promise<true> {
     return this.#claim?.whenSent ?? this.revealing ?? true;
+  }
+
+  /**
+   * Declares that the message will not join the wait list of a `keepOrder` limit now, so later tasks need not wait for
+   * it. Finishing the delivery does this too, except for `release`: a message that returns to the front of its list is
+   * still the next one.
+   */
+  markSorted(): void {
+    this.onSorted?.();
+    this.onSorted = undefined;
   }
 
   ack(): Promise<boolean> {
@@ -186,5 +210,6 @@ export class Delivery {
       );
     }
     this.#settled = how;
+    if (how !== 'put back') this.markSorted();
   }
 }

@@ -33,7 +33,7 @@ export const ACK = defineScript({
 export interface ValidatedHold {
   readonly field: string;
   readonly queue: string;
-  readonly raw: string;
+  readonly stored: string;
 }
 
 /**
@@ -51,7 +51,7 @@ export const REVEAL = defineScript({
   ) => {
     const args = [holds.length, ...holds.map(({ field }) => field)];
     for (const [i, hold] of holds.entries())
-      if (rewritten?.has(hold)) args.push(i + 1, entryText(hold.raw, hold.queue));
+      if (rewritten?.has(hold)) args.push(i + 1, entryText(hold.stored, hold.queue));
     return once(id, { keys: holdKeys(keys, instance), args });
   },
   reply: reply.ignored,

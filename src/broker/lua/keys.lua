@@ -4,6 +4,7 @@
 -- which documents the key. test/integration/broker/lua-keys.test.ts checks that they match.
 
 local function key_member(own, instance) return own .. 'member:' .. instance end
+local function key_held(own, instance) return own .. 'held:' .. instance end
 local function key_consumers(own, queue) return own .. 'consumers:' .. queue end
 local function key_parked(own, queue) return own .. 'parked:' .. queue end
 local function key_revoked(own) return own .. 'revoked' end
@@ -15,6 +16,8 @@ local function key_rate(own, limit_key) return own .. 'rate:' .. limit_key end
 local function key_queues_of(own, limit_key) return own .. 'queues:' .. limit_key end
 local function key_wait_list(own, escaped_queue, limit_key) return own .. 'line:' .. escaped_queue .. ':' .. limit_key end
 local function key_wait_lists(own, escaped_queue) return own .. 'lines:' .. escaped_queue end
+local function key_unsorted(own, escaped_queue) return own .. 'unsorted:' .. escaped_queue end
+local function key_permits(own, instance) return own .. 'slots:' .. instance end
 local function key_retained(own) return own .. 'kept' end
 local function key_retained_checks(own) return own .. 'kept-checks' end
 local function key_waiting(own, escaped_queue) return own .. 'waiting:' .. escaped_queue end

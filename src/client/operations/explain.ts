@@ -8,6 +8,7 @@ type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 
 /** Maximum number of a chord's unfinished header tasks that the summary lists by id. */
 const MAX_LISTED_PARTS = 5;
+const MAX_LISTED_HOLDERS = 3;
 
 export function explain(facts: Facts): Pick<Whereabouts, 'summary' | 'advice'> {
   const { taskId, taskName, willBeDiscarded } = facts;
@@ -102,12 +103,31 @@ function reason({ waitsFor, consumers }: Facts): string {
   }
 }
 
-function limit({ name, key, concurrency, running, rate }: Of<'limit'>): string {
+function limit({ reason, name, key, concurrency, running, reserved, holders, rate }: Of<'limit'>): string {
+  if (reason === 'token') return 'its rate_limit';
+  if (reason === 'unsorted') return 'an earlier message that a worker has taken, and that may have the same key';
+  const named = (state: 'running' | 'reserved', total: number): string => {
+    const ids = holders.flatMap((holder) => (holder.state === state && holder.taskId !== null ? [holder.taskId] : []));
+    const listed = ids.slice(0, MAX_LISTED_HOLDERS);
+    const more = total > listed.length ? ` and ${total - listed.length} more` : '';
+    return listed.length === 0 ? '' : `${total === 1 ? 'task' : 'tasks'} ${listed.join(', ')}${more}`;
+  };
+  const [runningTasks, reservedTasks] = [named('running', running), named('reserved', reserved)];
   const allows = [
     ...(concurrency === null ? [] : [`${running} of ${concurrency} running`]),
+    ...(reserved === 0 ? [] : [`${reserved} reserved${reservedTasks && ` for ${reservedTasks}`}`]),
     ...(rate === null ? [] : [`rate ${rate}`]),
   ];
-  return `limit "${name}"${key === null ? '' : ` of key "${key}"`} (${allows.join(', ')})`;
+  const usedBy = runningTasks && `, used by ${runningTasks}`;
+  return `limit "${name}"${key === null ? '' : ` of key "${key}"`} (${allows.join(', ')})${usedBy}`;
+}
+
+function limitAdvice({ reason, name, concurrency, holders: [holder] }: Of<'limit'>, taskName: string | null): string {
+  if (reason === 'token') return `Wait, or raise the rate: celeriac control rate_limit ${taskName ?? 'TASK'} RATE`;
+  if (reason === 'unsorted')
+    return 'Wait. If that worker has died, another worker recovers the message within 30 seconds';
+  if (holder?.state === 'reserved' && holder.taskId !== null) return whyAdvice(holder.taskId);
+  return `Wait, or raise the limit: celeriac control limit ${name} ${concurrency === null ? 'rate' : 'concurrency'} VALUE`;
 }
 
 function chord({ groupId, size, ended, missing }: Of<'chord'>): string {
@@ -140,7 +160,7 @@ function advice(facts: Facts): string | null {
         ? 'A running worker recovers it: within seconds from a celeriac worker, after the visibility timeout from a Python worker. If none runs: celeriac recover'
         : `Check ${worker === null ? 'the Python workers. If one' : 'that worker. If it'} is dead, another worker restores the message after the visibility timeout`;
     case 'limit':
-      return `Wait, or raise the limit: celeriac control limit ${waitsFor.name} ${waitsFor.concurrency === null ? 'rate' : 'concurrency'} VALUE`;
+      return limitAdvice(waitsFor, facts.taskName);
     case 'slot':
       return 'Wait, or add workers or slots. A rate_limit of the task can also hold it back';
     case 'unique':

@@ -29,11 +29,20 @@ export type WaitsFor =
   | { readonly kind: 'turn'; readonly key: string | null }
   | {
       readonly kind: 'limit';
+      /**
+       * `permit`: the limit allows no start now. `token`: the task waits for its `rateLimit`, and `name` is
+       * `rateLimit/<task>`. `unsorted`: with `keepOrder`, a worker has taken an earlier message that may have the same key.
+       */
+      readonly reason: 'permit' | 'token' | 'unsorted';
       readonly name: string;
       /** The value of the task argument by which the limit is counted (its `by` option), such as a customer id. */
       readonly key: string | null;
       readonly concurrency: number | null;
       readonly running: number;
+      /** Number of permits that are kept for tasks that are not running, such as a task that waits for its retry. */
+      readonly reserved: number;
+      /** Up to 10 of the tasks that have a permit, the reserved ones first. */
+      readonly holders: readonly { readonly taskId: string | null; readonly state: 'running' | 'reserved' }[];
       readonly rate: string | null;
     }
   /** Another task has the same unique key and must finish first. */

@@ -181,13 +181,10 @@ class TaskLocator {
       case 'limited': {
         const position = await waitPositionOf(redis, settings.keys, message.queue, message.field);
         if (position === null) return { place: 'limited', waitsFor: { kind: 'slot' } };
-        const { ahead, ...limit } = position;
-        if (limit.concurrency === null && limit.rate === null && limit.name.startsWith('turns/'))
-          return { place: 'limited', ahead, waitsFor: { kind: 'turn', key: limit.key } };
-        // The message is in the list of those that wait for a concurrency or rate limit. If that limit has spare
-        // capacity or was removed, it is not the obstacle, so report that the task waits for a free worker slot.
-        const hasCapacity = limit.rate === null && limit.running < (limit.concurrency ?? Infinity);
-        return { place: 'limited', ahead, waitsFor: hasCapacity ? { kind: 'slot' } : { kind: 'limit', ...limit } };
+        const { ahead, reason, ...limit } = position;
+        if (reason === 'slot') return { place: 'limited', ahead, waitsFor: { kind: 'slot' } };
+        if (reason === 'turn') return { place: 'limited', ahead, waitsFor: { kind: 'turn', key: limit.key } };
+        return { place: 'limited', ahead, waitsFor: { kind: 'limit', reason, ...limit } };
       }
     }
   }

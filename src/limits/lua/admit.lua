@@ -2,82 +2,175 @@
 -- message that starts gets a permit, which records its share of the limits. The calling worker process (`instance`)
 -- must own the messages. Safe to repeat after a lost reply.
 --
--- KEYS  1 unacked_index, 2 held:<instance>, 3 slots:<instance> (its permits), 4 slot-owners
--- ARGV  1 prefix, 2 instance, 3 the worker's free slots,
---       4 how many more messages the worker may prefetch if their limits have headroom, 5 JSON: backlog keys by queue,
---       6... for each message: field, permit name, queue, '1' to join the front of a wait list, task name,
---       expiry or '', task id, the limit key with `keepOrder` or '', the number of limit keys, the limit keys
--- Returns for each message: its permit name; '' if it starts without a permit; 0 if it waits although its limits allow
--- a start; nil if it waits for a limit, or if the worker no longer owns it.
+-- KEYS  1 unacked, 2 unacked_index, 3 held:<instance>, 4 slots:<instance> (its permits), 5 slot-owners
+-- ARGV  1 prefix, 2 JSON: the worker (AdmittingWorker in scripts.ts), 3... the messages, as `read_message` takes them
+-- Returns for each message its permit name ('' if it starts without a permit), or one of the codes below.
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
+--- @include "broker/lua/positions.lua"
 --- @include "limits/lua/permits.lua"
 --- @include "redis/lua/full-memory.lua"
 
-local index_key, held_key, permits_key, owners_key = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
-local free, ahead = tonumber(ARGV[3]), tonumber(ARGV[4])
+-- The message waits although its limits allow a start: for a slot or its turn, or for a token or an unsorted message.
+local OPEN, DELAYED = 0, 1
+-- The message waits for a limit, or the worker no longer owns it.
+local CLOSED = false
+
+local unacked_key, index_key, held_key, permits_key, owners_key = unpack(KEYS)
+local ledger, worker = open_ledger(ARGV[1]), cjson.decode(ARGV[2])
 allow_when_full(held_key)
 
-local messages, fields, permit_names, at = {}, {}, {}, 6
-while at <= #ARGV do
-  local field, permit_name, queue, first, task, expires, id, ordered, size = unpack(ARGV, at, at + 8)
-  local item = { field, unpack(ARGV, at + 9, at + 8 + tonumber(size)) }
-  item.task = task
+-- Returns the message whose arguments begin at ARGV[at], and the index of the next one.
+local function read_message(at, number)
+  local field, permit_name, queue, first, task, id, position, expires, ordered, key_count, id_count = unpack(ARGV, at, at + 10)
+  local ids_at = at + 11 + tonumber(key_count)
+  local next_at = ids_at + tonumber(id_count)
+  local item = { field = field, task = task, id = id, limit_keys = { unpack(ARGV, at + 11, ids_at - 1) } }
   -- Record the task's expiry only if it is still in the future by Redis' clock. Once it has passed, a waiting message
   -- is handed back to a worker to be discarded. But this worker, whose clock is behind, does not see it as expired and
   -- would send it here again, in a loop.
-  if expires ~= '' and tonumber(expires) > clock then item.expires = tonumber(expires) end
-  if ordered ~= '' then item.id, item.ordered = id, ordered end
-  local n = #messages + 1
-  messages[n], fields[n], permit_names[n] = { item = item, queue = queue, is_first = first == '1' }, field, permit_name
-  at = at + 9 + tonumber(size)
+  if expires ~= '' and tonumber(expires) > ledger.now then item.expires = tonumber(expires) end
+  if ordered ~= '' then item.ordered = ordered end
+  item.position = item.ordered and tonumber(position) or (first == '1' and 0 or now_seconds * 1000000 + now_micros + number)
+  return {
+    number = number,
+    item = item,
+    queue = queue,
+    permit_name = permit_name,
+    is_first = first == '1',
+    is_numbered = position ~= '',
+    continued_ids = { unpack(ARGV, ids_at, next_at - 1) },
+  }, next_at
 end
 
--- Returns two flags: whether all limits of the message allow a start now, and whether all of them have headroom (a high
--- concurrency of which less than half is in use, see counts.lua).
-local function check_limits(item)
-  local is_open, has_headroom = true, true
-  for i = 2, #item do
-    local time, key_has_headroom = opens_at(item[i])
-    is_open, has_headroom = is_open and time <= soon, has_headroom and key_has_headroom
+-- Returns the `keepOrder` permits that workers have, by task id and limit key.
+local function read_ordered_permits()
+  local found = {}
+  for _, owner in ipairs(redis.call('SMEMBERS', owners_key)) do
+    local key = key_permits(ledger.prefix, owner)
+    local stored = redis.call('HGETALL', key)
+    for i = 1, #stored, 2 do
+      local permit = decode_permit(stored[i + 1])
+      if permit.ordered then found[permit.id .. ' ' .. permit.ordered] = { key = key, name = stored[i], permit = permit } end
+    end
   end
-  return is_open, has_headroom
+  return found
 end
 
-local waiting, released, score = {}, {}, waiting_score()
+local ordered_permits
 
-local function decide(message, permit_name)
+-- A replacement or a resumed job can arrive before the task that it continues has ended. Returns the permit of that
+-- task, after changing it so that it will not be retained, or nil.
+local function take_over_permit(message)
+  for _, id in ipairs(message.continued_ids) do
+    ordered_permits = ordered_permits or read_ordered_permits()
+    local found = ordered_permits[id .. ' ' .. message.item.ordered]
+    if found then
+      found.permit.ordered = nil
+      redis.call('HSET', found.key, found.name, encode_permit(found.permit))
+      return found.permit
+    end
+  end
+  return nil
+end
+
+-- Gives a `keepOrder` message the position of the attempt or task that it continues, also in `unacked`, so that it
+-- keeps it if it is redelivered. Returns true if a permit was retained for it.
+local function inherit_position(message)
+  local item = message.item
+  local retained = reclaim_permit(ledger, item, item.id)
+  for _, id in ipairs(message.continued_ids) do retained = reclaim_permit(ledger, item, id) or retained end
+  local earlier = retained or take_over_permit(message)
+  if not earlier or earlier.position == item.position then return retained ~= nil end
+  item.position = earlier.position or 0
+  local entry = item.position > 0 and redis.call('HGET', unacked_key, item.field)
+  if entry then redis.call('HSET', unacked_key, item.field, '[' .. with_position(string.sub(entry, 2), item.position)) end
+  return retained ~= nil
+end
+
+local function holds_for_all(check, item)
+  for _, limit_key in ipairs(item.limit_keys) do
+    if not check(ledger, limit_key) then return false end
+  end
+  return true
+end
+
+-- Returns the wait list that a message must join and the code for the reply, or nil if it starts.
+local function wait_list_for(message)
   local item, queue = message.item, message.queue
-  local has_retained = reclaim_permit(item)
-  local is_open, has_headroom = check_limits(item)
-  local limit_key = blocking_limit(item, nil, has_retained)
-  if not limit_key and free <= 0 and not (has_headroom and ahead > 0) then limit_key = item[2] end
-  if not limit_key then
-    if free > 0 then free = free - 1 else ahead = ahead - 1 end
-    return acquire_permit(queue, item, permit_name)
+  local is_next = item.ordered and inherit_position(message)
+  local limit_key = blocking_limit(ledger, queue, item, nil, is_next)
+  local code = holds_for_all(is_open, item) and OPEN or CLOSED
+  if limit_key and limit_key == item.ordered then
+    return limit_key, code and is_behind_unsorted(ledger, queue, item) and DELAYED or code
   end
-  make_wait(queue, limit_key, item, message.is_first, has_retained)
-  local scored = waiting[queue] or {}
-  waiting[queue], scored[#scored + 1], scored[#scored + 2] = scored, score, item[1]
-  released[#released + 1] = item[1]
-  return is_open and 0
+  local tokens = worker.tokens[item.task]
+  if tokens and (tokens == 0 or has_wait_list(ledger, token_list_of(item.task))) then
+    return token_list_of(item.task), DELAYED
+  end
+  if limit_key then return limit_key, code end
+  if worker.free > 0 or (worker.ahead > 0 and holds_for_all(has_headroom, item)) then return nil end
+  return item.limit_keys[1], OPEN
+end
+
+-- By queue: the score and field of each message that joins a wait list.
+local waiting, score = {}, waiting_score(ledger)
+
+local function decide(message)
+  local item, queue = message.item, message.queue
+  local limit_key, code = wait_list_for(message)
+  if not limit_key then
+    if worker.free > 0 then worker.free = worker.free - 1 else worker.ahead = worker.ahead - 1 end
+    worker.tokens[item.task] = worker.tokens[item.task] and worker.tokens[item.task] - 1
+    return acquire_permit(ledger, queue, item, message.permit_name)
+  end
+  make_wait(ledger, queue, limit_key, item, message.is_first)
+  waiting[queue] = waiting[queue] or {}
+  table.insert(waiting[queue], score)
+  table.insert(waiting[queue], item.field)
+  return code
+end
+
+local messages, fields, permit_names, at = {}, {}, {}, 3
+while at <= #ARGV do
+  local number = #messages + 1
+  messages[number], at = read_message(at, number)
+  fields[number], permit_names[number] = messages[number].item.field, messages[number].permit_name
 end
 
 local admitted, owned = redis.call('HMGET', permits_key, unpack(permit_names)), owns_each(index_key, held_key, fields)
-local replies = {}
-for n, message in ipairs(messages) do
-  replies[n] = admitted[n] and permit_names[n] or (owned[n] and decide(message, permit_names[n])) or false
+local replies, undecided, sorted = {}, {}, {}
+for number, message in ipairs(messages) do
+  replies[number] = admitted[number] and message.permit_name or CLOSED
+  if owned[number] and not admitted[number] then
+    table.insert(undecided, message)
+    if message.is_numbered then
+      sorted[message.queue] = sorted[message.queue] or {}
+      table.insert(sorted[message.queue], unsorted_member(worker.instance, message.item.field))
+    end
+  end
 end
 
-local backlogs = cjson.decode(ARGV[5])
-for queue, scored in pairs(waiting) do
-  call_in_batches('ZADD', index_key, scored)
-  call_in_batches('ZADD', key_waiting(prefix, queue), scored)
-  if backlogs[queue] then sync_backlog(backlogs[queue], key_waiting(prefix, queue), true) end
+-- The whole batch counts as sorted at once, so its messages must be decided in the order of their positions.
+for queue, members in pairs(sorted) do call_in_batches('ZREM', key_unsorted(ledger.prefix, queue), members) end
+if next(sorted) then
+  table.sort(undecided, function(a, b)
+    if a.item.position == b.item.position then return a.number < b.number end
+    return a.item.position < b.item.position
+  end)
 end
-call_in_batches('ZREM', held_key, released)
-commit()
-write_permits(permits_key)
-redis.call('SADD', owners_key, ARGV[2])
+for _, message in ipairs(undecided) do replies[message.number] = decide(message) end
+
+for queue, scored in pairs(waiting) do
+  local waiting_key, released = key_waiting(ledger.prefix, queue), {}
+  for i = 2, #scored, 2 do released[i / 2] = scored[i] end
+  call_in_batches('ZADD', index_key, scored)
+  call_in_batches('ZADD', waiting_key, scored)
+  call_in_batches('ZREM', held_key, released)
+  if worker.backlogs[queue] then sync_backlog(worker.backlogs[queue], waiting_key, true) end
+end
+commit(ledger)
+write_permits(ledger, permits_key)
+redis.call('SADD', owners_key, worker.instance)
 return replies

@@ -9,40 +9,37 @@
 --- @include "redis/lua/full-memory.lua"
 
 local retained_key, checks_key, unacked_key = KEYS[1], KEYS[2], KEYS[3]
+local ledger = open_ledger(ARGV[1])
 allow_when_full(retained_key)
 
-local function read_permit(id)
-  local text = redis.call('HGET', retained_key, id)
-  return text and cjson.decode(text)
-end
-
 for i = 2, #ARGV, 3 do
-  local permit = read_permit(ARGV[i])
-  if permit and permit.since == ARGV[i + 1] then
-    permit.field, permit.in_line = ARGV[i + 2], nil
-    redis.call('HSET', retained_key, ARGV[i], cjson.encode(permit))
+  local id, since, field = unpack(ARGV, i, i + 2)
+  local permit = read_retained(ledger, id)
+  if permit and permit.since == since then
+    permit.field, permit.is_waiting = field, nil
+    redis.call('HSET', retained_key, id, encode_retained(permit))
   end
 end
 if #ARGV > 1 then return {} end
 
 -- `permit` records a share of a concurrency limit that is reserved for a task's next attempt. Returns true if that
 -- attempt's message is still in `unacked`. Exception: returns false if the message waits for a limit and the record
--- does not say so (`in_line` is unset). The message would then wait forever for the share that is reserved for it.
+-- does not say so (`is_waiting`). The message would then wait forever for the share that is reserved for it.
 local function is_valid(permit)
   if not permit.field or redis.call('HEXISTS', unacked_key, permit.field) == 0 then return false end
-  return permit.in_line or not redis.call('ZSCORE', key_waiting(prefix, permit.q), permit.field)
+  return permit.is_waiting or not redis.call('ZSCORE', key_waiting(ledger.prefix, permit.queue), permit.field)
 end
 
 local unverified = {}
 for _, id in ipairs(redis.call('ZRANGEBYSCORE', checks_key, '-inf', now, 'LIMIT', 0, 1000)) do
-  local permit = read_permit(id)
+  local permit = read_retained(ledger, id)
   if not permit then
     redis.call('ZREM', checks_key, id)
   else
     redis.call('ZADD', checks_key, now_seconds + CHECK_SECONDS, id)
     local n = #unverified
     if not is_valid(permit) then
-      unverified[n + 1], unverified[n + 2], unverified[n + 3] = id, permit.since, permit.q
+      unverified[n + 1], unverified[n + 2], unverified[n + 3] = id, permit.since, permit.queue
     end
   end
 end

@@ -1,19 +1,24 @@
--- Searches for a message in the same range of positions of several wait lists.
+-- Searches for a message in the same range of several wait lists.
 --
--- KEYS  the wait lists
--- ARGV  1 the message's field in `unacked`, 2 first position, 3 number of positions
--- Returns { index in KEYS or 0 if not found, position in that wait list, 1 if a wait list may have more items }.
+-- KEYS  1 unsorted:<queue>, 2... the wait lists
+-- ARGV  1 the message's field in `unacked`, 2 first index, 3 number of items
+-- Returns { number of the wait list or 0 if not found, index in that list, 1 if a list may have more items,
+--           1 if the message has `keepOrder` and an older message is unsorted }.
 
-local field, first, count = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
+--- @include "limits/lua/records.lua"
+
+local unsorted_key, field, first, count = KEYS[1], ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 
 local has_more = 0
-for number, list_key in ipairs(KEYS) do
-  local items = redis.call('LRANGE', list_key, first, first + count - 1)
+for number = 1, #KEYS - 1 do
+  local items = redis.call('LRANGE', KEYS[1 + number], first, first + count - 1)
   if #items == count then has_more = 1 end
-  for i, item in ipairs(items) do
-    if string.find(item, field, 1, true) and cmsgpack.unpack(item)[1] == field then
-      return { number, first + i - 1, 0 }
+  for i, packed in ipairs(items) do
+    local item = string.find(packed, field, 1, true) and decode_item(packed)
+    if item and item.field == field then
+      local older = item.ordered and redis.call('ZCOUNT', unsorted_key, '-inf', string.format('(%.0f', item.position or 0))
+      return { number, first + i - 1, 0, math.min(older or 0, 1) }
     end
   end
 end
-return { 0, 0, has_more }
+return { 0, 0, has_more, 0 }

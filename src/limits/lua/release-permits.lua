@@ -13,37 +13,38 @@
 
 local permits_key, members_key, owners_key, dead = KEYS[1], KEYS[2], KEYS[3], ARGV[2]
 if dead ~= '' and tonumber(redis.call('ZSCORE', members_key, dead) or 0) > now_seconds then return { -1, {} } end
+local ledger = open_ledger(ARGV[1])
 allow_when_full(permits_key)
 
--- Returns true if the message for the task's next attempt has already arrived and is first in line for the task's
--- `keepOrder` limit. Normally the task's share of that limit stays reserved until the next attempt arrives. Reserving
--- it now would block that message, which is waiting for a free share.
-local function is_at_front(taken)
-  local packed = redis.call('LINDEX', key_wait_list(prefix, taken.q, taken.ordered), 0)
-  return packed and cmsgpack.unpack(packed).id == taken.id
+-- Returns true if the task's message has already come back and is first in the wait list of its `keepOrder` limit.
+-- Retaining the permit would block that message, which is waiting for a free one.
+local function is_at_front(permit)
+  local packed = redis.call('LINDEX', key_wait_list(ledger.prefix, permit.queue, permit.ordered), 0)
+  return packed and decode_item(packed).id == permit.id
 end
 
-local function release(packed, has_run, is_requeued, queue)
-  local taken = cmsgpack.unpack(packed)
-  for _, limit_key in ipairs(taken) do change_running(limit_key, -1) end
-  for limit_key, start in pairs(not has_run and taken.starts or {}) do undo_start(limit_key, start) end
-  if is_requeued and taken.ordered and not is_at_front(taken) then
-    retain_permit(taken.id, taken.ordered, queue ~= '' and queue or taken.q)
+local function release(permit, use)
+  for _, limit_key in ipairs(permit.limit_keys) do change_in_use(ledger, limit_key, -1) end
+  for limit_key, start in pairs(not use.has_run and permit.starts or {}) do undo_start(ledger, limit_key, start) end
+  if use.comes_again and permit.ordered and not is_at_front(permit) then
+    local queue = use.queue ~= '' and use.queue or permit.queue
+    retain_permit(ledger, permit.id, { limit_key = permit.ordered, queue = queue, position = permit.position })
   end
 end
 
-local names, returns = {}, {}
+local names, uses = {}, {}
 for i = 3, #ARGV, 4 do
-  names[#names + 1], returns[#returns + 1] = ARGV[i], { ARGV[i + 1] == '1', ARGV[i + 2] == '1', ARGV[i + 3] }
+  table.insert(names, ARGV[i])
+  table.insert(uses, { has_run = ARGV[i + 1] == '1', comes_again = ARGV[i + 2] == '1', queue = ARGV[i + 3] })
 end
 if #names == 0 then names = { unpack(redis.call('HKEYS', permits_key), 1, 500) } end
 if #names > 0 then
   for i, packed in ipairs(redis.call('HMGET', permits_key, unpack(names))) do
-    if packed then release(packed, unpack(returns[i] or { true, true, '' })) end
+    if packed then release(decode_permit(packed), uses[i] or { has_run = true, comes_again = true, queue = '' }) end
   end
   redis.call('HDEL', permits_key, unpack(names))
 end
 
-local opened, left = commit(), redis.call('HLEN', permits_key)
+local opened, left = commit(ledger), redis.call('HLEN', permits_key)
 if left == 0 and dead ~= '' then redis.call('SREM', owners_key, dead) end
 return { left, opened }

@@ -7,5 +7,6 @@
 --- @include "limits/lua/retained-permits.lua"
 --- @include "limits/lua/wait-lists.lua"
 
-release_retained(ARGV[2], ARGV[3] ~= '' and ARGV[3] or nil)
-return commit()
+local ledger = open_ledger(ARGV[1])
+release_retained(ledger, ARGV[2], ARGV[3] ~= '' and ARGV[3] or nil)
+return commit(ledger)

@@ -7,6 +7,6 @@
 --- @include "redis/lua/full-memory.lua"
 
 allow_when_full(KEYS[1])
-ignore_limits(ARGV[3])
-for i = 4, #ARGV do reopen(ARGV[2], ARGV[i]) end
-commit()
+local ledger = open_ledger(ARGV[1], ARGV[3])
+for i = 4, #ARGV do reopen(ledger, ARGV[2], ARGV[i]) end
+commit(ledger)

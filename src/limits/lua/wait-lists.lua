@@ -1,71 +1,80 @@
--- The wait lists, in which messages wait for a limit or for fair scheduling (`fairBy`). A list is "open" while its
--- limit allows a start. In these scripts, `queue` is a queue name that is escaped for use in keys (see
--- broker/base/keys.ts).
+-- The wait lists, in which messages wait for a limit, for fair scheduling (`fairBy`) or for a token of `rateLimit`. A
+-- list is "open" while its limit allows a start. In these scripts, `queue` is a queue name that is escaped for use in
+-- keys (see broker/base/keys.ts).
 --
---   line:<queue>:<limit key>  the wait list: the items that wait for the limit key, in order
+--   line:<queue>:<limit key>  the wait list: the items (records.lua) that wait for the limit key, in order
 --   lines:<queue>             the limit keys that have a wait list, scored by when the next item may start
 --                             (+inf: not until a running task finishes)
 --   queues:<limit key>        the queues in which the limit key has a wait list
 --   waiting:<queue>           the `unacked` fields of all waiting messages; this set owns them (see fence.lua).
 --                             An item whose field is missing here is stale, and is dropped when it reaches the front.
 --
--- An item is a MessagePack list of { field, limit keys... }. The limit keys are in the order: `fairBy` key, queue
--- limit, task limit. An item may also have `task`, `expires` (Unix seconds) and, for `keepOrder`, the task's `id` and
--- the `ordered` limit key. Workers of earlier releases neither write nor read these extra fields.
---
 -- To combine `fairBy` with a limit, the limit's wait list contains only one item per `fairBy` key. The other items of
 -- that key wait in an overflow list, named `behind/...`, which is never open. When an item leaves the wait list, the
 -- next item of its overflow list is promoted to the end of the wait list.
 
---- @include "limits/lua/counts.lua"
+--- @include "limits/lua/order.lua"
 
 -- A waiting message stays in `unacked`. Its score in `unacked_index` is set this far in the future, so that the
 -- visibility timeout does not restore it. maintain-wait-lists.lua renews the scores.
 local AHEAD_SECONDS = 3600
 
-local function waiting_score() return string.format('%.6f', clock + AHEAD_SECONDS) end
+local function waiting_score(ledger) return string.format('%.6f', ledger.now + AHEAD_SECONDS) end
 
-local score_offset = 0
+-- Returns the name of the wait list in which a task's messages wait for a token of its `rateLimit`. Tokens belong to a
+-- worker, so this list is always open, and each worker takes from it as many messages as it has tokens.
+local function token_list_of(task)
+  return 'rateLimit/' .. string.gsub(task, '[%%:]', { ['%'] = '%25', [':'] = '%3A' })
+end
+
+local function is_token_list(name) return string.sub(name, 1, 10) == 'rateLimit/' end
 
 -- Returns the score in `lines:<queue>` for a wait list whose next message may start at time `at`. If that is now, the
 -- score sorts after those of all other ready lists, which results in round-robin order.
-local function wait_list_score(at)
+local function wait_list_score(ledger, at)
   if at == math.huge then return '+inf' end
-  score_offset = math.min(score_offset + 1, 999)
-  return string.format('%.6f', at > soon and at or clock + score_offset / 1000000)
+  ledger.turns = math.min(ledger.turns + 1, 999)
+  return string.format('%.6f', at > ledger.soon and at or ledger.now + ledger.turns / 1000000)
 end
 
-local function has_wait_list(limit_key)
-  local count = count_of(limit_key)
-  if count.has_line == nil then count.has_line = redis.call('EXISTS', key_queues_of(prefix, limit_key)) == 1 end
-  return count.has_line
+local function schedule(ledger, queue, limit_key, at)
+  redis.call('ZADD', key_wait_lists(ledger.prefix, queue), wait_list_score(ledger, at), limit_key)
 end
 
-local function push(queue, limit_key, packed, command)
-  local count = count_of(limit_key)
-  count.has_line = true
-  if redis.call(command, key_wait_list(prefix, queue, limit_key), packed) == 1 then
-    redis.call('SADD', key_queues_of(prefix, limit_key), queue)
+local function has_wait_list(ledger, limit_key)
+  local counter = counter_of(ledger, limit_key)
+  if counter.has_wait_list == nil then
+    counter.has_wait_list = redis.call('EXISTS', key_queues_of(ledger.prefix, limit_key)) == 1
   end
-  -- Add the list to the queue's sorted set of wait lists, scored by when its next message may start. If it is already
-  -- there, NX keeps its score, so that a new message does not cost the list its round-robin turn.
-  if count.listed_in ~= queue then
-    redis.call('ZADD', key_wait_lists(prefix, queue), 'NX', wait_list_score((opens_at(limit_key))), limit_key)
-  end
-  count.listed_in = queue
+  return counter.has_wait_list
 end
 
-local function remove_wait_list(queue, limit_key)
-  if counts[limit_key] then counts[limit_key].listed_in, counts[limit_key].has_line = nil, nil end
-  redis.call('ZREM', key_wait_lists(prefix, queue), limit_key)
-  redis.call('SREM', key_queues_of(prefix, limit_key), queue)
+-- Adds an item to a wait list. `where` is 'front', 'back' or 'by position'.
+local function push(ledger, queue, limit_key, item, where)
+  local counter, list_key = counter_of(ledger, limit_key), key_wait_list(ledger.prefix, queue, limit_key)
+  local length = where == 'by position' and insert_by_position(list_key, item)
+    or redis.call(where == 'front' and 'LPUSH' or 'RPUSH', list_key, encode_item(item))
+  if length == 1 then redis.call('SADD', key_queues_of(ledger.prefix, limit_key), queue) end
+  -- If the list is already scheduled, NX keeps its score, so that a new message does not cost it its round-robin turn.
+  if counter.scheduled_in ~= queue then
+    local score = wait_list_score(ledger, opens_at(ledger, limit_key))
+    redis.call('ZADD', key_wait_lists(ledger.prefix, queue), 'NX', score, limit_key)
+  end
+  counter.has_wait_list, counter.scheduled_in = true, queue
+end
+
+local function remove_wait_list(ledger, queue, limit_key)
+  local counter = ledger.counters[limit_key]
+  if counter then counter.has_wait_list, counter.scheduled_in = nil, nil end
+  redis.call('ZREM', key_wait_lists(ledger.prefix, queue), limit_key)
+  redis.call('SREM', key_queues_of(ledger.prefix, limit_key), queue)
 end
 
 -- With `fairBy`, a limit's wait list has only one message per `fairBy` value (such as a tenant). Returns the name of
 -- the overflow list in which the other messages with this item's value wait, or nil if fair scheduling does not apply
 -- to the item under this limit.
 local function overflow_name(item, limit_key)
-  local fair_key = item[2]
+  local fair_key = item.limit_keys[1]
   if fair_key == limit_key or item.ordered == limit_key or string.sub(fair_key, 1, 6) ~= 'turns/' then return nil end
   return 'behind/' .. #limit_key .. ':' .. limit_key .. fair_key
 end
@@ -79,44 +88,48 @@ end
 
 -- Adds an item to the wait list of a limit key, or to an overflow list if an item with the same `fairBy` key is already
 -- waiting.
-local function enqueue(queue, limit_key, item, is_first)
-  local packed, overflow = cmsgpack.pack(item), not is_first and overflow_name(item, limit_key)
-  if overflow and redis.call('ZADD', key_wait_lists(prefix, queue), 'NX', '+inf', overflow) == 0 then
-    redis.call('RPUSH', key_wait_list(prefix, queue, overflow), packed)
-  else
-    push(queue, limit_key, packed, is_first and 'LPUSH' or 'RPUSH')
+local function enqueue(ledger, queue, limit_key, item, is_first)
+  if item.ordered == limit_key then return push(ledger, queue, limit_key, item, 'by position') end
+  if is_first then return push(ledger, queue, limit_key, item, 'front') end
+  local overflow = overflow_name(item, limit_key)
+  if not overflow then return push(ledger, queue, limit_key, item, is_token_list(limit_key) and 'by position' or 'back') end
+  if redis.call('ZADD', key_wait_lists(ledger.prefix, queue), 'NX', '+inf', overflow) == 1 then
+    return push(ledger, queue, limit_key, item, 'back')
   end
+  redis.call('RPUSH', key_wait_list(ledger.prefix, queue, overflow), encode_item(item))
 end
 
 -- Moves the next item of a `fairBy` key's overflow list to the limit's wait list. Drops up to 99 items whose message is
 -- no longer waiting, so that they do not use up the key's round-robin turns.
-local function promote(queue, limit_key, overflow)
+local function promote(ledger, queue, limit_key, overflow)
   for left = 99, 0, -1 do
-    local packed = redis.call('LPOP', key_wait_list(prefix, queue, overflow))
-    if not packed then return remove_wait_list(queue, overflow) end
-    if left == 0 or redis.call('ZSCORE', key_waiting(prefix, queue), cmsgpack.unpack(packed)[1]) then
-      return push(queue, limit_key, packed, 'RPUSH')
+    local packed = redis.call('LPOP', key_wait_list(ledger.prefix, queue, overflow))
+    if not packed then return remove_wait_list(ledger, queue, overflow) end
+    local item = decode_item(packed)
+    if left == 0 or redis.call('ZSCORE', key_waiting(ledger.prefix, queue), item.field) then
+      return push(ledger, queue, limit_key, item, 'back')
     end
   end
 end
 
--- Returns the limit key that an item must wait for, or nil if the item can start. A limit blocks the item if it allows
--- no start now, or if other items already wait for it and this item has not had its turn there yet. `from` is the wait
--- list that the item is leaving, if any. `has_retained` means that the task is first in its `keepOrder` order, so it
--- bypasses that limit's wait list.
-local function blocking_limit(item, from, has_retained)
+-- Returns the limit key that an item must wait for, or nil if its limits let it start. A limit blocks the item if it
+-- allows no start now, or if other items already wait for it and this item has not had its turn there yet. `from` is the
+-- wait list that the item is leaving, if any. `is_next` means that the task had retained its `keepOrder` permit, so no
+-- other task of its key comes before it.
+local function blocking_limit(ledger, queue, item, from, is_next)
   local ordered = item.ordered
   if ordered and ordered ~= from then
-    if opens_at(ordered) > soon or (not from and not has_retained and has_wait_list(ordered)) then return ordered end
+    if not is_open(ledger, ordered) then return ordered end
+    local is_new = not from and not is_next
+    if is_new and (has_wait_list(ledger, ordered) or is_behind_unsorted(ledger, queue, item)) then return ordered end
   end
-  local is_ahead = not from or from == ordered
-  for i = 2, #item do
-    local limit_key = item[i]
+  local needs_turn = not from or from == ordered
+  for _, limit_key in ipairs(item.limit_keys) do
     if limit_key == from then
-      is_ahead = true
+      needs_turn = true
     elseif limit_key ~= ordered then
-      local at, has_headroom = opens_at(limit_key)
-      if at > soon or (is_ahead and not has_headroom and has_wait_list(limit_key)) then return limit_key end
+      if not is_open(ledger, limit_key) then return limit_key end
+      if needs_turn and not has_headroom(ledger, limit_key) and has_wait_list(ledger, limit_key) then return limit_key end
     end
   end
   return nil
@@ -124,20 +137,22 @@ end
 
 -- Lowers a wait list's score (when its next message may start) if its limit now allows an earlier start. Returns true
 -- if the score changed.
-local function reopen(queue, limit_key)
-  local score = tonumber(redis.call('ZSCORE', key_wait_lists(prefix, queue), limit_key) or 0)
-  if score <= soon or opens_at(limit_key) + 0.001 >= score then return false end
-  redis.call('ZADD', key_wait_lists(prefix, queue), wait_list_score((opens_at(limit_key))), limit_key)
+local function reopen(ledger, queue, limit_key)
+  local score = tonumber(redis.call('ZSCORE', key_wait_lists(ledger.prefix, queue), limit_key) or 0)
+  if score <= ledger.soon or opens_at(ledger, limit_key) + 0.001 >= score then return false end
+  schedule(ledger, queue, limit_key, opens_at(ledger, limit_key))
   return true
 end
 
 -- Writes the changed counters, and reschedules the wait lists of limits that have gained capacity. Call this at the end
 -- of a script. Returns the queues in which a waiting message may now start earlier.
-local function commit()
+local function commit(ledger)
   local opened, is_listed = {}, {}
-  for _, limit_key in ipairs(write_counts()) do
-    for _, queue in ipairs(redis.call('SMEMBERS', key_queues_of(prefix, limit_key))) do
-      if reopen(queue, limit_key) and not is_listed[queue] then opened[#opened + 1], is_listed[queue] = queue, true end
+  for _, limit_key in ipairs(write_counters(ledger)) do
+    for _, queue in ipairs(redis.call('SMEMBERS', key_queues_of(ledger.prefix, limit_key))) do
+      if reopen(ledger, queue, limit_key) and not is_listed[queue] then
+        opened[#opened + 1], is_listed[queue] = queue, true
+      end
     end
   end
   return opened

@@ -148,7 +148,7 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     pythonLocks,
     revoked,
     {
-      ending: (request, end) => ports.limits()?.ending(request, end),
+      ending: (request) => ports.limits()?.ending(request),
       left: (request) => ports.limits()?.left(request),
     },
     {

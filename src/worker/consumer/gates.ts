@@ -205,6 +205,8 @@ export class Gates {
    * acquires a unique key or a share of a limit.
    */
   #hasRoomUnderRateLimit(request: Request): GateResult {
+    // A task with a shared limit waits for its token in Redis instead, where it keeps its position.
+    if (this.#ports.limits()?.appliesTo(request) === true) return true;
     return this.#ports.rateLimits.requeueIfFull(request)?.then(() => false) ?? true;
   }
 
@@ -233,6 +235,7 @@ export class Gates {
 
   #waitForRateLimit(request: Request): true | typeof LATER {
     const { observer, rateLimits } = this.#ports;
+    request.delivery.markSorted();
     observer?.reserved(request);
     return rateLimits.admit(request);
   }

@@ -4,11 +4,14 @@
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { Channel } from '../../broker/channel.ts';
+import type { NumberingRules } from '../../broker/fetching/numbering.ts';
+import type { Treatment } from '../../broker/fetching/scripts.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
 import type { Background } from '../../util/async/background.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { Request } from '../request/request.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import type { LimitGate } from '../gates/limit-gate.ts';
@@ -63,6 +66,8 @@ export class OptionalGates {
       Object.keys(config.celeriacQueueLimits).length > 0 || tasks.some(({ limits }) => limits !== undefined);
     if (hasLimits || (await channel().hasWaiting())) await this.setupLimits();
     if (tasks.some(({ unique }) => unique !== undefined)) await this.#openUnique();
+    const rules = numberingRules(consumer().types, config);
+    if (rules.tasks.size > 0 || rules.orderedQueues.size > 0) await channel().number(rules);
   }
 
   /**
@@ -115,6 +120,8 @@ export class OptionalGates {
       rateLimits: rateLimits(),
       isUnknownEverywhere: isUnknownEverywhere,
       lost,
+      memorySeconds: config.celeriacNeighbourMemory,
+      currentJob: async (id) => (await consumer().jobs?.current(id)) ?? null,
       queueLimits: readQueueLimits(config.celeriacQueueLimits),
     });
     return this.#limits;
@@ -139,4 +146,21 @@ export class OptionalGates {
   #fail(request: Request, error: Error): Promise<void> {
     return this.#options.consumer().settlement.settle(request, { kind: 'refused', error });
   }
+}
+
+/** Selects the messages that need a position: those of `keepOrder` for their order, and of `unique` for their age. */
+function numberingRules(types: Consumer['types'], config: Config): NumberingRules {
+  const tasks = new Map<string, Treatment>();
+  for (const [name, { definition }] of types) {
+    if (definition.options.limits?.keepOrder === true) tasks.set(name, 'ordered');
+    else if (definition.options.unique !== undefined) tasks.set(name, 'numbered');
+  }
+  const ordered = Object.entries(config.celeriacQueueLimits).filter(
+    ([, limit]) => isObjectNotArray(limit) && limit['keepOrder'] === true,
+  );
+  return {
+    tasks,
+    orderedQueues: new Set(ordered.map(([queue]) => queue)),
+    memorySeconds: config.celeriacNeighbourMemory,
+  };
 }

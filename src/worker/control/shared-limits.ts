@@ -12,7 +12,7 @@ import type { TaskType } from '../request/task-type.ts';
 import { command, nok, ok, ANY_KWARGS, valueError, type CommandTable } from './command.ts';
 
 export interface SharedLimitPorts {
-  readonly channel: Pick<Channel, 'redis' | 'queues' | 'instance'>;
+  readonly channel: Pick<Channel, 'redis' | 'queues'>;
   readonly broker: Pick<BrokerSettings, 'keys'>;
   readonly logger: Logger;
   readonly app: { readonly config: Pick<Config, 'celeriacQueueLimits'> };
@@ -23,11 +23,11 @@ export function sharedLimitCommands({ channel, broker, logger, app, types }: Sha
   const { keys } = broker;
   return {
     limits: command('limits', [ANY_KWARGS], async () => {
-      const { inspectLimits } = await import('../../limits/limit-config.ts');
+      const { inspectLimits } = await import('../../limits/inspect-limits.ts');
       const { takenKeys } = await import('../../limits/unique/uniques.ts');
       const { isStaleLimit } = await import('../gates/stale-limits.ts');
       const queueLimits = new Map(Object.entries(app.config.celeriacQueueLimits));
-      const limits = await inspectLimits(channel.redis, keys, channel.instance, channel.queues, (name) =>
+      const limits = await inspectLimits(channel.redis, keys, channel.queues, (name) =>
         isStaleLimit(name, types, queueLimits),
       );
       return { ...limits, ...(await takenKeys(channel.redis, keys)) };

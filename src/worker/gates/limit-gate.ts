@@ -4,7 +4,8 @@
  * again with a permit (src/limits).
  *
  * When the task leaves the worker, this class releases the permit. If the task did not run, its share of the rate limit
- * is refunded too. With `keepOrder`, the task keeps its permit as long as it will be delivered again.
+ * is refunded too. With `keepOrder`, the task retains its permit as long as it will be delivered again or continues
+ * (request/continuation.ts). limits/README.md has the table of states.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { WaitLists } from '../../limits/wait-lists.ts';
@@ -12,15 +13,18 @@ import type { Logger } from '../../log.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
 import { BadKey, keyReader, type KeyNames, type KeyReader } from '../../tasks/arguments/argument-key.ts';
 import { limitName, type LimitOptions, type QueueLimitOptions } from '../../tasks/options/limit-options.ts';
-import { nextArguments } from '../../tasks/retry.ts';
+import type { NextCall } from '../../tasks/outcome/predicates.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
-import type { RequestOutcome } from '../request/end.ts';
+import { continuationOf, continuedIds, originOf } from '../request/continuation.ts';
 import { LATER, type GateResult, type Resume } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
+import type { TaskType } from '../request/task-type.ts';
 import type { CleanupHook } from '../settling/cleanup-hooks.ts';
 
 export interface LimitGatePorts {
   readonly waitLists: WaitLists;
+  /** The registered tasks, by name. */
+  readonly types: ReadonlyMap<string, TaskType>;
   /** The `celeriac_queue_limits` setting. */
   readonly queueLimits: ReadonlyMap<string, QueueLimitOptions>;
   readonly resume: Resume<Request>;
@@ -78,23 +82,30 @@ export class LimitGate implements CleanupHook {
     return this.#ports.waitLists.dueAt <= Date.now();
   }
 
+  /** Returns true if a limit or fair scheduling applies to the request. */
+  appliesTo(request: Request): boolean {
+    return this.#rulesOf(request).length > 0 && !this.#ports.isBroadcast(request.delivery);
+  }
+
   admit(request: Request): GateResult | typeof LATER {
-    const { waitLists, fail, isBroadcast, forget, resume } = this.#ports;
+    const { waitLists, fail, forget, resume } = this.#ports;
     const { delivery, type, id, expiresAtMs } = request;
     if (delivery.permit !== null) {
       waitLists.permits.add(delivery.permit);
       return true;
     }
-    const rules = this.#rulesOf(request);
-    if (rules.length === 0 || isBroadcast(delivery)) return true;
-    const keys = this.#readKeys(request, rules);
+    if (!this.appliesTo(request)) return true;
+    const keys = this.#readKeys(request, this.#rulesOf(request));
     if (keys instanceof Error) return fail(request, keys).then(() => false);
     if (keys.limitKeys.length === 0) return true;
+    // A restart is a new call, so the job that it ends gives up its position.
+    if (keys.ordered !== null && originOf(request) === 'rerun') this.#releaseRetained(request.continues ?? []);
     waitLists.admit({
       delivery,
       id,
       expiresAtMs,
       ...keys,
+      continuedIds: keys.ordered === null ? [] : continuedIds(request),
       task: type.definition.name,
       isFirst: request.deliveryInfo.redelivered,
       onResult: (starts) => {
@@ -106,44 +117,32 @@ export class LimitGate implements CleanupHook {
   }
 
   /**
-   * Called before a retry is sent. With `keepOrder`, keeps the task's share of the limit for the next attempt, so that
-   * no later task overtakes it. Does nothing if the retry's arguments have a different `by` value.
+   * With `keepOrder`, retains the permit of a task that continues as a retry or a replacement, so that no later task
+   * overtakes it. Does nothing if the next call has another limit or key.
    */
-  ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
-    const { delivery, type } = request;
-    const { permit } = delivery;
-    const isRetried = end.kind === 'retry' || (end.kind === 'lost' && type.retryOnWorkerLost);
-    const rule = isRetried ? this.#rulesOf(request).findLast(({ keepsOrder }) => keepsOrder) : undefined;
-    if (rule === undefined || permit === null || permit === '') return undefined;
-    const plan = end.kind === 'retry' ? end.plan : undefined;
-    const next = plan === undefined ? request : nextArguments(plan, request, type.definition.parameters);
-    if (rule.read?.(next.args, next.kwargs) !== rule.read?.(request.args, request.kwargs)) return undefined;
+  ending(request: Request): Promise<void> | undefined {
+    const { delivery, type, args, kwargs } = request;
+    const { permit, queue } = delivery;
+    if (permit === null || permit === '' || !this.#keepsOrder(request)) return undefined;
+    const next = continuationOf(request)?.next ?? null;
+    if (next === null) return undefined;
+    if (this.#orderedKeyOf(next) !== this.#orderedKeyOf({ task: type.definition.name, args, kwargs, queue }))
+      return undefined;
     delivery.permit = null;
-    return this.#ports.waitLists.permits.releaseAndWait(permit, {
-      hasRun: true,
-      comesAgain: true,
-      queue: plan?.options.queue,
-    });
+    return this.#ports.waitLists.permits.releaseAndWait(permit, { hasRun: true, comesAgain: true, queue: next.queue });
   }
 
   left(request: Request): void {
     const { delivery, end, startedAt } = request;
     const { permit } = delivery;
-    const { permits } = this.#ports.waitLists;
+    const comesAgain = !delivery.isGone || request.isShelved;
     delivery.permit = null;
     if (permit !== null && permit !== '')
-      permits.release(permit, { hasRun: startedAt !== null, comesAgain: !delivery.isGone });
-    else if (
-      startedAt === null &&
-      end !== null &&
-      end.kind !== 'ignored' &&
-      delivery.isGone &&
-      this.#keepsOrder(request)
-    )
-      // The task was discarded without running, for example because it was revoked. With `keepOrder`, an earlier
-      // attempt may have reserved a share of the limit for it, which blocks later tasks, so release that. Errors can be
-      // ignored, because a periodic check also releases such shares.
-      permits.releaseRetained(request.id).catch(() => undefined);
+      this.#ports.waitLists.permits.release(permit, { hasRun: startedAt !== null, comesAgain });
+    // A task that was discarded without running, for example because it was revoked, may still have the permit that an
+    // earlier attempt retained.
+    else if (!comesAgain && startedAt === null && end !== null && end.kind !== 'ignored' && this.#keepsOrder(request))
+      this.#releaseRetained([request.id, ...(request.continues ?? [])]);
   }
 
   limitsConcurrencyOf(request: Request): boolean {
@@ -177,7 +176,27 @@ export class LimitGate implements CleanupHook {
     return this.#rulesOf(request).some(({ keepsOrder }) => keepsOrder);
   }
 
-  #rulesOf({ type: { definition }, delivery: { queue } }: Request): readonly Rule[] {
+  #releaseRetained(ids: readonly string[]): void {
+    // Errors can be ignored, because a periodic check also releases these permits.
+    for (const id of ids) this.#ports.waitLists.permits.releaseRetained(id).catch(() => undefined);
+  }
+
+  /** Returns the limit key under which a call keeps its order, or null if there is none. */
+  #orderedKeyOf({ task, args, kwargs, queue }: NextCall): string | null {
+    const definition = this.#ports.types.get(task)?.definition;
+    let ordered: string | null = null;
+    for (const { name, read, keepsOrder } of definition === undefined ? [] : this.#rulesIn(queue, definition)) {
+      const key = read === null ? null : read(args, kwargs);
+      if (keepsOrder && !(key instanceof BadKey)) ordered = limitKeyOf(name, key);
+    }
+    return ordered;
+  }
+
+  #rulesOf({ type, delivery }: Request): readonly Rule[] {
+    return this.#rulesIn(delivery.queue, type.definition);
+  }
+
+  #rulesIn(queue: string, definition: TaskDefinition): readonly Rule[] {
     let byQueue = this.#rules.get(definition);
     if (byQueue === undefined) this.#rules.set(definition, (byQueue = new Map<string, readonly Rule[]>()));
     let rules = byQueue.get(queue);
@@ -206,9 +225,8 @@ export class LimitGate implements CleanupHook {
         if (isFairBy) limitKeys.push(name);
         continue;
       }
-      const k = key === null ? name : `${name}:${key}`;
-      limitKeys.push(k);
-      if (keepsOrder) ordered = k;
+      limitKeys.push(limitKeyOf(name, key));
+      if (keepsOrder) ordered = limitKeyOf(name, key);
     }
     return { limitKeys, ordered };
   }
@@ -248,6 +266,10 @@ function rulesOf(definition: TaskDefinition, queue: string, queueOptions: QueueL
     rules.push(ruleOf(queueLimitName(queue), queueOptions, definition));
   if (limits !== undefined) rules.push(ruleOf(limitName(limits.name ?? definition.name), limits, definition));
   return rules;
+}
+
+function limitKeyOf(name: string, key: string | null): string {
+  return key === null ? name : `${name}:${key}`;
 }
 
 function ruleOf(

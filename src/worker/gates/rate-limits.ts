@@ -4,8 +4,12 @@
  *
  * A few unacknowledged requests per type wait in memory for a token, in order. Further messages of that type stay in
  * Redis, and the worker skips over them to fetch other tasks (broker/fetching/throttled-tasks.ts).
+ *
+ * A task that also has a shared limit waits for its token in Redis, and gets it together with its permit
+ * (limits/tokens.ts). It then waits here only for the last few milliseconds.
  */
 import type { ThrottledTasks } from '../../broker/fetching/throttled-tasks.ts';
+import type { TokenSource } from '../../limits/tokens.ts';
 import { parseRate } from '../../tasks/context/rate.ts';
 import type { Clock } from '../../util/async/clock.ts';
 import { TokenBucket } from '../../util/async/token-bucket.ts';
@@ -29,8 +33,10 @@ export interface RateLimitsOptions {
  * Bounds for the number of buffered requests per task type. Within them, the buffer holds one second's worth of tasks.
  */
 const BUFFER_SIZE = { min: 4, max: 1000 };
+/** A token can be borrowed this long before it is due, so that one poll of the wait lists can start several tasks. */
+const LEAD_MS = 25;
 
-export class RateLimits {
+export class RateLimits implements TokenSource {
   readonly #options: RateLimitsOptions;
   /** Rate limiters by task name. Tasks without a rate limit have no entry. */
   readonly #limits = new Map<string, RateLimit>();
@@ -58,9 +64,21 @@ export class RateLimits {
     return excess;
   }
 
-  /** Returns how many more requests of this task type fit in its buffer. */
-  roomFor(task: string): number {
-    return Math.max(0, this.#limits.get(task)?.room ?? Infinity);
+  borrow(tasks: Iterable<string>): Map<string, number> {
+    const borrowed = new Map<string, number>();
+    for (const task of this.#limits.size === 0 ? [] : tasks) {
+      const limit = this.#limits.get(task);
+      if (limit !== undefined) borrowed.set(task, limit.borrow());
+    }
+    return borrowed;
+  }
+
+  refund(task: string, count: number): void {
+    this.#limits.get(task)?.refund(count);
+  }
+
+  msUntilToken(task: string): number {
+    return this.#limits.get(task)?.msUntilToken() ?? 0;
   }
 
   /** Yields all requests that are waiting for a token, in order within each task type. */
@@ -75,8 +93,7 @@ export class RateLimits {
   requeueIfFull({ type, delivery }: Request): Promise<void> | undefined {
     const { name } = type.definition;
     const limit = this.#limits.get(name);
-    // A message with a `permit` has already passed a limit that is shared by all workers, possibly after waiting for
-    // it. Keep it even if the buffer is full, because after a requeue it would have to wait for that limit again.
+    // A message with a `permit` has already waited in Redis for its token.
     if (limit === undefined || delivery.permit !== null) return undefined;
     const throttled = this.#options.throttled();
     const wouldOvertake = delivery.isDue && throttled.has(name);
@@ -120,6 +137,8 @@ class RateLimit {
   readonly #capacity: number;
   #cancelTimer: (() => void) | undefined;
   #wasFull = false;
+  /** The time up to which the bucket's tokens are promised to tasks that are on their way from Redis. */
+  #lentUntil = -Infinity;
 
   constructor(perSecond: number, options: RateLimitsOptions) {
     this.#options = options;
@@ -137,8 +156,39 @@ class RateLimit {
     return this.room * 2 >= this.#capacity ? this.room : 0;
   }
 
+  borrow(): number {
+    const ms = this.msUntilToken();
+    if (ms > 0) return 0;
+    const count = Math.floor(-ms / this.#loanInterval) + 1;
+    this.#lentUntil = this.#options.clock.now() + LEAD_MS + ms + count * this.#loanInterval;
+    return count;
+  }
+
+  refund(count: number): void {
+    this.#lentUntil -= count * this.#loanInterval;
+  }
+
+  /** Returns the milliseconds until a token can be borrowed. The result is negative if it is already available. */
+  msUntilToken(): number {
+    const now = this.#options.clock.now();
+    const afterWaiting = this.#bucket.wait(now) + (this.#permittedCount * 1000) / this.#bucket.perSecond;
+    return Math.max(this.#lentUntil - now, afterWaiting) - LEAD_MS;
+  }
+
+  /** The number of waiting requests that have a permit. They are at the front, because they hold up other tasks. */
+  get #permittedCount(): number {
+    const index = this.waiting.findIndex(({ delivery }) => delivery.permit === null);
+    return index === -1 ? this.waiting.length : index;
+  }
+
+  /** While requests from queues without a shared limit wait here, every second token is left to them. */
+  get #loanInterval(): number {
+    return (this.#permittedCount < this.waiting.length ? 2000 : 1000) / this.#bucket.perSecond;
+  }
+
   add(request: Request): void {
-    this.waiting.push(request);
+    if (request.delivery.permit === null) this.waiting.push(request);
+    else this.waiting.splice(this.#permittedCount, 0, request);
     // Without a timer, try to start the request now. With one, earlier requests are already waiting for a token, and
     // the timer will start them and this one in order.
     if (this.#cancelTimer === undefined) this.#release();

@@ -20,16 +20,16 @@ import type { RateLimits } from './rate-limits.ts';
 export interface SetupLimitsOptions
   extends
     Pick<LimitGatePorts, 'resume' | 'fail' | 'queueLimits'>,
-    Pick<WaitListsOptions, 'free' | 'ahead' | 'declined' | 'isUnknownEverywhere' | 'lost'> {
+    Pick<
+      WaitListsOptions,
+      'free' | 'ahead' | 'declined' | 'isUnknownEverywhere' | 'lost' | 'currentJob' | 'memorySeconds'
+    > {
   readonly channel: Channel;
   readonly broker: BrokerSettings;
   readonly types: ReadonlyMap<string, TaskType>;
   readonly logger: Logger;
   readonly rateLimits: RateLimits;
 }
-
-/** Stands in for Infinity, which JSON cannot represent. */
-const UNLIMITED = 1_000_000;
 
 /** @throws ConfigError if two tasks share a limit but configure it differently. */
 export async function setupLimits(options: SetupLimitsOptions): Promise<LimitGate> {
@@ -67,8 +67,10 @@ export async function setupLimits(options: SetupLimitsOptions): Promise<LimitGat
     fairQueues: [...queueLimits].filter(([, { fairBy }]) => fairBy !== undefined).map(([queue]) => queue),
     shownQueues: [...queueLimits.keys()],
     isLimited: (task, queue) => queueLimits.has(queue) || types.get(task)?.definition.options.limits !== undefined,
-    wanted: () =>
-      Object.fromEntries([...types.keys()].map((task) => [task, Math.min(rateLimits.roomFor(task), UNLIMITED)])),
+    tasks: [...types.keys()],
+    tokens: rateLimits,
+    memorySeconds: options.memorySeconds,
+    currentJob: options.currentJob,
     isUnknownEverywhere,
     lost,
     declined,
@@ -96,6 +98,7 @@ export async function setupLimits(options: SetupLimitsOptions): Promise<LimitGat
   }
   return new LimitGate({
     waitLists,
+    types,
     queueLimits,
     resume,
     logger,

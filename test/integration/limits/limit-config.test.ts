@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/client/app.ts';
-import { declareLimits, inspectLimits, readLimitConfig, restoreLimits } from '../../../src/limits/limit-config.ts';
+import { inspectLimits } from '../../../src/limits/inspect-limits.ts';
+import { declareLimits, readLimitConfig, restoreLimits } from '../../../src/limits/limit-config.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';
@@ -52,7 +53,7 @@ test.each<[string, readonly [string, ...string[]], number]>([
   await lines.idle();
   expect(started).toBe(expected);
   expect(await redis.command('ZCARD', keys.waiting('celery'))).toBe(3 - expected);
-  expect(Object.keys(await inspectLimits(redis, keys, 'w', ['celery'], () => false))).toEqual(['api']);
+  expect(Object.keys(await inspectLimits(redis, keys, ['celery'], () => false))).toEqual(['api']);
   lines.destroy();
   await redis.close();
 });

@@ -2,7 +2,8 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Places } from '../../../src/broker/places/places.ts';
-import { declareLimits, inspectLimits, type LimitConfig } from '../../../src/limits/limit-config.ts';
+import { inspectLimits } from '../../../src/limits/inspect-limits.ts';
+import { declareLimits, type LimitConfig } from '../../../src/limits/limit-config.ts';
 import type { WaitLists, WaitListsOptions } from '../../../src/limits/wait-lists.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { parseLimitConfig } from '../../../src/tasks/options/limit-options.ts';
@@ -65,7 +66,7 @@ describe('turns under a limit', () => {
     for (const field of ['a1', 'a2', 'a3', 'a4', 'a5']) await stand(lines, redis, field, of('a'));
     expect(await drain(lines, 1)).toEqual(['a1']);
     for (const field of ['b1', 'b2', 'c1']) await stand(lines, redis, field, of(field.charAt(0)), false);
-    expect((await inspectLimits(redis, keys, 'w', ['celery'], () => false))['api']?.waiting).toEqual({ '*': 7 });
+    expect((await inspectLimits(redis, keys, ['celery'], () => false))['api']?.waiting).toEqual({ '*': 7 });
     expect(await drain(lines)).toEqual(['a2', 'b1', 'c1', 'a3', 'b2', 'a4', 'a5']);
     expect(await leftovers()).toEqual([]);
   });
@@ -109,7 +110,7 @@ describe('a rate counts runs', () => {
 
   test('a worker looks past a task that it does not know, and leaves it its place', async () => {
     const limits = { api: { concurrency: 2 } };
-    const [lines, other] = [await open(limits), await open(limits, { wanted: () => ({ other: 100 }) })];
+    const [lines, other] = [await open(limits), await open(limits, { tasks: ['other'] })];
     for (const field of ['o1', 'o2']) await stand(other, redis, field, { limitKeys: ['api'], task: 'other' });
     await stand(lines, redis, 'own', 'api');
     expect(await drain(lines)).toEqual(['own']);

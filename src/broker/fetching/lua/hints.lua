@@ -2,8 +2,9 @@
 -- results are only hints. They can be missing or wrong for an unusual message.
 
 -- Returns the JSON string that follows the first occurrence of `key`, without unescaping it, and where `key` ends.
-local function string_after(message, key)
-  local _, at = string.find(message, key, 1, true)
+-- The search begins at the optional index `from`.
+local function string_after(message, key, from)
+  local _, at = string.find(message, key, from or 1, true)
   if at then return string.match(message, '^%s*"([^"]*)"', at + 1), at end
 end
 

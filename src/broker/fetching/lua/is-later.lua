@@ -1,8 +1,8 @@
 --- @include "redis/lua/clock.lua"
 
--- Returns true if an `eta` header is in the future. The result only affects the batch size: the worker checks the ETA
--- again before it delays a message. It is therefore enough to parse the ISO 8601 format that Python writes, and to
--- compare with the Redis clock.
+-- Returns true if an `eta` header is in the future. The result only affects the batch size and when the message gets its
+-- position: the worker checks the ETA again before it delays a message. It is therefore enough to parse the ISO 8601
+-- format that Python writes, and to compare with the Redis clock.
 local function is_later(eta)
   if not eta then return false end
   local year, month, day, hour, minute, second, zone = string.match(eta, '^(%d%d%d%d)-(%d%d)-(%d%d)T(%d%d):(%d%d):(%d%d)(.*)$')
@@ -14,5 +14,6 @@ local function is_later(eta)
     + math.floor((153 * month + 2) / 5) + day - 719469
   local sign, zone_hours, zone_minutes = string.match(zone, '([+-])(%d%d):?(%d%d)')
   local offset = sign and (sign .. zone_hours) * 3600 + (sign .. zone_minutes) * 60 or 0
-  return days * 86400 + hour * 3600 + minute * 60 + second - offset > now_seconds
+  local fraction = tonumber(string.match(zone, '^%.%d+') or 0)
+  return days * 86400 + hour * 3600 + minute * 60 + second + fraction - offset > now_seconds + now_micros / 1000000
 end

@@ -3,20 +3,36 @@
 -- set.
 --
 -- KEYS  1 unacked, 2 unacked_index, 3 held, 4 member, 5... parked sets
--- ARGV  1 maximum number of messages, 2 byte count at which taking stops
+-- ARGV  1 maximum number of messages, 2 byte count at which taking stops, 3 messages that need a position (JSON or ''),
+--       4... the queue name of each parked set, as JSON
 -- Returns { { position of the parked set, field, entry, ... }, seconds until the next message is due, or nil }.
 
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/membership.lua"
 --- @include "broker/lua/scores.lua"
+--- @include "broker/fetching/lua/numbering.lua"
 
 local unacked_key, index_key, held_key, member_key = unpack(KEYS, 1, 4)
 local count_left, bytes_left = tonumber(ARGV[1]), tonumber(ARGV[2])
+local numbering = begin_numbering(ARGV[3])
 
 local refusal = refuse_non_member(member_key)
 if refusal then return refusal end
 allow_when_full(held_key)
+
+-- Gives the message in an entry of `unacked` a position if it needs one. Returns the entry.
+local function number_entry(field, entry, queue)
+  local rest = string.sub(entry, 2)
+  local treatment = queue and treatment_of(numbering, queue, rest)
+  if not treatment then return entry end
+  if not position_of(rest) then
+    rest = numbered(numbering, rest)
+    redis.call('HSET', unacked_key, field, '[' .. rest)
+  end
+  if treatment == 'ordered' then add_unsorted(numbering, queue, field, rest) end
+  return '[' .. rest
+end
 
 local taken, soonest = {}, math.huge
 for position = 1, #KEYS - 4 do
@@ -29,6 +45,7 @@ for position = 1, #KEYS - 4 do
       local field = due[i]
       local entry = is_current(index_key, field, due[i + 1]) and redis.call('HGET', unacked_key, field)
       if entry then
+        if numbering then entry = number_entry(field, entry, numbering.queues[ARGV[3 + position]]) end
         set_owner(index_key, held_key, field, next_score())
         local n = #taken
         taken[n + 1], taken[n + 2], taken[n + 3] = position, field, entry
@@ -40,4 +57,5 @@ for position = 1, #KEYS - 4 do
   local first_eta = redis.call('ZRANGE', parked_key, 0, 0, 'WITHSCORES')[2]
   if first_eta then soonest = math.min(soonest, tonumber(first_eta)) end
 end
+if numbering then end_numbering(numbering) end
 return { taken, soonest < math.huge and string.format('%.6f', soonest - tonumber(now)) }

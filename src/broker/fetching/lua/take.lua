@@ -4,8 +4,8 @@
 -- KEYS  1 unacked, 2 unacked_index, 3 held, 4 member, 5... the lists, in rows of `width`. Rows are drained in order,
 --       and the lists within a row round-robin.
 -- ARGV  1 the request as JSON (TakeRequest in fetching/scripts.ts), 2 tasks to skip, 3 marks where earlier scans
---       stopped, 4 tasks that usually wait for a limit (2 to 4 are JSON or ''), 5... the queue name of each list, as
---       JSON
+--       stopped, 4 tasks that usually wait for a limit, 5 messages that need a position (2 to 5 are JSON or ''),
+--       6... the queue name of each list, as JSON
 -- Returns { the column served last, { position of a key that is not a list, ... },
 -- { position of the list, field, the message or its size if it is too large, ... },
 -- { position of a list with skipped messages, its mark, ... }, whether the scan past skipped messages hit its limit }.
@@ -14,6 +14,7 @@
 --- @include "broker/lua/membership.lua"
 --- @include "broker/fetching/lua/hints.lua"
 --- @include "broker/fetching/lua/is-later.lua"
+--- @include "broker/fetching/lua/numbering.lua"
 --- @include "broker/fetching/lua/skip-tasks.lua"
 
 -- A message with a future ETA, or of a task that usually waits for a concurrency or rate limit, will be put aside in
@@ -29,6 +30,7 @@ end
 local unacked_key, index_key, held_key, member_key = unpack(KEYS, 1, 4)
 local request, skipped, limited = cjson.decode(ARGV[1]), decode_or_empty(ARGV[2]), decode_or_empty(ARGV[4])
 local scan = new_scan(decode_or_empty(ARGV[3]), request.maxBytes)
+local numbering = begin_numbering(ARGV[5])
 local list_count, width, served = #KEYS - 4, request.width, request.served
 
 local refusal = refuse_non_member(member_key)
@@ -42,16 +44,33 @@ local function needs_no_slot(message)
     or (without_slot < MAX_LIMITED and next(limited) and limited[string_after(message, '"task":') or ''])
 end
 
+-- Like `hold`, but first gives the message a position if it needs one. A message with a future ETA gets its position
+-- when it is due (take-due.lua). Returns the field, and the message as it was stored.
+local function hold_numbered(message, queue_json)
+  local queue = numbering.queues[queue_json]
+  local treatment = queue and treatment_of(numbering, queue, message)
+  if treatment and not is_later(string_after(message, '"eta":')) then message = numbered(numbering, message) end
+  local field = hold(message, tag_hint(message), queue_json)
+  if treatment == 'ordered' and position_of(message) then add_unsorted(numbering, queue, field, message) end
+  return field, message
+end
+
 -- Pops up to `count` messages from the list at position `list`, and stores them in `unacked`. Returns how many.
 local function take_from(list, count)
-  local key, queue_json = KEYS[4 + list], ARGV[4 + list]
+  local key, queue_json = KEYS[4 + list], ARGV[5 + list]
   local names = skipped[queue_json] or skipped['*']
   local messages = names and pop_skipping(scan, key, count, names) or redis.call('RPOP', key, count) or {}
   for _, message in ipairs(messages) do
     bytes = bytes + #message
-    local fits, n = #message <= request.maxMessageBytes, #taken
+    local fits = #message <= request.maxMessageBytes or #without_position(message) <= request.maxMessageBytes
     if fits and needs_no_slot(message) then without_slot = without_slot + 1 else with_slot = with_slot + 1 end
-    local field = hold(message, fits and tag_hint(message) or '', queue_json)
+    local field
+    if numbering and fits then
+      field, message = hold_numbered(message, queue_json)
+    else
+      field = hold(message, fits and tag_hint(message) or '', queue_json)
+    end
+    local n = #taken
     taken[n + 1], taken[n + 2], taken[n + 3] = list, field, fits and message or #message
   end
   return #messages
@@ -114,6 +133,7 @@ for offset = 0, list_count - width, width do
   end
 end
 write_scores()
+if numbering then end_numbering(numbering) end
 
 local lists_with_skips = {}
 for list = 1, list_count do

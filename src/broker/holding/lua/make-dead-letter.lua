@@ -9,6 +9,7 @@
 --- @include "broker/lua/dead-letter.lua"
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/once.lua"
+--- @include "broker/lua/positions.lua"
 
 local unacked_key, index_key, held_key, stream_key = unpack(KEYS, 2)
 local max_length, instance, field, queue, tail, reason = unpack(ARGV, 3)
@@ -24,7 +25,11 @@ return once(function()
   -- (`tail`) to get the original message. If the value does not end that way, store all of it with an empty queue name,
   -- which tells the reader (places/dead-letter-entry.ts) to parse it.
   local message = entry
-  if queue ~= '' and string.sub(entry, -#tail) == tail then message = string.sub(entry, 2, -#tail - 1) else queue = '' end
+  if queue ~= '' and string.sub(entry, -#tail) == tail then
+    message = without_position(string.sub(entry, 2, -#tail - 1))
+  else
+    queue = ''
+  end
   add_dead_letter(stream_key, max_length, 'queue', queue, 'reason', reason, 'message', message, 'instance', instance)
   delete_entries(unacked_key, index_key, held_key, field)
   return { 1 }

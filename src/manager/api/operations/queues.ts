@@ -3,7 +3,7 @@ import { z } from 'zod';
 import type { Celeriac } from '../../../client/app.ts';
 import type { PauseReport } from '../../../client/operations/pausing.ts';
 import { InputError } from '../../../errors.ts';
-import type { LimitStats } from '../../../limits/limit-config.ts';
+import type { LimitStats } from '../../../limits/inspect-limits.ts';
 import { parseLimitConfig } from '../../../tasks/options/limit-options.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';

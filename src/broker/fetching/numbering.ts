@@ -1,0 +1,107 @@
+/**
+ * Gives the messages of `keepOrder` and `unique` tasks a position when they leave their list. Only a worker with such
+ * tasks has a `Numbering`. See docs/contributing/adr/0013-positions.md.
+ *
+ * Redis cannot read a message's key, so a `keepOrder` message is *unsorted* from the moment it is taken until its
+ * worker has passed it to the limits. No ordered task of the queue with a later position starts in that time.
+ */
+import type { RedisPort } from '../../redis/base/port.ts';
+import type { BrokerKeys } from '../base/keys.ts';
+import type { Sources } from '../base/sources.ts';
+import type { Delivery } from '../holding/delivery.ts';
+import { pythonConsumers } from '../places/python-consumers.ts';
+import { PRUNE_UNSORTED, type NumberingRequest, type Treatment } from './scripts.ts';
+import { spellings } from './skipped-tasks.ts';
+
+/** The messages that need a position. */
+export interface NumberingRules {
+  /** By task name. */
+  readonly tasks: ReadonlyMap<string, Treatment>;
+  /** The queues whose own limit has `keepOrder`. */
+  readonly orderedQueues: ReadonlySet<string>;
+  /** For how long a Python worker counts as a consumer of a queue after it was last seen. */
+  readonly memorySeconds: number;
+}
+
+export class Numbering {
+  readonly #redis: RedisPort;
+  readonly #keys: BrokerKeys;
+  readonly #sources: Sources;
+  readonly #rules: NumberingRules;
+  readonly #hasOrderedTasks: boolean;
+  #sharedWithPython: ReadonlySet<string> = new Set();
+  #request: { readonly instance: string; readonly queues: readonly string[]; readonly json: string } | undefined;
+
+  constructor(redis: RedisPort, keys: BrokerKeys, sources: Sources, rules: NumberingRules) {
+    this.#redis = redis;
+    this.#keys = keys;
+    this.#sources = sources;
+    this.#rules = rules;
+    this.#hasOrderedTasks = [...rules.tasks.values()].includes('ordered');
+  }
+
+  /** Returns the argument for the scripts that take messages. */
+  requestFor(instance: string): string {
+    const queues = this.#sources.consumed;
+    if (this.#request?.instance !== instance || this.#request.queues !== queues)
+      this.#request = { instance, queues, json: JSON.stringify(this.#buildRequest(instance, queues)) };
+    return this.#request.json;
+  }
+
+  /** Returns true if the message may need a position, which only those scripts can give it. */
+  appliesTo(task: unknown, queue: string): boolean {
+    return typeof task !== 'string' || this.#rules.tasks.has(task) || this.#rules.orderedQueues.has(queue);
+  }
+
+  /**
+   * Returns true if an idle worker must leave the next message in this list while it waits for it. In an inbox, the
+   * message would have left its list without a position.
+   *
+   * Not so if a Python worker consumes the queue. It keeps no order anyway, and its blocking pop would get every message.
+   */
+  mustPeek(list: string): boolean {
+    const queue = this.#sources.queueOf(list);
+    return (this.#rules.tasks.size > 0 || this.#rules.orderedQueues.has(queue)) && !this.#sharedWithPython.has(queue);
+  }
+
+  /** Makes `delivery.markSorted` delete the record that the message may have as unsorted. */
+  track(delivery: Delivery): void {
+    const { queue, instance, field } = delivery;
+    if (!this.#keepsOrder(queue)) return;
+    // Errors can be ignored: `maintain` deletes the record once this worker no longer holds the message.
+    delivery.onSorted = () =>
+      void this.#redis.command('ZREM', this.#keys.unsorted(queue), `${instance} ${field}`).catch(() => undefined);
+  }
+
+  /** Checks for Python workers, and deletes the records of unsorted messages that no longer exist. */
+  async maintain(): Promise<void> {
+    const shared = new Set<string>();
+    for (const queue of this.#sources.consumed) {
+      if ((await pythonConsumers(this.#redis, this.#keys, queue, this.#rules.memorySeconds)).length > 0)
+        shared.add(queue);
+      if (!this.#keepsOrder(queue)) continue;
+      while ((await PRUNE_UNSORTED.run(this.#redis, this.#keys, queue, this.#sources.listsOf([queue]))) > 0);
+    }
+    this.#sharedWithPython = shared;
+  }
+
+  #keepsOrder(queue: string): boolean {
+    return this.#hasOrderedTasks || this.#rules.orderedQueues.has(queue);
+  }
+
+  #buildRequest(instance: string, queues: readonly string[]): NumberingRequest {
+    const { tasks, orderedQueues } = this.#rules;
+    return {
+      instance,
+      counterKey: this.#keys.position,
+      tasks: Object.fromEntries([...tasks].flatMap(([task, how]) => spellings(task).map((name) => [name, how]))),
+      unnamed: this.#hasOrderedTasks ? 'ordered' : 'numbered',
+      queues: Object.fromEntries(
+        queues.map((queue) => [
+          JSON.stringify(queue),
+          { unsortedKey: this.#keys.unsorted(queue), isOrdered: orderedQueues.has(queue) },
+        ]),
+      ),
+    };
+  }
+}

@@ -1,0 +1,60 @@
+-- The two rules of `keepOrder`: a wait list is sorted by position, and an item does not start while an older message of
+-- its queue is unsorted, because that message may have the same key.
+--
+--   unsorted:<queue>  the messages that have left the queue and whose key no worker has read yet, scored by position
+--
+-- An item's position is that of its message (broker/lua/positions.lua). If the message has none, it is the time of the
+-- item's admission. An item of an earlier release has none, and counts as older than all others.
+
+--- @include "limits/lua/ledger.lua"
+--- @include "limits/lua/records.lua"
+--- @include "redis/lua/batches.lua"
+
+-- Bounds, in seconds, on the time after which a list that waits for an unsorted message is checked again.
+local MIN_RECHECK, MAX_RECHECK = 0.002, 1
+-- LINSERT searches from the front. An item that belongs among this many last ones is inserted from the back instead.
+local MAX_SHIFTED = 1000
+
+local function oldest_unsorted(ledger, queue)
+  if not ledger.oldest_unsorted[queue] then
+    local position = redis.call('ZRANGE', key_unsorted(ledger.prefix, queue), 0, 0, 'WITHSCORES')[2]
+    ledger.oldest_unsorted[queue] = position and tonumber(position) or math.huge
+  end
+  return ledger.oldest_unsorted[queue]
+end
+
+local function is_behind_unsorted(ledger, queue, item)
+  return (item.position or 0) > oldest_unsorted(ledger, queue)
+end
+
+-- Returns when to check again whether the queue's oldest unsorted message has been sorted. That normally takes a round
+-- trip, but a whole lease if its worker has died, so the pause grows with the message's age.
+local function recheck_at(ledger, queue)
+  local age = ledger.now - oldest_unsorted(ledger, queue) / 1000000
+  return ledger.now + math.min(math.max(age / 2, MIN_RECHECK), MAX_RECHECK)
+end
+
+-- Inserts an item behind all items whose position is not later. Returns the new length of the list.
+local function insert_by_position(list_key, item)
+  local packed = encode_item(item)
+  local function is_later(index)
+    local other = redis.call('LINDEX', list_key, index)
+    return other and (decode_item(other).position or 0) > (item.position or 0)
+  end
+  if not is_later(-1) then return redis.call('RPUSH', list_key, packed) end
+
+  local length = redis.call('LLEN', list_key)
+  local low, high = 0, length - 1
+  while low < high do
+    local middle = math.floor((low + high) / 2)
+    if is_later(middle) then high = middle else low = middle + 1 end
+  end
+  if low == 0 then return redis.call('LPUSH', list_key, packed) end
+  if length - low > MAX_SHIFTED then
+    return redis.call('LINSERT', list_key, 'BEFORE', redis.call('LINDEX', list_key, low), packed)
+  end
+  local later = redis.call('LRANGE', list_key, low, -1)
+  redis.call('LTRIM', list_key, 0, low - 1)
+  call_in_batches('RPUSH', list_key, { packed, unpack(later) })
+  return length + 1
+end

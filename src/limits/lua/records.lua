@@ -1,0 +1,85 @@
+-- Encodes and decodes the records that limits store. Workers of earlier releases read and write the same records, so
+-- the stored layouts are fixed, and any field except the limit keys may be missing. Only this file knows the layouts.
+
+-- An item stands for a message in a wait list.
+--
+--   field       the message's field in `unacked`
+--   limit_keys  in this order: `fairBy` key, queue limit, task limit
+--   ordered     the limit key that has `keepOrder`, if any
+--   task, id    the task's name and id
+--   position    see order.lua
+--   expires     Unix seconds
+local function encode_item(item)
+  local stored = { item.field, unpack(item.limit_keys) }
+  stored.ordered, stored.task, stored.id = item.ordered, item.task, item.id
+  stored.at, stored.expires = item.position, item.expires
+  return cmsgpack.pack(stored)
+end
+
+local function decode_item(packed)
+  local stored = cmsgpack.unpack(packed)
+  return {
+    field = stored[1],
+    limit_keys = { unpack(stored, 2) },
+    ordered = stored.ordered,
+    task = stored.task,
+    id = stored.id,
+    position = stored.at,
+    expires = stored.expires,
+  }
+end
+
+-- A permit records what a started task uses of its limits.
+--
+--   limit_keys                the limit keys whose concurrency it uses
+--   starts                    by limit key, what `undo_start` needs to refund a rate limit
+--   id                        the task's id
+--   ordered, queue, position  with `keepOrder`: the limit key, and where the message came from
+local function encode_permit(permit)
+  local stored = { unpack(permit.limit_keys) }
+  stored.starts, stored.id = permit.starts, permit.id
+  stored.ordered, stored.q, stored.at = permit.ordered, permit.queue, permit.position
+  return cmsgpack.pack(stored)
+end
+
+local function decode_permit(packed)
+  local stored = cmsgpack.unpack(packed)
+  return {
+    limit_keys = { unpack(stored) },
+    starts = stored.starts,
+    id = stored.id,
+    ordered = stored.ordered,
+    queue = stored.q,
+    position = stored.at,
+  }
+end
+
+-- A retained permit is reserved for a `keepOrder` task that is not running.
+--
+--   limit_key, queue, position  as in the permit
+--   since                       when it was retained, which distinguishes it from a later one of the same task
+--   field                       the field of the task's message in `unacked`, if known
+--   is_waiting                  true if that message is in a wait list
+local function encode_retained(retained)
+  return cjson.encode({
+    k = retained.limit_key,
+    q = retained.queue,
+    -- A string, because cjson writes only 14 digits of a number.
+    at = retained.position and string.format('%.0f', retained.position),
+    since = retained.since,
+    field = retained.field,
+    in_line = retained.is_waiting,
+  })
+end
+
+local function decode_retained(json)
+  local stored = cjson.decode(json)
+  return {
+    limit_key = stored.k,
+    queue = stored.q,
+    position = stored.at and tonumber(stored.at),
+    since = stored.since,
+    field = stored.field,
+    is_waiting = stored.in_line,
+  }
+end
