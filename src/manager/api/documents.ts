@@ -11,6 +11,8 @@ import { JOB_STATUSES } from '../../jobs/status.ts';
 
 export const anyObject = z.record(z.string(), z.unknown());
 const nullableString = z.string().nullable();
+const state = z.enum(HISTORY_STATES);
+const note = nullableString.describe('How the state is known, unless an event has reported it');
 
 export const JobDocument = z
   .object({
@@ -105,7 +107,7 @@ const WaitsFor = z.discriminatedUnion('kind', [
     group_id: z.string(),
     size: z.int().nullable(),
     ended: z.int(),
-    missing: z.array(z.object({ task_id: z.string(), place: z.enum(TASK_PLACES) })),
+    missing: z.array(z.object({ task_id: z.string(), place: z.enum(TASK_PLACES), state: state.nullable() })),
   }),
 ]);
 
@@ -116,7 +118,10 @@ export const WhereaboutsDocument = z
     place: z.enum(TASK_PLACES),
     summary: z.string().describe('Where the task is and what it waits for, in a sentence'),
     advice: nullableString.describe('What you can do'),
-    state: nullableString.describe("Celery's state of the task"),
+    state: nullableString.describe("Celery's state in the result backend; PENDING if nothing is stored"),
+    task_state: state.nullable().describe('The state according to all sources; null if none knows the task'),
+    note,
+    exception: nullableString,
     queue: nullableString,
     ahead: z.int().nullable().describe('Messages before it in its queue, or in the wait list of its limit'),
     consumers: z.array(z.string()).nullable().describe('The workers that consume its queue'),
@@ -131,6 +136,72 @@ export const WhereaboutsDocument = z
   })
   .meta({ id: 'Whereabouts' });
 
+const Unknowns = z
+  .array(z.object({ text: z.string(), setting: nullableString }))
+  .describe('What no source knows, and the setting that would provide it');
+
+export const WorkflowDocument = z
+  .object({
+    summary: z.string().describe('What the workflow waits for, in a sentence'),
+    tasks: z.array(
+      z.object({
+        id: z.string(),
+        name: nullableString,
+        state: state.nullable().describe('Null if it was not sent, or no source knows it'),
+        is_sent: z.boolean(),
+        after: z.array(z.string()).describe('The ids of the tasks directly before it'),
+        group_id: nullableString,
+        worker: nullableString,
+        queue: nullableString,
+        exception: nullableString,
+        note,
+        is_blocking: z.boolean().describe('It has not succeeded, and waits for no other task'),
+      }),
+    ),
+    chords: z.array(
+      z.object({
+        group_id: z.string(),
+        body_id: nullableString,
+        size: z.int().nullable().describe('Null if the result backend does not count the parts, or no longer does'),
+        finished: z.int().nullable(),
+        unidentified: z.int().describe('Parts that no source names'),
+      }),
+    ),
+    unknowns: Unknowns,
+    is_truncated: z.boolean().describe('There are more tasks. Those that have succeeded are left out first'),
+  })
+  .meta({ id: 'Workflow' });
+
+export const DepartedWorkerList = z.object({
+  workers: z.array(
+    z.object({
+      id: z.string().describe('Identifies one process of the worker'),
+      name: z.string(),
+      language: z.enum(['node', 'python']).nullable(),
+      pid: z.int(),
+      status: z
+        .enum(['lost', 'silent', 'stopped', 'gone'])
+        .describe('lost: died. silent: its solo pool is busy or dead. stopped: shut down. gone: left unobserved'),
+      since: z.string().describe('Its last sign of life'),
+      is_back: z.boolean().describe('A worker with this name runs now'),
+      active: z.int().nullable().describe('Running tasks in its last heartbeat'),
+      tasks: z
+        .array(
+          z.object({
+            id: z.string(),
+            name: nullableString,
+            was_running: z.boolean().describe('False if the worker had only prefetched it'),
+            state,
+            worker: nullableString,
+            note,
+          }),
+        )
+        .describe('The tasks that it had not finished, as they are now'),
+      unknowns: Unknowns,
+    }),
+  ),
+});
+
 export const TasksDocument = z.object({ tasks: z.array(z.string()) });
 export const QueuesDocument = z.object({
   queues: z.array(z.object({ name: z.string(), waiting: z.int(), scheduled: z.int() })),
@@ -142,12 +213,12 @@ export const CallerDocument = z.object({ user: z.string(), role: z.enum(['admin'
 
 export const ActionResult = z.object({ message: z.string().describe('Human-readable description of the outcome') });
 
-const state = z.enum(HISTORY_STATES);
 const PastTask = z
   .object({
     id: z.string(),
     name: nullableString,
     state,
+    note,
     time: z.string(),
     queue: nullableString,
     worker: nullableString,
@@ -382,6 +453,7 @@ export const Limit = z.object({
 
 export const Worker = z.object({
   name: z.string(),
+  lost_since: nullableString.describe('Null if it replies. Otherwise it has died, and this is its last sign of life'),
   language: z.enum(['node', 'python']).nullable(),
   pool: nullableString,
   concurrency: z.number().nullable(),

@@ -1,6 +1,7 @@
 /** The list of all routes of the API, in the order of the OpenAPI document. */
 import { DEAD_LETTER_OPERATIONS } from './dead-letters.ts';
 import { HISTORY_OPERATIONS } from './history.ts';
+import { INCIDENT_OPERATIONS } from './incidents.ts';
 import { JOB_OPERATIONS } from './jobs.ts';
 import { MONITORING_OPERATIONS } from './monitoring.ts';
 import type { Operation } from './operation.ts';
@@ -17,6 +18,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...SYSTEM_OPERATIONS,
   ...HISTORY_OPERATIONS,
   ...STATISTICS_OPERATIONS,
+  ...INCIDENT_OPERATIONS,
   ...WAITING_OPERATIONS,
   ...QUEUE_OPERATIONS,
   ...WORKER_OPERATIONS,

@@ -4,12 +4,15 @@ import type { Celeriac } from '../../../client/app.ts';
 import type { Warning } from '../context.ts';
 import * as documents from '../documents.ts';
 import type { EventSenders } from '../event-senders.ts';
-import { NoInput, operation, pluralize } from './operation.ts';
+import { lostWorkers } from './incidents.ts';
+import { isoTime, NoInput, operation, pluralize } from './operation.ts';
 import { broadcast } from './replies.ts';
 import { sendsEvents } from './workers.ts';
 
 /** Maximum number of overdue entries that get a warning each. If beat stops, all of them become overdue. */
 const MAX_OVERDUE = 3;
+/** Maximum number of lost workers that get a warning each. */
+const MAX_LOST = 10;
 
 export const WARNING_OPERATIONS = [
   operation({
@@ -28,6 +31,7 @@ export const WARNING_OPERATIONS = [
         });
       const [findings, ...others] = await Promise.all([
         examine(),
+        orFailure('for lost workers', lostWorkerWarnings(app)),
         orFailure('the schedules', scheduleWarnings(app)),
         orFailure('the events of workers', eventWarnings(app, eventSenders)),
       ]);
@@ -47,6 +51,29 @@ function warning(
   fix: string,
 ): Warning {
   return { cost, kind, subject, summary, text: `${summary}: ${fix}` };
+}
+
+/** Warns once for each name, unless the worker is back and all that it had is known to have gone on. */
+async function lostWorkerWarnings(app: Celeriac): Promise<Warning[]> {
+  const lost = await lostWorkers(app);
+  const warnings = [...new Set(lost.map(({ name }) => name))].flatMap((name) => {
+    const deaths = lost.filter((worker) => worker.name === name);
+    const tasks = deaths.flatMap((worker) => worker.tasks);
+    const lostTasks = new Set(tasks.filter(({ state }) => state === 'LOST').map(({ id }) => id)).size;
+    const isUnsettled = tasks.some(({ state }) => state === 'UNKNOWN' || state === 'PENDING');
+    const [{ isBack, sinceMs }] = deaths as [(typeof deaths)[number]];
+    if (isBack && lostTasks === 0 && !isUnsettled && deaths.every(({ unknowns }) => unknowns.length === 0)) return [];
+    const when = deaths.length === 1 ? 'at' : `${deaths.length} times, last at`;
+    const harm =
+      lostTasks === 0 ? '' : `, and ${pluralize(lostTasks, 'task')} ${lostTasks === 1 ? 'was' : 'were'} lost`;
+    const summary = `Worker ${name} died ${when} ${isoTime(sinceMs)}${harm}`;
+    const advice = lostTasks === 0 ? 'check its log and its tasks' : 'send what was lost again, and consider acks_late';
+    return warning(lostTasks === 0 ? 'delays' : 'loses', 'lost-worker', name, summary, advice);
+  });
+  if (warnings.length <= MAX_LOST) return warnings;
+  const cost = warnings.slice(MAX_LOST).some((each) => each.cost === 'loses') ? 'loses' : 'delays';
+  const more = `${pluralize(warnings.length - MAX_LOST, 'more worker')} died`;
+  return [...warnings.slice(0, MAX_LOST), warning(cost, 'lost-worker', null, more, 'see the list of workers')];
 }
 
 async function scheduleWarnings(app: Celeriac): Promise<Warning[]> {

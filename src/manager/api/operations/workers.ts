@@ -3,7 +3,8 @@ import { z } from 'zod';
 import { backlogOwner } from '../../../broker/base/keys.ts';
 import * as documents from '../documents.ts';
 import type { EventSenders } from '../event-senders.ts';
-import { NoInput, operation, pluralize } from './operation.ts';
+import { lostWorkers } from './incidents.ts';
+import { isoTime, NoInput, operation, pluralize } from './operation.ts';
 import { poolOf, RESIZE_POOL } from './pools.ts';
 import { broadcast, CONFIRM_TIMEOUT, fieldsOf, itemsOf, numberOrNull } from './replies.ts';
 
@@ -12,19 +13,27 @@ export const WORKER_OPERATIONS = [
     id: 'describeWorkers',
     method: 'get',
     path: '/cluster/workers',
-    summary: 'List the workers that reply, with their pools, queues and running tasks',
+    summary: 'List the workers that reply, with their pools, queues and running tasks, and those that are lost',
     input: NoInput,
     output: documents.WorkerList,
     async handle({ app, eventSenders }) {
-      const [stats, queues, active] = await Promise.all([
+      const [stats, queues, active, lost] = await Promise.all([
         broadcast(app, 'stats'),
         broadcast(app, 'active_queues'),
         broadcast(app, 'active', { safe: true }),
+        lostWorkers(app),
       ]);
-      const names = [...new Set([...stats.keys(), ...queues.keys(), ...active.keys()])].sort();
+      const replying = new Set([...stats.keys(), ...queues.keys(), ...active.keys()]);
+      const missing = new Map(
+        lost
+          .toReversed()
+          .flatMap((worker) => (worker.isBack || replying.has(worker.name) ? [] : [[worker.name, worker]])),
+      );
+      const names = [...replying, ...missing.keys()].sort();
       const workers = names.map((name) => ({
         name,
-        language: languageOf(stats.get(name)),
+        lost_since: missing.has(name) ? isoTime(missing.get(name)?.sinceMs ?? 0) : null,
+        language: missing.get(name)?.language ?? languageOf(stats.get(name)),
         ...poolOf(stats.get(name)),
         uptime: numberOrNull(fieldsOf(stats.get(name))['uptime']),
         accepted: acceptedOf(stats.get(name)),
