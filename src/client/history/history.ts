@@ -211,7 +211,12 @@ export class TaskHistory {
    *
    * @throws InputError with the reason if the task cannot be rerun
    */
-  rerun(taskId: string, options: RerunOptions = {}): Promise<Rerun> {
+  async rerun(taskId: string, options: RerunOptions = {}): Promise<Rerun> {
+    await this.#refresh();
+    return this.#rerun(taskId, options);
+  }
+
+  #rerun(taskId: string, options: RerunOptions): Promise<Rerun> {
     const { keys, failures, recorded: known, states } = this.#sources();
     const recorded = async (id: string): Promise<TaskRecord | undefined> =>
       known.get(id) ?? (await this.#refresh()).recorded.get(id);
@@ -223,11 +228,12 @@ export class TaskHistory {
   /** Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). */
   async rerunAll(choice: readonly string[] | TaskFilter, options: RerunOptions = {}): Promise<RerunReport> {
     const ids = Array.isArray(choice) ? (choice as string[]) : await this.#failedIds(choice as TaskFilter);
+    await this.#refresh();
     const sent: Rerun[] = [];
     const refused: { taskId: string; reason: string }[] = [];
     for (const taskId of ids) {
       try {
-        sent.push(await this.rerun(taskId, options));
+        sent.push(await this.#rerun(taskId, options));
       } catch (error) {
         if (!(error instanceof InputError)) throw error;
         refused.push({ taskId, reason: error.message });

@@ -88,6 +88,7 @@ export class WorkflowSearch {
       const [, partId] = /^ChordError\(['"]Dependency (\S+) raised /u.exec(exception ?? '') ?? [];
       if (partId === undefined || partId === id) continue;
       const part = this.#stored.get(partId) ?? (await storedStates(this.#ports, [partId])).get(partId);
+      graph.add({ id: partId, groupId: part?.groupId ?? null });
       graph.add({ id, after: [partId], bodyOf: part?.groupId ?? null });
     }
   }
