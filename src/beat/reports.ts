@@ -10,7 +10,6 @@ import { openRedis } from '../redis/connection/connection.ts';
 import { periodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
-import { BeatKeys } from './keys.ts';
 import type { EntryStatus } from './scheduler.ts';
 
 export interface BeatReport {
@@ -31,14 +30,13 @@ const STOP_MS = 500;
 
 /** Reports now and periodically. Returns a function that reports the stop. Errors never affect the sending of tasks. */
 export function startReporting(app: Celeriac, status: () => readonly EntryStatus[]): () => Promise<void> {
-  const { target, connection, keys: brokerKeys } = brokerSettings(app.config, 'write');
-  const keys = new BeatKeys(brokerKeys);
+  const { target, connection, keys } = brokerSettings(app.config, 'write');
   const redis = openRedis(target, { ...withUnlimitedRetries(connection), holdsProcess: false });
-  const aliveKey = keys.alive(app.name);
+  const aliveKey = keys.beatAlive(app.name);
   const report = async (isRunning: boolean): Promise<unknown> =>
     redis.pipeline([
-      ['HSET', keys.reports, app.name, JSON.stringify({ reportedAt: Date.now(), entries: status() })],
-      ['EXPIRE', keys.reports, KEEP_SECONDS],
+      ['HSET', keys.beats, app.name, JSON.stringify({ reportedAt: Date.now(), entries: status() })],
+      ['EXPIRE', keys.beats, KEEP_SECONDS],
       isRunning ? ['SET', aliveKey, '1', 'EX', ALIVE_SECONDS] : ['DEL', aliveKey],
     ]);
   const log = (error: unknown): void => app.logger.debug(`beat: cannot report its state: ${errorMessage(error)}`);
@@ -56,12 +54,12 @@ export function startReporting(app: Celeriac, status: () => readonly EntryStatus
 
 /** Returns the latest report of each app's beat. Unreadable reports are omitted. */
 export async function readReports(app: Celeriac): Promise<BeatReport[]> {
-  const keys = new BeatKeys(brokerSettings(app.config, 'read').keys);
-  const pairs = (await app.broker.command('HGETALL', keys.reports)) as string[];
+  const { keys } = brokerSettings(app.config, 'read');
+  const pairs = (await app.broker.command('HGETALL', keys.beats)) as string[];
   const reports = pairs.map(async (appName, i) => {
     const report = i % 2 === 0 ? parse(pairs[i + 1] as string) : null;
     if (report === null || report.reportedAt < Date.now() - KEEP_SECONDS * 1000) return [];
-    return [{ ...report, appName, isRunning: (await app.broker.command('EXISTS', keys.alive(appName))) === 1 }];
+    return [{ ...report, appName, isRunning: (await app.broker.command('EXISTS', keys.beatAlive(appName))) === 1 }];
   });
   return (await Promise.all(reports)).flat();
 }

@@ -137,6 +137,16 @@ export class BrokerKeys {
     return this.#own(`tasks-asked:${trigger}`);
   }
 
+  /** Hash of the latest report of each app's beat, by app name (beat/reports.ts). */
+  get beats(): string {
+    return this.#own('beats');
+  }
+
+  /** Expiring string that exists while an app's beat runs. */
+  beatAlive(appName: string): string {
+    return this.#own(`beats:alive:${appName}`);
+  }
+
   /** Sorted set of revoked task ids, scored by expiry time. */
   get revoked(): string {
     return this.#own('revoked');

@@ -58,17 +58,20 @@ export async function revokeWaiting(
   const revoke = (): Promise<unknown> =>
     (revoked ??= ports.broadcast('revoke', { task_id: unique, terminate: false, signal: 'SIGTERM' }, {}));
   let startedAt: number | undefined;
-  for await (const hits of search(ports, unique, queue, BROWSED_PLACES)) {
-    for (const hit of hits) {
-      missing.delete(hit.message.taskId as string);
-      // A message of protocol 1 has its expiry time in the body.
-      if (hit.message.taskName !== null) await expire(redis, settings, hit);
+  try {
+    for await (const hits of search(ports, unique, queue, BROWSED_PLACES)) {
+      for (const hit of hits) {
+        missing.delete(hit.message.taskId as string);
+        // A message of protocol 1 has its expiry time in the body.
+        if (hit.message.taskName !== null) await expire(redis, settings, hit);
+      }
+      const seconds = (performance.now() - (startedAt ??= performance.now())) / 1000;
+      if (missing.size === 0 || seconds >= timeout) break;
+      if (seconds >= MAX_REVOKE_DELAY_SECONDS) await revoke();
     }
-    const seconds = (performance.now() - (startedAt ??= performance.now())) / 1000;
-    if (missing.size === 0 || seconds >= timeout) break;
-    if (seconds >= MAX_REVOKE_DELAY_SECONDS) await revoke();
+  } finally {
+    await revoke();
   }
-  await revoke();
   return { found: unique.filter((id) => !missing.has(id)), notFound: [...missing] };
 }
 

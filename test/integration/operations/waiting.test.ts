@@ -2,6 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import type { WaitingQuery } from '../../../src/client/operations/waiting-list.ts';
 import { Celeriac } from '../../../src/index.ts';
+import { keyOf, startJobApi } from '../../support/job-api.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 
 let redis: TestRedis;
@@ -121,10 +122,12 @@ test('revoking changes only the expiry time of the selected messages', async () 
   await send(range(0, 4), 'mail', { args: ['é'.repeat(100_000)] });
   const messages = async () => (await app.broker.command('LRANGE', 'celery', 0, -1)) as string[];
   const before = await messages();
+  const { nextCursor } = await app.control.listWaiting({ limit: 3 });
   expect(await app.control.revokeWaiting(['t1', 't2', 'gone'])).toEqual({ found: ['t1', 't2'], notFound: ['gone'] });
   const expired = (raw: string): string => raw.replace('"expires": null', '"expires": "2000-01-01T00:00:00+00:00"');
   expect(await messages()).toEqual(before.map((raw, i) => (i === 1 || i === 2 ? expired(raw) : raw)));
   expect((await app.control.listWaiting()).tasks.map(({ isRevoked }) => isRevoked)).toEqual([false, true, true, false]);
+  expect(await idsOf({ cursor: nextCursor as string })).toEqual(['t3']);
 });
 
 test('a task that several callers start at once is queued once, and a revoked one not at all', async () => {
@@ -135,4 +138,16 @@ test('a task that several callers start at once is queued once, and a revoked on
   expect(await idsOf({ state: 'queued' })).toEqual([id, 'first']);
   await app.control.revoke(revoked);
   await expect(app.control.startWaiting(revoked)).rejects.toThrow('it was revoked');
+});
+
+test("a task that an admin sends goes to the queue in the task's options, unless another is given", async () => {
+  const api = await startJobApi(url, {}, (own) => void own.task('resize', { queue: 'images' }, () => null));
+  try {
+    const bodies = [{ name: 'resize' }, { name: 'resize', queue: 'urgent' }];
+    await Promise.all(bodies.map((body) => api.ask(keyOf('root'), 'POST', '/cluster/send-task', body)));
+    const { body } = await api.ask(keyOf('vera'), 'GET', '/waiting');
+    expect(body['tasks']).toMatchObject([{ queue: 'images' }, { queue: 'urgent' }]);
+  } finally {
+    await api.stop();
+  }
 });

@@ -1,6 +1,6 @@
 /** An operator's actions through the API and the CLI, with real workers, on a manager that has no app module. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { z } from 'zod';
@@ -186,4 +186,20 @@ test('with --enable-events, a worker that starts later is made to send events', 
   await until('its events to be on', () => worker.output().includes('Events of group {task} enabled by remote'));
   expect(await ask('/cluster/workers')).toMatchObject({ keeps_events_on: true, workers: [{ sends_events: true }] });
   expect(await ask('/jobs')).toMatchObject({ status: 501 });
+});
+
+test('a unique task that is started early keeps its key, and runs once', async () => {
+  await startWorker({ broker }, { app: join(root, 'test', 'fixtures', 'apps', 'limits.mjs') });
+  const [log, gate] = [join(folder, 'runs'), join(folder, 'gate')];
+  const send = (more = {}) => app.sendTask('unique.join', { args: [log, 'key', gate], ...more });
+  const { id } = await send({ countdown: 3000 });
+  const scheduled = async () => (await app.control.listWaiting({ state: 'scheduled' })).tasks;
+  await until('it to be parked', async () => (await scheduled()).some(({ canStart }) => canStart));
+  const duplicate = await send();
+  await until('the duplicate to wait', async () => (await scheduled()).length === 2);
+  await expect(app.control.startWaiting(duplicate.id)).rejects.toThrow('cannot be started now');
+  await app.control.startWaiting(id);
+  writeFileSync(gate, '');
+  expect(await Promise.all([result(id), result(duplicate.id)])).toEqual(['key', 'key']);
+  expect(readFileSync(log, 'utf8').match(/^\+/gmu)).toHaveLength(1);
 });

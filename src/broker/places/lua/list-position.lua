@@ -3,7 +3,11 @@
 
 --- @include "broker/places/lua/message-body.lua"
 
+-- The hash leaves out the `expires` header, so that revoking the last task of a page does not invalidate its cursor.
 local function anchor_of(text)
+  local header = string.find(text, '"expires":', 1, true)
+  local rest = header and string.find(text, ',', header, true)
+  if rest then text = string.sub(text, 1, header) .. string.sub(text, rest) end
   return string.sub(redis.sha1hex(text), 1, 16)
 end
 

@@ -76,14 +76,16 @@ export const WAITING_OPERATIONS = [
       name: z.string().min(1).max(255),
       args: z.array(z.unknown()).default([]),
       kwargs: z.record(z.string(), z.unknown()).default({}),
-      queue: z.string().min(1).max(255).optional().describe("By default, as the manager's task_routes say"),
+      queue: z.string().min(1).max(255).optional().describe("By default, as the task's options or task_routes say"),
       countdown: z.number().min(0).max(YEAR_SECONDS).optional().describe('Seconds until the task may start'),
     }),
     output: documents.SendResult,
     async handle({ app, system, input: { name, args, kwargs, queue, countdown }, maySend }) {
       maySend(name);
       rejectReservedFields({ kwargs });
+      const definition = app.registry.find(name);
       const result = await app.sendTask(name, {
+        ...(definition && app.sendOptionsOf(definition)),
         args,
         kwargs,
         ...(queue === undefined ? {} : { queue }),
