@@ -1,5 +1,5 @@
 /**
- * Parses database URLs the way dj-database-url, django-environ and SQLAlchemy do.
+ * Parses database URLs the way dj-database-url, django-environ, SQLAlchemy and libpq do.
  * Invariant: passwords never appear in `displayUrl` or in error messages.
  */
 import { readFileSync } from 'node:fs';
@@ -7,6 +7,7 @@ import { resolve } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
 import { ConfigError } from '../../errors.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
+import { defaultRootCertificate, defaultSocketFolder, libpqEnvironment, passwordIn, readService } from './libpq.ts';
 
 export interface FileTarget {
   readonly engine: 'sqlite';
@@ -88,25 +89,67 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
     return { engine, displayUrl, path: resolve(path), warnings: options.warnUnused(fail) };
   }
   const parts = SERVER_PARTS.exec(location) ?? fail('the URL cannot be read; write ? in a password as %3F');
-  const [user, password, address, name, port, database] = parts.slice(1).map((part) => decoded(part) || undefined);
-  const host = options.take('host', 'unix_socket') ?? address ?? name;
-  const portText = options.take('port') ?? port;
+  const [user, password, address, name, port, path] = parts.slice(1).map((part) => decoded(part) || undefined);
+  // django-environ reads `postgres://USER@//SOCKET/NAME`. A `/` in the database's own name is written as %2F.
+  const [, socket, database = path] = parts[6]?.startsWith('/') ? (/^(.*)\/(.*)$/su.exec(path ?? '') ?? []) : [];
+  options.addDefaults({ host: socket || (address ?? name), port, user, password, dbname: database });
+  if (engine === 'postgresql') addLibpqDefaults(options, fail);
+  const hostName = options.take('unix_socket', 'host');
+  const hostAddress = options.take('hostaddr');
+  const portText = options.take('port');
+  if (`${hostName}${hostAddress}${portText}`.includes(',') && hostName?.startsWith('/') !== true)
+    fail('celeriac connects to one server; name only the primary');
   if (portText !== undefined && !(/^\d+$/u.test(portText) && Number(portText) <= 65_535)) {
     fail('the port must be a number up to 65535');
   }
-  const schema = options.take('currentschema');
+  const host = hostAddress ?? hostName ?? (engine === 'postgresql' ? defaultSocketFolder(portText) : undefined);
+  const { tls, isTlsOptional } = tlsOf(engine, options, host?.startsWith('/') === true, fail);
+  const login = { user: options.take('user'), database: options.take('database', 'dbname') };
+  const passfile = options.take('passfile');
   return {
     engine,
     displayUrl,
     host,
     port: portText === undefined ? undefined : Number(portText),
-    user: options.take('user') ?? user,
-    password: options.take('password') ?? password,
-    database,
-    ...tlsOf(engine, options, host?.startsWith('/') === true, fail),
-    serverOptions: options.take('options') ?? (schema === undefined ? undefined : `-c search_path=${schema}`),
+    ...login,
+    password:
+      options.take('password') ??
+      (passfile === undefined
+        ? undefined
+        : passwordIn(passfile, { ...login, host: hostName ?? hostAddress, port: portText })),
+    // With `hostaddr`, libpq uses `host` only to check the certificate.
+    tls: tls === null || hostAddress === undefined || hostName === undefined ? tls : { ...tls, servername: hostName },
+    isTlsOptional,
+    serverOptions: serverOptionsOf(engine, options),
     warnings: options.warnUnused(fail),
   };
+}
+
+/** Returns PostgreSQL's `options`, with the session settings that Python's drivers make in other ways. */
+function serverOptionsOf(engine: ServerTarget['engine'], options: Options): string | undefined {
+  if (engine !== 'postgresql') return undefined;
+  const given = options.take('options');
+  const schema = options.take('currentschema');
+  const settings = {
+    search_path: given === undefined ? schema : undefined,
+    role: options.take('assume_role'),
+    timezone: process.env['PGTZ'],
+  };
+  const words = Object.entries(settings).flatMap(([name, value]) =>
+    value ? [`-c ${name}=${value.replace(/[\s\\]/gu, '\\$&')}`] : [],
+  );
+  return [given ?? [], words].flat().join(' ') || undefined;
+}
+
+/** Fills in what the URL leaves open as libpq does: from the service, and then from the environment. */
+function addLibpqDefaults(options: Options, fail: (problem: string) => never): void {
+  const service = options.take('service') ?? process.env['PGSERVICE'];
+  if (service) {
+    options.addDefaults(
+      readService(service) ?? fail(`the service "${service}" is in no pg_service.conf; set PGSERVICEFILE`),
+    );
+  }
+  options.addDefaults(libpqEnvironment());
 }
 
 /**
@@ -119,8 +162,6 @@ function tlsOf(
   isSocket: boolean,
   fail: (problem: string) => never,
 ): Pick<ServerTarget, 'tls' | 'isTlsOptional'> {
-  const fromEnvironment = (name: string): string | undefined =>
-    engine === 'postgresql' ? process.env[name] || undefined : undefined;
   const read = (path: string | undefined): Buffer | undefined => {
     try {
       return path === undefined ? undefined : readFileSync(path);
@@ -128,16 +169,18 @@ function tlsOf(
       return fail(`a file for TLS cannot be read: ${(error as Error).message}`);
     }
   };
-  const authority = options.take('sslrootcert', 'ssl_ca') ?? fromEnvironment('PGSSLROOTCERT');
+  const authority = options.take('sslrootcert', 'ssl_ca');
   const isSystem = authority === 'system';
   const defaultMode = isSystem ? 'verify-full' : authority === undefined ? 'prefer' : 'verify-ca';
-  const given = (options.take('sslmode', 'ssl_mode') ?? fromEnvironment('PGSSLMODE') ?? defaultMode).toLowerCase();
+  const given = (options.take('sslmode', 'ssl_mode') ?? defaultMode).toLowerCase();
   const mode = MYSQL_MODES.get(given) ?? given;
   if (!MODES.includes(mode)) fail(`unknown sslmode "${given}"; write one of ${MODES.join(', ')}`);
-  const cert = read(options.take('sslcert', 'ssl_cert') ?? fromEnvironment('PGSSLCERT'));
-  const key = read(options.take('sslkey', 'ssl_key') ?? fromEnvironment('PGSSLKEY'));
+  const cert = read(options.take('sslcert', 'ssl_cert'));
+  const key = read(options.take('sslkey', 'ssl_key'));
   if (mode === 'disable' || isSocket) return { tls: null, isTlsOptional: true };
-  const ca = isSystem ? undefined : read(authority);
+  const ca = isSystem
+    ? undefined
+    : read(authority ?? (engine === 'postgresql' && mode.startsWith('verify') ? defaultRootCertificate() : undefined));
   const tls: ConnectionOptions = {
     ...(ca === undefined ? {} : { ca }),
     ...(cert === undefined ? {} : { cert }),
@@ -156,6 +199,12 @@ class Options {
     for (const [name, value] of new URLSearchParams(query)) {
       this.#values.set(name.toLowerCase().replaceAll('-', '_'), value);
     }
+  }
+
+  /** Sets the options that have no value yet. */
+  addDefaults(defaults: Readonly<Record<string, string | undefined>>): void {
+    for (const [name, value] of Object.entries(defaults))
+      if (value && !this.#values.get(name)) this.#values.set(name, value);
   }
 
   take(...names: string[]): string | undefined {

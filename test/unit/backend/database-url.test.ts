@@ -1,5 +1,7 @@
-import { expect, test } from '@jest/globals';
-import { resolve } from 'node:path';
+import { afterEach, expect, test } from '@jest/globals';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
 import { chooseBackend } from '../../../src/backend/choice.ts';
 import { loadPackage } from '../../../src/backend/sql/driver.ts';
 import { list, Name, sql, type Value } from '../../../src/backend/sql/statement.ts';
@@ -17,6 +19,11 @@ test.each<[string, object]>([
   ['postgis://[::1]:5432/app', { host: '::1', user: undefined }],
   ['postgres://%2Fvar%2Frun%2Fpostgresql/app', { host: '/var/run/postgresql', tls: null }],
   ['postgresql:///app?host=/cloudsql/a:b:c&user=u', { host: '/cloudsql/a:b:c', user: 'u', database: 'app' }],
+  ['postgres://u@//cloudsql/a:b:c/app', { host: '/cloudsql/a:b:c', user: 'u', database: 'app', tls: null }],
+  ['mysql://u@//cloudsql/a:b:c/app', { host: '/cloudsql/a:b:c', database: 'app' }],
+  ['postgres://db/%2Fa%2Fb', { host: 'db', database: '/a/b' }],
+  ['postgres://db/?dbname=app&hostaddr=127.0.0.1', { host: '127.0.0.1', database: 'app', tls: { servername: 'db' } }],
+  ['postgres://db/app?assume_role=the%20owner', { serverOptions: '-c role=the\\ owner', warnings: [] }],
   ['postgres://db/app?options=-c%20search_path%3Dx', { serverOptions: '-c search_path=x' }],
   ['postgres://db/app?currentSchema=x&conn_max_age=60', { serverOptions: '-c search_path=x', warnings: [] }],
   ['postgres://db/app?colour=red', { warnings: ['the option "colour" of the URL has no effect'] }],
@@ -28,6 +35,33 @@ test.each<[string, object]>([
   ['sqlite:///db.sqlite3', { path: resolve('db.sqlite3') }],
 ])('%s is read as Python reads it', (url, expected) => {
   expect(parse(url)).toMatchObject(expected);
+});
+
+const environment = { ...process.env };
+afterEach(() => {
+  process.env = { ...environment };
+});
+
+test('what a URL leaves open comes from the service, and then from the variables, as in libpq', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'celeriac-libpq-'));
+  const [services, passwords] = [join(folder, 'services'), join(folder, 'passwords')];
+  writeFileSync(services, '[other]\nport=1\n\n[shop]\n# port=2\nhost=db\nuser=ann\ndbname=shop\n[last]\nport=3\n');
+  writeFileSync(passwords, 'db:5432:shop:bob:other port\n*:6432:shop:bob:a\\:b\n*:*:*:*:any\n');
+  Object.assign(process.env, { PGSERVICEFILE: services, PGHOST: 'unused', PGPORT: '6432', PGTZ: 'Asia/Tokyo' });
+  try {
+    expect(parse(`postgres://bob@/?service=shop&passfile=${passwords}`)).toMatchObject({
+      host: 'db',
+      port: 6432,
+      user: 'bob',
+      password: 'a:b',
+      database: 'shop',
+      serverOptions: '-c timezone=Asia/Tokyo',
+      warnings: [],
+    });
+    expect(parse('mysql:///shop')).toMatchObject({ host: undefined, port: undefined, serverOptions: undefined });
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 });
 
 test.each([
@@ -49,6 +83,8 @@ test.each([
   ['postgres://u:secret@db:99999/app', /the port/u],
   ['postgres://u:secret@db/app?sslmode=yes', /unknown sslmode "yes"/u],
   ['mysql://u:secret@db/app?ssl_verify_cert=true', /unknown option "ssl_verify_cert"/u],
+  ['postgres://u:secret@/app?host=one,two', /name only the primary/u],
+  ['postgres://u:secret@/?service=none', /the service "none" is in no pg_service.conf/u],
   ['sqlite://', /SQLite needs a file/u],
   ['sqlite:///:memory:', /SQLite needs a file/u],
 ])('%s is refused, without its password', (url, message) => {
