@@ -5,7 +5,7 @@
  *
  * The output is readable, for stack traces: lines and names stay, only types and comments go.
  */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { isAbsolute, join, posix, relative } from 'node:path';
 import { rolldown } from 'rolldown';
 import { parseSync, Visitor } from 'rolldown/utils';
@@ -54,7 +54,9 @@ const PACKAGES = 'util/packages.cjs';
 const WRITER = { module: 'msgpackr/pack.js', file: 'util/msgpackr.cjs' };
 
 /** Files that the code reads at run time, from the place of their module. */
-const ASSETS = ['cli/adopt/describe_app.py'];
+const ASSETS = readdirSync(inRoot('src', 'cli/adopt/python'))
+  .filter((name) => name.endsWith('.py'))
+  .map((name) => `cli/adopt/python/${name}`);
 
 /**
  * A file of dist. `moduleIds` are the paths of its sources, for the bill of materials.

@@ -46,6 +46,11 @@ interface Link {
 
 const linksByName = globalSingleton('signals', () => new Map<string, Link[]>());
 
+/** Disconnects the receivers of all signals, for a command that loads the app but must not run its code. @internal */
+export function disconnectAllReceivers(): void {
+  for (const links of linksByName.values()) links.length = 0;
+}
+
 export class Signal<Payload extends SignalPayload> {
   /** The signal's property name in `signals`, such as `taskPrerun`. */
   readonly name: string;

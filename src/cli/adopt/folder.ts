@@ -13,11 +13,22 @@ import type { Adoption } from './settings.ts';
 type Fingerprints = Readonly<Record<string, string>>;
 
 interface Lock {
+  /** Absent if the file was written by a release that did not record `LATER_SUBJECTS`. */
+  readonly version?: number;
   readonly files: Fingerprints;
   readonly python: Fingerprints;
 }
 
 const LOCK_FILE = 'adopt.lock';
+const LOCK_VERSION = 2;
+
+/** The subjects that a lock file without a version lacks. That does not mean that the Python app has changed. */
+const LATER_SUBJECTS =
+  /^the (?:list of blockers|setting (?:celeriac_(?:python_(?:queues|beat_schedule)|django_database_timezone|database_result_format)|redbeat_.*))$/u;
+
+/** The findings that are compared. The others depend on the environment, or follow from the settings. */
+const NOT_CARRIED_OVER = /^(?:backend|base|bootstep|errback|lock|serializer|signal|router|setting|option)$/u;
+const BLOCKERS = /^(?:table|store|health)$/u;
 
 export class AdoptedFolder {
   readonly #path: string;
@@ -26,6 +37,16 @@ export class AdoptedFolder {
   constructor(path: string) {
     this.#path = path;
     this.#lock = this.#readLock();
+  }
+
+  /** Returns true if `adopt` has written to this folder. */
+  static exists(path: string): boolean {
+    return existsSync(join(path, LOCK_FILE));
+  }
+
+  /** The name of the module that exports the app, if there is one. */
+  get appFile(): string | undefined {
+    return ['tasks.ts', 'tasks.mjs', 'tasks.js'].find((file) => this.has(file));
   }
 
   has(name: string): boolean {
@@ -48,7 +69,7 @@ export class AdoptedFolder {
     const written = Object.fromEntries(Object.entries(files).map(([name, text]) => [name, fingerprint(text)]));
     this.#write(
       LOCK_FILE,
-      `${JSON.stringify({ files: written, python: appFingerprints(adoption) } satisfies Lock, null, 2)}\n`,
+      `${JSON.stringify({ version: LOCK_VERSION, files: written, python: appFingerprints(adoption) } satisfies Lock, null, 2)}\n`,
     );
     return lines;
   }
@@ -60,8 +81,9 @@ export class AdoptedFolder {
   differences(adoption: Adoption): string[] {
     if (this.#lock === null) return [`${join(this.#path, LOCK_FILE)} is missing: nothing was adopted into this folder`];
     const [before, now] = [this.#lock.python, appFingerprints(adoption)];
+    const isOld = this.#lock.version === undefined;
     const changes = Object.keys({ ...before, ...now })
-      .filter((subject) => before[subject] !== now[subject])
+      .filter((subject) => before[subject] !== now[subject] && !(isOld && LATER_SUBJECTS.test(subject)))
       .map((subject) => `${subject} ${subject in before ? (subject in now ? 'has changed' : 'is gone') : 'is new'}`);
     const unfinished = Object.keys(this.#lock.files).flatMap((name) => {
       if (!this.has(name)) return [`${join(this.#path, name)} is missing`];
@@ -135,9 +157,8 @@ function appFingerprints({ settings, variables, tasks, findings }: Adoption): Fi
       variable === 'CELERY_RESULT_BACKEND' ? /^(?:redis|[^:]*)/u.exec(String(value))?.[0] : value,
     ]);
   for (const { doc: _, ...task } of tasks) entries.push([`the task ${task.name}`, task]);
-  entries.push([
-    'what cannot be carried over',
-    findings.filter(({ kind }) => !['workers', 'eager', 'beat'].includes(kind)),
-  ]);
+  const listed = (kinds: RegExp): object[] =>
+    findings.flatMap(({ kind, subject, details }) => (kinds.test(kind) ? [{ kind, subject, details }] : []));
+  entries.push(['what cannot be carried over', listed(NOT_CARRIED_OVER)], ['the list of blockers', listed(BLOCKERS)]);
   return Object.fromEntries(entries.map(([subject, value]) => [subject, fingerprint(JSON.stringify(value))]));
 }

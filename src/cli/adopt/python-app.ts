@@ -1,11 +1,8 @@
-/** Inspects a Python Celery app by running describe_app.py in the app's own Python interpreter. */
+/** Inspects a Python Celery app by running python/celeriac_describe.py in the app's own Python interpreter. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { SETTING_NAMES } from '../../config/table.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
+import { answerIn, cannotLoad, cannotRun, pythonEnvironment, pythonProgram } from './python-program.ts';
 
 export interface PythonApp {
   readonly name: string;
@@ -47,13 +44,16 @@ export interface Finding {
   // prettier-ignore
   readonly kind:
     | 'backend' | 'base' | 'bootstep' | 'errback' | 'lock' | 'serializer' | 'signal'
-    | 'router' | 'setting' | 'option' | 'workers' | 'beat' | 'eager';
+    | 'router' | 'setting' | 'option' | 'workers' | 'beat' | 'eager'
+    | 'broker' | 'results' | 'table' | 'store' | 'connection' | 'variable' | 'health';
   readonly subject: string;
   readonly details: readonly string[];
+  /** Set if this finding keeps a worker from working, although others of its kind are only notes. */
+  readonly isBlocker?: true;
 }
 
 /**
- * Returns the names of the Python objects nested in a value. JSON cannot represent such objects, so describe_app.py
+ * Returns the names of the Python objects nested in a value. JSON cannot represent such objects, so Python
  * writes them as `{ "__python__": name }`.
  */
 export function pythonObjectsIn(value: unknown): string[] {
@@ -65,38 +65,19 @@ export function pythonObjectsIn(value: unknown): string[] {
 }
 
 /**
- * Runs describe_app.py and returns its description of the Celery app.
+ * Returns the description of a Celery app.
  *
- * @param python - the Python interpreter. Default: the interpreter of the active virtual environment, of `.venv`, or on
- * the PATH.
  * @throws CommandError with Python's error output if the app cannot be imported.
  */
-export function inspectPythonApp(app: string, python = defaultPython()): PythonApp {
+export function inspectPythonApp(app: string, python: string): PythonApp {
   const { error, status, signal, stdout, stderr } = spawnSync(python, ['-', app, ...SETTING_NAMES], {
-    // Pass the script on stdin (`python -`), not by path. The interpreter may be a wrapper that runs Python in a
-    // container, where the script's path does not exist.
-    input: readFileSync(join(import.meta.dirname, 'describe_app.py')),
-    env: { ...process.env, PYTHONDONTWRITEBYTECODE: '1' },
+    input: pythonProgram('describe'),
+    env: pythonEnvironment(),
     encoding: 'utf8',
     maxBuffer: 256 * 1024 * 1024,
   });
-  if (error !== undefined && status === null && signal === null) {
-    throw new CommandError(
-      EX_USAGE,
-      `Error: cannot run ${python} (${fileErrorReason(error)}). Name the app's Python with --python`,
-    );
-  }
-  const lastLine = stdout.trimEnd().split('\n').at(-1) ?? '';
-  if (status === 0 && lastLine.startsWith('{"name":')) return JSON.parse(lastLine) as PythonApp;
-  const advice = stderr.includes("No module named 'celery'") ? " Name the app's Python with --python." : '';
-  const reason = stderr.trimEnd() || `Python exited with ${signal ?? `code ${String(status)}`} and returned no result.`;
-  throw new CommandError(
-    EX_USAGE,
-    `${reason}\n\nError: ${python} cannot load the app ${app}. Nothing was written.${advice}`,
-  );
-}
-
-function defaultPython(): string {
-  const local = join('.venv', 'bin', 'python');
-  return process.env['VIRTUAL_ENV'] === undefined && existsSync(local) ? local : 'python3';
+  if (error !== undefined && status === null && signal === null) throw cannotRun(python, error);
+  const answer = status === 0 ? stdout.split('\n').map(answerIn).findLast(Boolean) : undefined;
+  if (answer === undefined) throw cannotLoad(python, app, stderr, signal ?? `code ${String(status)}`);
+  return answer as PythonApp;
 }

@@ -1,12 +1,34 @@
 /**
- * Builds the report of `celeriac adopt`. It lists the environment variables to set and the features that cannot be
- * migrated, with advice for each.
+ * Builds the report of `celeriac adopt`. It lists the blockers, the steps to take before a worker starts, and notes on
+ * the features that cannot be migrated, with advice for each.
  */
 
 import type { Finding } from './python-app.ts';
 import type { Adoption } from './settings.ts';
 
 const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: string]>> = {
+  broker: ['The broker', 'Make Redis the broker. celeriac supports no other.'],
+  results: [
+    'The result backend',
+    "celeriac cannot use it as it is. It keeps results in Redis, PostgreSQL, MySQL or SQLite. If moved tasks need no results, set `resultBackend: 'disabled'` in tasks.ts.",
+  ],
+  table: [
+    'Results in a table of your own',
+    "celeriac writes only the standard table, where this backend would not find the results, so a worker refuses to start. Change `result_backend` in Python. Or set `resultBackend: 'disabled'` in tasks.ts, and move only tasks whose results and chords are not needed.",
+  ],
+  store: [
+    'A database or cache that celeriac cannot read',
+    "Its URL is left out, so a worker refuses to start. celeriac supports PostgreSQL, MySQL and SQLite, and a cache in a single Redis with Django's usual keys, pickle and no compression. Give the results a cache of their own with `cache_backend`, or change `result_backend`.",
+  ],
+  connection: [
+    'Options of the database or cache',
+    'celeriac connects without them. If one decides where results are stored or how the connection is secured, put its equivalent into the URL.',
+  ],
+  variable: ['Variables of libpq', 'They affect how Python connects to PostgreSQL. Set them for the worker too.'],
+  health: [
+    'django-health-check',
+    'It sends this task to each queue in `task_queues`, and reports a failure if a queue has no worker that runs it. If only celeriac workers consume one of them, move this task too: it returns `x + y`.',
+  ],
   router: [
     'Routers',
     'Tasks that a celeriac worker sends, such as the next task of a chain, do not use these routers. Rewrite them as functions or regular expressions in `taskRoutes` in tasks.ts, which replaces the routes of settings.json.',
@@ -27,7 +49,10 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
     'Locks with a backend or key of your own',
     "A celeriac worker deletes the library's usual key, in the Redis of `celeriac_once_url` or `celeriac_singleton_url`. Check that yours is the same, or delete it in `afterReturn`.",
   ],
-  serializer: ['Serializers', 'If messages or results use one, register it in tasks.ts with `registerSerializer()`.'],
+  serializer: [
+    'Serializers',
+    'If messages or results use one, register it in tasks.ts with `registerSerializer()`. For `auth`, call `app.setupSecurity()` instead.',
+  ],
   backend: [
     'A result backend of your own',
     'celeriac stores results like the base class of your backend. It does not write the data that your subclass or custom model adds.',
@@ -46,54 +71,56 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
     "Settings of Python's workers",
     'They are left out, because a celeriac worker needs different values. Start with its defaults.',
   ],
-  beat: ['Beat', "Keep Python's beat running. It sends moved tasks like any others."],
+  beat: [
+    'Beat',
+    "Keep Python's beat running. It sends moved tasks like any others. The console shows its schedule, which no celeriac beat sends.",
+  ],
 };
 
-const DRIVERS: readonly (readonly [RegExp, string])[] = [
-  [/^(?:db\+)?postgres/u, 'pg'],
-  [/^(?:db\+)?(?:mysql|mariadb)/u, 'mysql2'],
-  [/^(?:db\+)?sqlite/u, 'libsql'],
-];
+/** The kinds of findings with which a celeriac worker would not start, get no calls, or lose results. */
+const BLOCKERS: ReadonlySet<Finding['kind']> = new Set(['broker', 'eager', 'results', 'table', 'store']);
 
 /** Maximum number of tasks or handlers named on one line of the report. The rest is summarized as "and N more". */
 const MAX_DETAILS = 5;
 
 export function report(adoption: Adoption): string {
   const { name, celery, tasks, findings } = adoption;
-  const sections = Object.entries(ADVICE).flatMap(([kind, [title, advice]]) => {
-    const lines = formatFindings(findings.filter((finding) => finding.kind === kind));
-    return lines.length === 0 ? [] : [`### ${title}\n\n${lines.join('\n')}\n\n${advice}`];
-  });
+  const blockers = sections(findings.filter(isBlocker));
+  const notes = sections(findings.filter((finding) => !isBlocker(finding)));
   const steps = setupSteps(adoption);
   return `${[
     `# ${name}: ${tasks.length} ${tasks.length === 1 ? 'task' : 'tasks'}, Celery ${celery}`,
+    ...(blockers.length === 0 ? [] : ['## Blockers', 'Resolve these before you start a worker.', ...blockers]),
     ...(steps.length === 0 ? [] : ['## Before you start a worker', steps.join('\n')]),
-    ...(sections.length === 0 ? ['Everything was carried over.'] : ['## Not carried over', ...sections]),
+    ...(notes.length === 0 ? [] : ['## Notes', 'These are not carried over, and may matter to a task.', ...notes]),
+    '## What was checked',
+    `${blockers.length === 0 ? 'No blockers were found. ' : ''}This report comes from reading the app's settings and tasks. ` +
+      'No server was contacted and no task was run. To test the settings, run the same command with `--verify`.',
   ].join('\n\n')}\n`;
 }
 
-function setupSteps({ settings, variables }: Adoption): string[] {
+export function isBlocker(finding: Finding): boolean {
+  return finding.isBlocker === true || BLOCKERS.has(finding.kind);
+}
+
+/** Describes a finding and its remedy in one line. */
+export function oneLine({ kind, subject, details }: Finding): string {
+  return `${subject}${details.length === 0 ? '' : ` (${details.join(', ')})`}: ${ADVICE[kind][1].replaceAll('`', '')}`;
+}
+
+function sections(findings: readonly Finding[]): string[] {
+  return Object.entries(ADVICE).flatMap(([kind, [title, advice]]) => {
+    const lines = formatFindings(findings.filter((finding) => finding.kind === kind));
+    return lines.length === 0 ? [] : [`### ${title}\n\n${lines.join('\n')}\n\n${advice}`];
+  });
+}
+
+function setupSteps({ variables, driver }: Adoption): string[] {
   const steps = Object.entries(variables).map(([variable, masked]) => {
     const shown = typeof masked === 'string' ? masked : JSON.stringify(masked);
     return `- Set \`${variable}\`. It has a password, so it is not in settings.json: \`${shown}\``;
   });
-  const valueOf = (name: string, variable: string): string => {
-    const [first] = [settings[name] ?? variables[variable]].flat();
-    return typeof first === 'string' ? first : '';
-  };
-  const backend = valueOf('result_backend', 'CELERY_RESULT_BACKEND');
-  const database =
-    backend === 'django-db' ? valueOf('celeriac_django_database_url', 'CELERIAC_DJANGO_DATABASE_URL') : backend;
-  const [, driver] = DRIVERS.find(([scheme]) => scheme.test(database)) ?? [];
   if (driver !== undefined) steps.push(`- Install the driver for the result database: \`npm install ${driver}\``);
-  if (!/^(?:$|redis|sentinel|unix|socket|disabled|django-(?:db|cache)$)/u.test(backend) && driver === undefined) {
-    steps.push(`- Keep results in Redis or a database. celeriac cannot use the result backend \`${backend}\`.`);
-  }
-  const broker = valueOf('broker_url', 'CELERY_BROKER_URL');
-  if (!/^(?:redis|sentinel|unix|socket)/u.test(broker)) {
-    const now = broker === '' ? "has no `broker_url`, so Celery's default is RabbitMQ" : `uses \`${broker}\``;
-    steps.push(`- Make Redis the broker. celeriac supports no other broker, and the app ${now}.`);
-  }
   return steps;
 }
 

@@ -13,6 +13,7 @@ import { inCamelCase, SHARED_OPTIONS } from '../../tasks/python-tasks.ts';
 import { maskSecrets } from '../../util/values/masked-url.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { pythonObjectsIn, type Finding, type PythonApp, type PythonTask } from './python-app.ts';
+import { examineServers } from './servers.ts';
 
 type Options = Readonly<Record<string, unknown>>;
 
@@ -23,6 +24,8 @@ export interface Adoption {
   readonly settings: Options;
   /** The settings that contain a password, keyed by environment variable name. The values are masked. */
   readonly variables: Options;
+  /** The package to install for the result database. */
+  readonly driver: string | undefined;
   /** The app's tasks, with only the options that celeriac accepts. */
   readonly tasks: readonly PythonTask[];
   readonly findings: readonly Finding[];
@@ -35,28 +38,35 @@ export interface Adoption {
 const PORTABLE_WORKER_SETTINGS =
   /^worker_(?:send_task_events|enable_remote_control|direct|disable_rate_limits|deduplicate_successful_tasks|(?:task_)?log_(?:format|datefmt))$/u;
 
-/** Settings that are dropped silently: Python module lists, and options of backends that do not apply to celeriac. */
+/** Settings that are not reported here: Python's module lists, and options that Python has put into a backend's URL. */
 const IGNORED_SETTINGS = /^(?:imports|include|cache_backend.*|database_(?:engine_.*|short_lived_sessions))$/u;
 
 /**
  * Settings that are never treated as secrets. Their keys are task and queue names, which can look like secrets
- * (`users.reset_password`), and `security_key` is only a file path.
+ * (`users.reset_password`), `security_key` is only a file path, and `redbeat_lock_key` a name.
  */
-const NON_SECRET_SETTINGS = /^(?:task_.*|celeriac_queue_limits|security_key)$/u;
+const NON_SECRET_SETTINGS = /^(?:task_.*|celeriac_(?:queue_limits|python_.*)|security_key|redbeat_lock_key)$/u;
 
 const SECRET = { __python__: 'its default looks like a secret, and is left out' };
 
+/** The settings without which the two sides would not find each other's messages or results. */
+const ESSENTIAL_SETTINGS =
+  /^(?:broker_(?:\w*url|use_ssl|transport_options)|result_backend(?:_transport_options)?|redis_backend_use_ssl|(?:result_)?accept_content|(?:task|result)_(?:serializer|compression)|task_queues|celeriac_django_\w+_url)$/u;
+
 export function adopt(app: PythonApp): Adoption {
-  const findings = [...app.findings];
+  const findings = app.findings.map((finding) => (isSerializerInUse(finding, app) ? asBlocker(finding) : finding));
+  const converted = convertSettings(app.settings, findings);
   const settings: Record<string, unknown> = {};
   const variables: Record<string, unknown> = {};
-  for (const [name, given] of Object.entries(app.settings).toSorted(([a], [b]) => (a < b ? -1 : 1))) {
-    const value = convertSetting(name, given, findings);
-    if (value === undefined) continue;
+  for (const [name, value] of Object.entries(converted)) {
     if (NON_SECRET_SETTINGS.test(name) || !hasSecret(value, name)) settings[name] = value;
     else variables[environmentVariable(name as SettingName)] = maskSecrets(value, name);
   }
   if (Object.keys(variables).length > 0) settings['celeriac_required_variables'] = Object.keys(variables);
+  const { driver, findings: serverFindings } = examineServers(converted);
+  // If Python has already said why celeriac cannot use the backend, the error of its settings adds nothing.
+  const isExplained = findings.some(({ kind }) => kind === 'table' || kind === 'store');
+  findings.push(...serverFindings.filter(({ kind }) => kind !== 'results' || !isExplained));
 
   const tasks = app.tasks.map((task) => ({
     ...task,
@@ -72,8 +82,29 @@ export function adopt(app: PythonApp): Adoption {
     return entries.length === 0 ? [] : [[name, Object.fromEntries(entries)]];
   });
   if (shared.length > 0) settings['celeriac_python_tasks'] = Object.fromEntries(shared);
-  return { name: app.name, celery: app.celery, settings, variables, tasks, findings };
+  return { name: app.name, celery: app.celery, settings, variables, driver, tasks, findings };
 }
+
+/** Returns the settings that celeriac can use, sorted by name and with their passwords. Adds the others to `findings`. */
+export function convertSettings(settings: Options, findings: Finding[]): Options {
+  const sorted = Object.entries(settings).toSorted(([a], [b]) => (a < b ? -1 : 1));
+  const converted = sorted.map(([name, given]) => [name, convertSetting(name, given, findings)] as const);
+  return Object.fromEntries(converted.filter(([, value]) => value !== undefined));
+}
+
+function isSerializerInUse({ kind, subject, details }: Finding, { settings }: PythonApp): boolean {
+  const used = ['task_serializer', 'result_serializer', 'accept_content', 'result_accept_content'].flatMap(
+    (name) => settings[name],
+  );
+  // The JSON of an app that has replaced that serializer is most likely still JSON.
+  return (
+    kind === 'serializer' &&
+    subject !== 'json' &&
+    [subject, ...details].some((name) => name !== 'application/json' && used.includes(name))
+  );
+}
+
+const asBlocker = (finding: Finding): Finding => ({ ...finding, isBlocker: true });
 
 /** Returns true if the value contains a secret. An empty password, as in `redis://:@localhost`, does not count. */
 function hasSecret(given: unknown, name: string): boolean {
@@ -83,8 +114,10 @@ function hasSecret(given: unknown, name: string): boolean {
 
 /** Returns the value to write to settings.json, or undefined if the setting is omitted. */
 function convertSetting(name: string, given: unknown, findings: Finding[]): unknown {
-  const omit = (kind: Finding['kind'], ...details: string[]): void =>
-    void findings.push({ kind, subject: name, details });
+  const omit = (kind: Finding['kind'], ...details: string[]): void => {
+    const finding = { kind, subject: name, details };
+    findings.push(ESSENTIAL_SETTINGS.test(name) ? asBlocker(finding) : finding);
+  };
   const row = (SETTINGS as Readonly<Record<string, Row<unknown> | undefined>>)[name];
   if (IGNORED_SETTINGS.test(name) || row?.isInert === true) return undefined;
   if (row === undefined) omit('setting', 'celeriac has no such setting');

@@ -2,14 +2,19 @@
  * `celeriac adopt`: converts the settings and tasks of a Python app to files for a celeriac project. Celery has no such
  * command.
  */
-import { Command } from 'commander';
+import { resolve } from 'node:path';
+import { Command, Option } from 'commander';
+import { configureFrom, openApp } from '../../client/app-source.ts';
 import { fileErrorReason } from '../../util/system/file-errors.ts';
+import { definedOnly } from '../../util/values/defined-only.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { AdoptedFolder } from '../adopt/folder.ts';
 import { inspectPythonApp, type PythonTask } from '../adopt/python-app.ts';
+import { defaultPython } from '../adopt/python-program.ts';
 import { report } from '../adopt/report.ts';
 import { adopt, type Adoption } from '../adopt/settings.ts';
 import { appModule, remoteTasksModule, skeleton } from '../adopt/typescript.ts';
+import type { GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_CANTCREAT, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { print } from '../base/printing.ts';
 
@@ -18,6 +23,7 @@ interface AdoptFlags {
   readonly out: string;
   readonly task?: readonly string[];
   readonly check?: boolean;
+  readonly verify?: boolean;
 }
 
 export function adoptCommand(): Command {
@@ -28,19 +34,49 @@ export function adoptCommand(): Command {
     .option('--out <folder>', 'output folder', '.')
     .option('--task <name>', 'also write a TypeScript skeleton of this task; can be repeated', collect)
     .option('--check', 'write nothing, and exit with 1 if the Python app has changed')
+    .addOption(
+      new Option(
+        '--verify',
+        'test the written settings with probes between Python and a worker; exit with 1 on a failure',
+      ).conflicts('check'),
+    )
     .addHelpText('after', '\nExample:\n  $ celeriac adopt shop --out worker --task shop.tasks.resize\n')
-    .action((app: string, { python, out, task: names = [], check }: AdoptFlags) => {
-      const adoption = adopt(inspectPythonApp(app, python));
-      const moved = names.map((name) => findTask(name, adoption));
-      try {
-        const folder = new AdoptedFolder(out);
-        if (check === true) compare(folder, adoption);
-        else write(folder, adoption, moved);
-      } catch (cause) {
-        if (!(cause instanceof Error && 'syscall' in cause)) throw cause;
-        throw new CommandError(EX_CANTCREAT, `Error: --out ${out}: ${fileErrorReason(cause)}`, { cause });
-      }
+    .action(async (app: string, flags: AdoptFlags, command: Command) => {
+      const { python = defaultPython(), out } = flags;
+      // `--verify` tests the files as they are. It writes them only if there are none yet, or if a task is named.
+      const isVerifyOnly = flags.verify === true && flags.task === undefined && AdoptedFolder.exists(out);
+      if (!isVerifyOnly) importApp(app, python, flags);
+      if (flags.verify === true) await verifyFolder(app, python, out, command.optsWithGlobals<GlobalOptions>());
     });
+}
+
+function importApp(app: string, python: string, { out, task: names = [], check }: AdoptFlags): void {
+  const adoption = adopt(inspectPythonApp(app, python));
+  const moved = names.map((name) => findTask(name, adoption));
+  try {
+    const folder = new AdoptedFolder(out);
+    if (check === true) compare(folder, adoption);
+    else write(folder, adoption, moved);
+  } catch (cause) {
+    if (!(cause instanceof Error && 'syscall' in cause)) throw cause;
+    throw new CommandError(EX_CANTCREAT, `Error: --out ${out}: ${fileErrorReason(cause)}`, { cause });
+  }
+}
+
+/** Tests the settings of the folder's app, which may override settings.json and register serializers. */
+async function verifyFolder(pythonApp: string, python: string, out: string, options: GlobalOptions): Promise<void> {
+  const source = {
+    spec: resolve(out, new AdoptedFolder(out).appFile ?? 'tasks.ts'),
+    cwd: process.cwd(),
+    config: options.config,
+    cli: definedOnly({ broker_url: options.broker, result_backend: options.resultBackend }),
+  };
+  const [{ app }, { verify }] = await Promise.all([openApp(source), import('../adopt/verify/verify.ts')]);
+  configureFrom(app, source);
+  const interruption = new AbortController();
+  for (const name of ['SIGINT', 'SIGTERM'] as const)
+    process.once(name, () => interruption.abort(new CommandError(EX_FAILURE, 'Error: the checks were interrupted')));
+  if (!(await verify({ app, pythonApp, python, signal: interruption.signal }))) process.exitCode = EX_FAILURE;
 }
 
 function collect(name: string, earlier: readonly string[] | undefined): string[] {
@@ -66,7 +102,7 @@ function compare(folder: AdoptedFolder, adoption: Adoption): void {
 
 function write(folder: AdoptedFolder, adoption: Adoption, moved: readonly PythonTask[]): void {
   const { name, settings, tasks } = adoption;
-  const ownApp = ['tasks.ts', 'tasks.mjs', 'tasks.js'].find((file) => folder.has(file));
+  const ownApp = folder.appFile;
   const appFile = ownApp === 'tasks.mjs' ? ownApp : 'tasks.js';
   const reportText = report(adoption);
   const generated = {

@@ -69,6 +69,8 @@ CELERY_RESULT_BACKEND = "django-db"
   addSettings(block(/^# mysite\/settings\.py/u));
   expect(await type(project, block(/adopt .* --task/u))).toContain('`npm install libsql`');
 
+  expect(await type(project, block(/--verify/u))).toContain('16 checks passed');
+
   const [, path = '', moved = ''] = /^\/\/ (\S+)\n([^]*)$/u.exec(block(/^\/\/ worker/u)) ?? [];
   expect(project.read(path).replace(/throw .*/u, '')).toBe(moved.replace(/return .*/u, ''));
   project.write(path, moved);

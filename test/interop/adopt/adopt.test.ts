@@ -16,9 +16,14 @@ afterAll(() => project.remove());
 const adopt = (words: readonly string[], version: CeleryVersion = 'today', env = {}): Promise<Ended> =>
   project.celeriac(['adopt', ...words, '--python', findPython(version) as string], env);
 
-const SKELETONS = ['store.resize', 'store.bill', 'store.mail.delete', 'store.user.delete', 'store.once'].flatMap(
-  (name) => ['--task', name],
-);
+const SKELETONS = [
+  'store.resize',
+  'store.bill',
+  'store.mail.delete',
+  'store.user.delete',
+  'store.once',
+  'store.score',
+].flatMap((name) => ['--task', name]);
 
 describe.each<CeleryVersion>(['today', '5.6'])('with Celery %s', (version) => {
   const withCelery = findPython(version) === undefined ? test.skip : test;
@@ -44,6 +49,35 @@ describe.each<CeleryVersion>(['today', '5.6'])('with Celery %s', (version) => {
       worker_send_task_events: true,
       celeriac_once_url: 'redis://127.0.0.1:1/2',
       celeriac_required_variables: ['CELERY_BROKER_URL'],
+      celeriac_python_beat_schedule: {
+        often: { task: 'store.report', schedule: 60 },
+        'reset passwords': {
+          task: 'store.user.delete',
+          schedule: {
+            __type__: 'crontab',
+            minute: '0,30',
+            hour: '4',
+            day_of_week: 'mon',
+            day_of_month: '*',
+            month_of_year: '*',
+          },
+        },
+      },
+      celeriac_python_queues: {
+        celery: ['store.bill', 'store.resize', 'store.score', 'store.user.delete'],
+        night: ['store.user.delete'],
+        node: [
+          'store.add',
+          'store.once',
+          'store.once_by_key',
+          'store.once_early',
+          'store.single',
+          'store.single_by_key',
+        ],
+        nowhere: ['store.lost'],
+        video: ['video.cut'],
+        web: ['store.mail.delete', 'store.report'],
+      },
       celeriac_python_tasks: {
         'store.add': node,
         'store.lost': { queue: 'nowhere' },
@@ -77,6 +111,7 @@ describe.each<CeleryVersion>(['today', '5.6'])('with Celery %s', (version) => {
     expect([first.stdout, ...files.map((name) => project.read(`${out}/${name}`))].join('')).not.toContain('hunter2');
     const report = project.read(`${out}/adopt-report.md`);
     expect(first.stdout).toContain(report);
+    expect(report.match(/^## .*/gmu)).toEqual(['## Before you start a worker', '## Notes', '## What was checked']);
     expect(report.split('\n').filter((line) => line.startsWith('- '))).toEqual([
       '- Set `CELERY_BROKER_URL`. It has a password, so it is not in settings.json: `redis://:**@127.0.0.1:1/0`',
       '- `store.route_by_size`',
@@ -94,7 +129,7 @@ test('the modules compile, and their types are those of the hints', () => {
   project.write(
     'from-today/uses.ts',
     `import { Decimal, Uuid } from 'celeriac';
-     import { bill, mailDelete, report, resize, userDelete } from './python-tasks.js';
+     import { bill, cut, mailDelete, report, resize, score, userDelete } from './python-tasks.js';
      const sizes: number[] = await (await resize.delay('a.png')).get();
      await resize.applyAsync({ args: ['a.png', sizes[0]], kwargs: { size: 'small' } });
      // @ts-expect-error
@@ -106,6 +141,18 @@ test('the modules compile, and their types are those of the hints', () => {
      // @ts-expect-error
      await bill.delay(order, [{ sku: 'a', price: 1 }], { city: 'Rome' }, 7, new Date(), 1);
      await mailDelete.delay(1, true, 'a', 'b');
+     await score.applyAsync({ args: [1], kwargs: { event_id: 1, other: true } });
+     score.signature({ kwargs: { event_id: 1 } });
+     // @ts-expect-error
+     await score.delay(1);
+     // @ts-expect-error
+     score.s(1);
+     // @ts-expect-error
+     await score.applyAsync({ args: [1] });
+     // @ts-expect-error
+     score.signature({ args: [1], kwargs: { other: true } });
+     // @ts-expect-error
+     await cut.applyAsync({ kwargs: { path: 'a.mp4' } });
      await Promise.all([userDelete.delay(), report.delay({})]);`,
   );
   const files = ['uses.ts', ...readdirSync(project.path('from-today/moved')).map((name) => `moved/${name}`)];
@@ -175,6 +222,11 @@ describe('a second time', () => {
     for (const [name, text] of Object.entries(edited)) project.write(`again/${name}`, text);
     const elsewhere = { STORE_BROKER: 'redis://127.0.0.1:2/5' };
     expect(await adopt(['small', '--out', 'again', '--check'], 'today', elsewhere)).toMatchObject({ code: 0 });
+
+    // The lock file of an earlier release has no version, and nothing on what that release did not record.
+    const lock = project.read('again/adopt.lock');
+    project.write('again/adopt.lock', lock.replace(/^.*"(?:version|the setting celeriac_python_queues)".*\n/gmu, ''));
+    expect(await again('--check')).toMatchObject({ code: 0 });
 
     small("@app.task(queue='web')", '@app.task\ndef pong(): pass\napp.conf.task_track_started = True');
     const changed = await again('--check');

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Literal, Optional, TypedDict
 
 import pydantic
 from celery import Celery, Task, signals
+from celery.schedules import crontab
 from celery_once import QueueOnce
 from celery_singleton import Singleton
 from kombu import Exchange, Queue
@@ -22,7 +23,7 @@ print("an app may print while it is imported")
 
 
 def route_by_size(name, args, kwargs, options, task=None, **more):
-    return None
+    return "large" if name == "store.resize" and args[0].endswith(".tiff") else None
 
 
 def alert(*args, **kwargs):
@@ -45,7 +46,10 @@ app.config_from_object(
         CELERY_WORKER_SEND_TASK_EVENTS=True,
         CELERY_WORKER_CONCURRENCY=2,
         CELERY_IMPORTS=["json"],
-        CELERY_BEAT_SCHEDULE={"often": {"task": "store.report", "schedule": 60}},
+        CELERY_BEAT_SCHEDULE={
+            "often": {"task": "store.report", "schedule": datetime.timedelta(minutes=1), "args": ["hunter2"]},
+            "reset passwords": {"task": "store.user.delete", "schedule": crontab(minute=[30, 0], hour=4, day_of_week="mon"), "options": {"queue": "night"}},
+        },
     ),
     namespace="CELERY",
 )
@@ -98,6 +102,16 @@ def delete_mail(default: int, task: bool = False, *rest: str, new=len, **headers
 
 @app.task(name="store.user.delete")
 def delete_user(api_key="hunter2"):
+    pass
+
+
+@app.task(name="store.score")
+def score(points=0, *, event_id: int, **more):
+    pass
+
+
+@app.task(name="video.cut")
+def cut(path: str, /):
     pass
 
 

@@ -1,0 +1,248 @@
+"""Describes a Celery app for `celeriac adopt`, and opens no connections.
+
+Arguments: APP SETTING ...  The TypeScript type of the answer is declared in ../python-app.ts.
+"""
+import copy
+import inspect
+import re
+import sys
+import weakref
+
+import celery
+from celery import schedules, signals
+from celery.app.annotations import resolve_all
+from celery.app.utils import find_app
+from kombu import Queue, serialization
+from kombu.transport.virtual.exchange import TopicExchange
+
+from celeriac_settings import Findings, settings_of
+from celeriac_types import hints_of, typescript, union
+from celeriac_values import path_of, plain
+
+# Tasks
+
+KINDS = {
+    inspect.Parameter.KEYWORD_ONLY: "keyword", inspect.Parameter.VAR_POSITIONAL: "args", inspect.Parameter.VAR_KEYWORD: "kwargs",
+}
+OPTIONS = """
+    queue exchange routing_key priority serializer compression expires time_limit soft_time_limit ignore_result
+    max_retries default_retry_delay retry_backoff retry_backoff_max retry_jitter acks_late acks_on_failure_or_timeout
+    reject_on_worker_lost store_errors_even_if_ignored track_started rate_limit trail send_events resultrepr_maxsize
+""".split()
+ERROR_OPTIONS = ["autoretry_for", "dont_autoretry_for", "throws"]
+HOOKS = ["__call__", "apply_async", "before_start", "on_success", "on_failure", "on_retry", "after_return", "on_replace", "retry"]
+CARRIED_OVER = ("celery.", "celery_once.", "celery_singleton.", "builtins")
+
+
+def describe_parameter(parameter, hints):
+    described = {"name": parameter.name, "kind": KINDS.get(parameter.kind, "positional"), "type": "unknown"}
+    default = parameter.default
+    if parameter.name in hints:
+        described["type"] = typescript(hints[parameter.name])
+        if default is None and "null" not in described["type"].split(" | "):
+            described["type"] = union([described["type"], "null"])
+    elif isinstance(default, (bool, str, int, float)):
+        described["type"] = typescript(type(default))
+    if parameter.kind is parameter.POSITIONAL_ONLY:
+        described["isPositionalOnly"] = True
+    if default is not parameter.empty:
+        described["default"] = plain(default)
+    return described
+
+
+def own_options(task, app):
+    """Returns the options that the decorator, a base class or an annotation sets differently from the app's defaults."""
+    from_settings = {attribute: app.conf.get(setting) for attribute, setting in celery.Task.from_config}
+    options = {}
+    for name in OPTIONS:
+        usual = from_settings[name] if name in from_settings else getattr(celery.app.task.Task, name, None)
+        value = getattr(task, name, None)
+        if value != usual and (value is not None or name == "max_retries"):
+            options[name] = value.alias or value.name if isinstance(value, Queue) else plain(value)
+    for name in ERROR_OPTIONS:
+        if getattr(task, name, None):
+            options[name] = [error.__name__ for error in getattr(task, name)]
+    retries = getattr(task, "retry_kwargs", None) or {}
+    for name, option in (("max_retries", "max_retries"), ("countdown", "default_retry_delay")):
+        if name in retries:
+            options[option] = plain(retries[name])
+    return options
+
+
+def describe_lock(task, parameters, settings, found):
+    """Returns the task's python_lock option, and adds the URL of the lock's Redis to the settings."""
+    bases = {path_of(base): base for base in type(task).__mro__}
+    params = [{"args": "*", "kwargs": "**"}.get(each["kind"], "") + each["name"] for each in parameters]
+    if "celery_once.tasks.QueueOnce" in bases:
+        base, makes_key = bases["celery_once.tasks.QueueOnce"], "get_key"
+        lock = {"library": "celery-once", "params": params}
+        if task.once.get("keys") is not None:
+            lock["keys"] = list(task.once["keys"])
+        if task.unlock_before_run():
+            lock["unlock_before_run"] = True
+        once = getattr(task.app.conf, "ONCE", None) or {}
+        url = once.get("settings", {}).get("url")
+        is_usual = once.get("backend") in ("celery_once.backends.Redis", "celery_once.backends.redis.Redis")
+        if url and url != task.app.conf.broker_url:
+            settings["celeriac_once_url"] = url
+    elif "celery_singleton.singleton.Singleton" in bases:
+        base, makes_key = bases["celery_singleton.singleton.Singleton"], "generate_lock"
+        lock = {"library": "celery-singleton"}
+        if task.unique_on:
+            lock.update(params=params, keys=[task.unique_on] if isinstance(task.unique_on, str) else list(task.unique_on))
+        config = task.singleton_config
+        if config.key_prefix != "SINGLETONLOCK_":
+            lock["key_prefix"] = config.key_prefix
+        is_usual = config.backend_class.__module__.startswith("celery_singleton.")
+        if task.app.conf.get("singleton_backend_url"):
+            settings["celeriac_singleton_url"] = config.backend_url
+    else:
+        return {}
+    if not is_usual or getattr(type(task), makes_key) is not getattr(base, makes_key):
+        found("lock", lock["library"], task.name)
+    return {"python_lock": lock}
+
+
+def describe_task(task, app, settings, found):
+    function = inspect.unwrap(task.run)
+    hints = hints_of(function)
+    parameters = [describe_parameter(each, hints) for each in inspect.signature(task.run).parameters.values()]
+    # task_annotations are reported with the settings.
+    annotated = {name for annotation in resolve_all(app.annotations, task) for name in annotation}
+    for base in type(task).__mro__:
+        is_own = base is type(task)
+        hooks = [name for name in HOOKS if name in vars(base) and not (is_own and name in annotated)]
+        if hooks and not base.__module__.startswith(CARRIED_OVER):
+            found("base", ", ".join(hooks) if is_own else f"{path_of(base)} ({', '.join(hooks)})", task.name)
+    if [each["name"] for each in parameters][:2] == ["request", "exc"]:
+        found("errback", task.name)
+    return {
+        "name": task.name,
+        "doc": (inspect.getdoc(function) or "").split("\n\n")[0],
+        "isBound": inspect.ismethod(getattr(task, "_orig_run", task.run)),  # autoretry_for wraps `run`
+        "parameters": parameters,
+        "result": typescript(hints["return"]) if "return" in hints else "unknown",
+        "options": {**own_options(task, app), **describe_lock(task, parameters, settings, found)},
+    }
+
+
+# Code that runs in the Python worker
+
+
+def find_worker_code(app, found):
+    for name in sorted(signals.__all__):
+        if name.startswith(("beat_", "eventlet_")) or name in ("import_modules", "user_preload_options"):
+            continue
+        for _, receiver in getattr(signals, name).receivers:
+            receiver = receiver() if isinstance(receiver, weakref.ReferenceType) else receiver
+            if receiver is not None and not path_of(receiver).startswith("celery."):
+                found("signal", name, path_of(receiver))
+    for steps in app.steps.values():
+        for step in steps:
+            found("bootstep", step if isinstance(step, str) else path_of(step))
+    for name, content_type in serialization.registry.name_to_type.items():
+        if name not in ("json", "pickle", "yaml", "msgpack"):
+            found("serializer", name, content_type)
+        elif name == "json" and not path_of(serialization.registry._encoders[name].encoder).startswith("kombu."):
+            found("serializer", name, "replaced by the app")
+
+
+def find_health_check(app, found):
+    """django-health-check sends its task to each declared queue, and reports an outage if no worker of one runs it."""
+    name = "health_check.contrib.celery.tasks.add"
+    if name in app.tasks:
+        queues = [queue.name for queue in app.amqp.queues.values()]
+        found("health", name, *queues, is_blocker=len(queues) > 1)
+
+
+# Routes
+
+
+def tasks_by_queue(app, names):
+    """Returns the tasks that Python sends to each queue, in a call without options or from beat."""
+    router = copy.copy(app.amqp.router)
+    ask = router.query_router
+
+    def ask_safely(*args):
+        try:
+            return ask(*args)
+        except Exception:
+            return None  # A router that needs the arguments of a call.
+
+    router.query_router = ask_safely
+    calls = [(name, {}) for name in names]
+    calls += [(entry["task"], entry.get("options") or {}) for entry in app.conf.beat_schedule.values() if entry.get("task") in names]
+    found = {}
+    for name, given in calls:
+        task = app.tasks[name]
+        options = {option: given.get(option) or getattr(task, option, None) for option in ("queue", "exchange", "routing_key")}
+        try:
+            route = router.route({option: value for option, value in options.items() if value}, name, (), {}, task)
+        except celery.exceptions.QueueNotFound:
+            continue
+        for queue in queues_of(route, app):
+            found.setdefault(queue, set()).add(name)
+    return {queue: sorted(found[queue]) for queue in sorted(found)}
+
+
+def queues_of(route, app):
+    """Returns the queue that a route names, and the declared queues that its exchange and routing key lead to."""
+    queue = route.get("queue") or app.amqp.default_queue
+    exchange, key = getattr(route.get("exchange"), "name", route.get("exchange")), route.get("routing_key")
+    if queue.exchange is not None and queue.exchange.type != "direct":
+        exchange, key = exchange or queue.exchange.name, key or queue.routing_key
+
+    def matches(bound):
+        if bound.exchange is None or bound.exchange.name != exchange:
+            return False
+        if bound.exchange.type == "topic":
+            return re.match(TopicExchange(None).key_to_pattern(bound.routing_key or ""), key) is not None
+        return bound.exchange.type == "fanout" or bound.routing_key == key
+
+    bound = [each for each in app.amqp.queues.values() if exchange and key and any(map(matches, each.bindings or [each]))]
+    return [each.alias or each.name for each in bound or [queue]]
+
+
+# Beat
+
+
+def describe_schedule(schedule):
+    if type(schedule) is schedules.crontab:
+        parts = {name: getattr(schedule, f"_orig_{name}") for name in ("minute", "hour", "day_of_week", "day_of_month", "month_of_year")}
+        texts = {name: str(part) if isinstance(part, (str, int)) else ",".join(map(str, sorted(part))) for name, part in parts.items()}
+        return {"__type__": "crontab", **texts}
+    seconds = plain(schedule.run_every if type(schedule) is schedules.schedule else schedule)
+    if isinstance(seconds, (int, float)):
+        return seconds
+    # The repr of another class may contain an address, which would differ on each run.
+    return repr(schedule) if isinstance(schedule, schedules.solar) else path_of(schedule)
+
+
+def beat_settings(app, known):
+    """Returns what the console needs to show Python's schedule. Arguments are left out, because they may be secret."""
+    entries = {
+        str(name): {"task": str(entry.get("task")), "schedule": describe_schedule(entry.get("schedule"))}
+        for name, entry in app.conf.beat_schedule.items()
+    }
+    settings = {"celeriac_python_beat_schedule": entries} if entries else {}
+    settings.update({name: plain(app.conf.get(name)) for name in known if name.startswith("redbeat_") and app.conf.get(name) is not None})
+    if "redbeat" in str(app.conf.beat_scheduler).lower():
+        settings.setdefault("redbeat_key_prefix", "redbeat:")
+    return settings
+
+
+def main(answer):
+    app_name, *known = sys.argv[1:]
+    app = find_app(app_name)
+    app.loader.import_default_modules()
+    app.finalize(auto=True)
+    found = Findings()
+    settings = {**settings_of(app, known, found), **beat_settings(app, known)}
+    names = sorted(name for name in app.tasks if not name.startswith("celery."))
+    tasks = [describe_task(app.tasks[name], app, settings, found) for name in names]
+    find_worker_code(app, found)
+    # Before the tasks are routed, which declares further queues.
+    find_health_check(app, found)
+    if names:
+        settings["celeriac_python_queues"] = tasks_by_queue(app, names)
+    answer({"name": str(app.main or app_name), "celery": celery.__version__, "settings": settings, "tasks": tasks, "findings": found.list()})

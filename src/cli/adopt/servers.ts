@@ -1,0 +1,49 @@
+/** Checks that celeriac can use the broker and the result store that the adopted settings name. Connects to neither. */
+import { chooseBackend } from '../../backend/choice.ts';
+import { parseDatabaseUrl, type DatabaseTarget } from '../../backend/sql/url.ts';
+import { resolveConfig } from '../../config/config.ts';
+import { ConfigError } from '../../errors.ts';
+import { maskUrl } from '../../util/values/masked-url.ts';
+import type { Finding } from './python-app.ts';
+
+type Options = Readonly<Record<string, unknown>>;
+
+export interface Servers {
+  /** The package that the result database needs. */
+  readonly driver: string | undefined;
+  readonly findings: readonly Finding[];
+}
+
+const DRIVERS: Readonly<Record<DatabaseTarget['engine'], string>> = {
+  postgresql: 'pg',
+  mysql: 'mysql2',
+  sqlite: 'libsql',
+};
+const REDIS_URL = /^(?:redis|sentinel|unix|socket)/u;
+
+/** @param settings - valid settings, including those with passwords */
+export function examineServers(settings: Options): Servers {
+  const findings = brokerFindings(settings);
+  try {
+    const choice = chooseBackend(resolveConfig({ explicit: settings }));
+    if (choice?.kind === 'redis' && !REDIS_URL.test(choice.url))
+      findings.push({ kind: 'results', subject: maskUrl(choice.url), details: [] });
+    if (choice?.kind !== 'django-db' && choice?.kind !== 'sqlalchemy') return { driver: undefined, findings };
+    const [subject = ''] = choice.setting.split(' ');
+    const { engine, warnings } = parseDatabaseUrl(choice.url, subject);
+    if (warnings.length > 0) findings.push({ kind: 'connection', subject, details: warnings });
+    return { driver: DRIVERS[engine], findings };
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    const [, subject = 'result_backend', problem = error.message] =
+      /^(\w+)(?: \(the app\))?: (.*)$/su.exec(error.message) ?? [];
+    return { driver: undefined, findings: [...findings, { kind: 'results', subject, details: [problem] }] };
+  }
+}
+
+export function brokerFindings(settings: Options): Finding[] {
+  const [url] = [settings['broker_write_url'] ?? settings['broker_url']].flat();
+  if (typeof url !== 'string')
+    return [{ kind: 'broker', subject: 'broker_url', details: ["it is not set, and Celery's default is RabbitMQ"] }];
+  return REDIS_URL.test(url) ? [] : [{ kind: 'broker', subject: 'broker_url', details: [maskUrl(url)] }];
+}

@@ -1,0 +1,129 @@
+/** The tasks of a Python app wait for its workers, however long those are down, and everything says so. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { join } from 'node:path';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { examine } from '../../../src/cli/doctor/examine.ts';
+import type { Settings } from '../../../src/config/config.ts';
+import { Broadcast, Celeriac, startWorker, type AsyncResult } from '../../../src/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { findPython, killLeftovers, launch, type RunningWorker } from '../../support/processes.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const PYTHONPATH = join(import.meta.dirname, '..', '..', 'support', 'python');
+const ADOPTED = { celeriacPythonQueues: { celery: ['py.only'] } };
+const keys = new BrokerKeys();
+let server: TestRedis;
+let url: string;
+let client: Celeriac;
+let log: string[];
+const workers: { stop(): Promise<unknown> }[] = [];
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(() => {
+  url = server.freshDb();
+  log = [];
+  client = newApp({});
+});
+afterEach(async () => {
+  await killLeftovers();
+  for (const worker of workers.splice(0)) await worker.stop();
+  await client.close();
+});
+afterAll(() => server.stop());
+
+function newApp(settings: Settings): Celeriac {
+  const app = new Celeriac('shop', { brokerUrl: url, resultBackend: url, ...settings });
+  app.configure({ logger: keepingLogger(log) });
+  return app;
+}
+
+/** A worker without the grace period, so that only the rule under test keeps a task from failing. */
+async function startNode(settings: Settings, queues: string[]): Promise<void> {
+  workers.push(await startTestWorker(newApp(settings), { queues, hostname: `node${workers.length}@h` }));
+}
+
+const startPython = (queues: string): Promise<RunningWorker> =>
+  launch(
+    findPython() as string,
+    ['-m', 'celery', '-A', 'one_queue_app', 'worker', '-l', 'info', '-n', 'python@h', '-P', 'threads', '-Q', queues],
+    { ...process.env, PYTHONPATH, INTEROP_BROKER: url, INTEROP_BACKEND: url },
+    / ready\./u,
+  );
+
+const fails = (sent: AsyncResult): Promise<void> => expect(sent.get({ timeout: 60 })).rejects.toThrow(/NotRegistered/u);
+const waits = (queue: string): string[] =>
+  log.filter((line) => line.includes(`waits for a Python worker in queue "${queue}"`));
+
+test('a listed task waits in the queue that Python routes it to, and fails in another', async () => {
+  const waiting = await client.sendTask('py.only');
+  const others = [await client.sendTask('py.only', { queue: 'other' }), await client.sendTask('nobody.knows')];
+  await startNode(ADOPTED, ['celery', 'other']);
+  for (const sent of others) await fails(sent);
+  await until('the log says why it waits', () => waits('celery').length > 0);
+
+  const adopted = newApp(ADOPTED);
+  workers.push({ stop: () => adopted.close() });
+  expect(await adopted.why(waiting.id)).toMatchObject({
+    waitsFor: { kind: 'consumer', needs: 'python' },
+    summary: expect.stringContaining('waits for a Python worker: it is not registered on node0@h'),
+  });
+  expect((await client.why(waiting.id)).waitsFor).toEqual({ kind: 'consumer', needs: 'other' });
+  expect((await examine(adopted, 2)).map(({ text }) => text)).toContainEqual(
+    expect.stringContaining('Task py.only in queue "celery" waits for a Python worker:'),
+  );
+
+  await startPython('celery');
+  expect(await waiting.get({ timeout: 60 })).toBe('python@h');
+  expect([waits('celery').length, waits('other').length]).toEqual([1, 0]);
+});
+
+test('it also waits in a queue that Python has consumed, after the memory of that worker has expired', async () => {
+  const python = await startPython('other');
+  await startNode(ADOPTED, ['other']);
+  // Each unknown task makes the worker ask its peers.
+  await until('Python is known', async () => {
+    await fails(await client.sendTask(`nobody.${String(Math.random())}`, { queue: 'other' }));
+    return (await client.broker.command('EXISTS', keys.pythonQueues)) === 1;
+  });
+  await python.stop();
+  await client.broker.command('DEL', keys.tasks('other'), keys.workers('other'));
+  const waiting = await client.sendTask('py.only', { queue: 'other' });
+  await fails(await client.sendTask('nobody.knows', { queue: 'other' }));
+  await until('the log says why it waits', () => waits('other').length > 0);
+  expect([await waiting.state(), await client.broker.command('LLEN', 'other')]).toEqual(['PENDING', 1]);
+});
+
+test('with an explicit celeriac_neighbour_memory, a listed task fails like any other', async () => {
+  await startNode({ ...ADOPTED, celeriacNeighbourMemory: 600 }, ['celery']);
+  await fails(await client.sendTask('py.only'));
+});
+
+test("the copy of a listed broadcast is dropped, and stores no failure over Python's result", async () => {
+  const settings = { celeriacPythonQueues: { news: ['py.only'] }, taskQueues: [new Broadcast('news')] };
+  await startNode(settings, ['news']);
+  const sender = newApp(settings);
+  workers.push({ stop: () => sender.close() });
+  const listed = await sender.sendTask('py.only', { queue: 'news' });
+  await fails(await sender.sendTask('nobody.knows', { queue: 'news' }));
+  expect(await listed.state()).toBe('PENDING');
+});
+
+test('a new worker leaves unknown tasks to a peer that starts after it, and fails the rest after 15 s', async () => {
+  const [theirs, unknown] = [await client.sendTask('late.task'), await client.sendTask('nobody.knows')];
+  const startedAt = performance.now();
+  workers.push(await startWorker(newApp({}), { hostname: 'first@h' }));
+  await until(
+    'the first worker has asked its peers',
+    async () => (await client.broker.command('EXISTS', keys.workers('celery'))) === 1,
+  );
+  const late = newApp({});
+  late.task('late.task', () => 'ran');
+  workers.push(await startWorker(late, { hostname: 'late@h' }));
+  expect(await theirs.get({ timeout: 60 })).toBe('ran');
+  await fails(unknown);
+  expect(performance.now() - startedAt).toBeGreaterThanOrEqual(15_000);
+});

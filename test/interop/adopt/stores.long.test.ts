@@ -1,0 +1,107 @@
+/** What `celeriac adopt` makes of the settings that locate results in a database or cache. It connects to nothing. */
+import { afterAll, expect, test } from '@jest/globals';
+import { adopt } from '../../../src/cli/adopt/settings.ts';
+import { inspectPythonApp } from '../../../src/cli/adopt/python-app.ts';
+import { isBlocker } from '../../../src/cli/adopt/report.ts';
+import { Project } from '../../support/adopting.ts';
+import { findPython } from '../../support/processes.ts';
+
+const project = new Project();
+process.env['PYTHONPATH'] = project.folder;
+afterAll(() => project.remove());
+
+function adopted(django: string, backend: string, more = ''): Record<string, unknown> {
+  project.write(
+    'shop.py',
+    `import django, pymysql, ssl
+from celery import Celery
+from django.conf import settings
+from kombu import Queue
+pymysql.version_info = (2, 2, 1)
+pymysql.install_as_MySQLdb()
+settings.configure(INSTALLED_APPS=['django_celery_results'], ${django})
+django.setup()
+app = Celery('shop', broker='redis://127.0.0.1:1/0', backend='${backend}')
+${more}`,
+  );
+  const { settings, variables, findings } = adopt(inspectPythonApp('shop', findPython() as string));
+  const listed = (blocks: boolean): string[] =>
+    findings
+      .filter((each) => isBlocker(each) === blocks)
+      .map(({ subject, details }) => `${subject}: ${details.join(', ')}`);
+  return { ...settings, ...variables, blockers: listed(true), notes: listed(false) };
+}
+
+const database = (engine: string, fields: string): string =>
+  `DATABASES={'default': {'ENGINE': 'django.db.backends.${engine}', ${fields}}}`;
+const djangoRedis = (options: string): string =>
+  `CACHES={'default': {'BACKEND': 'django_redis.cache.RedisCache', 'LOCATION': 'rediss://127.0.0.1:1/4', 'OPTIONS': {${options}}}}`;
+
+test('PostgreSQL without a host stays without one, and unknown options are listed', () => {
+  const options =
+    "'dbname': 'other', 'user': 'ignored', 'assume_role': 'owner', 'pool': False, 'gssencmode': 'disable', 'sslcrl': 'a'";
+  expect(
+    adopted(database('postgresql', `'NAME': 'shop', 'USER': 'ann', 'PORT': 1, 'OPTIONS': {${options}}`), 'django-db'),
+  ).toMatchObject({
+    celeriac_django_database_url: 'postgres://ann@:1/other?assume_role=owner',
+    celeriac_django_database_timezone: 'UTC',
+    blockers: ["DATABASES['default']['OPTIONS']: gssencmode, sslcrl"],
+  });
+});
+
+test("MySQL's options override Django's fields, which override the option file", () => {
+  project.write('my.cnf', '[client]\ndatabase = shop\nuser = file\npassword = "a b"\nhost = 127.0.0.1\nport = 2\n');
+  const options = `'read_default_file': '${project.path('my.cnf')}', 'port': 1, 'init_command': 'SET x'`;
+  const fields = `'USER': 'ann', 'PORT': 3, 'TIME_ZONE': 'Europe/Rome', 'OPTIONS': {${options}}`;
+  expect(adopted(database('mysql', fields), 'django-db')).toMatchObject({
+    CELERIAC_DJANGO_DATABASE_URL: 'mysql://ann:**@127.0.0.1:1/shop',
+    celeriac_django_database_timezone: 'Europe/Rome',
+    blockers: [],
+    notes: ["DATABASES['default']['OPTIONS']: init_command"],
+  });
+});
+
+test('db+ gets the arguments of its connections', () => {
+  const engine =
+    "{'pool_size': 3, 'execution_options': {}, 'connect_args': {'options': '-c timezone=CET', 'sslmode': 'require'}}";
+  expect(
+    adopted('', 'db+postgresql://127.0.0.1:1/shop?colour=red', `app.conf.database_engine_options = ${engine}`),
+  ).toMatchObject({
+    result_backend: 'db+postgresql://127.0.0.1:1/shop?colour=red&options=-c%20timezone%3DCET&sslmode=require',
+    celeriac_database_result_format: 'serializer',
+    notes: [
+      'database_engine_options: execution_options',
+      'result_backend: the option "colour" of the URL has no effect',
+    ],
+  });
+});
+
+test('django-redis: the URL has the options that it does not override', () => {
+  const options =
+    "'DB': 9, 'USERNAME': 'ann', 'CLIENT_CLASS': 'django_redis.client.DefaultClient', 'COLOUR': 1, 'CONNECTION_POOL_KWARGS': {'ssl_cert_reqs': ssl.CERT_NONE, 'max_connections': 9}";
+  expect(adopted(djangoRedis(options), 'django-cache')).toMatchObject({
+    celeriac_django_cache_url: 'rediss://ann@127.0.0.1:1/4?ssl_cert_reqs=none',
+    blockers: [],
+    notes: ["CACHES['default']['OPTIONS']: COLOUR"],
+  });
+});
+
+test('django-redis with a serializer or compressor of its own is a blocker, and gets no URL', () => {
+  const found = adopted(djangoRedis("'SERIALIZER': 'own.Json', 'COMPRESSOR': 'own.Zlib'"), 'django-cache');
+  expect([found['celeriac_django_cache_url'], found['blockers']]).toEqual([
+    undefined,
+    ["CACHES['default']['OPTIONS']['COMPRESSOR']: own.Zlib", "CACHES['default']['OPTIONS']['SERIALIZER']: own.Json"],
+  ]);
+});
+
+test('django-health-check with several declared queues and an unsupported backend are blockers; redbeat is only located', () => {
+  const more = `app.conf.update(task_queues=[Queue('celery'), Queue('node')], beat_scheduler='redbeat.RedBeatScheduler')
+@app.task(name='health_check.contrib.celery.tasks.add')
+def add(x, y): pass`;
+  const found = adopted('', 'rpc://', more);
+  expect(found).toMatchObject({
+    redbeat_key_prefix: 'redbeat:',
+    blockers: ['health_check.contrib.celery.tasks.add: celery, node', expect.stringMatching(/^result_backend: .*rpc/u)],
+  });
+  expect(Object.keys(found).filter((name) => name.startsWith('beat_'))).toEqual([]);
+});

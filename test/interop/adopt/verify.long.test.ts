@@ -1,0 +1,302 @@
+/** `celeriac adopt --verify` on projects that work and on projects that do not, with real Python and Redis. */
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { existsSync } from 'node:fs';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
+import { Project, type Ended } from '../../support/adopting.ts';
+import { testPort } from '../../support/channel.ts';
+import { findPython, type CeleryVersion } from '../../support/processes.ts';
+import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+let server: TestRedis;
+const cleanups: (() => unknown)[] = [];
+beforeAll(async () => {
+  server = await testRedis();
+});
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0)) await cleanup();
+});
+afterAll(() => server.stop());
+
+/** A project whose Python app is the module `shop`, with a Redis database of its own in `URL`. */
+class Shop extends Project {
+  readonly url = server.freshDb();
+  readonly redis: RedisPort = testPort(this.url);
+  readonly #python: string;
+
+  constructor(app: string, version: CeleryVersion = 'today') {
+    super();
+    this.#python = findPython(version) as string;
+    this.write('shop.py', `from celery import Celery\nURL = '${this.url}'\n${app}\n`);
+    cleanups.push(
+      () => this.redis.close(),
+      () => this.remove(),
+    );
+  }
+
+  adopt(...flags: string[]): Promise<Ended> {
+    return this.celeriac(['adopt', 'shop', '--python', this.#python, '--out', 'worker', ...flags]);
+  }
+
+  async python(program: string): Promise<string> {
+    const { code, stdout, stderr } = await this.run(this.#python, ['-c', `from shop import *\n${program}`]);
+    if (code !== 0) throw new Error(stderr);
+    return stdout.trim();
+  }
+
+  changeSettings(changes: object): void {
+    const settings = JSON.parse(this.read('worker/settings.json')) as object;
+    this.write('worker/settings.json', JSON.stringify({ ...settings, ...changes }));
+  }
+
+  async contentsOfRedis(): Promise<Record<string, unknown>> {
+    const keys = (await this.redis.command('KEYS', '*')) as string[];
+    const types = await this.redis.pipeline(keys.map((key) => ['TYPE', key] as const));
+    // Not DUMP for hashes and sorted sets, whose encoding changes for good with one long entry.
+    const values = await this.redis.pipeline(
+      keys.map((key, i) =>
+        types[i] === 'hash'
+          ? ['HGETALL', key]
+          : types[i] === 'zset'
+            ? ['ZRANGE', key, 0, -1, 'WITHSCORES']
+            : ['DUMP', key],
+      ),
+    );
+    return Object.fromEntries(keys.map((key, i) => [key, values[i]]));
+  }
+}
+
+const linesOf = (verdict: string, { stdout }: Ended): string[] =>
+  stdout.split('\n').flatMap((line) => (line.startsWith(`${verdict} `) ? line.slice(verdict.length).trim() : []));
+
+function expectPassed(ended: Ended): void {
+  const { code, stderr } = ended;
+  const [failed, skipped] = [linesOf('FAILED', ended), linesOf('skipped', ended)];
+  expect({ code, stderr, failed, skipped }).toEqual({ code: 0, stderr: '', failed: [], skipped: [] });
+  expect(linesOf('ok', ended)).toHaveLength(16);
+}
+
+const PLAIN = "app = Celery('shop', broker=URL, backend=URL)";
+
+/** Everything that could lead a probe to the app's queues, code or monitors. */
+const BUSY = `
+from types import SimpleNamespace
+from celery import bootsteps, signals
+from kombu import Exchange, Queue
+def note(*args, **kwargs):
+    open('ran', 'a').write(repr(kwargs.get('signal')))
+app = Celery('shop')
+app.config_from_object(SimpleNamespace(
+    CELERY_BROKER_URL=URL, CELERY_RESULT_BACKEND=URL, CELERY_RESULT_EXTENDED=True,
+    CELERY_BROKER_TRANSPORT_OPTIONS={'global_keyprefix': 'shop:', 'priority_steps': list(range(10)), 'sep': ':'},
+    CELERY_TASK_QUEUES=[Queue('all', Exchange('post', type='topic'), '#')], CELERY_TASK_CREATE_MISSING_QUEUES=False,
+    CELERY_TASK_DEFAULT_QUEUE='all', CELERY_TASK_DEFAULT_EXCHANGE='post', CELERY_TASK_DEFAULT_EXCHANGE_TYPE='topic',
+    CELERY_TASK_ROUTES={'*': {'queue': 'all', 'exchange': 'post', 'routing_key': 'any'}}, CELERY_TASK_IGNORE_RESULT=True,
+    CELERY_TASK_SEND_SENT_EVENT=True, CELERY_WORKER_SEND_TASK_EVENTS=True, CELERY_TASK_COMPRESSION='gzip',
+), namespace='CELERY')
+class Step(bootsteps.StartStopStep):
+    __init__ = note
+app.steps['worker'].add(Step)
+app.steps['consumer'].add(Step)
+for name in signals.__all__:
+    getattr(signals, name).connect(note)
+@app.task
+def mail(): pass`;
+
+const django = (settings: string, more = ''): string => `
+import django
+from django.conf import settings
+settings.configure(INSTALLED_APPS=['django_celery_results'], ${settings})
+django.setup()
+app = Celery('shop', broker=URL, backend='django-db')
+${more}`;
+const SQLITE = "DATABASES={'default': {'ENGINE': 'django.db.backends.sqlite3', 'NAME': 'db.sqlite3'}}";
+const MIGRATE = "from django.core.management import call_command; call_command('migrate', verbosity=0)";
+
+describe('a project that works', () => {
+  test.each<CeleryVersion>(['today', '5.6'])(
+    'passes with Celery %s, and nothing of the app is touched',
+    async (version) => {
+      const shop = new Shop(BUSY, version);
+      await shop.adopt();
+      await shop.python("mail.delay(); import os; os.remove('ran')");
+      const handler = "signals.taskPrerun.connect(() => writeFileSync('ran', ''));";
+      const imports = "import { writeFileSync } from 'node:fs';\nimport { signals } from 'celeriac';";
+      shop.write('worker/tasks.ts', `${imports}\n${shop.read('worker/tasks.ts')}${handler}`);
+      // A dead worker, a message past its visibility timeout and an expired key, all of which a worker would clean up.
+      await shop.redis.pipeline([
+        ['ZADD', 'shop:celeriac:members', 1, 'dead'],
+        ['HSET', 'shop:unacked', 'tag', `[${String(await shop.redis.command('LINDEX', 'shop:all', 0))}, "", "all"]`],
+        ['ZADD', 'shop:unacked_index', 1, 'tag'],
+        ['SET', 'shop:celeriac:old', 1],
+        ['ZADD', 'shop:celeriac:expiry', 1, 'shop:celeriac:old'],
+      ]);
+      const before = await shop.contentsOfRedis();
+      const subscriber = openSubscriber(parseRedisTarget(shop.url));
+      cleanups.push(() => subscriber.destroy());
+      const channels: string[] = [];
+      subscriber.onMessage((channel) => void channels.push(channel));
+      await subscriber.psubscribe('shop:*');
+
+      const ended = await shop.adopt('--verify');
+
+      expectPassed(ended);
+      expect(ended.stdout.split('\n').slice(0, 2)).toEqual([
+        `Python:   broker ${shop.url}, results ${shop.url}`,
+        `celeriac: broker ${shop.url}, results ${shop.url}`,
+      ]);
+      expect(await shop.contentsOfRedis()).toEqual(before);
+      expect(existsSync(shop.path('ran'))).toBe(false);
+      await shop.redis.command('PUBLISH', 'shop:end', '');
+      await until('all that was published has arrived', () => channels.includes('shop:end'));
+      expect(channels).toEqual(['shop:end']);
+    },
+  );
+
+  test("passes with Django's database in local time, and fails if the zone is not carried over", async () => {
+    const onSave = `from django.db.models.signals import post_save
+from django_celery_results.models import TaskResult
+post_save.connect(lambda **named: open('ran', 'w'), TaskResult, weak=False)`;
+    const shop = new Shop(django(`${SQLITE}, USE_TZ=False`, onSave), '5.6');
+    await shop.python(MIGRATE);
+    expectPassed(await shop.adopt('--verify'));
+
+    shop.changeSettings({ celeriac_django_database_timezone: 'UTC' });
+    const ended = await shop.adopt('--verify');
+    expect([ended.code, linesOf('FAILED', ended)]).toEqual([
+      1,
+      [
+        expect.stringMatching(
+          /same time: .* 540 minutes earlier .* Change celeriac_django_database_timezone from "UTC"/u,
+        ),
+      ],
+    ]);
+    expect(await shop.python('print(TaskResult.objects.count())')).toBe('0');
+    expect([existsSync(shop.path('ran')), await shop.contentsOfRedis()]).toEqual([false, {}]);
+  });
+
+  test('passes with db+, and fails if the results have a format that this Celery cannot read', async () => {
+    const shop = new Shop(
+      "app = Celery('shop', broker=URL, backend='db+sqlite:///results.db')\napp.conf.timezone = 'Europe/Rome'",
+      '5.6',
+    );
+    expectPassed(await shop.adopt('--verify'));
+    shop.changeSettings({ celeriac_database_result_format: 'serializer' });
+    const ended = await shop.adopt('--verify');
+    expect([ended.code, linesOf('FAILED', ended)]).toEqual([
+      1,
+      [expect.stringMatching(/Python reads celeriac's result: .* Change celeriac_database_result_format/u)],
+    ]);
+    const count =
+      "import sqlite3; print(*sqlite3.connect('results.db').execute('select count(*) from celery_taskmeta'))";
+    expect(await shop.python(count)).toBe('(0,)');
+  });
+
+  test("passes with Django's cache, whose database is an option", async () => {
+    const cache =
+      "{'BACKEND': 'django.core.cache.backends.redis.RedisCache', 'LOCATION': URL.rpartition('/')[0], 'OPTIONS': {'db': URL.rpartition('/')[2]}}";
+    const shop = new Shop(django(`CACHES={'default': ${cache}}`, "app.conf.result_backend = 'django-cache'"));
+    expectPassed(await shop.adopt('--verify'));
+    expect(await shop.contentsOfRedis()).toEqual({});
+  });
+
+  test('without results, checks the calls and says what it has skipped', async () => {
+    const ended = await new Shop("app = Celery('shop', broker=URL)").adopt('--verify');
+    expect([ended.code, linesOf('FAILED', ended)]).toEqual([0, []]);
+    expect(linesOf('skipped', ended)).toEqual(Array(5).fill(expect.stringContaining('the app stores no results')));
+  });
+
+  test('a serializer of its own is a blocker until tasks.ts registers it', async () => {
+    const shop = new Shop(`${PLAIN}
+import json
+from kombu.serialization import register
+register('own', lambda value: '!' + json.dumps(value), lambda text: json.loads(text[1:]), 'application/x-own')
+app.conf.update(task_serializer='own', result_serializer='own', accept_content=['own'])`);
+    const broken = await shop.adopt('--verify');
+    expect(broken.stdout).toMatch(/## Blockers[^#]*### Serializers\n\n- `own`/u);
+    expect([broken.code, linesOf('FAILED', broken)[0]]).toEqual([1, expect.stringContaining('registerSerializer()')]);
+
+    shop.write(
+      'worker/tasks.ts',
+      `import { registerSerializer } from 'celeriac';
+       registerSerializer('own', {
+         contentType: 'application/x-own',
+         encode: (value) => '!' + JSON.stringify(value),
+         decode: (data) => JSON.parse(String(data).slice(1)),
+       });\n${shop.read('worker/tasks.ts')}`,
+    );
+    expectPassed(await shop.adopt('--verify'));
+    expect(await shop.contentsOfRedis()).toEqual({});
+  });
+});
+
+describe('a project that does not work', () => {
+  test.each<[string, (shop: Shop) => object | Promise<object>, RegExp]>([
+    [
+      'another key prefix',
+      () => ({ broker_transport_options: { global_keyprefix: 'other:' } }),
+      /^Python calls celeriac: the message is not where .* Change broker_transport_options/u,
+    ],
+    [
+      'other priority steps',
+      () => ({ broker_transport_options: { priority_steps: [0, 5] } }),
+      /^Python calls celeriac with a priority: .* Change broker_transport_options/u,
+    ],
+    [
+      'a content type that is not accepted',
+      () => ({ accept_content: ['yaml'], result_accept_content: ['json'] }),
+      /^Python calls celeriac: .*application\/json.* Change accept_content/u,
+    ],
+    [
+      'results under another prefix',
+      () => ({ result_backend_transport_options: { global_keyprefix: 'other' } }),
+      /^Python reads celeriac's result: the result is not where .* Change result_backend_transport_options/u,
+    ],
+    [
+      'a broker that is not there',
+      async () => ({ broker_url: `redis://:hunter2@127.0.0.1:${await freePort()}/0` }),
+      /^celeriac connects to the broker: .* Change broker_url/u,
+    ],
+    [
+      'a variable that is not set',
+      () => ({ celeriac_required_variables: ['CELERY_RESULT_BACKEND'] }),
+      /the variable CELERY_RESULT_BACKEND is not set/u,
+    ],
+  ])('%s fails, names the setting and leaves nothing behind', async (_name, changes, line) => {
+    const shop = new Shop(PLAIN);
+    await shop.adopt();
+    shop.changeSettings(await changes(shop));
+    const ended = await shop.adopt('--verify');
+    expect([ended.code, linesOf('FAILED', ended)[0]]).toEqual([1, expect.stringMatching(line)]);
+    expect(ended.stdout + ended.stderr).not.toContain('hunter2');
+    expect(await shop.contentsOfRedis()).toEqual({});
+  });
+
+  test('a backend with a table of its own is a blocker, and fails', async () => {
+    const backend = `from django_celery_results.backends import DatabaseBackend
+from django_celery_results.models import TaskResult
+class JobResult(TaskResult):
+    class Meta:
+        app_label, db_table = 'django_celery_results', 'job_result'
+class JobBackend(DatabaseBackend):
+    TaskModel = JobResult
+app.conf.result_backend = 'shop.JobBackend'`;
+    const ended = await new Shop(django(SQLITE, backend)).adopt('--verify');
+    expect(ended.stdout).toMatch(
+      /## Blockers[^#]*### Results in a table of your own\n\n- `shop.JobBackend`: job_result/u,
+    );
+    expect([ended.code, linesOf('FAILED', ended)]).toEqual([1, [expect.stringMatching(/result_backend.*job_result/u)]]);
+  });
+
+  test('an app whose broker is not Redis fails before anything connects', async () => {
+    const shop = new Shop("app = Celery('shop', broker='memory://')");
+    const ended = await shop.adopt('--verify');
+    expect([ended.code, linesOf('ok', ended), linesOf('FAILED', ended)]).toEqual([
+      1,
+      [],
+      [expect.stringContaining('Make Redis the broker')],
+    ]);
+  });
+});
