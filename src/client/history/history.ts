@@ -220,9 +220,9 @@ export class TaskHistory {
     const { keys, failures, recorded: known, states } = this.#sources();
     const recorded = async (id: string): Promise<TaskRecord | undefined> =>
       known.get(id) ?? (await this.#refresh()).recorded.get(id);
-    return states.whileResending(taskId, () =>
-      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded }, taskId, options),
-    );
+    const send = (): Promise<Rerun> =>
+      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded }, taskId, options);
+    return options.dryRun === true ? send() : states.whileResending(taskId, send);
   }
 
   /** Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). */

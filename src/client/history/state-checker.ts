@@ -42,11 +42,10 @@ export class StateChecker {
   }
 
   /** Checks the tasks that are due. Each is checked less often the longer it has been quiet. */
-  async checkDue(): Promise<void> {
-    const past = await this.#ports.operations.past();
+  async checkDue(tasks: Iterable<TaskRecord>): Promise<void> {
     const now = Date.now();
     const [running, others, checkedAt] = [[] as string[], [] as string[], new Map<string, number>()];
-    for (const task of past.tasks()) {
+    for (const task of tasks) {
       if (!isCheckable(task)) continue;
       const last = this.#checkedAt.get(task.id);
       if (last !== undefined) checkedAt.set(task.id, last);

@@ -75,7 +75,7 @@ export class TaskStates {
   async checkAll(): Promise<void> {
     const { redis, keys, recorded } = this.#readers;
     if (this.#isWatching() || recorded.sinceMs === null || (await redis.command('EXISTS', keys.watcher)) === 1) return;
-    await this.#check((checker) => checker.checkDue());
+    await this.#check((checker) => checker.checkDue(this));
   }
 
   async checkOne(id: string): Promise<void> {

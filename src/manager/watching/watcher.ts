@@ -64,7 +64,7 @@ export class Watcher {
     void this.#listen(signal, onError);
     const trackWorkers = (): Promise<void> => this.#trackWorkers();
     await trackWorkers().catch(onError);
-    void periodic(ROUND_SECONDS, signal, () => this.#checkTasks(), onError);
+    void periodic(QUIET_MS / 1000, signal, () => this.#checkTasks(), onError);
     await periodic(ROUND_SECONDS, signal, trackWorkers, onError);
     await this.#release().catch(onError);
   }
@@ -140,7 +140,7 @@ export class Watcher {
       if (process.tasks === null) this.#checker.expedite(tasks.map(({ id }) => id));
       process.tasks = tasks;
     }
-    await this.#checker.checkDue();
+    await this.#checker.checkDue(past.tasks());
   }
 
   async #identify(names: readonly string[]): Promise<Identity[]> {
