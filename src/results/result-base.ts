@@ -24,13 +24,15 @@ export interface GetOptions {
 }
 
 /**
- * Validates the options of `get()`. Without this check, a Python-style call such as `get(10)`, or a misspelled
+ * Validates the options of `get()` or a similar method. Without this check, a Python-style call such as `get(10)`, or a misspelled
  * `timeout`, would wait forever.
  * @throws TypeError
  */
-export function checkGetOptions(options: unknown): void {
+export function checkGetOptions(options: unknown, method = 'get'): void {
   if (typeof options !== 'object' || options === null)
-    throw new TypeError(`get() takes its options as an object: get({ timeout: ${String(options)} }), in seconds`);
+    throw new TypeError(
+      `${method}() takes its options as an object: ${method}({ timeout: ${String(options)} }), in seconds`,
+    );
   const { timeout } = options as { readonly timeout?: unknown };
   if (Number.isNaN(Number(timeout ?? 0)))
     throw new TypeError(`timeout must be a number of seconds, not ${String(timeout)}`);
@@ -39,7 +41,7 @@ export function checkGetOptions(options: unknown): void {
     // Throw for an unknown option only if it resembles a known one, and so is probably a typo. Others, such as Python's
     // `interval`, are ignored.
     const meant = /^time.?out/iu.test(name) ? 'timeout' : nearestName(name, GET_OPTIONS);
-    if (meant !== null) throw new TypeError(`get() has no option "${name}"; write ${meant}${UNITS[meant] ?? ''}`);
+    if (meant !== null) throw new TypeError(`${method}() has no option "${name}"; write ${meant}${UNITS[meant] ?? ''}`);
   }
 }
 

@@ -55,6 +55,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
 
   /** Yields `[result, value]` pairs in the order in which the tasks finish. */
   async *iterate(options: GetOptions = {}): AsyncGenerator<[ResultBase, unknown], void> {
+    checkGetOptions(options, 'iterate');
     const { signal, ...rest } = options;
     const waits = new Waits(signal);
     const finished: { readonly result: ResultBase; readonly value: Promise<unknown> }[] = [];
