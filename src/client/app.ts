@@ -72,7 +72,9 @@ export class Celeriac {
   /** The app's display name. */
   readonly name: string;
   /** @internal */
-  readonly registry = new TaskRegistry();
+  readonly registry = new TaskRegistry((name) =>
+    this.logger.warn(`Task "${name}" is registered twice, and only the last handler will run. Rename one of the two.`),
+  );
   /** @internal */
   readonly errors = new ErrorRegistry(() => this.config.taskRemoteTracebacks);
   /** The remote control commands, both built-in and custom. @internal */

@@ -6,23 +6,29 @@ import { NotRegisteredError } from '../errors.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { type TaskDefinition } from './task.ts';
 
+const isBuiltin = (name: string): boolean => name.startsWith('celery.');
+
 export class TaskRegistry implements Iterable<TaskDefinition> {
   readonly #definitions = new Map<string, TaskDefinition>();
   readonly #onReplaced: (taskName: string) => void;
 
-  /** @param onReplaced - called when an existing name is registered with a different handler. */
+  /**
+   * @param onReplaced - called when an existing name is registered with a different handler. Not called for built-in
+   * tasks, which an app replaces on purpose.
+   */
   constructor(onReplaced: (taskName: string) => void = () => undefined) {
     this.#onReplaced = onReplaced;
   }
 
   /**
-   * Registers a task, replacing any earlier one with the same name. Differs from Celery, where the winner among lazily
-   * created tasks depends on the iteration order of a set.
+   * Registers a task, replacing any earlier one with the same name. Differs from Celery, which keeps the task that it
+   * creates first. Among lazily created tasks, that depends on the iteration order of a set.
    */
   register(definition: TaskDefinition): void {
     const before = this.#definitions.get(definition.name);
     this.#definitions.set(definition.name, definition);
-    if (before !== undefined && before.handler !== definition.handler) this.#onReplaced(definition.name);
+    if (before !== undefined && before.handler !== definition.handler && !isBuiltin(definition.name))
+      this.#onReplaced(definition.name);
   }
 
   unregister(name: string): boolean {
@@ -50,7 +56,7 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
    */
   names(options: { readonly builtins?: boolean } = {}): string[] {
     const names = [...this.#definitions.keys()].sort();
-    return options.builtins === true ? names : names.filter((name) => !name.startsWith('celery.'));
+    return options.builtins === true ? names : names.filter((name) => !isBuiltin(name));
   }
 
   get size(): number {

@@ -1,6 +1,6 @@
 /** A call with too few arguments says in Python's words what is missing, and then why TypeScript did not. */
 import { expect, test } from '@jest/globals';
-import { Celeriac } from '../../../src/index.ts';
+import { Celeriac, group } from '../../../src/index.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
 const app = new Celeriac('advice', { brokerUrl: 'redis://localhost:1/0' });
@@ -45,6 +45,27 @@ test.each([
   [{ timeout: 5, propogate: false }, 'get() has no option "propogate"; write propagate'],
 ])('get(%j) is no wait for ever either', async (options, message) => {
   await expect(app.asyncResult('x').get(options as object)).rejects.toThrow(new TypeError(message));
+});
+
+test('iterate(10) does not wait forever', async () => {
+  const task = app.task('iterated', () => 1);
+  const results = group(task.s(), task.s()).freeze();
+  await expect(results.iterate(10 as never).next()).rejects.toThrow(
+    new TypeError('iterate() takes its options as an object: iterate({ timeout: 10 }), in seconds'),
+  );
+});
+
+test('a task name that is registered twice is logged, unless the handler is the same or replaces a built-in task', () => {
+  const lines: string[] = [];
+  const twice = new Celeriac('twice');
+  twice.configure({ logger: keepingLogger(lines) });
+  const first = () => 1;
+  twice.task('mails.send', first);
+  twice.task('mails.send', first);
+  twice.task('celery.health_check', first);
+  expect(lines).toEqual([]);
+  twice.task('mails.send', () => 2);
+  expect(lines).toEqual([expect.stringMatching(/^WARNING Task "mails.send" is registered twice/u)]);
 });
 
 test('settings in the place of the name are warned of', () => {
