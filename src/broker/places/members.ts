@@ -11,6 +11,8 @@ export interface Member {
    * yet.
    */
   readonly isAlive: boolean;
+  /** Seconds until the lease expires, unless the process renews it. Zero or less if it has expired. */
+  readonly leaseSecondsLeft: number;
   readonly queues: readonly string[];
   /** Full keys of the queue lists from which the process may have popped messages into its private lists. */
   readonly lists: readonly string[];
@@ -32,9 +34,18 @@ export async function readMembers(redis: RedisPort, keys: BrokerKeys): Promise<M
   );
   return instances.map((instance, i) => {
     const [node, queues, lists, confirmed] = Array.isArray(records[i]) ? (records[i] as (string | null)[]) : [];
-    const isAlive = Number(leases[i * 2 + 1]) > Number(now);
+    const leaseSecondsLeft = Number(leases[i * 2 + 1]) - Number(now);
+    const isAlive = leaseSecondsLeft > 0;
     const pauses = typeof confirmed === 'string' ? namesIn(confirmed) : null;
-    return { instance, node: node ?? instance, isAlive, queues: namesIn(queues), lists: namesIn(lists), pauses };
+    return {
+      instance,
+      node: node ?? instance,
+      isAlive,
+      leaseSecondsLeft,
+      queues: namesIn(queues),
+      lists: namesIn(lists),
+      pauses,
+    };
   });
 }
 

@@ -4,6 +4,7 @@
  */
 import { Command } from 'commander';
 import { requeueAbandoned } from '../../broker/places/abandoned.ts';
+import { readMembers, type Member } from '../../broker/places/members.ts';
 import { findOrphans, removeOrphans, type Orphan } from '../../broker/admin/orphans.ts';
 import type { Celeriac } from '../../client/app.ts';
 import { pause } from '../../util/async/sleep.ts';
@@ -12,7 +13,7 @@ import { loadCommandApp } from '../base/app-option.ts';
 import { withBroker } from '../base/broker.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 import { seconds } from '../base/options.ts';
-import { pluralize, print, printJson } from '../base/printing.ts';
+import { pluralize, print, printJson, warn } from '../base/printing.ts';
 
 interface RecoverFlags {
   readonly orphans?: boolean;
@@ -69,11 +70,24 @@ export function recoverCommand(): Command {
 async function requeueAndReport(app: Celeriac, { json = false }: RecoverFlags): Promise<void> {
   const { logger, config } = app;
   const quarantineMaxLength = config.celeriacQuarantineMaxLength;
-  const messages = await withBroker(app, 'write', (redis, settings) =>
-    requeueAbandoned({ redis, settings, logger, quarantineMaxLength }),
-  );
+  const { leased, messages } = await withBroker(app, 'write', async (redis, settings) => ({
+    // Read the leases first, so that one that expires during the recovery is still reported.
+    leased: (await readMembers(redis, settings.keys)).filter(({ isAlive }) => isAlive),
+    messages: await requeueAbandoned({ redis, settings, logger, quarantineMaxLength }),
+  }));
   if (json) printJson({ messages });
   else print(`${messages} ${pluralize(messages, 'message')} requeued.`);
+  if (leased.length > 0) warn(leaseNote(leased));
+}
+
+/** Explains why the messages of a worker that has only just died were not requeued, and when they can be. */
+function leaseNote(leased: readonly Member[]): string {
+  const names = leased.map(({ node }) => printable(node)).join(', ');
+  const wait = Math.ceil(Math.max(...leased.map(({ leaseSecondsLeft }) => leaseSecondsLeft)));
+  return (
+    `Skipped ${leased.length} ${pluralize(leased.length, 'worker')} whose lease has not expired: ${names}. ` +
+    `If a skipped worker is dead, run this command again in ${wait} ${pluralize(wait, 'second')}.`
+  );
 }
 
 function report(orphans: readonly Orphan[], { dryRun = false, json = false }: RecoverFlags): void {

@@ -60,6 +60,8 @@ test('what was held, in an inbox, set aside or parked goes back to its queue; of
 
   const { code, stdout, stderr } = await recover();
   expect([code, stdout, stderr]).toEqual([0, '4 messages requeued.\n', expect.stringContaining('Recovered')]);
+  const note = /Skipped 1 worker whose lease has not expired: \S+\. If .* run this command again in (\d+) seconds\./u;
+  expect(Number(note.exec(stderr)?.[1])).toBeGreaterThan(300);
   const tags = async (queue: string): Promise<string[]> =>
     ((await redis.command('LRANGE', queue, 0, -1)) as string[])
       .map((raw) => (JSON.parse(raw) as { properties: { delivery_tag: string } }).properties.delivery_tag)
@@ -70,7 +72,7 @@ test('what was held, in an inbox, set aside or parked goes back to its queue; of
   expect(own.filter((key) => /:(held|inbox|aside|parked):/.test(key))).toEqual([]);
   await living.channel.stopTaking();
   await living.channel.leave();
-  expect((await recover('--json')).stdout).toBe('{"messages":0}\n');
+  expect(await recover('--json')).toMatchObject({ stdout: '{"messages":0}\n', stderr: '' });
 });
 
 test('what waits for a limit goes back in its order, as if nobody had seen it', async () => {
