@@ -113,8 +113,14 @@ export class EventDispatcher {
       this.#sink.publish(this.#event(type, fields), eventRoutingKey(type));
       return;
     }
-    if (this.#sink.acceptsJson === true) batched.json += this.#serialize(type, fields);
-    else batched.events.push(this.#event(type, fields));
+    try {
+      if (this.#sink.acceptsJson === true) batched.json += this.#serialize(type, fields);
+      else batched.events.push(this.#event(type, fields));
+    } catch {
+      // Keep the event out of the batch. The sink logs and drops an event that it cannot serialize.
+      this.#sink.publish(this.#event(type, fields), eventRoutingKey(type));
+      return;
+    }
     batched.count += 1;
     const isFull = batched.count >= MAX_BATCH_SIZE || batched.json.length >= MAX_BATCH_CHARS;
     if (isFull) this.#flushGroup(group, batched);

@@ -90,7 +90,9 @@ export class EventPublisher {
     try {
       text = this.#encode(payload, routingKey);
     } catch (error) {
-      this.#options.logger.error(`An event could not be serialized: ${messageOf(error)}`);
+      // Split a batch, so that only the faulty event is dropped.
+      if (Array.isArray(payload) && payload.length > 1) for (const event of payload) this.#send([event], routingKey);
+      else this.#options.logger.error(`An event could not be serialized: ${messageOf(error)}`);
       return;
     }
     this.#inFlight += 1;

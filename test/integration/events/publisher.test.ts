@@ -30,7 +30,7 @@ beforeAll(async () => {
     subscriber: openSubscriber(parseRedisTarget(server.url)),
     channels,
     exchange,
-    accept: acceptSet(['json']),
+    accept: acceptSet(['json', 'msgpack']),
     maxBytes: 1_000_000,
     logger: keepingLogger(),
     handlers: { '*': (event) => heard.push(event) },
@@ -47,12 +47,12 @@ beforeEach(() => {
   heard = [];
 });
 
-function dispatcher(through: RedisPort): EventDispatcher {
+function dispatcher(through: RedisPort, serializer = 'json'): EventDispatcher {
   const sink = new EventPublisher({
     redis: through,
     channels,
     exchange,
-    serializer: 'json',
+    serializer,
     hostname: 'w@h',
     logger: keepingLogger(log),
   });
@@ -69,6 +69,17 @@ test('all arrive in order, whatever is in them', async () => {
   const tasks = heard.filter(({ type }) => type === 'task-received');
   expect(tasks.map(({ uuid, args }) => [uuid, args])).toEqual(tasks.map((_, i) => [String(i), args[i % 3]]));
   expect(tasks.map(({ clock }) => clock)).toEqual(tasks.map((_, i) => i + 1));
+});
+
+test.each(['json', 'msgpack'])('in %s, an event that cannot be serialized costs only itself', async (serializer) => {
+  const events = dispatcher(redis, serializer);
+  events.send('task-started', { uuid: 'before' });
+  events.send('task-succeeded', { uuid: 'faulty', result: Symbol('no') });
+  events.send('task-started', { uuid: 'after' });
+  await events.idle();
+  await until('the others', () => heard.length === 2);
+  expect(heard.map(({ uuid }) => uuid)).toEqual(['before', 'after']);
+  expect(log).toEqual([expect.stringMatching(/^ERROR An event could not be serialized/u)]);
 });
 
 test('what Redis refuses is told once, and again when it takes them', async () => {
