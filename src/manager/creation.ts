@@ -10,6 +10,7 @@ import { indexEntry } from '../jobs/ending.ts';
 import { METADATA_HEADER } from '../jobs/message.ts';
 import { userOf, type JobMeta } from '../jobs/meta.ts';
 import { nowIso, type JobStore } from '../jobs/store.ts';
+import { checkedOptions } from '../protocol/call-options.ts';
 import { parseIso8601 } from '../protocol/values/iso8601.ts';
 import type { JobSender } from './job-sender.ts';
 import { isJobId } from './job.ts';
@@ -60,7 +61,7 @@ export async function createJob(
     headers: { ...given.headers, [METADATA_HEADER]: metadata },
     taskId: id,
   };
-  const etaMs = startTimeOf(given);
+  const etaMs = startTimeOf(checkedOptions(given));
   const status = etaMs === null ? 'pending' : 'scheduled';
   const meta: JobMeta = {
     task_name: taskName,

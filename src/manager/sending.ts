@@ -8,6 +8,7 @@ import { InputError, ValidationError } from '../errors.ts';
 import type { MessageRecord } from '../jobs/record.ts';
 import { anonNodename } from '../protocol/nodename.ts';
 import { buildTaskMessage } from '../protocol/task-publish.ts';
+import { isTooManyArguments } from '../tasks/arguments/binding.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 
 /**
@@ -39,7 +40,8 @@ export async function checkArguments(
       throw new InputError(`the arguments do not fit the task ${definition.name}`, issues);
     }
     if (!(error instanceof TypeError)) throw error;
-    throw new InputError(error.message, [{ path: 'kwargs', message: error.message }]);
+    const path = isTooManyArguments(error) ? 'args' : 'kwargs';
+    throw new InputError(error.message, [{ path, message: error.message }]);
   }
 }
 

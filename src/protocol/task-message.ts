@@ -356,6 +356,8 @@ function stringArray(value: unknown, name: string): string[] {
 
 function invalid(name: string, value: unknown, expected: string): InvalidTaskError {
   if (value === undefined) return new InvalidTaskError(`task message has no ${name} header`);
+  if (typeof value === 'object' && value !== null)
+    return new InvalidTaskError(`invalid ${name} header: expected ${expected}, found ${nameOf(value)}`);
   return new InvalidTaskError(`invalid ${name} header ${formatValue(value)}: expected ${expected}`);
 }
 
@@ -364,7 +366,6 @@ function invalidEmbed(name: string, expected: string, value: unknown): InvalidTa
 }
 
 function formatValue(value: unknown): string {
-  if (typeof value === 'object' && value !== null) return nameOf(value);
   const text = typeof value === 'string' ? JSON.stringify(value) : String(value);
   return text.length > 80 ? `${text.slice(0, 80)}...` : text;
 }

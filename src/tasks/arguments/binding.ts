@@ -59,7 +59,8 @@ export function compileBinding(
       } else {
         // No parameter has this name. If the handler's code looks minified, the likely cause is that the minifier
         // shortened its parameter names to one or two letters, so add a hint about that to Python's error message.
-        const hint = isMinified && name.length > 2 ? minifiedHint(parameters.map((one) => one.name)) : '';
+        const hint =
+          isMinified && parameters.length > 0 && name.length > 2 ? minifiedHint(parameters.map((one) => one.name)) : '';
         throw fail(`got an unexpected keyword argument '${name}'${hint}`);
       }
     }
@@ -106,6 +107,11 @@ export function tooMany(minArgs: number, maxArgs: number, given: number): string
   const range = minArgs === maxArgs ? `${maxArgs}` : `from ${minArgs} to ${maxArgs}`;
   const noun = minArgs === maxArgs && maxArgs === 1 ? 'argument' : 'arguments';
   return `takes ${range} positional ${noun} but ${given} ${given === 1 ? 'was' : 'were'} given`;
+}
+
+/** Returns true if a binder threw this error because of surplus positional arguments. See {@link tooMany}. */
+export function isTooManyArguments({ message }: TypeError): boolean {
+  return / positional arguments? but \d+ (?:was|were) given$/u.test(message);
 }
 
 function missingArguments(names: readonly string[]): string {

@@ -60,3 +60,9 @@ test('an id that is in use is rejected with the status of its job', async () => 
   await api.manager.cancelJob('taken');
   await expect(create()).rejects.toMatchObject({ code: 'CELERIAC_JOB_CONFLICT', status: 'cancelled' });
 });
+
+test('a job whose eta is a date of another library is rejected, and leaves its id free', async () => {
+  const eta = { toString: () => '2030-01-01T09:00:00Z' } as never;
+  await expect(api.manager.createJob('t.nobody', { jobId: 'dated', eta })).rejects.toThrow('option eta must be a Date');
+  expect(await api.manager.createJob('t.nobody', { jobId: 'dated' })).toBe('dated');
+});

@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
+import { z } from 'zod';
 import { Celeriac } from '../../../src/index.ts';
-import { optionsOfTask } from '../../../src/manager/sending.ts';
+import { checkArguments, optionsOfTask } from '../../../src/manager/sending.ts';
 
 test('a job is sent by the options of its task, annotations included, as the task is when it is called', () => {
   const app = new Celeriac('jobs', { taskAnnotations: { report: { priority: 3 } } });
@@ -13,4 +14,16 @@ test('a job is sent by the options of its task, annotations included, as the tas
     ignoreResult: false,
   });
   expect(optionsOfTask(app, app.registry.find('elsewhere'))).toEqual({});
+});
+
+test.each([
+  ['plain', [1, 2], {}, 'args'],
+  ['schema', [1, 2], {}, 'args'],
+  ['plain', [1], { other: 2 }, 'kwargs'],
+  ['schema', [], { id: 'x' }, 'kwargs.id'],
+])('the error of a %s task called with %j and %j has the path %s', async (name, args, kwargs, path) => {
+  const app = new Celeriac('jobs');
+  app.task('plain', (id: number) => id);
+  app.task('schema', { args: z.object({ id: z.number() }) }, ({ id }) => id);
+  await expect(checkArguments(app.registry.find(name), args, kwargs)).rejects.toMatchObject({ issues: [{ path }] });
 });

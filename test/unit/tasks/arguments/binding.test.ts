@@ -172,3 +172,10 @@ test('a name that a minifier has replaced: the error says what to do', () => {
     expect(binder('pay', handler, false, ['order', 'amount'])([], { amount: 3, order: 1 })).toEqual([1, 3]);
   }
 });
+
+test('a minified handler without parameters gets no advice about their names', () => {
+  const handler = runInThisContext('t=>t') as (...args: never[]) => unknown;
+  expect(() => binder('pay', handler, true)([], { amount: 3 })).toThrow(
+    new TypeError("pay() got an unexpected keyword argument 'amount'"),
+  );
+});
