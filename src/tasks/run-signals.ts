@@ -4,8 +4,8 @@
  * result is stored (hooks.ts).
  * Counterpart: celery/app/trace.py, 5.6.3.
  *
- * Differs from Celery: task_postrun is always emitted last, even after a hook threw or the hard time limit was
- * exceeded.
+ * Differs from Celery: task_postrun is also emitted after the hard time limit, which kills a Python process before
+ * it can do so.
  */
 import { signals } from '../signals/signals.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';

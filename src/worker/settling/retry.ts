@@ -66,8 +66,8 @@ export async function finishRetry(request: Request, outcome: RetryOutcome, ports
 
 /**
  * Handles a retry that could not be sent. If the error is temporary and the message is unacknowledged, it is requeued.
- * Otherwise the task fails, so that callers do not wait forever. Differs from Celery, which rejects the message and
- * stores nothing.
+ * Otherwise the task fails, so that callers do not wait forever. Differs from Celery, which always drops the
+ * message: 5.7 stores FAILURE, and 5.6 stores nothing.
  */
 async function handleSendFailure(request: Request, error: unknown, ports: SettlementPorts): Promise<void> {
   const isPermanent = error instanceof EncodeError || error instanceof ConfigError;
