@@ -7,7 +7,7 @@
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { HistoryKeys } from '../../src/history/keys.ts';
 import { BEGIN_RECORDING, RECORD } from '../../src/history/scripts.ts';
-import { addToBin, binOf } from '../../src/history/statistics/histogram.ts';
+import { addDuration } from '../../src/history/statistics/histogram.ts';
 import { QueueSampler } from '../../src/history/statistics/queue-sampler.ts';
 import { RUNS_BY_NAME } from '../../src/history/statistics/runs.ts';
 import { TableWriter } from '../../src/history/statistics/table-writer.ts';
@@ -34,10 +34,11 @@ try {
     `${(sizes.reduce((a, b) => a + b) / 2 ** 20).toFixed(1)} MiB in ${stored.length} keys`,
   );
   for (const period of ['1h', '24h', '30d']) {
-    const startedAt = performance.now();
+    const before = process.cpuUsage();
     const { total, overflow, all } = await app.history.taskStatistics({ period, sort: 'trend' });
+    const { user, system } = process.cpuUsage(before);
     const without = `${Math.round((100 * overflow) / all.count)}% of the tasks without a row`;
-    report(`query of ${period}`, `${Math.round(performance.now() - startedAt)} ms, ${total} rows, ${without}`);
+    report(`query of ${period}`, `${Math.round((user + system) / 1000)} ms of CPU, ${total} rows, ${without}`);
   }
   await reportSlowest('statistics');
   await sampleBacklog();
@@ -57,8 +58,9 @@ async function fill() {
     for (let at = 0; at < NAMES; at += 1) {
       const row = writer.row(Date.now(), `shop.module_${at % 97}.tasks.task_${at}`);
       for (row.started = 0; row.started < resolution.stepMs / 300_000; row.started += 1)
-        addToBin(row.runtimes, binOf(0.01 * (1 + (at % 200)) * Math.exp(Math.random() + Math.random())), 1);
-      row.succeeded = row.started;
+        addDuration(row.runtimes, (0.01 * (1 + (at % 200)) * Math.exp(Math.random() + Math.random())));
+      row.succeeded = row.waited = row.started;
+      row.waitMs = Math.round(row.started * 200 * Math.random());
     }
     const key = keys.bucket(RUNS_BY_NAME.name, resolution.stepMs, bucketAt(Date.now(), resolution));
     replacements.push((await writer.flush(Date.now())).find((replacement) => replacement.key === key));

@@ -7,7 +7,7 @@ const NODE_FRAME =
   /^ +at (?:async )?(?:(?<name>[^(\n]{1,200}) \()?(?:file:\/\/)?(?<file>[^\n]{1,500}?):(?<line>\d{1,9}):\d+\)?(?: \{)?$/gmu;
 
 /** An installed package. The group is its name. */
-const PACKAGE = /.*[/\\](?:site-packages|dist-packages|node_modules)[/\\]((?:@[^/\\]+[/\\])?[^/\\]+)/u;
+const PACKAGE = /^.*[/\\](?:site-packages|dist-packages|node_modules)[/\\]((?:@[^/\\]+[/\\])?[^/\\]+)/u;
 /** The standard library of either language, or generated code. */
 const RUNTIME = /^node:|^<|^eval at |[/\\]lib(?:64)?[/\\](?:python|pypy)\d[\d.]*t?[/\\]|[/\\]Python\d+[/\\]Lib[/\\]/u;
 /** Packages whose frames surround the task. */

@@ -50,7 +50,7 @@ export const FLOW: Table<Flow> = {
   name: 'depths',
   resolutions: Object.values(QUEUE_RESOLUTIONS),
   periods: 1,
-  share: 0.1,
+  share: 0.08,
   empty: () => decode([]),
   add(sum, row) {
     sum.depth = row.depth;

@@ -3,8 +3,11 @@
  * accuracy, and a few dozen bins cover a task's usual run times.
  */
 
-/** The count of each bin that is not empty. */
-export type Histogram = Map<number, number>;
+/** The counts of the bins from `first` on. */
+export interface Histogram {
+  first: number;
+  counts: number[];
+}
 
 /** The largest relative error of a quantile. */
 export const ACCURACY = 0.05;
@@ -13,37 +16,24 @@ const GROWTH = (1 + ACCURACY) / (1 - ACCURACY);
 /** The upper bound of bin 0. Run times are recorded with this precision. */
 const MIN_SECONDS = 1e-4;
 
-export function binOf(seconds: number): number {
-  return seconds <= MIN_SECONDS ? 0 : Math.ceil(Math.log(seconds / MIN_SECONDS) / Math.log(GROWTH));
+export function addDuration(histogram: Histogram, seconds: number): void {
+  const first = seconds <= MIN_SECONDS ? 0 : Math.ceil(Math.log(seconds / MIN_SECONDS) / Math.log(GROWTH));
+  addHistogram(histogram, { first, counts: [1] });
 }
 
-export function addToBin(histogram: Histogram, bin: number, count: number): void {
-  histogram.set(bin, (histogram.get(bin) ?? 0) + count);
+export function addHistogram(sum: Histogram, { first, counts }: Histogram): void {
+  if (counts.length === 0) return;
+  if (sum.counts.length === 0) sum.first = first;
+  for (; sum.first > first; sum.first -= 1) sum.counts.unshift(0);
+  const offset = first - sum.first;
+  while (sum.counts.length < offset) sum.counts.push(0);
+  for (let at = 0; at < counts.length; at += 1)
+    sum.counts[offset + at] = (sum.counts[offset + at] ?? 0) + (counts[at] ?? 0);
 }
 
 /** Returns the duration in seconds that this share of the values does not exceed, or null if there are none. */
-export function quantile(histogram: Histogram, share: number): number | null {
-  const bins = sortedBins(histogram);
-  let rank = Math.ceil(share * bins.reduce((sum, [, count]) => sum + count, 0));
-  for (const [bin, count] of bins) {
-    rank -= count;
-    if (rank <= 0) return MIN_SECONDS * GROWTH ** bin * (1 - ACCURACY);
-  }
-  return null;
-}
-
-/** Returns each bin as its distance from the bin before, followed by its count. Small numbers compress well. */
-export function encodeHistogram(histogram: Histogram): number[] {
-  return sortedBins(histogram).flatMap(([bin, count], at, bins) => [bin - (bins[at - 1]?.[0] ?? 0), count]);
-}
-
-export function decodeHistogram(numbers: readonly number[]): Histogram {
-  const histogram: Histogram = new Map();
-  for (let at = 0, bin = 0; at < numbers.length; at += 2)
-    histogram.set((bin += numbers[at] ?? 0), numbers[at + 1] ?? 0);
-  return histogram;
-}
-
-function sortedBins(histogram: Histogram): [bin: number, count: number][] {
-  return [...histogram].sort(([a], [b]) => a - b);
+export function quantile({ first, counts }: Histogram, share: number): number | null {
+  let rank = Math.ceil(share * counts.reduce((sum, count) => sum + count, 0));
+  const at = counts.findIndex((count) => (rank -= count) <= 0);
+  return at === -1 ? null : MIN_SECONDS * GROWTH ** (first + at) * (1 - ACCURACY);
 }

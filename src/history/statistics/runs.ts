@@ -1,6 +1,6 @@
 /** The tables that count the runs of tasks, by task name and by queue. */
 import type { Occurrence } from '../tracker.ts';
-import { addToBin, binOf, decodeHistogram, encodeHistogram, type Histogram } from './histogram.ts';
+import { addDuration, addHistogram, type Histogram } from './histogram.ts';
 import { TASK_RESOLUTIONS } from './periods.ts';
 import type { Table } from './table.ts';
 
@@ -23,8 +23,8 @@ const COUNTERS = ['started', 'succeeded', 'failed', 'retried', 'waited', 'waitMs
 const FAILURE_WEIGHT = 100;
 
 function decode(numbers: readonly number[]): Runs {
-  const [started = 0, succeeded = 0, failed = 0, retried = 0, waited = 0, waitMs = 0, ...bins] = numbers;
-  return { started, succeeded, failed, retried, waited, waitMs, runtimes: decodeHistogram(bins) };
+  const [started = 0, succeeded = 0, failed = 0, retried = 0, waited = 0, waitMs = 0, first = 0] = numbers;
+  return { started, succeeded, failed, retried, waited, waitMs, runtimes: { first, counts: numbers.slice(COUNTERS.length + 1) } };
 }
 
 export const RUNS_BY_NAME: Table<Runs> = {
@@ -32,7 +32,7 @@ export const RUNS_BY_NAME: Table<Runs> = {
   resolutions: Object.values(TASK_RESOLUTIONS),
   // The second period is the one to compare with.
   periods: 2,
-  share: 0.8,
+  share: 0.85,
   empty: () => decode([]),
   add(sum, row) {
     sum.started += row.started;
@@ -41,18 +41,18 @@ export const RUNS_BY_NAME: Table<Runs> = {
     sum.retried += row.retried;
     sum.waited += row.waited;
     sum.waitMs += row.waitMs;
-    for (const [bin, count] of row.runtimes) addToBin(sum.runtimes, bin, count);
+    addHistogram(sum.runtimes, row.runtimes);
   },
   weight: ({ succeeded, failed, retried }) => succeeded + retried + failed * FAILURE_WEIGHT,
-  encode: (row) => [...COUNTERS.map((counter) => row[counter]), ...encodeHistogram(row.runtimes)],
+  encode: (row) => [...COUNTERS.map((counter) => row[counter]), row.runtimes.first, ...row.runtimes.counts],
   decode,
 };
 
-export const RUNS_BY_QUEUE: Table<Runs> = { ...RUNS_BY_NAME, name: 'queues', share: 0.1 };
+export const RUNS_BY_QUEUE: Table<Runs> = { ...RUNS_BY_NAME, name: 'queues', share: 0.07 };
 
 export function countRun(row: Runs, { kind, seconds }: Occurrence): void {
   row[kind] += 1;
   if (seconds === undefined) return;
   if (kind === 'waited') row.waitMs += Math.round(seconds * 1000);
-  else addToBin(row.runtimes, binOf(seconds), 1);
+  else addDuration(row.runtimes, seconds);
 }

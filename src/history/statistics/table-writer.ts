@@ -6,9 +6,8 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { HistoryKeys } from '../keys.ts';
 import type { Replacement } from '../scripts.ts';
 import type { Resolution } from './periods.ts';
-import { bucketAt, bucketsKept, encodeBucket, readBucket, rowOf, type Bucket, type Table } from './table.ts';
+import { bucketAt, bucketsKept, encodeBucket, maxBucketBytes, readBucket, rowOf, type Bucket, type Table } from './table.ts';
 
-const MIN_BUCKET_BYTES = 512;
 /** Maximum number of rows of a bucket in memory. Further names are added to its rest. */
 const MAX_ROWS = 20_000;
 
@@ -16,7 +15,7 @@ export class TableWriter<Row> {
   readonly #redis: RedisPort;
   readonly #keys: HistoryKeys;
   readonly #table: Table<Row>;
-  readonly #bucketBytes: number;
+  readonly #bytes: number;
   /** The rows added since the last flush, by the start of their finest bucket. */
   #added = new Map<number, Map<string, Row>>();
   /** The buckets of the last flush, by key. */
@@ -27,8 +26,7 @@ export class TableWriter<Row> {
     this.#redis = redis;
     this.#keys = keys;
     this.#table = table;
-    const buckets = table.resolutions.reduce((sum, resolution) => sum + bucketsKept(table, resolution), 0);
-    this.#bucketBytes = Math.max(MIN_BUCKET_BYTES, Math.floor((bytes * table.share) / buckets));
+    this.#bytes = bytes;
   }
 
   get hasChanges(): boolean {
@@ -59,7 +57,7 @@ export class TableWriter<Row> {
         const bucket = this.#cached.get(key) ?? (await this.#load(resolution, number));
         for (const [atMs, rows] of added) if (bucketAt(atMs, resolution) === number) this.#addTo(bucket, rows);
         cached.set(key, bucket);
-        replacements.push({ key, value: encodeBucket(table, bucket, this.#bucketBytes), ttlMs });
+        replacements.push({ key, value: encodeBucket(table, bucket, maxBucketBytes(table, resolution, this.#bytes)), ttlMs });
         // Encoding 10,000 rows takes tens of milliseconds. Let requests and events through in between.
         await new Promise(setImmediate);
       }

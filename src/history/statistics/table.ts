@@ -3,9 +3,9 @@
  * one compressed string with a size limit and an expiry, so neither the number of names nor time can make a table
  * exceed its share of Redis, and Redis never does more than copy a string.
  */
-import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { HistoryKeys } from '../keys.ts';
+import { pack, unpack } from './packing.ts';
 import type { Resolution } from './periods.ts';
 
 export interface Table<Row> {
@@ -22,6 +22,7 @@ export interface Table<Row> {
   add(sum: Row, row: Row): void;
   /** If a bucket is too large, the rows with the least weight lose their names. */
   weight(row: Row): number;
+  /** Returns the row as integers. */
   encode(row: Row): number[];
   decode(numbers: readonly number[]): Row;
 }
@@ -31,9 +32,6 @@ export interface Bucket<Row> {
   /** The sum of the rows that did not fit. */
   readonly rest: Row;
 }
-
-/** The names are apart from the numbers, which compresses better. */
-type Stored = [names: string[], rows: number[][], rest: number[]];
 
 /** Returns the row with this name, after creating it if necessary. */
 export function rowOf<Row>(table: Table<Row>, rows: Map<string, Row>, name: string): Row {
@@ -52,6 +50,18 @@ export function bucketsKept({ periods }: Table<unknown>, { steps }: Resolution):
   return periods * steps + 1;
 }
 
+const MIN_BUCKET_BYTES = 512;
+
+/**
+ * Returns the size limit of a bucket. A longer step gets more, because its counts are larger and more varied.
+ * @param bytes - the limit for all tables together
+ */
+export function maxBucketBytes(table: Table<unknown>, resolution: Resolution, bytes: number): number {
+  const weightOf = ({ stepMs }: Resolution): number => 6 + Math.log2(stepMs / (table.resolutions[0]?.stepMs ?? stepMs));
+  const total = table.resolutions.reduce((sum, each) => sum + bucketsKept(table, each) * weightOf(each), 0);
+  return Math.max(MIN_BUCKET_BYTES, Math.floor((bytes * table.share * weightOf(resolution)) / total));
+}
+
 /** Compresses a bucket to at most `maxBytes`, by adding as many rows as necessary to its rest. */
 export function encodeBucket<Row>(table: Table<Row>, { rows, rest }: Bucket<Row>, maxBytes: number): Buffer {
   const kept = [...rows]
@@ -62,8 +72,7 @@ export function encodeBucket<Row>(table: Table<Row>, { rows, rest }: Bucket<Row>
   table.add(sum, rest);
   for (;;) {
     const chosen = kept.filter(({ isKept }) => isKept);
-    const stored: Stored = [chosen.map(({ name }) => name), chosen.map(({ numbers }) => numbers), table.encode(sum)];
-    const bytes = deflateRawSync(JSON.stringify(stored), { level: 4 });
+    const bytes = pack([{ name: '', numbers: table.encode(sum) }, ...chosen]);
     if (bytes.length <= maxBytes || chosen.length === 0) return bytes;
     for (const dropped of byWeight.splice(Math.floor((chosen.length * 0.9 * maxBytes) / bytes.length))) {
       dropped.isKept = false;
@@ -83,8 +92,8 @@ export async function readBucket<Row>(
   const bytes = (await redis.commandBuffers('GET', keys.bucket(table.name, stepMs, number))) as Buffer | null;
   if (bytes === null) return null;
   try {
-    const [names, rows, rest] = JSON.parse(inflateRawSync(bytes).toString()) as Stored;
-    return { rows: new Map(names.map((name, at) => [name, table.decode(rows[at] ?? [])])), rest: table.decode(rest) };
+    const [rest, ...rows] = unpack(bytes);
+    return { rows: new Map(rows.map(({ name, numbers }) => [name, table.decode(numbers)])), rest: table.decode(rest?.numbers ?? []) };
   } catch {
     return null;
   }

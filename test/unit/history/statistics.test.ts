@@ -6,17 +6,30 @@ import { matcherOf } from '../../../src/history/query.ts';
 import { applyChange, type Change, type TaskFacts, type TaskRecord } from '../../../src/history/record.ts';
 import { FLOW, ratesOf } from '../../../src/history/statistics/flow.ts';
 import * as histograms from '../../../src/history/statistics/histogram.ts';
+import { pack, unpack } from '../../../src/history/statistics/packing.ts';
 import { Tracker } from '../../../src/history/tracker.ts';
 
-test('a quantile of a stored histogram is within the stated accuracy', () => {
+test('a quantile of merged histograms is within the stated accuracy', () => {
   const durations = fc.array(fc.double({ min: 0.001, max: 1e6, noNaN: true }), { minLength: 1 });
   fc.assert(
     fc.property(durations, fc.constantFrom(0.5, 0.95), (values, share) => {
-      const histogram: histograms.Histogram = new Map();
-      for (const value of values) histograms.addToBin(histogram, histograms.binOf(value), 1);
-      const found = histograms.quantile(histograms.decodeHistogram(histograms.encodeHistogram(histogram)), share);
+      const halves: histograms.Histogram[] = [0, 1].map(() => ({ first: 0, counts: [] }));
+      const [sum, other] = halves as [histograms.Histogram, histograms.Histogram];
+      for (const [at, value] of values.entries()) histograms.addDuration(at % 2 === 0 ? sum : other, value);
+      histograms.addHistogram(sum, other);
+      const found = histograms.quantile(sum, share);
       const exact = values.toSorted((a, b) => a - b)[Math.ceil(share * values.length) - 1] ?? NaN;
       expect(Math.abs(Number(found) / exact - 1)).toBeLessThanOrEqual(histograms.ACCURACY + 1e-9);
+    }),
+    { seed: 48 },
+  );
+});
+
+test('rows of any names and integers are unpacked as they were packed', () => {
+  const numbers = fc.array(fc.integer({ min: -(2 ** 51), max: 2 ** 51 }));
+  fc.assert(
+    fc.property(fc.array(fc.record({ name: fc.string({ unit: 'binary' }), numbers })), (rows) => {
+      expect(unpack(pack(rows))).toMatchObject(rows);
     }),
     { seed: 48 },
   );
