@@ -10,7 +10,8 @@ import { Chunks } from '../canvas/maps.ts';
 import { asSignature, type SignatureLike } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
 import { PythonError } from '../protocol/exceptions.ts';
-import { findCurrentTask, TaskContext } from '../tasks/context/context.ts';
+import { TaskContext } from '../tasks/context/context.ts';
+import { progressOf, withProgress } from '../tasks/map-steps.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { defineTask } from '../tasks/task.ts';
@@ -47,13 +48,17 @@ export function registerBuiltins(app: BuiltinsApp): void {
   define('celery.cleanup_completed_jobs', ['days?', 'statuses?'], (days?: unknown, statuses?: unknown) =>
     cleanupCompletedJobs(app, days, statuses));
   define('celery.health_check', [], () => healthCheck(app));
-  define('celery.map', ['task', 'it'], (task: unknown, it: unknown) =>
+  defineBound('celery.map', ['task', 'it'], (map: TaskContext, task: unknown, it: unknown) =>
     callEach(
       app,
-      task,
+      map,
+      { task, it },
       asList(it).map((item) => [item]),
-    ));
-  define('celery.starmap', ['task', 'it'], (task: unknown, it: unknown) => callEach(app, task, asList(it).map(asList)));
+    ),
+  );
+  defineBound('celery.starmap', ['task', 'it'], (map: TaskContext, task: unknown, it: unknown) =>
+    callEach(app, map, { task, it }, asList(it).map(asList)),
+  );
   define('celery.chunks', ['task', 'it', 'n'], async (task: unknown, it: unknown, n: number) =>
     (await new Chunks(asSignature(task, app), asList(it), n, {}, app).delay()).asTuple());
   define('celery.chain', ['*args', '**kwargs'], () => {
@@ -114,23 +119,34 @@ export function registerBuiltins(app: BuiltinsApp): void {
 const UNLOCK_PARAMS = ['group_id', 'callback', 'interval?', 'max_retries?', 'result?', '**kwargs'];
 const GROUP_PARAMS = ['tasks', 'result', 'group_id', 'partial_args', 'add_to_parent?'];
 
-/** Calls a registered task directly, once per argument list, and returns the results. @throws NotRegisteredError */
+/**
+ * Calls a registered task directly, once per argument list, and returns the results. If the task has limits, this may
+ * take several messages (tasks/map-steps.ts).
+ *
+ * @throws NotRegisteredError
+ */
 async function callEach(
   app: BuiltinsApp,
-  signature: unknown,
+  map: TaskContext,
+  { task: signature, it }: { readonly task: unknown; readonly it: unknown },
   calls: readonly (readonly unknown[])[],
 ): Promise<unknown[]> {
   const definition = app.registry.get(asSignature(signature, app).task);
   const runtime = localRuntime(app);
-  const headers = findCurrentTask()?.request.headers ?? {};
-  const results: unknown[] = [];
-  for (const args of calls) {
+  const headers = map.request.headers;
+  const { done, step } = progressOf(signature);
+  const results = [...done];
+  for (const args of calls.slice(done.length, step === null ? undefined : Math.max(step.end, done.length + 1))) {
     const request = createRequest({ id: randomUUID(), task: definition.name, args, headers, calledDirectly: true });
     results.push(
       (await callDirectly(definition, new TaskContext(definition, request, runtime), args, {}, true)) ?? null,
     );
   }
-  return results;
+  if (step === null || results.length >= calls.length) return results;
+  const { deliveryInfo, ignoreResult } = map.request;
+  const options = { queue: step.queue, priority: deliveryInfo.priority, ignore_result: ignoreResult, headers };
+  const kwargs = { task: withProgress(signature, results, null), it };
+  return map.replace(asSignature({ task: map.name, args: [], kwargs, options, immutable: true }, app));
 }
 
 function asList(value: unknown): readonly unknown[] {

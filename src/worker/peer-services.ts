@@ -104,6 +104,7 @@ export class PeerServices {
         logger,
         signal: this.#stopController.signal,
         queues: () => channel.queues,
+        foundDeferred: options.discardRevoked,
       });
     state.queuedRevokes = queued;
     this.#revokes = new Revokes({

@@ -23,7 +23,7 @@ import { sleep } from '../../util/async/sleep.ts';
 import { LimitedSet } from '../../util/values/limited-set.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { PLACES } from '../places/place-names.ts';
-import type { PlaceSettings } from '../places/place.ts';
+import { isDeferred, type PlaceSettings } from '../places/place.ts';
 import { literalPartOf, Places } from '../places/places.ts';
 import { MAX_TERMS, queueGroup } from './revoke-search.ts';
 import { isUncheckedFor, logMembersOf, searchNameOf, tagOf, type RevokedSettings } from './revoked-store.ts';
@@ -37,6 +37,8 @@ export interface QueuedRevokesOptions {
   readonly signal: AbortSignal;
   /** Returns the queues that the worker consumes, including paused ones. */
   readonly queues: () => readonly string[];
+  /** Called with the ids of revoked messages that wait for an ETA or a limit, so that they are discarded now. */
+  readonly foundDeferred: (ids: readonly string[]) => void;
 }
 
 /** Positions are scores in `revoke-log`: Redis' time in microseconds, strictly increasing. */
@@ -214,12 +216,17 @@ export class QueuedRevokes {
     };
     const filter = { queues, onProgress, ...(terms.size > MAX_TERMS ? {} : { containing: [...terms] }) };
     const tags = new Set<string>();
+    const deferred = new Set<string>();
     // A search follows the way of a message, so it can miss one that is requeued meanwhile. Hence `unacked` is also
     // searched before the lists.
     for (const places of [['held', 'parked', 'limited'] as const, LIVE_PLACES]) {
-      for await (const { taskId, envelope, queue } of new Places(redis, settings).scan({ ...filter, places }))
-        if (this.#matches(unchecked, taskId, envelope, queue)) tags.add(tagOf(envelope));
+      for await (const { taskId, envelope, queue, place } of new Places(redis, settings).scan({ ...filter, places })) {
+        if (!this.#matches(unchecked, taskId, envelope, queue)) continue;
+        tags.add(tagOf(envelope));
+        if (isDeferred(place) && taskId !== null) deferred.add(taskId);
+      }
     }
+    this.#options.foundDeferred([...deferred]);
     tags.delete('');
     return [...tags];
   }

@@ -8,6 +8,7 @@ local function key_held(own, instance) return own .. 'held:' .. instance end
 local function key_consumers(own, queue) return own .. 'consumers:' .. queue end
 local function key_parked(own, queue) return own .. 'parked:' .. queue end
 local function key_revoked(own) return own .. 'revoked' end
+local function key_revoke_log(own) return own .. 'revoke-log' end
 
 -- Keys for concurrency and rate limits. `escaped_queue` is a queue name with `%` and `:` percent-encoded.
 local function key_limits(own) return own .. 'limits' end

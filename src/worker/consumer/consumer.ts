@@ -21,6 +21,7 @@ import { HookLimit } from '../pool/base/hook-limit.ts';
 import type { Pool } from '../pool/base/pool.ts';
 import { DebounceGate } from '../gates/debounce-gate.ts';
 import type { LimitGate } from '../gates/limit-gate.ts';
+import { planMapStep, type MapGatePorts } from '../gates/map-gate.ts';
 import { PythonLocks } from '../gates/python-locks.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import { Receiver } from './receiver.ts';
@@ -44,6 +45,7 @@ import { Gates } from './gates.ts';
 import { createStrategy, type Strategy, type StrategyPorts } from './strategy.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Channel } from '../../broker/channel.ts';
+import { pythonConsumers } from '../../broker/places/python-consumers.ts';
 import { RevokedMessages } from './revoked-messages.ts';
 
 export interface ConsumerPorts {
@@ -187,6 +189,11 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
       runInTaskContext(request, runtime, () => sendRetry(app.sender, config, request, outcome)),
   });
   const { unique, limits, rateLimits, outlived, park, reserve } = ports;
+  const mapPorts: MapGatePorts = {
+    definitionOf: (task) => types.get(task)?.definition,
+    hasPythonConsumer: async (queue) =>
+      (await pythonConsumers(ports.channel.redis, ports.broker.keys, queue, config.celeriacNeighbourMemory)).length > 0,
+  };
   const gates: Gates = new Gates({
     state,
     settlement,
@@ -203,6 +210,7 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     reserve,
     pythonLocks,
     debounce,
+    planMapStep: (request) => planMapStep(request, mapPorts),
     arrivals: new ReceivedReporter(events, logger),
     onDecided: ports.demandChanged,
   });

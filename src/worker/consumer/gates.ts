@@ -36,6 +36,8 @@ export interface GatesPorts {
   /** Returns the check that enforces the limits shared by all workers, or undefined if no task or queue has limits. */
   readonly limits: () => LimitGate | undefined;
   readonly rateLimits: RateLimits;
+  /** Limits a `map` or `starmap` to the items that its permit covers. */
+  readonly planMapStep: (request: Request) => GateResult;
   readonly debounce: Pick<DebounceGate, 'received' | 'begin'>;
   readonly pythonLocks: Pick<PythonLocks, 'starting'>;
   /** The `celeriac_max_crashes` setting. */
@@ -73,6 +75,7 @@ export class Gates {
     (request) => this.#checkBeforeStart(request),
     (request) => this.#jobMayStart(request),
     (request) => this.#checkCrashLimit(request),
+    (request) => this.#ports.limits()?.appliesTo(request) !== true || this.#ports.planMapStep(request),
     (request) => this.#ports.unique()?.begin(request) ?? true,
     (request) => this.#ports.pythonLocks.starting(request),
     // Check again for a revoke or expiry, which may have happened while the checks above waited for Redis.

@@ -9,7 +9,7 @@
  */
 import type { Channel } from '../../broker/channel.ts';
 import { RevokeSearch } from '../../broker/control/revoke-search.ts';
-import type { Message, PlaceSettings } from '../../broker/places/place.ts';
+import type { DeferredMessage, PlaceSettings } from '../../broker/places/place.ts';
 import type { Logger } from '../../log.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
 import { sleep } from '../../util/async/sleep.ts';
@@ -86,8 +86,9 @@ export class RevokedMessages implements CleanupHook {
     if (end === null && this.#ports.state.isRevoked(headers)) this.#search.searchFor([headers.id]);
   }
 
-  #isRevoked({ taskId, envelope }: Message): boolean {
+  #isRevoked({ taskId, envelope, queue }: DeferredMessage): boolean {
     const { state } = this.#ports;
+    if (state.queuedRevokes?.has(taskId, envelope, queue) === true) return true;
     if (taskId !== null && state.revoked.has(taskId)) return true;
     try {
       return state.revokedStamps.size > 0 && state.isRevoked(readHeaders(envelope));

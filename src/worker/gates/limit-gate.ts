@@ -12,6 +12,7 @@ import type { WaitLists } from '../../limits/wait-lists.ts';
 import type { Logger } from '../../log.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
 import { BadKey, keyReader, type KeyNames, type KeyReader } from '../../tasks/arguments/argument-key.ts';
+import { readMapCall } from '../../tasks/map-steps.ts';
 import { limitName, type LimitOptions, type QueueLimitOptions } from '../../tasks/options/limit-options.ts';
 import type { NextCall } from '../../tasks/outcome/predicates.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
@@ -53,6 +54,8 @@ interface Rule {
   readonly keepsOrder: boolean;
   readonly isFairBy: boolean;
 }
+
+type LimitedCall = Pick<Request, 'args' | 'kwargs'> & { readonly definition: TaskDefinition };
 
 export class LimitGate implements CleanupHook {
   readonly #ports: LimitGatePorts;
@@ -182,8 +185,12 @@ export class LimitGate implements CleanupHook {
   }
 
   /** Returns the limit key under which a call keeps its order, or null if there is none. */
-  #orderedKeyOf({ task, args, kwargs, queue }: NextCall): string | null {
-    const definition = this.#ports.types.get(task)?.definition;
+  #orderedKeyOf(call: NextCall): string | null {
+    const { queue } = call;
+    const { definition, args, kwargs } = this.#nextItemOf(call.task, call.kwargs) ?? {
+      ...call,
+      definition: this.#ports.types.get(call.task)?.definition,
+    };
     let ordered: string | null = null;
     for (const { name, read, keepsOrder } of definition === undefined ? [] : this.#rulesIn(queue, definition)) {
       const key = read === null ? null : read(args, kwargs);
@@ -192,8 +199,16 @@ export class LimitGate implements CleanupHook {
     return ordered;
   }
 
-  #rulesOf({ type, delivery }: Request): readonly Rule[] {
-    return this.#rulesIn(delivery.queue, type.definition);
+  /** A `map` or `starmap` of a task with limits counts as a call with its next item. Returns null for all other calls. */
+  #nextItemOf(task: string, kwargs: Request['kwargs']): LimitedCall | null {
+    const map = readMapCall(task, kwargs);
+    const definition = map === null ? undefined : this.#ports.types.get(map.task)?.definition;
+    const args = definition?.options.limits === undefined ? null : (map?.argsAt(map.done.length) ?? null);
+    return definition === undefined || args === null ? null : { definition, args, kwargs: {} };
+  }
+
+  #rulesOf({ type, delivery, headers, kwargs }: Request): readonly Rule[] {
+    return this.#rulesIn(delivery.queue, (this.#nextItemOf(headers.task, kwargs) ?? type).definition);
   }
 
   #rulesIn(queue: string, definition: TaskDefinition): readonly Rule[] {
@@ -210,10 +225,11 @@ export class LimitGate implements CleanupHook {
    * has `keepOrder`. If both the queue and the task set `keepOrder`, the task's limit wins.
    */
   #readKeys(request: Request, rules: readonly Rule[]): { limitKeys: string[]; ordered: string | null } | Error {
+    const { args, kwargs } = this.#nextItemOf(request.headers.task, request.kwargs) ?? request;
     const limitKeys: string[] = [];
     let ordered: string | null = null;
     for (const { name, read, failsWithoutKey, keepsOrder, isFairBy } of rules) {
-      const key = read === null ? null : read(request.args, request.kwargs);
+      const key = read === null ? null : read(args, kwargs);
       if (key instanceof BadKey) {
         if (failsWithoutKey)
           return new PythonError('ValueError', [`the message ${key.reason}, by which it is limited`]);

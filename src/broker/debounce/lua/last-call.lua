@@ -43,7 +43,7 @@ local function owner_of(last, own)
   end
   if not last.is_marked then return nil end
   for _, instance in ipairs(redis.call('ZRANGE', KEYS[4], 0, -1)) do
-    local key = own .. 'held:' .. instance
+    local key = key_held(own, instance)
     if owns(KEYS[3], key, last.tag) then
       return redis.call('HEXISTS', key_member(own, instance), 'debounce') == 1 and key or nil
     end

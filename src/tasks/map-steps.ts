@@ -1,0 +1,63 @@
+/**
+ * Lets `map`, `starmap` and `chunks` obey the limits of the task that they call. Their message waits for a permit as a
+ * call with its next item would. It then runs the items that this permit covers, and replaces itself with a message for
+ * the others. So no slot ever waits for a limit, and the items still run in order and stop at the first failure.
+ *
+ * The progress is kept in the options of the mapped signature, which Celery ignores. A worker that does not know it
+ * starts at the first item again, and still returns the right result.
+ */
+import { isPlainObject } from '../util/values/objects.ts';
+
+/** The results of the items that earlier messages have run. */
+const DONE = 'celeriac_done';
+/** The end of the present step. A worker sets it for the handler, and it is never sent. */
+const STEP = 'celeriac_step';
+
+type Kwargs = Readonly<Record<string, unknown>>;
+
+export interface MapStep {
+  /** The index of the first item that must wait for another permit. */
+  readonly end: number;
+  /** The queue for the next message. */
+  readonly queue: string;
+}
+
+export interface MapCall {
+  /** The name of the task that is called for each item. */
+  readonly task: string;
+  readonly count: number;
+  readonly done: readonly unknown[];
+  /** Returns the arguments of an item, or null if the item is not a list of arguments. */
+  argsAt(index: number): readonly unknown[] | null;
+}
+
+/** Reads a call of `celery.map` or `celery.starmap`. Returns null for another task, and for invalid arguments. */
+export function readMapCall(name: string, kwargs: Kwargs): MapCall | null {
+  if (name !== 'celery.map' && name !== 'celery.starmap') return null;
+  const { task: signature, it } = kwargs;
+  if (!isPlainObject(signature) || typeof signature['task'] !== 'string' || !Array.isArray(it)) return null;
+  const items = it as readonly unknown[];
+  const argsAt = (index: number): readonly unknown[] | null => {
+    const args = name === 'celery.map' ? [items[index]] : items[index];
+    return index < items.length && Array.isArray(args) ? args : null;
+  };
+  return { task: signature['task'], count: items.length, done: progressOf(signature).done, argsAt };
+}
+
+export function progressOf(signature: unknown): { readonly done: readonly unknown[]; readonly step: MapStep | null } {
+  const { [DONE]: done, [STEP]: step } = optionsOf(signature);
+  return { done: Array.isArray(done) ? done : [], step: isPlainObject(step) ? readStep(step) : null };
+}
+
+/** Returns a copy of the mapped signature with this progress. */
+export function withProgress(signature: unknown, done: readonly unknown[], step: MapStep | null): Kwargs {
+  return { ...(signature as Kwargs), options: { ...optionsOf(signature), [DONE]: done, [STEP]: step } };
+}
+
+function readStep({ end, queue }: Kwargs): MapStep | null {
+  return typeof end === 'number' && typeof queue === 'string' ? { end, queue } : null;
+}
+
+function optionsOf(signature: unknown): Kwargs {
+  return isPlainObject(signature) && isPlainObject(signature['options']) ? signature['options'] : {};
+}
