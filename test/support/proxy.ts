@@ -35,6 +35,7 @@ export class Proxy {
   readonly #target: URL;
   readonly #links = new Set<Link>();
   readonly #traps: Trap[] = [];
+  #interceptor: Trap | undefined;
   #isRefusing = false;
   #failing: Matcher | null = null;
 
@@ -62,6 +63,11 @@ export class Proxy {
   /** Settles when the next command that matches is held; replies that are errors (NOSCRIPT) are not what is meant. */
   hold(instant: Instant, matches: Matcher): Promise<Held> {
     return new Promise((spring) => this.#traps.push({ instant, matches, spring }));
+  }
+
+  /** From now on each reply that no trap holds is given to `decide`, which must pass or cut it. */
+  interceptReplies(decide: (held: Held) => void): void {
+    this.#interceptor = { instant: 'reply', matches: () => true, spring: decide };
   }
 
   /** Lets the next matching command, or its reply, get lost with its connection. */
@@ -106,6 +112,7 @@ export class Proxy {
       return;
     }
     const redis = connect(Number(this.#target.port), this.#target.hostname);
+    for (const socket of [client, redis]) socket.setNoDelay(true);
     const link = new Link(client, redis, this.#findTrap, (command) => this.#failing?.(command) === true);
     this.#links.add(link);
     client.on('close', () => this.#links.delete(link));
@@ -113,7 +120,8 @@ export class Proxy {
 
   readonly #findTrap: FindTrap = (instant, command, reply) => {
     const index = this.#traps.findIndex((trap) => trap.instant === instant && trap.matches(command, reply));
-    return index === -1 ? undefined : this.#traps.splice(index, 1)[0];
+    if (index !== -1) return this.#traps.splice(index, 1)[0];
+    return instant === 'reply' ? this.#interceptor : undefined;
   };
 }
 
