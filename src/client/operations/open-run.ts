@@ -1,4 +1,5 @@
 /** Finds the worker that had a task last, and what has become of that worker. */
+import type { Found } from '../../broker/places/place.ts';
 import type { TaskRecord, TaskStep } from '../../history/record.ts';
 import { senderOf, type Departure } from '../../history/roster.ts';
 import type { Fleet } from './fleet.ts';
@@ -16,20 +17,31 @@ export interface Run {
   readonly left: { readonly afterMs: number; readonly byMs: number } | null;
 }
 
+interface Sources {
+  readonly past: Past;
+  readonly fleet: Fleet;
+  /** The workers that have just replied to a query for the task. */
+  readonly replied: ReadonlySet<string>;
+  readonly message: Found | undefined;
+}
+
 /** Age beyond which a worker's entry in the roster says nothing about now, because no manager has renewed it. */
 const FRESH_MS = 60_000;
 
 /**
  * Returns the run for which no outcome is known, or null if the task was last seen elsewhere.
  * @param startedBy - the worker named in the stored state STARTED
- * @param replied - the workers that have just replied to a query for the task
  */
 export function openRunOf(
   task: TaskRecord | undefined,
   startedBy: string | null,
-  { past, fleet, replied }: { readonly past: Past; readonly fleet: Fleet; readonly replied: ReadonlySet<string> },
+  { past, fleet, replied, message }: Sources,
 ): Run | null {
-  const last = task?.steps.findLast(({ state }) => !ABSENT_STATES.has(state));
+  // A dead Python worker holds its messages until the visibility timeout, although their tasks count as pending again.
+  const isStillHeld = message?.place === 'held' && message.instance === null;
+  const last = task?.steps.findLast(
+    ({ state, isDerived }) => !ABSENT_STATES.has(state) && !(isStillHeld && isDerived === true && state === 'PENDING'),
+  );
   const step = isOnWorker(last) && (startedBy === null || startedBy === last.worker) ? last : undefined;
   const worker = step?.worker ?? startedBy;
   if (worker === null) return null;

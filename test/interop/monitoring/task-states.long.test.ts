@@ -1,0 +1,329 @@
+/** One state for each task, lost workers and hanging chords, through the API and the CLI, with workers of both languages. */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import type { z } from 'zod';
+import { Celeriac } from '../../../src/index.ts';
+import type * as documents from '../../../src/manager/api/documents.ts';
+import { closedGate } from '../../support/gate.ts';
+import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
+import {
+  findPython,
+  killLeftovers,
+  python,
+  startPythonWorker,
+  startWorker,
+  type RunningWorker,
+} from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+type Document<Name extends keyof typeof documents> = z.output<(typeof documents)[Name]>;
+
+const root = join(import.meta.dirname, '..', '..', '..');
+const LANGUAGES = ['node', 'python'] as const;
+type Language = (typeof LANGUAGES)[number];
+
+(findPython() === undefined ? describe.skip : describe)('with a manager and workers of both languages', () => {
+  let server: TestRedis;
+  let url: string;
+  let app: Celeriac;
+  let api: JobApi;
+  let workers: Record<Language, RunningWorker>;
+
+  /** Starts the worker `<name>@<language>`, which consumes the queue of the same name. */
+  function start(language: Language, name = 'main'): Promise<RunningWorker> {
+    const args = ['-E', '-n', `${name}@${language}`, '-Q', `${name}@${language}`, '-c', '4'];
+    if (language === 'python')
+      return startPythonWorker({ broker: url }, { app: 'incidents_app', args: [...args, '-P', 'threads'] });
+    const module = join(root, 'test', 'fixtures', 'apps', 'incidents.mjs');
+    const settings = { celeriac_lease_seconds: 5, celeriac_recovery_interval: 1 };
+    return startWorker({ broker: url }, { app: module, args, settings, env: { TZ: 'Asia/Kolkata' } });
+  }
+
+  async function get<Name extends keyof typeof documents>(path: string): Promise<Document<Name>> {
+    const { status, text, body } = await api.ask(keyOf('root'), 'GET', path);
+    if (status !== 200) throw new Error(`${path}: ${text}`);
+    return body as Document<Name>;
+  }
+
+  async function celeriac(...args: string[]): Promise<string> {
+    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_')));
+    const main = [join(root, 'dist', 'cli', 'main.js'), '-b', url, '--result-backend', url];
+    return (await promisify(execFile)(process.execPath, [...main, ...args], { env })).stdout;
+  }
+
+  const send = async (name: string, queue: string, args: unknown[] = [], options = {}): Promise<string> =>
+    (await app.sendTask(name, { args, queue, ...options })).id;
+
+  /** Waits until the list has the task in this state. The list is read by a process other than the manager. */
+  const listed = (id: string, state: string): Promise<void> =>
+    until(
+      `${id} to be ${state}`,
+      async () => {
+        const { tasks } = await app.history.list({ search: id, state });
+        // Poll at a pace that leaves the processor to the workers.
+        return tasks.some((task) => task.id === id) || sleep(100, false);
+      },
+      90_000,
+    );
+
+  async function expectEverywhere(id: string, state: string): Promise<Document<'WhereaboutsDocument'>> {
+    await listed(id, state);
+    const [page, why] = await Promise.all([
+      get<'PastTaskDocument'>(`/history/tasks/${id}`),
+      get<'WhereaboutsDocument'>(`/tasks/${id}/why`),
+    ]);
+    expect([page.task.state, why.task_state]).toEqual([state, state]);
+    return why;
+  }
+
+  /** Sends a chord from Python. Each part is `[id, task, queue, argument]`, and the body is `<name>-body`. */
+  const sendChord = (name: string, queue: string, parts: readonly (readonly string[])[]): Promise<unknown> =>
+    python(
+      { broker: url },
+      `from celery import chord
+parts = [app.signature(task, [argument], task_id=id, queue=queue) for id, task, queue, argument in ${JSON.stringify(parts)}]
+chord(parts, echo.s().set(queue='${queue}')).apply_async(task_id='${name}-body')
+print('null')`,
+    );
+
+  async function workflow(id: string): Promise<Document<'WorkflowDocument'> & { states: Record<string, string> }> {
+    const graph = await get<'WorkflowDocument'>(`/tasks/${id}/workflow`);
+    const states = graph.tasks.map(
+      (task) => [task.id, `${task.is_sent ? task.state : 'unsent'}${task.is_blocking ? '!' : ''}`] as const,
+    );
+    return { ...graph, states: Object.fromEntries(states) };
+  }
+
+  beforeAll(async () => {
+    server = await testRedis();
+    url = server.freshDb();
+    app = new Celeriac('incidents', { brokerUrl: url, resultBackend: url });
+    api = await startJobApi(url);
+    const [node, py] = await Promise.all([start('node'), start('python')]);
+    workers = { node, python: py };
+    await listed(await send('tasks.echo', 'main@node', [0]), 'SUCCESS');
+  }, 180_000);
+  afterAll(async () => {
+    await killLeftovers();
+    await Promise.all([api.stop(), app.close()]);
+    await server.stop();
+  });
+
+  test('a task that ends without an event has one state everywhere, and real times', async () => {
+    await Promise.all(
+      LANGUAGES.map(async (language) => {
+        const queue = `main@${language}`;
+        const sentAt = Date.now();
+        const ignored = await send('incidents.ignore', queue);
+        const replaced = await send('incidents.replace', queue, [`idle@${language}`]);
+        const resultless = await send('tasks.echo', queue, [1], { ignoreResult: true });
+        expect(await expectEverywhere(resultless, 'SUCCESS')).toMatchObject({ place: 'ended', state: 'PENDING' });
+        const { task } = await get<'PastTaskDocument'>(`/history/tasks/${resultless}`);
+        expect(Date.parse(task.time)).toBeGreaterThanOrEqual(sentAt);
+        expect(Date.parse(task.time)).toBeLessThanOrEqual(Date.now());
+        expect(await expectEverywhere(ignored, 'IGNORED')).toMatchObject({ place: 'ended', advice: null });
+        expect(await expectEverywhere(replaced, 'PENDING')).toMatchObject({ place: 'queued' });
+        await app.control.purge({ queues: [`idle@${language}`] });
+        expect(await expectEverywhere(replaced, 'UNKNOWN')).toMatchObject({ place: 'unknown', worker: null });
+      }),
+    );
+    const [ignored, started] = await Promise.all(
+      ['ignored', 'started'].map((state) => celeriac('tasks', 'list', '--state', state)),
+    );
+    expect([ignored?.match(/ IGNORED .*Ignore or replace/gu)?.length, started]).toEqual([2, '']);
+  }, 180_000);
+
+  test('a paused job is paused, and then resumed; a rerun is pending at once', async () => {
+    const id = await api.manager.createJob('incidents.job', { queue: 'main@node' });
+    await listed(id, 'STARTED');
+    await api.manager.pauseJob(id);
+    await expectEverywhere(id, 'PAUSED');
+    await api.manager.resumeJob(id);
+    const { resumed_as: next } = await expectEverywhere(id, 'RESUMED');
+    await api.manager.cancelJob(next ?? '');
+    await listed(next ?? '', 'REVOKED');
+
+    const failed = await send('tasks.fail', 'main@node', ['no']);
+    await until('the event', async () => (await app.history.get(failed))?.steps.length === 3);
+    await app.control.pauseQueue('main@node', { timeout: 30 });
+    await api.app.history.rerun(failed, { dryRun: true });
+    const before = await app.history.get(failed);
+    await api.app.history.rerun(failed);
+    const { tasks } = await app.history.list({ search: failed });
+    await app.control.resumeQueue('main@node', { timeout: 30 });
+    expect([before, ...tasks]).toMatchObject([{ state: 'FAILURE' }, { state: 'PENDING' }]);
+    await listed(failed, 'FAILURE');
+  }, 180_000);
+
+  test('a chord from Python shows the same graph from each of its tasks, while it hangs and afterwards', async () => {
+    await Promise.all(
+      LANGUAGES.map(async (language) => {
+        const [queue, gate] = [`main@${language}`, closedGate()];
+        const [done, runs, stuck, body] = ['done', 'runs', 'stuck', 'body'].map((part) => `${language}-${part}`) as [
+          string,
+          string,
+          string,
+          string,
+        ];
+        await sendChord(language, queue, [
+          [done, 'tasks.echo', queue, ''],
+          [runs, language === 'node' ? 'tasks.gated' : 'incidents.tracked', queue, gate.path],
+          [stuck, 'tasks.echo', `later@${language}`, ''],
+        ]);
+        await listed(done, 'SUCCESS');
+        await until('the part to run', () => gate.hasBegun());
+        for (const graph of await Promise.all([done, runs, stuck, body].map(workflow))) {
+          expect(graph.states).toEqual({
+            [done]: 'SUCCESS',
+            [runs]: 'STARTED!',
+            [stuck]: 'PENDING!',
+            [body]: 'unsent',
+          });
+          expect(graph).toMatchObject({
+            chords: [{ body_id: body, size: 3, finished: 1, unidentified: 0 }],
+            unknowns: [],
+          });
+          expect(graph.tasks.at(-1)?.after.toSorted()).toEqual([done, runs, stuck]);
+        }
+        expect(await celeriac('tasks', 'show', done)).toMatch(
+          new RegExp(`has 1 of 3 parts[^]*! +${stuck} +PENDING`, 'u'),
+        );
+        gate.open();
+        await app.control.addConsumer(`later@${language}`, { destination: [queue] });
+        await listed(body, 'SUCCESS');
+        for (const graph of await Promise.all([done, body].map(workflow))) {
+          expect(graph.states).toEqual(Object.fromEntries([done, runs, stuck, body].map((id) => [id, 'SUCCESS'])));
+          expect(graph.tasks.at(-1)?.after.toSorted()).toEqual([done, runs, stuck]);
+        }
+      }),
+    );
+  }, 180_000);
+
+  test('what Python does not tell of a chord is named, with its setting; a failed chord has its error', async () => {
+    const [queue, gate] = ['main@python', closedGate()];
+    await sendChord('blind', queue, [
+      ['blind-fails', 'tasks.fail', queue, 'declined'],
+      ['blind-runs', 'tasks.gated', queue, gate.path],
+    ]);
+    await Promise.all([listed('blind-fails', 'FAILURE'), listed('blind-runs', 'STARTED')]);
+    const graphs = await Promise.all(['blind-fails', 'blind-runs', 'blind-body'].map(workflow));
+    expect(graphs[0]?.chords).toMatchObject([{ body_id: null, size: 2, finished: 1, unidentified: 1 }]);
+    expect(graphs.map(({ unknowns }) => unknowns.map(({ setting }) => setting))).toEqual([
+      ['task_track_started', 'task_acks_late'],
+      ['task_track_started'],
+      ['task_acks_late'],
+    ]);
+    gate.open();
+    await until(
+      'the page',
+      async () => (await api.ask(keyOf('root'), 'GET', '/history/tasks/blind-body')).status === 200,
+    );
+    const exception = expect.stringMatching(/^ChordError.*blind-fails.*declined/u);
+    expect((await get<'PastTaskDocument'>('/history/tasks/blind-body')).task).toMatchObject({
+      state: 'FAILURE',
+      exception,
+    });
+    expect(await get('/tasks/blind-body/why')).toMatchObject({ place: 'ended', task_state: 'FAILURE', exception });
+    expect((await workflow('blind-body')).states).toEqual({
+      'blind-fails': 'FAILURE!',
+      'blind-runs': 'SUCCESS',
+      'blind-body': 'unsent',
+    });
+  }, 180_000);
+
+  test('a worker that dies is lost, unlike one that shuts down, and that outlasts the manager', async () => {
+    const orderly = await Promise.all(LANGUAGES.map((language) => start(language, 'orderly')));
+    const gates = { node: [closedGate(), closedGate()], python: [closedGate(), closedGate()] } as const;
+    await sendChord('dead', 'orderly@node', [['early-node', 'tasks.gated', 'main@node', gates.node[0].path]]);
+    await send('tasks.gated', 'main@python', [gates.python[0].path], { taskId: 'early-python' });
+    for (const language of LANGUAGES) {
+      await send('incidents.late', `main@${language}`, [gates[language][1].path], { taskId: `late-${language}` });
+      await Promise.all([listed(`early-${language}`, 'STARTED'), listed(`late-${language}`, 'STARTED')]);
+    }
+    await Promise.all([...orderly.map((worker) => worker.stop()), workers.node.kill(), workers.python.kill()]);
+    const killedAt = Date.now();
+    // As a supervisor does, restart one of them at once under its name. It has not run the task that its name started.
+    gates.node[1].open();
+    await start('node');
+
+    await Promise.all(
+      LANGUAGES.map(async (language) => {
+        const why = await expectEverywhere(`early-${language}`, 'LOST');
+        expect(why).toMatchObject({ place: 'unknown', worker: { name: `main@${language}`, is_alive: false } });
+      }),
+    );
+    await listed('late-node', 'SUCCESS');
+    const [late, chord] = await Promise.all([expectEverywhere('late-python', 'PENDING'), workflow('dead-body')]);
+    expect(late).toMatchObject({ waits_for: { kind: 'recovery' }, worker: { name: 'main@python', is_alive: false } });
+    expect(chord.states).toEqual({ 'early-node': 'LOST!', 'dead-body': 'unsent' });
+
+    await api.stop();
+    api = await startJobApi(url);
+    const departed = (await get<'DepartedWorkerList'>('/history/workers')).workers;
+    const summaries = departed.map(({ name, language, status, is_back: isBack, tasks }) => [
+      name,
+      { language, status, isBack, tasks: Object.fromEntries(tasks.map(({ id, state }) => [id, state])) },
+    ]);
+    expect(Object.fromEntries(summaries)).toEqual({
+      'main@node': {
+        language: 'node',
+        status: 'lost',
+        isBack: true,
+        tasks: { 'early-node': 'LOST', 'late-node': 'SUCCESS' },
+      },
+      'main@python': {
+        language: 'python',
+        status: 'lost',
+        isBack: false,
+        tasks: { 'early-python': 'LOST', 'late-python': 'PENDING' },
+      },
+      'orderly@node': { language: 'node', status: 'stopped', isBack: false, tasks: {} },
+      'orderly@python': { language: 'python', status: 'stopped', isBack: false, tasks: {} },
+    });
+    const lost = departed.find(({ name }) => name === 'main@python');
+    expect(Date.parse(lost?.since ?? '')).toBeLessThanOrEqual(killedAt + 1000);
+    const named = async (): Promise<unknown[]> => {
+      const [{ warnings }, list] = await Promise.all([
+        get<'WarningList'>('/cluster/warnings'),
+        get<'WorkerList'>('/cluster/workers'),
+      ]);
+      return [
+        warnings.flatMap(({ kind, subject, cost }) => (kind === 'lost-worker' ? `${subject} ${cost}` : [])).sort(),
+        list.workers.map(({ name, lost_since: since }) => [name, since]),
+      ];
+    };
+    expect(await named()).toEqual([
+      ['main@node loses', 'main@python loses'],
+      [
+        ['main@node', null],
+        ['main@python', lost?.since],
+      ],
+    ]);
+    const dismiss = (user: 'vera' | 'root') => api.ask(keyOf(user), 'POST', `/history/workers/${lost?.id}/dismiss`, {});
+    expect([(await dismiss('vera')).status, (await dismiss('root')).status, (await dismiss('root')).status]).toEqual([
+      403, 200, 404,
+    ]);
+    expect(await named()).toEqual([['main@node loses'], [['main@node', null]]]);
+  }, 240_000);
+
+  test('a task that ends while nothing is recorded ends in the history too, also without a manager', async () => {
+    const gate = closedGate();
+    await listed(await send('tasks.echo', 'main@node', [0]), 'SUCCESS');
+    const stored = await send('tasks.gated', 'main@node', [gate.path]);
+    const resultless = await send('tasks.gated', 'main@node', [gate.path], { ignoreResult: true });
+    await Promise.all([listed(stored, 'STARTED'), listed(resultless, 'STARTED')]);
+    await api.stop();
+    gate.open();
+    await Promise.all([listed(stored, 'SUCCESS'), listed(resultless, 'UNKNOWN')]);
+    expect(JSON.parse(await celeriac('tasks', 'show', stored, '--json'))).toMatchObject({
+      state: 'SUCCESS',
+      result: "'done'",
+    });
+    api = await startJobApi(url);
+    expect((await expectEverywhere(resultless, 'UNKNOWN')).note).toContain('was not recorded');
+  }, 180_000);
+});

@@ -1,0 +1,84 @@
+import { expect, test } from '@jest/globals';
+import type { Member } from '../../../src/broker/places/members.ts';
+import type { ReceivedEvent } from '../../../src/events/receiver.ts';
+import { WorkerTracker } from '../../../src/manager/watching/worker-tracker.ts';
+
+/** One worker with pid 1, as in a container, and a manager that has a round every second. */
+function world({ software = 'py-celery', isSolo = false, hasHeartbeats = true } = {}) {
+  const state = { now: 100, startedAt: 90, isUp: true, mailboxes: ['w'], members: [] as Member[] };
+  let tracker = new WorkerTracker([], state.now * 1000);
+  const round = (...types: string[]): void => {
+    const nowMs = (state.now += 1) * 1000;
+    const fields = { hostname: 'w', pid: 1, freq: 2, active: 0, sw_ident: software, local_received: state.now };
+    const events = types.map((type) => ({ type, ...fields, timestamp: state.now }) as unknown as ReceivedEvent);
+    const isAsked = tracker.namesToAsk(events, state, nowMs).includes('w');
+    const identity = { name: 'w', pid: 1, startedMs: state.startedAt * 1000, isSolo };
+    tracker.update(events, isAsked && state.isUp ? [identity] : [], state, nowMs);
+  };
+  const statusesAfter = (seconds: number): string[] => {
+    for (let second = 0; second < seconds; second += 1)
+      round(...(state.isUp && hasHeartbeats ? ['worker-heartbeat'] : []));
+    return tracker.processes.map(({ status }) => status);
+  };
+  const restartManager = (downSeconds: number): void => {
+    tracker = new WorkerTracker(structuredClone(tracker.processes), (state.now += downSeconds) * 1000);
+  };
+  expect(statusesAfter(20)).toEqual(['online']);
+  return { state, round, statusesAfter, restartManager };
+}
+
+const lease = (isAlive: boolean): Member[] => [{ node: 'w', isAlive } as Member];
+
+test.each([true, false])(
+  'a Python worker (heartbeats: %s) is lost if it leaves its mailbox behind',
+  (hasHeartbeats) => {
+    for (const [mailboxes, status] of [
+      [['w'], 'lost'],
+      [[], 'stopped'],
+    ] as const) {
+      const { state, statusesAfter } = world({ hasHeartbeats });
+      Object.assign(state, { isUp: false, mailboxes });
+      expect([statusesAfter(4), statusesAfter(15)]).toEqual([['online'], [status]]);
+    }
+  },
+);
+
+test('a solo pool that does not reply is only silent, and is online again when it returns', () => {
+  const { state, statusesAfter } = world({ isSolo: true });
+  state.isUp = false;
+  expect(statusesAfter(100)).toEqual(['silent']);
+  state.isUp = true;
+  expect(statusesAfter(1)).toEqual(['online']);
+});
+
+test('a celeriac worker is not lost while it renews its lease', () => {
+  const { state, statusesAfter } = world({ software: 'celeriac' });
+  Object.assign(state, { isUp: false, members: lease(true) });
+  expect(statusesAfter(100)).toEqual(['online']);
+  state.members = lease(false);
+  expect(statusesAfter(1)).toEqual(['lost']);
+});
+
+test('a restart with the same pid is told from a reconnect', () => {
+  const { state, round, statusesAfter } = world();
+  round('worker-online');
+  expect(statusesAfter(5)).toEqual(['online']);
+  state.startedAt = state.now;
+  round('worker-online');
+  expect(statusesAfter(5)).toEqual(['lost', 'online']);
+  state.startedAt = state.now;
+  round('worker-offline', 'worker-online');
+  expect(statusesAfter(30)).toEqual(['lost', 'stopped', 'online']);
+});
+
+test('a worker that leaves while no manager runs is not called lost without evidence', () => {
+  const { state, statusesAfter, restartManager } = world({ software: 'celeriac' });
+  restartManager(600);
+  expect(statusesAfter(30)).toEqual(['online']);
+  restartManager(600);
+  state.startedAt = state.now - 60;
+  expect(statusesAfter(30)).toEqual(['gone', 'online']);
+  restartManager(600);
+  Object.assign(state, { isUp: false, mailboxes: [] });
+  expect(statusesAfter(30)).toEqual(['gone', 'gone']);
+});

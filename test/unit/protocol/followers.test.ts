@@ -1,0 +1,46 @@
+import { expect, test } from '@jest/globals';
+import fc from 'fast-check';
+import { followersOf } from '../../../src/protocol/followers.ts';
+
+const task = (id: string, options = {}) => ({ task: 't', options: { task_id: id, ...options } });
+const edges = (next: object): string[] =>
+  followersOf('first', 'g', next, 100).map(
+    ({ id, after, bodyOf }) => `${after.join('+')}>${id}${bodyOf === null ? '' : ` of ${bodyOf}`}`,
+  );
+
+test('a chain is stored in reverse, and a chord in it follows the task before it', () => {
+  const header = [task('x', { group_id: 'inner' }), task('y', { group_id: 'inner' })];
+  const chord = { subtask_type: 'chord', kwargs: { header, body: task('sum') } };
+  expect(edges({ chain: [task('last'), chord, task('second')] })).toEqual([
+    'first>second',
+    'second>x',
+    'second>y',
+    'x+y>sum of inner',
+    'sum>last',
+  ]);
+});
+
+test("only the first task of a chord's body follows the header", () => {
+  const chord = { subtask_type: 'chain', kwargs: { tasks: [task('a'), task('b')] } };
+  expect(edges({ chord, callbacks: [{ task: 'without an id' }] })).toEqual(['first>a of g', 'a>b']);
+});
+
+test('signatures of any shape are read or skipped', () => {
+  const key = fc.constantFrom(
+    'subtask_type',
+    'kwargs',
+    'options',
+    'tasks',
+    'header',
+    'body',
+    'task_id',
+    'chord',
+    'chain',
+  );
+  fc.assert(
+    fc.property(fc.anything({ key, values: [fc.constantFrom('chain', 'group', 'chord', null, 1)] }), (value) => {
+      expect(followersOf('a', 'g', { callbacks: value, chain: value, chord: value }, 3).length).toBeLessThanOrEqual(3);
+    }),
+    { seed: 39 },
+  );
+});
