@@ -1,0 +1,282 @@
+/** Unique tasks that continue (retry, replace, resume) or are repeated (rerun, restart), in every mode. */
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { Celeriac, chain, chord, group, JobManager, type AsyncResult, type TaskContext } from '../../../src/index.ts';
+import type { AnySignature } from '../../../src/canvas/signature.ts';
+import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const MODES = ['skip', 'join', 'after'] as const;
+const UNTILS = ['done', 'started'] as const;
+const keys = new BrokerKeys();
+
+let server: TestRedis;
+let app: Celeriac;
+let manager: JobManager;
+let worker: TestWorker;
+let runs: string[] = [];
+const gates = new Map<string, Deferred<undefined>>();
+/** What a run does after its gate has opened, by its note. Each action is used once. */
+const actions = new Map<string, (task: TaskContext) => unknown>();
+/** Each test has its own key, because Redis remembers the last holder. */
+let key = '';
+
+async function work(task: TaskContext, _key: string, note: string): Promise<unknown> {
+  runs.push(note);
+  await gates.get(note)?.promise;
+  const action = actions.get(note);
+  actions.delete(note);
+  return action === undefined ? note : action(task);
+}
+
+beforeAll(async () => {
+  server = await testRedis();
+  const url = server.freshDb();
+  app = new Celeriac('unique', { brokerUrl: url, resultBackend: url });
+  app.configure({ logger: keepingLogger([]) });
+  manager = new JobManager(app);
+  const options = { bind: true, params: ['key', 'note'] } as const;
+  for (const onDuplicate of MODES) {
+    for (const end of UNTILS) {
+      const unique = { by: 'key', onDuplicate, until: end };
+      app.task(`${onDuplicate}.${end}`, { ...options, unique }, work);
+      app.task(`job.${onDuplicate}.${end}`, { ...options, unique, job: true }, work);
+    }
+  }
+  app.task('plain', options, work);
+  app.task('echo', (value: unknown) => value);
+  worker = await startTestWorker(app, { concurrency: 10 });
+  key = 'first';
+});
+afterEach(async () => {
+  for (const gate of gates.values()) gate.resolve(undefined);
+  await until('no key and no waiter to be left', async () => {
+    const left = (await app.broker.command('KEYS', `${keys.own}*-unique:*`)) as string[];
+    return left.length === 0 && (await app.broker.command('EXISTS', keys.uniques, keys.unacked)) === 0;
+  });
+  gates.clear();
+  actions.clear();
+  [runs, key] = [[], `${key}+`];
+});
+afterAll(async () => {
+  await worker.stop();
+  await manager.close();
+  await app.close();
+  await server.stop();
+});
+
+const call = (task: string, note: string, ownKey = key) =>
+  app.signature(task, { args: [ownKey, note], immutable: true });
+const send = (task: string, note: string, options = {}) => call(task, note).applyAsync(options);
+const outcome = (sent: AsyncResult): Promise<unknown> =>
+  sent.get({ timeout: 60 }).catch((error: unknown) => (error as Error).message.replace(/^Error: /u, ''));
+const close = (...notes: string[]): void => {
+  for (const note of notes) gates.set(note, deferred());
+};
+const open = (note: string): void => gates.get(note)?.resolve(undefined);
+const started = (note: string): Promise<unknown> => until(`${note} to start`, () => runs.includes(note));
+const parked = (count: number): Promise<unknown> =>
+  until(`${count} to be parked`, async () => (await app.broker.command('ZCARD', keys.parked('celery'))) === count);
+const fails = (): never => {
+  throw new Error('declined');
+};
+
+/** Sends a call to a queue whose worker does not get to it before `leaveBusyQueue`. */
+async function sendToBusyQueue(task: string, note: string): Promise<AsyncResult> {
+  await app.broker.command('ZADD', keys.consumers('busy'), 1e11, 'worker');
+  return send(task, note, { queue: 'busy' });
+}
+
+const leaveBusyQueue = (): Promise<unknown> => app.broker.command('RPOPLPUSH', 'busy', 'celery');
+
+/** Sends a call that runs until it is opened, and then does `action`. */
+async function running(task: string, note: string, action?: (task: TaskContext) => unknown): Promise<AsyncResult> {
+  close(note);
+  if (action !== undefined) actions.set(note, action);
+  const sent = await send(task, note);
+  await started(note);
+  return sent;
+}
+
+/** Ways for a task to continue under its own key. The next run has the note `next`. */
+const WITH_SAME_KEY = {
+  retry: () => (task: TaskContext) => {
+    throw task.retry({ args: [key, 'next'], countdown: 0 });
+  },
+  replacement: (name: string) => (task: TaskContext) => task.replace(call(name, 'next')),
+};
+
+describe.each(Object.entries(WITH_SAME_KEY))('a %s with the same key', (_, continuing) => {
+  test.each([
+    ['skip', 'duplicate', 'duplicate', ['first', 'next']],
+    ['join', 'next', 'next', ['first', 'next']],
+    ['after', 'duplicate', 'late', ['first', 'next', 'late']],
+  ])('%s: keeps the key, ahead of the calls that wait', async (mode, ofEarly, ofLate, expected) => {
+    const name = `${mode}.done`;
+    close('next');
+    const first = await running(name, 'first', continuing(name));
+    const early = await send(name, 'early');
+    await (mode === 'skip' ? outcome(early) : parked(1));
+    open('first');
+    await started('next');
+    const late = await send(name, 'late');
+    await (mode === 'join' ? parked(2) : outcome(mode === 'skip' ? late : early));
+    open('next');
+    expect([await Promise.all([first, early, late].map(outcome)), runs]).toEqual([['next', ofEarly, ofLate], expected]);
+  });
+
+  test.each(MODES)("%s until 'started': runs though a newer call has the key", async (mode) => {
+    const name = `${mode}.started`;
+    const first = await running(name, 'first', continuing(name));
+    const newer = await send(name, 'newer', { countdown: 3600 });
+    await parked(1);
+    open('first');
+    expect([await outcome(first), runs]).toEqual(['next', ['first', 'next']]);
+    await newer.revoke();
+  });
+
+  test('its chain, chord and callback run once, with the final result', async () => {
+    actions.set('first', continuing('skip.done'));
+    const part = call('skip.done', 'first');
+    part.link(call('plain', 'callback'));
+    const sent = await chord([chain(part, app.signature('echo'))], app.signature('echo')).applyAsync();
+    expect(await outcome(sent)).toEqual(['next']);
+    await started('callback');
+    expect(runs).toEqual(['first', 'next', 'callback']);
+  });
+});
+
+/** Replacements that do not inherit the key. Each ends with a run that has the note `last`, and has this result. */
+const REPLACEMENTS: Record<string, [(name: string) => AnySignature, unknown]> = {
+  'another task': [() => call('plain', 'last'), 'last'],
+  'another key': [(name) => call(name, 'last', `other ${key}`), 'last'],
+  'a chain': [() => chain(call('plain', 'step'), call('plain', 'last')), 'last'],
+  'a group': [() => group([call('plain', 'step'), call('plain', 'last')]), ['step', 'last']],
+  'a chain that begins with its own key': [(name) => chain(call(name, 'step'), call('plain', 'last')), 'last'],
+  'a group with its own key': [(name) => group([call(name, 'step'), call('plain', 'last')]), ['step', 'last']],
+};
+
+describe.each(Object.entries(REPLACEMENTS))('a task that is replaced by %s', (_, [replacement, result]) => {
+  test.each(UNTILS)('join until %s: gives its outcome to the joined calls, and frees its key', async (end) => {
+    const name = `join.${end}`;
+    close('first', 'last');
+    actions.set('first', (task) => task.replace(replacement(name)));
+    const first = await sendToBusyQueue(name, 'first');
+    const joined = await chain(call(name, 'joined'), app.signature('echo')).applyAsync();
+    await parked(1);
+    await leaveBusyQueue();
+    open('first');
+    await started('last');
+    await until(
+      'the key to be free',
+      async () => (await app.broker.command('HEXISTS', keys.uniques, `${name}:${key}`)) === 0,
+    );
+    actions.set('later', () => 'own');
+    await outcome(await send(name, 'later'));
+    open('last');
+    expect([await outcome(first), await outcome(joined)]).toEqual([result, result]);
+    expect(runs).not.toContain('joined');
+  });
+
+  test.each(['skip', 'after'])('%s: is no duplicate of itself, and loses no waiting call', async (mode) => {
+    const name = `${mode}.done`;
+    const first = await running(name, 'first', (task) => task.replace(replacement(name)));
+    const second = await send(name, 'second');
+    await (mode === 'skip' ? outcome(second) : parked(1));
+    open('first');
+    expect([await outcome(first), await outcome(second)]).toEqual([result, mode === 'skip' ? 'duplicate' : 'second']);
+  });
+});
+
+test.each([
+  ['fails', () => chain(call('plain', 'step'), call('plain', 'last')), 'declined'],
+  ['ignores its result', () => call('plain', 'last').set({ ignoreResult: true }), 'duplicate'],
+  [
+    'ends with a task that ignores its result',
+    () => chain(call('plain', 'a'), call('plain', 'b').set({ ignoreResult: true })),
+    'duplicate',
+  ],
+])('joined calls do not wait forever for a replacement that %s', async (_, replacement, expected) => {
+  actions.set('step', fails);
+  await running('join.done', 'first', (task) => task.replace(replacement()));
+  const joined = await send('join.done', 'joined');
+  await parked(1);
+  open('first');
+  expect(await outcome(joined)).toBe(expected);
+});
+
+/** Ways to repeat a call with the note `old`. Each lets it end, and returns the function that repeats it. */
+const REPEATS = {
+  async rerun(name: string) {
+    actions.set('old', fails);
+    const old = await send(name, 'old');
+    await outcome(old);
+    return async () => app.asyncResult((await app.history.rerun(old.id)).taskId);
+  },
+  async restart(name: string) {
+    const id = await manager.createJob(name, { args: [key, 'old'] });
+    await until('the job to end', async () => (await manager.getJob(id)).status === 'completed');
+    return async () => app.asyncResult(await manager.restartJob(id));
+  },
+  async 'restart of a paused job'(name: string) {
+    const id = await pausedJob(name);
+    return async () => app.asyncResult(await manager.restartJob(id));
+  },
+};
+
+async function pausedJob(name: string): Promise<string> {
+  close('old');
+  actions.set('old', (task) => task.pausePoint());
+  const id = await manager.createJob(name, { args: [key, 'old'] });
+  await started('old');
+  await manager.pauseJob(id);
+  open('old');
+  await until('the pause', async () => (await manager.getJob(id)).state === 'PAUSED');
+  return id;
+}
+
+describe.each(Object.entries(REPEATS))('a %s', (kind, prepare) => {
+  const nameOf = (mode: string, end: string): string => `${kind === 'rerun' ? '' : 'job.'}${mode}.${end}`;
+
+  test.each(MODES)('%s: waits for the key, and displaces no call', async (mode) => {
+    const name = nameOf(mode, 'done');
+    const repeat = await prepare(name);
+    const holder = await running(name, 'holder');
+    const newer = await send(name, 'newer');
+    await (mode === 'skip' ? outcome(newer) : parked(1));
+    const repeated = await repeat();
+    await parked(mode === 'skip' ? 1 : 2);
+    open('holder');
+    const ofNewer = { skip: 'duplicate', join: 'holder', after: 'newer' }[mode];
+    expect(await Promise.all([holder, newer, repeated].map(outcome))).toEqual(['holder', ofNewer, 'old']);
+    expect(runs).toEqual(['old', 'holder', ...(mode === 'after' ? ['newer'] : []), 'old']);
+  });
+
+  test.each(['skip', 'join'])("%s until 'started': waits until the holder has started", async (mode) => {
+    const name = nameOf(mode, 'started');
+    const repeat = await prepare(name);
+    const holder = await sendToBusyQueue(name, 'holder');
+    const repeated = await repeat();
+    await parked(1);
+    await leaveBusyQueue();
+    expect([await outcome(holder), await outcome(repeated), runs]).toEqual(['holder', 'old', ['old', 'holder', 'old']]);
+  });
+});
+
+test.each([...MODES.map((mode) => [mode, 'rerun']), ['after', 'resume']])(
+  '%s: a call that is still in another queue survives a %s',
+  async (mode, kind) => {
+    const name = kind === 'rerun' ? `${mode}.done` : `job.${mode}.done`;
+    const id = kind === 'resume' ? await pausedJob(name) : '';
+    const repeat =
+      kind === 'rerun' ? await REPEATS.rerun(name) : async () => app.asyncResult(await manager.resumeJob(id));
+    const queued = await sendToBusyQueue(name, 'queued');
+    const repeated = await repeat();
+    await (mode === 'after' ? outcome(repeated) : parked(1));
+    await leaveBusyQueue();
+    expect([await outcome(queued), await outcome(repeated)]).toEqual(['queued', 'old']);
+  },
+);
