@@ -3,6 +3,7 @@
  * Counterpart: replace and add_to_chord of celery/app/task.py, 5.6.3.
  */
 import type { Backend } from '../backend/backend.ts';
+import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../jobs/message.ts';
 import { PythonError } from '../protocol/exceptions.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import { runAsCurrent, type TaskCanvas, type TaskContext } from '../tasks/context/context.ts';
@@ -15,7 +16,7 @@ import { Chord } from './chord.ts';
 import { Group } from './group.ts';
 import { pipe } from './pipe.ts';
 import { asSignature, Signature } from './signature.ts';
-import { listOf } from '../util/values/objects.ts';
+import { isObjectNotArray, listOf } from '../util/values/objects.ts';
 
 export interface RunningTaskPorts {
   readonly app: CanvasApp;
@@ -35,6 +36,7 @@ async function replace(context: TaskContext, given: unknown, { app, hooksOf }: R
   // `prepareReplacement` writes this task's id and callbacks into the signature. Give it a copy, because user code may
   // pass the same signature object to `replace()` in many tasks.
   const replacement = prepareReplacement(request, asSignature(given, app).copy(), app);
+  passOnResumedJobs(request, replacement);
   await hooksOf(context.name)?.onReplace?.(context, replacement);
   if (request.isEager) {
     const result = await runAsCurrent(context, () => replacement.runEagerly([], {}, {}));
@@ -49,8 +51,7 @@ async function replace(context: TaskContext, given: unknown, { app, hooksOf }: R
 
 /** Describes a replacement for the worker, which decides what it inherits (worker/request/continuation.ts). */
 function describe(id: string, replacement: Signature, { canvas }: CanvasApp): Replacement {
-  const tasks = finalTasks(replacement);
-  const heir = tasks.find((task) => task.id === id);
+  const heir = heirOf(id, replacement);
   const ignoresResult =
     heir !== undefined && Boolean({ ...canvas.ownOptionsOf?.(heir.task), ...heir.options }['ignore_result']);
   const first = replacement instanceof Chain ? (replacement as Chain).tasks[0] : replacement;
@@ -58,6 +59,23 @@ function describe(id: string, replacement: Signature, { canvas }: CanvasApp): Re
   const { task, args, kwargs, options } = heir;
   const queue = canvas.queueOf?.({ task, args, kwargs, options, argsAsList: false });
   return { call: queue === undefined ? null : { task, args, kwargs, queue }, ignoresResult };
+}
+
+/**
+ * A resumed job also stores its outcome under the ids of the jobs that it resumed, because callers wait for those. The
+ * task that takes over its id must do the same, so it becomes a job too.
+ */
+function passOnResumedJobs({ id, headers }: TaskRequest, replacement: Signature): void {
+  const resumed = resumedIds(headers);
+  const heir = resumed.length === 0 ? undefined : heirOf(id, replacement);
+  if (heir === undefined) return;
+  const own = isObjectNotArray(heir.options['headers']) ? heir.options['headers'] : {};
+  heir.options['headers'] = { [METADATA_HEADER]: headers[METADATA_HEADER] ?? {}, ...own, [RESUMES_HEADER]: resumed };
+}
+
+/** Returns the task of a replacement that has taken over the id. */
+function heirOf(id: string, replacement: Signature): Signature | undefined {
+  return finalTasks(replacement).find((task) => task.id === id);
 }
 
 /** Returns the single tasks that a signature runs one after another: the steps of a chain, and the body of a chord. */

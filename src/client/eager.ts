@@ -10,7 +10,7 @@ import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { Backend } from '../backend/backend.ts';
 import { shouldStore } from '../backend/should-store.ts';
-import { sendFollowers } from '../canvas/follow-ups/continuation.ts';
+import { sendFollowers } from '../canvas/follow-ups/followers.ts';
 import { callErrbacks } from '../canvas/follow-ups/errbacks.ts';
 import type { FollowUpApp } from '../canvas/follow-ups/ports.ts';
 import { readLinks } from '../canvas/signature-errors.ts';

@@ -29,6 +29,7 @@ import type { Workflow } from '../operations/workflow-types.ts';
 import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
 import { storedResult, type HistoryPorts } from './ports.ts';
 import { rerun, type Rerun, type RerunOptions } from './rerun.ts';
+import { SourceQueues } from './source-queues.ts';
 import { TaskStates, type WatchPorts } from './task-states.ts';
 
 export type PastTask = Readonly<TaskRecord>;
@@ -213,16 +214,7 @@ export class TaskHistory {
    */
   async rerun(taskId: string, options: RerunOptions = {}): Promise<Rerun> {
     await this.#refresh();
-    return this.#rerun(taskId, options);
-  }
-
-  #rerun(taskId: string, options: RerunOptions): Promise<Rerun> {
-    const { keys, failures, recorded: known, states } = this.#sources();
-    const recorded = async (id: string): Promise<TaskRecord | undefined> =>
-      known.get(id) ?? (await this.#refresh()).recorded.get(id);
-    const send = (): Promise<Rerun> =>
-      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded }, taskId, options);
-    return options.dryRun === true ? send() : states.whileResending(taskId, send);
+    return this.#rerun(taskId, options, new SourceQueues(this.#ports()));
   }
 
   /** Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). */
@@ -231,15 +223,25 @@ export class TaskHistory {
     await this.#refresh();
     const sent: Rerun[] = [];
     const refused: { taskId: string; reason: string }[] = [];
+    const sourceQueues = new SourceQueues(this.#ports());
     for (const taskId of ids) {
       try {
-        sent.push(await this.#rerun(taskId, options));
+        sent.push(await this.#rerun(taskId, options, sourceQueues));
       } catch (error) {
         if (!(error instanceof InputError)) throw error;
         refused.push({ taskId, reason: error.message });
       }
     }
     return { sent, refused };
+  }
+
+  #rerun(taskId: string, options: RerunOptions, sourceQueues: SourceQueues): Promise<Rerun> {
+    const { keys, failures, recorded: known, states } = this.#sources();
+    const recorded = async (id: string): Promise<TaskRecord | undefined> =>
+      known.get(id) ?? (await this.#refresh()).recorded.get(id);
+    const send = (): Promise<Rerun> =>
+      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded, sourceQueues }, taskId, options);
+    return options.dryRun === true ? send() : states.whileResending(taskId, send);
   }
 
   /** Returns a copy of the task, with its traceback or result from the result backend if no event had it. */

@@ -22,11 +22,12 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import { storedResult, type HistoryPorts } from './ports.ts';
 import { isChanged, replaceArguments, reprsOf, withOverrides, type ArgumentChanges } from './rerun-arguments.ts';
-import { queuesForRoutingKey } from './source-queue.ts';
+import type { SourceQueues } from './source-queues.ts';
 
 export interface RerunPorts extends HistoryPorts {
   readonly historyKeys: HistoryKeys;
   readonly failures: Failures;
+  readonly sourceQueues: SourceQueues;
   /** Returns the task's details from the recorded events. */
   readonly recorded: (taskId: string) => Promise<TaskFacts | undefined>;
 }
@@ -178,7 +179,7 @@ async function sourceQueue(
   recorded: string | undefined,
 ): Promise<string | undefined> {
   if (routingKey === null) return recorded;
-  const queues = await queuesForRoutingKey(ports, routingKey);
+  const queues = await ports.sourceQueues.of(routingKey);
   if (queues.length === 1) return queues[0];
   if (recorded !== undefined && queues.includes(recorded)) return recorded;
   return refuse(

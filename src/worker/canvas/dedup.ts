@@ -10,7 +10,7 @@ import { BackendError, BrokerConnectionError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
-import { isFollowed } from '../../canvas/follow-ups/continuation.ts';
+import { isFollowed } from '../../canvas/follow-ups/followers.ts';
 import type { FollowUps } from './follow-ups.ts';
 import type { Request } from '../request/request.ts';
 

@@ -11,7 +11,7 @@ import { deliveryInfoOf } from '../request/task-request.ts';
 import { followCancelled, type CancelledState, type CancelledTask } from '../../canvas/follow-ups/cancelled.ts';
 import { failRest } from '../../canvas/follow-ups/chain-tail.ts';
 import { countFailed, countPart } from '../../canvas/follow-ups/chord-parts.ts';
-import { isFollowed, sendFollowers } from '../../canvas/follow-ups/continuation.ts';
+import { isFollowed, sendFollowers } from '../../canvas/follow-ups/followers.ts';
 import { callErrbacks } from '../../canvas/follow-ups/errbacks.ts';
 import type { FollowUpPorts, Failed, HeaderTask } from '../../canvas/follow-ups/ports.ts';
 import { runInTaskContext } from './send-in-context.ts';

@@ -3,7 +3,7 @@
  * outcome.
  */
 import type { Backend } from '../../backend/backend.ts';
-import { isFollowed } from '../../canvas/follow-ups/continuation.ts';
+import { isFollowed } from '../../canvas/follow-ups/followers.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import { readWireException, toWireException } from '../../protocol/exceptions.ts';
 import type { ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';

@@ -307,6 +307,7 @@ function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
     parentId: headers.parentId,
     isRedelivered: deliveryInfo.redelivered,
     sentAt: typeof sentAt === 'string' ? sentAt : undefined,
+    position: delivery.position,
     priority: deliveryInfo.priority,
     etaMs,
     expiresAtMs,

@@ -57,8 +57,8 @@ export function continuationOf(request: Request): Continuation | null {
 export function originOf({ headers, continues }: Request): Origin {
   if (headers.retries > 0) return 'retry';
   if (headers.custom[RERUN_HEADER] === true) return 'rerun';
-  if (continues !== null) return 'resume';
-  return headers.replacedTaskNesting > 0 ? 'replacement' : 'call';
+  if (headers.replacedTaskNesting > 0) return 'replacement';
+  return continues === null ? 'call' : 'resume';
 }
 
 /** Returns the task ids, newest first, under which an earlier message may have left a permit or key for this request. */

@@ -1,5 +1,5 @@
 /** Finishes a successful task that has callbacks, continues a chain or is part of a chord. */
-import { isFollowed } from '../../canvas/follow-ups/continuation.ts';
+import { isFollowed } from '../../canvas/follow-ups/followers.ts';
 import { BrokerConnectionError } from '../../errors.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
 import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';

@@ -266,6 +266,21 @@ describe.each(Object.entries(REPEATS))('a %s', (kind, prepare) => {
   });
 });
 
+test.each([
+  ['one task', () => call('plain', 'last'), 'last'],
+  ['its own key', () => call('job.skip.done', 'last'), 'last'],
+  ['a chain', () => chain(call('plain', 'step'), call('plain', 'last')), 'last'],
+  ['a group', () => group([call('plain', 'step'), call('plain', 'last')]), ['step', 'last']],
+])(
+  'a resumed job that is replaced by %s gives its outcome to the callers of the old job',
+  async (_, replacement, result) => {
+    const id = await pausedJob('job.skip.done');
+    actions.set('old', (task) => task.replace(replacement()));
+    await manager.resumeJob(id);
+    expect(await outcome(app.asyncResult(id))).toEqual(result);
+  },
+);
+
 test.each([...MODES.map((mode) => [mode, 'rerun']), ['after', 'resume']])(
   '%s: a call that is still in another queue survives a %s',
   async (mode, kind) => {

@@ -380,6 +380,28 @@ test('after: calls with one id keep their order, and the one that is replaced st
   await redis.close();
 });
 
+test('after: the order of a list counts, whichever call a worker checks first and whoever sent it', async () => {
+  const redis = testPort(server.freshDb());
+  const { uniques, call, enter } = callsOn(redis, 'after');
+  const start = Date.now() * 1000;
+  const from = (offset: number, isStamped = false) => ({
+    position: start + offset,
+    // It was sent long before any of these calls left the list.
+    sentAt: isStamped ? String(start / 1e6 - 60) : undefined,
+  });
+  expect([await enter('b', from(2)), await enter('a', from(1))]).toEqual(['run', 'duplicate']);
+  expect([await enter('d', from(4)), await enter('c', from(3))]).toEqual(['wait', 'duplicate']);
+  expect([await enter('f', from(6, true)), await enter('d', from(4))]).toEqual(['wait', 'duplicate']);
+  await uniques.release({ ...call('b'), run: 'ended', storesOutcome: true });
+  expect(await enter('f', from(6, true))).toBe('run');
+  await uniques.release({ ...call('f'), run: 'ended', storesOutcome: true });
+  // A rerun in between does not make Redis forget which call was the newest.
+  expect(await enter('rerun', { ...from(8), origin: 'rerun' })).toBe('run');
+  await uniques.release({ ...call('rerun'), run: 'ended', storesOutcome: true });
+  expect([await enter('e', from(5)), await enter('g', from(7))]).toEqual(['duplicate', 'run']);
+  await redis.close();
+});
+
 test('a waiter that is woken before it is parked is due once it is parked', async () => {
   const redis = testPort(server.freshDb());
   const { uniques, call, enterAll } = callsOn(redis, 'join');
