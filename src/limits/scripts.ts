@@ -136,7 +136,7 @@ export const START_WAITING = defineScript({
       entry: reply.text,
     }),
     unknown: reply.rows({ number: reply.integer, task: reply.text }),
-    withoutToken: reply.list(reply.text),
+    waitingForToken: reply.list(reply.text),
     hasLeftSome: reply.flag,
   }),
 });

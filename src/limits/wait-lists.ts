@@ -207,7 +207,7 @@ export class WaitLists implements WaitListSource {
       declined();
       throw error;
     });
-    const { secondsToNext, taken, unknown, withoutToken, hasLeftSome } = reply;
+    const { secondsToNext, taken, unknown, waitingForToken, hasLeftSome } = reply;
     const started = taken.filter(({ permit }) => permit !== null).map(({ task }) => task);
     refundUnused(tokens, worker.tokens, started);
     const queueOf = (number: number): string => queues[number - 1] as string;
@@ -216,7 +216,7 @@ export class WaitLists implements WaitListSource {
       .map(({ task }) => task);
     const pauseMs = this.#unknownTasks.length > 0 ? 0 : secondsToNext === null ? MAX_POLL_MS : secondsToNext * 1000;
     if ((pauseMs <= 1 && taken.length >= free()) || (hasLeftSome && hadUnannouncedOpening)) void this.#notifyPeers();
-    const nextMs = Math.min(pauseMs, MAX_POLL_MS, ...withoutToken.map((task) => tokens.msUntilToken(task)));
+    const nextMs = Math.min(pauseMs, MAX_POLL_MS, ...waitingForToken.map((task) => tokens.msUntilToken(task)));
     this.#dueAt = Math.min(this.#dueAt, Date.now() + Math.max(nextMs, MIN_POLL_MS));
     if (started.length === 0) declined();
     return taken.map(({ number, field, permit, entry }) => ({

@@ -33,6 +33,8 @@ local function read_message(at, number)
   if expires ~= '' and tonumber(expires) > ledger.now then item.expires = tonumber(expires) end
   if ordered ~= '' then item.ordered = ordered end
   item.position = item.ordered and tonumber(position) or (first == '1' and 0 or now_seconds * 1000000 + now_micros + number)
+  local continued_ids = { unpack(ARGV, ids_at, next_at - 1) }
+  if first == '1' then table.insert(continued_ids, id) end
   return {
     number = number,
     item = item,
@@ -40,7 +42,7 @@ local function read_message(at, number)
     permit_name = permit_name,
     is_first = first == '1',
     is_numbered = position ~= '',
-    continued_ids = { unpack(ARGV, ids_at, next_at - 1) },
+    continued_ids = continued_ids,
   }, next_at
 end
 
@@ -60,8 +62,8 @@ end
 
 local ordered_permits
 
--- A replacement or a resumed job can arrive before the task that it continues has ended. Returns the permit of that
--- task, after changing it so that it will not be retained, or nil.
+-- A replacement, a resumed job or a redelivered message can arrive before the permit of the earlier run is released.
+-- Returns that permit, after changing it so that it will not be retained, or nil.
 local function take_over_permit(message)
   for _, id in ipairs(message.continued_ids) do
     ordered_permits = ordered_permits or read_ordered_permits()
@@ -106,10 +108,9 @@ local function wait_list_for(message)
     return limit_key, code and is_behind_unsorted(ledger, queue, item) and DELAYED or code
   end
   local tokens = worker.tokens[item.task]
-  if tokens and (tokens == 0 or has_wait_list(ledger, token_list_of(item.task))) then
-    return token_list_of(item.task), DELAYED
-  end
+  if tokens and has_wait_list(ledger, token_list_of(item.task)) then return token_list_of(item.task), DELAYED end
   if limit_key then return limit_key, code end
+  if tokens == 0 then return token_list_of(item.task), DELAYED end
   if worker.free > 0 or (worker.ahead > 0 and holds_for_all(has_headroom, item)) then return nil end
   return item.limit_keys[1], OPEN
 end

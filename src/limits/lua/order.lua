@@ -4,7 +4,8 @@
 --   unsorted:<queue>  the messages that have left the queue and whose key no worker has read yet, scored by position
 --
 -- An item's position is that of its message (broker/lua/positions.lua). If the message has none, it is the time of the
--- item's admission. An item of an earlier release has none, and counts as older than all others.
+-- item's admission, or 0 if the task was delivered before and so comes first. An item of an earlier release has no
+-- position, and counts as older than all numbered ones.
 
 --- @include "limits/lua/ledger.lua"
 --- @include "limits/lua/records.lua"
@@ -41,6 +42,7 @@ local function insert_by_position(list_key, item)
     local other = redis.call('LINDEX', list_key, index)
     return other and (decode_item(other).position or 0) > (item.position or 0)
   end
+  if item.position == 0 then return redis.call('LPUSH', list_key, packed) end
   if not is_later(-1) then return redis.call('RPUSH', list_key, packed) end
 
   local length = redis.call('LLEN', list_key)

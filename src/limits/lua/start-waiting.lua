@@ -4,7 +4,7 @@
 -- KEYS  1 unacked, 2 unacked_index, 3 held:<instance>, 4 member:<instance>, 5 slots:<instance>, 6 slot-owners
 -- ARGV  1 prefix, 2 JSON: limits to ignore, 3 JSON: the worker (StartingWorker in scripts.ts), 4... queues
 -- Returns { seconds until the next wait list opens or nil, { queue number, field, task, permit name, `unacked` value,
---           ... }, { queue number, name of a task that the worker did not list, ... }, { task that lacked a token, ... },
+--           ... }, { queue number, name of a task that the worker did not list, ... }, { task in a token list, ... },
 --           1 if an open list was left to other workers }.
 -- The permit name is nil for a message that will not run and therefore does not count against any limit.
 
@@ -26,7 +26,7 @@ redis.call('SADD', owners_key, worker.instance)
 -- list because the calling worker cannot take their task.
 local MAX_EXAMINED, MAX_SKIPPED = 1000, 100
 local taken, count, bytes, examined, has_left_some = {}, 0, 0, 0, 0
-local unknown, without_token, is_reported = {}, {}, {}
+local unknown, for_token, is_reported = {}, {}, {}
 
 local function has_budget() return count < worker.maxCount and bytes < worker.maxBytes and examined < MAX_EXAMINED end
 
@@ -42,15 +42,19 @@ local function is_unknown(number, task)
   return true
 end
 
-local function lacks_token(task)
-  if worker.tokens[task] ~= 0 then return false end
-  if not is_reported[task] then without_token[#without_token + 1], is_reported[task] = task, true end
+-- Makes the worker poll again when it has a token for the task. Returns true.
+local function report_waiting(task)
+  if not is_reported[task] then for_token[#for_token + 1], is_reported[task] = task, true end
   return true
 end
 
-local function use_token(task)
-  if worker.tokens[task] then worker.tokens[task] = worker.tokens[task] - 1 end
-end
+local function lacks_token(task) return worker.tokens[task] == 0 and report_waiting(task) end
+
+-- A call moves only one message of a task from its token list to a limit that blocks it. Otherwise a long list would
+-- go back and forth whenever the task has either a token or a permit.
+local has_moved = {}
+
+local function stays_in_token_list(task) return lacks_token(task) or (has_moved[task] and report_waiting(task)) end
 
 -- Handles the first item of a wait list whose limit allows a start. Gives its message to the calling worker or, if
 -- something else blocks it, moves it to the wait list for that. Returns true if the worker got the message.
@@ -60,12 +64,12 @@ local function start_or_move(number, queue, limit_key, item)
   if will_run then
     local other = blocking_limit(ledger, queue, item, limit_key, reclaim_permit(ledger, item, item.id) ~= nil)
       or (lacks_token(task) and token_list_of(task))
-    -- A move out of the token list counts as a token for this call. Otherwise a closed limit would get the whole list.
-    if not other or is_token_list(limit_key) then use_token(task) end
     if other then
+      has_moved[task] = has_moved[task] or is_token_list(limit_key)
       make_wait(ledger, queue, other, item, false)
       return false
     end
+    worker.tokens[task] = worker.tokens[task] and worker.tokens[task] - 1
   end
   redis.call('ZREM', key_waiting(ledger.prefix, queue), item.field)
   local entry = redis.call('HGET', unacked_key, item.field)
@@ -83,7 +87,7 @@ local function action_for(number, queue, limit_key, item)
   if not is_current(index_key, item.field, score) then return 'drop' end
   if item.ordered == limit_key and is_behind_unsorted(ledger, queue, item) then return 'hold' end
   item.task = task_of(item)
-  if item.task and (is_unknown(number, item.task) or (is_token_list(limit_key) and lacks_token(item.task))) then
+  if item.task and (is_unknown(number, item.task) or (is_token_list(limit_key) and stays_in_token_list(item.task))) then
     return 'skip'
   end
   return 'serve'
@@ -166,4 +170,4 @@ for number = 1, #ARGV - 3 do
 end
 commit(ledger)
 write_permits(ledger, permits_key)
-return { nearest and string.format('%.6f', nearest) or false, taken, unknown, without_token, has_left_some }
+return { nearest and string.format('%.6f', nearest) or false, taken, unknown, for_token, has_left_some }

@@ -123,7 +123,7 @@ local function blocking_limit(ledger, queue, item, from, is_next)
     local is_new = not from and not is_next
     if is_new and (has_wait_list(ledger, ordered) or is_behind_unsorted(ledger, queue, item)) then return ordered end
   end
-  local needs_turn = not from or from == ordered
+  local needs_turn = not from or from == ordered or is_token_list(from)
   for _, limit_key in ipairs(item.limit_keys) do
     if limit_key == from then
       needs_turn = true
