@@ -19,7 +19,7 @@ import { openRunOf, type Run } from './open-run.ts';
 import { ABSENT_STATES, NO_PAST } from './past.ts';
 import type { OperationsPorts } from './ports.ts';
 import { predecessorsOf } from './predecessors.ts';
-import { nearestReport, queryWorkers, schedulerOf } from './worker-reports.ts';
+import { nearestReport, queryWorkers, schedulerOf, type WorkerReport } from './worker-reports.ts';
 import { storedState, type StoredState } from './stored-state.ts';
 import { CONFIRM_AFTER_MS } from './survey.ts';
 import { deriveState, nearestMessage, type Evidence, type Verdict } from './task-state.ts';
@@ -253,9 +253,19 @@ function fromReport({ report, message, stored }: Evidence, verdict: Verdict | nu
   if (place === 'running' && verdict?.state !== 'STARTED') return null;
   const until = message === undefined ? null : timeIn(message, 'eta');
   const waitsFor: WaitsFor | null =
-    place === 'reserved' ? { kind: 'slot' } : place === 'scheduled' && until !== null ? { kind: 'time', until } : null;
+    place === 'reserved'
+      ? reservedFor(report)
+      : place === 'scheduled' && until !== null
+        ? { kind: 'time', until }
+        : null;
   const willBeDiscarded = place === 'running' ? null : discardReason(message, stored.state === REVOKED);
   return { place, waitsFor, willBeDiscarded, worker: { name: node, isAlive: true } };
+}
+
+function reservedFor({ awaitsToken, taskName }: WorkerReport): WaitsFor {
+  if (!awaitsToken) return { kind: 'slot' };
+  const unlimited = { key: null, concurrency: null, rate: null, running: 0, reserved: 0, holders: [] };
+  return { kind: 'limit', reason: 'token', name: `rateLimit/${taskName ?? ''}`, ...unlimited };
 }
 
 /**

@@ -14,6 +14,8 @@ export interface WorkerReport {
   readonly taskName: string | null;
   readonly node: string;
   readonly place: 'running' | 'reserved' | 'scheduled';
+  /** True if the task waits in the worker for its `rateLimit`. Only celeriac workers report this. */
+  readonly awaitsToken: boolean;
   readonly groupId: string | null;
   /**
    * Set if the requested task runs after this one: as the body of its chord (`chord`), or in its chain, callbacks or
@@ -72,7 +74,8 @@ function reportsIn(replies: ReadonlyMap<string, unknown>): WorkerReports {
       const relation = info['relation'] === 'chord' || info['relation'] === 'task' ? info['relation'] : null;
       const [taskName, groupId] = [textOrNull(info['type']), textOrNull(info['group'])];
       const followers = Array.isArray(info['followers']) ? info['followers'].flatMap(followerIn) : [];
-      return [{ taskId, taskName, node, place, groupId, relation, followers } satisfies WorkerReport];
+      const awaitsToken = info['awaits_token'] === true;
+      return [{ taskId, taskName, node, place, awaitsToken, groupId, relation, followers } satisfies WorkerReport];
     }),
   );
   return { all, replied: new Set(valid.map(([node]) => node)) };

@@ -94,10 +94,15 @@ const WaitsFor = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('turn'), key: nullableString }),
   z.object({
     kind: z.literal('limit'),
+    reason: z
+      .enum(['permit', 'token', 'unsorted'])
+      .describe('token: its rate_limit. unsorted: an earlier message that may have the same key'),
     name: z.string(),
     key: nullableString,
     concurrency: z.int().nullable(),
     running: z.int(),
+    reserved: z.int().describe('Permits that are kept for tasks that are not running'),
+    holders: z.array(z.object({ task_id: nullableString, state: z.enum(['running', 'reserved']) })),
     rate: nullableString,
   }),
   z.object({ kind: z.literal('unique'), key: z.string(), holder: nullableString }),
@@ -448,7 +453,7 @@ export const Limit = z.object({
   name: z.string(),
   concurrency: z.number().nullable(),
   rate: nullableString,
-  keys: z.array(z.object({ key: z.string(), running: z.int(), waiting: z.int() })),
+  keys: z.array(z.object({ key: z.string(), running: z.int(), reserved: z.int(), waiting: z.int() })),
 });
 
 export const Worker = z.object({

@@ -65,7 +65,11 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
       const wanted = new Set(keysOf(ids).map(idString));
       if (isTruthy(isForWhy)) {
         const id = String([...wanted][0]);
-        return new Map([...related(id, 'reserved', waiting()), ...related(id, 'active', state.active)]);
+        return new Map([
+          ...related(id, 'reserved', [...state.starting, ...state.reserved]),
+          ...related(id, 'reserved', rateLimits.waiting(), { awaits_token: true }),
+          ...related(id, 'active', state.active),
+        ]);
       }
       const found = new Map<unknown, unknown>();
       for (const request of waiting())
@@ -90,13 +94,13 @@ const MAX_FOLLOWERS = 100;
  * Returns the requests that `celeriac why` needs for an id: the task itself, the members of a group with that id, and
  * the tasks that will send it later.
  */
-function related(id: string, state: string, requests: Iterable<Request>): [string, unknown][] {
+function related(id: string, state: string, requests: Iterable<Request>, extra: object = {}): [string, unknown][] {
   return [...requests].flatMap<[string, unknown]>((request) => {
     const { group } = request.headers;
     const relation = request.id === id ? null : relationTo(id, request.body.embed);
     if (request.id !== id && group !== id && relation === null) return [];
     const followers = followersOf(request.id, group, request.body.embed, MAX_FOLLOWERS);
-    return [[request.id, [state, { ...requestInfo(request, true), group, relation, followers }]]];
+    return [[request.id, [state, { ...requestInfo(request, true), group, relation, followers, ...extra }]]];
   });
 }
 

@@ -147,6 +147,7 @@ test('a limit is shown, and changed while the workers run', async () => {
       rate: null,
       running: { a: 2 },
       waiting: { a: 6 },
+      holders: { a: [0, 1].map(() => ({ id: expect.any(String), state: 'running' })) },
     });
     const change = { name: 'limits.by_key', what: 'concurrency', value: '5' };
     await client.control.broadcast('limit', change, { reply: true, timeout: 30, limit: 1 });

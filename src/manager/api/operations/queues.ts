@@ -152,16 +152,23 @@ function isLimit(entry: [string, unknown]): entry is [string, LimitStats] {
  */
 function limitOf(name: string, reports: readonly LimitStats[]): z.output<typeof documents.Limit> {
   const keys = [
-    ...new Set(reports.flatMap(({ running, waiting }) => [...Object.keys(running), ...Object.keys(waiting)])),
+    ...new Set(
+      reports.flatMap(({ running, reserved, waiting }) => Object.keys({ ...running, ...reserved, ...waiting })),
+    ),
   ];
-  const maxCount = (part: 'running' | 'waiting', key: string): number =>
-    Math.max(...reports.map((report) => Number(report[part][key]) || 0));
+  const maxCount = (part: 'running' | 'reserved' | 'waiting', key: string): number =>
+    Math.max(...reports.map((report) => Number(report[part]?.[key]) || 0));
   return {
     name,
     concurrency: reports[0]?.concurrency ?? null,
     rate: reports[0]?.rate ?? null,
     keys: keys
-      .map((key) => ({ key, running: maxCount('running', key), waiting: maxCount('waiting', key) }))
+      .map((key) => ({
+        key,
+        running: maxCount('running', key),
+        reserved: maxCount('reserved', key),
+        waiting: maxCount('waiting', key),
+      }))
       .sort((a, b) => b.waiting - a.waiting),
   };
 }
