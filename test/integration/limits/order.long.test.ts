@@ -1,0 +1,307 @@
+/** The order of `keepOrder` tasks on several workers, with races forced by a proxy, and with tasks that continue. */
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { TAKE } from '../../../src/broker/fetching/scripts.ts';
+import { Celeriac, JobManager, type AsyncResult } from '../../../src/index.ts';
+import { ADMIT, START_WAITING } from '../../../src/limits/scripts.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
+import type { Worker } from '../../../src/worker/worker.ts';
+import { testPort } from '../../support/channel.ts';
+import { calls, popsFrom, Proxy } from '../../support/proxy.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
+
+const limits = { name: 'docs', concurrency: 1, by: 'doc', keepOrder: true };
+let server: TestRedis;
+let url: string;
+let redis: RedisPort;
+let proxy: Proxy;
+let client: Celeriac;
+let workers: Worker[];
+let starts: string[];
+let gates: Map<string, Deferred<undefined>>;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(async () => {
+  url = server.freshDb();
+  [redis, proxy] = [testPort(url), await Proxy.start(url)];
+  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  [workers, starts] = [[], []];
+  gates = new Map();
+  for (const { lua } of [ADMIT, START_WAITING, TAKE]) await redis.command('SCRIPT', 'LOAD', lua);
+});
+afterEach(async () => {
+  for (const gate of gates.values()) gate.resolve(undefined);
+  await Promise.all(workers.map((worker) => worker.stop()));
+  await Promise.all([client.close(), redis.close(), proxy.close()]);
+});
+afterAll(() => server.stop());
+
+async function note(label: string): Promise<void> {
+  starts.push(label);
+  await gates.get(label)?.promise;
+}
+
+async function start(brokerUrl = url, settings: object = {}): Promise<Worker> {
+  const app = new Celeriac('test', { brokerUrl, resultBackend: url, celeriacRecoveryInterval: 0.2, ...settings });
+  app.configure({ logger: keepingLogger() });
+  app.task('plain', (label: string) => note(label));
+  app.task('slow', { rateLimit: '1/h' }, (label: string) => note(label));
+  app.task('change', { limits }, (label: string, doc: string) => note(label).then(() => doc));
+  app.task('paced', { limits, rateLimit: '40/s' }, (label: string, doc: string) => note(label).then(() => doc));
+  app.task('retries', { bind: true, limits }, async (task, label: string, doc: string) => {
+    await note(label);
+    throw task.retry({ countdown: 3600, args: [label, doc] });
+  });
+  app.task('replaces', { bind: true, limits }, async (task, label: string, doc: string, nextDoc: string) => {
+    await note(label);
+    try {
+      return await task.replace(app.signature('change', { args: [`${label}+`, nextDoc] }));
+    } finally {
+      await gates.get(`${doc} replaced`)?.promise;
+    }
+  });
+  app.task('job', { bind: true, job: true, limits }, async (task, label: string, doc: string) => {
+    await note(label);
+    await task.pausePoint({ doc });
+  });
+  const worker = testWorker(app, { nodename: `w${workers.length}@h`, concurrency: 4 });
+  workers.push(worker);
+  await worker.start();
+  return worker;
+}
+
+const send = (task: string, label: string, ...rest: string[]): Promise<AsyncResult> =>
+  client.sendTask(task, {
+    args: [label, ...(rest.length === 0 && task !== 'plain' && task !== 'slow' ? ['d'] : rest)],
+  });
+const close = (label: string): (() => void) => {
+  gates.set(label, deferred());
+  return () => gates.get(label)?.resolve(undefined);
+};
+const untilStarts = (count: number): Promise<void> => until(`${count} starts`, () => starts.length >= count);
+const untilWaiting = (count: number): Promise<void> =>
+  until(`${count} to wait`, async () => (await redis.command('ZCARD', 'celeriac:waiting:celery')) === count);
+const waitsFor = async ({ id }: { id: string }) => (await client.why(id, { timeout: 0.5 })).waitsFor;
+
+describe('a message keeps its position', () => {
+  test('while the reply to the blocking wait that found it is late', async () => {
+    const waiting = proxy.hold('command', popsFrom('celery'));
+    await start(proxy.url);
+    (await waiting).pass();
+    const popped = proxy.hold('reply', popsFrom('celery'));
+    await send('change', '1');
+    const late = await popped;
+    await send('change', '2');
+    await start();
+    await untilStarts(2);
+    late.pass();
+    expect(starts).toEqual(['1', '2']);
+  });
+
+  test('while its worker has not read its key, and only ordered tasks wait for that', async () => {
+    await start(proxy.url);
+    const asked = proxy.hold('command', calls(ADMIT));
+    await send('change', '1');
+    const late = await asked;
+    await start();
+    const second = await send('change', '2');
+    await send('plain', 'plain');
+    await Promise.all([untilWaiting(1), untilStarts(1)]);
+    expect([starts, await waitsFor(second)]).toMatchObject([['plain'], { kind: 'limit', reason: 'unsorted' }]);
+    late.pass();
+    await untilStarts(3);
+    expect(starts).toEqual(['plain', '1', '2']);
+  });
+
+  test.each([TAKE, ADMIT, START_WAITING].map((script) => [script.name, script] as const))(
+    'when a reply of %s is lost',
+    async (_, script) => {
+      const labels = ['1', '2', '3', '4', '5', '6'];
+      for (const label of labels) await send('change', label);
+      const hasWork = (reply?: Buffer): boolean => script === ADMIT || reply?.includes('celeriac_position') === true;
+      const lost = proxy.lose('reply', (command, reply) => calls(script)(command) && hasWork(reply));
+      await start(proxy.url, { celeriacLeaseSeconds: 2 });
+      await lost;
+      await start();
+      await untilStarts(6);
+      expect(starts).toEqual(labels);
+    },
+  );
+
+  test('under a rateLimit, on two workers', async () => {
+    await Promise.all([start(), start()]);
+    const labels = Array.from({ length: 40 }, (_, i) => String(i));
+    const sentAt = performance.now();
+    for (const label of labels) await send('paced', label, `d${Number(label) % 2}`);
+    await untilStarts(40);
+    // Each worker starts one task at once, and then one every 25 ms.
+    expect(performance.now() - sentAt).toBeGreaterThan(19 * 25 - 5);
+    for (const doc of [0, 1]) {
+      const isOfDoc = (label: string): boolean => Number(label) % 2 === doc;
+      expect(starts.filter(isOfDoc)).toEqual(labels.filter(isOfDoc));
+    }
+  });
+
+  test('under the keepOrder of its queue', async () => {
+    const settings = { celeriacQueueLimits: { celery: { concurrency: 1, keepOrder: true } } };
+    await start(proxy.url, settings);
+    const asked = proxy.hold('command', calls(ADMIT));
+    await send('plain', '1');
+    const late = await asked;
+    await start(url, settings);
+    await send('plain', '2');
+    await untilWaiting(1);
+    late.pass();
+    await untilStarts(2);
+    expect(starts).toEqual(['1', '2']);
+  });
+});
+
+test('a message with an ETA gets its position when it is due', async () => {
+  await start();
+  const open = close('first');
+  await send('change', 'first');
+  await client.sendTask('change', { args: ['delayed', 'd'], countdown: 3600 });
+  await send('change', 'before');
+  await untilWaiting(1);
+  await until('it to be parked', async () => (await redis.command('ZCARD', 'celeriac:parked:celery')) === 1);
+  const [field] = (await redis.command('ZRANGE', 'celeriac:parked:celery', 0, 0)) as [string];
+  await redis.transaction(
+    ['celeriac:parked:celery', 'unacked_index'].map((key) => ['ZADD', key, Date.now() / 1000, field]),
+  );
+  await untilWaiting(2);
+  await send('change', 'after');
+  open();
+  await untilStarts(4);
+  expect(starts).toEqual(['first', 'before', 'delayed', 'after']);
+});
+
+test('a message that is malformed, revoked or without a key holds up no other, and its dead letter is unchanged', async () => {
+  const malformed = '{"headers": {"task": "change"}, "body": ';
+  await redis.command('LPUSH', 'celery', malformed);
+  await client.sendTask('change', { args: ['expired', 'd'], expires: new Date(Date.now() - 1000) });
+  close('no key');
+  await client.sendTask('change', { args: ['no key', null] });
+  await send('change', 'valid');
+  await start(url, { celeriacRecoveryInterval: 3600, taskAcksLate: true });
+  await untilStarts(2);
+  expect(starts.toSorted()).toEqual(['no key', 'valid']);
+  await until('the dead letter', async () => (await redis.command('XLEN', 'celeriac:quarantine')) === 1);
+  const [[, fields]] = (await redis.command('XRANGE', 'celeriac:quarantine', '-', '+')) as [[string, string[]]];
+  expect(fields).toContain(malformed);
+});
+
+describe('a replacement', () => {
+  test.each(['after', 'before'])(
+    'with the same key inherits the position, if it arrives %s the task ends',
+    async (when) => {
+      await start();
+      const [open, end] = [close('a'), close('d replaced')];
+      await send('replaces', 'a', 'd', 'd');
+      for (const label of ['b', 'c']) await send('change', label);
+      await untilWaiting(2);
+      if (when === 'after') await client.control.pauseQueue('celery');
+      open();
+      if (when === 'before') await untilWaiting(3);
+      end();
+      if (when === 'after') {
+        await until('the permit to be retained', async () => (await redis.command('HLEN', 'celeriac:kept')) === 1);
+        await client.control.resumeQueue('celery');
+      }
+      await untilStarts(4);
+      expect([starts, await redis.command('HLEN', 'celeriac:kept')]).toEqual([['a', 'a+', 'b', 'c'], 0]);
+    },
+  );
+
+  test('with another key is a new call there, and frees the permit', async () => {
+    await start();
+    const open = close('e1');
+    for (const label of ['e1', 'e2']) await send('change', label, 'e');
+    await send('replaces', 'a', 'd', 'e');
+    await send('change', 'b');
+    await Promise.all([untilStarts(3), untilWaiting(2)]);
+    open();
+    await untilStarts(5);
+    expect(starts.slice(2)).toEqual(['b', 'e2', 'a+']);
+  });
+});
+
+test.each([
+  ['resumeJob', ['job', 'job', 'next']],
+  ['restartJob', ['job', 'next', 'job']],
+  ['cancelJob', ['job', 'next']],
+] as const)('a paused job keeps its position until %s', async (action, expected) => {
+  await start();
+  const manager = new JobManager(client);
+  const open = close('job');
+  const id = await manager.createJob('job', { args: ['job', 'd'] });
+  await untilStarts(1);
+  const next = await send('change', 'next');
+  await manager.pauseJob(id);
+  open();
+  await until('the permit to be retained', async () => (await redis.command('HEXISTS', 'celeriac:kept', id)) === 1);
+  const check = async (): Promise<unknown> => redis.command('ZADD', 'celeriac:kept-checks', 'XX', 0, id);
+  await check();
+  await until('it to be checked', async () => (await redis.command('ZSCORE', 'celeriac:kept-checks', id)) !== '0');
+  expect(await waitsFor(next)).toMatchObject({ running: 0, reserved: 1, holders: [{ taskId: id, state: 'reserved' }] });
+  expect(starts).toEqual(['job']);
+  await manager[action](id);
+  await check();
+  await untilStarts(expected.length);
+  expect(starts).toEqual(expected);
+  await manager.close();
+});
+
+describe('waiting does not count as running', () => {
+  test.each([1, 2])('tasks that wait for a token take none of the %i permits of their queue', async (concurrency) => {
+    await start(url, { celeriacQueueLimits: { celery: { concurrency } } });
+    const opens = ['x', 'y'].slice(0, concurrency).map((label) => [label, close(label)] as const);
+    for (const [label] of opens) await send('plain', label);
+    // These first wait for the queue's limit, in front of the plain task.
+    const slow = [];
+    for (let i = 0; i < 150; i += 1) slow.push(await send('slow', `slow ${i}`));
+    await send('plain', 'plain');
+    await untilWaiting(151);
+    for (const [, open] of opens) open();
+    await until('the plain task to start', () => starts.includes('plain'));
+    expect(starts.slice(concurrency).toSorted()).toEqual(['plain', 'slow 0']);
+    expect(await waitsFor(slow[1] as AsyncResult)).toMatchObject({ kind: 'limit', reason: 'token' });
+  });
+
+  test('why says that a task without a limit waits in its worker for a token, and not for a slot', async () => {
+    await start();
+    await send('slow', 'first');
+    const second = await send('slow', 'second');
+    await until('it to be received', () => workers[0]?.rateLimits.size === 1);
+    expect(await waitsFor(second)).toMatchObject({ kind: 'limit', reason: 'token', name: 'rateLimit/slow' });
+  });
+
+  test('why and inspect limits name the task for which a permit is reserved', async () => {
+    await start();
+    const retried = await send('retries', 'retried');
+    const behind = await send('change', 'behind');
+    close('running');
+    const running = await send('change', 'running', 'e');
+    await Promise.all([untilStarts(2), untilWaiting(1)]);
+    await until('the permit to be retained', async () => (await redis.command('HLEN', 'celeriac:kept')) === 1);
+    const { summary, advice } = await client.why(behind.id, { timeout: 0.5 });
+    expect(summary).toContain(`limit "docs" of key "d" (0 of 1 running, 1 reserved for task ${retried.id})`);
+    expect(advice).toBe(`Look at that task: celeriac why ${retried.id}`);
+    const reply = await client.control.inspect({ destination: ['w0@h'], timeout: 10 }).request('limits');
+    expect(reply).toMatchObject({
+      'w0@h': {
+        docs: {
+          running: { e: 1 },
+          reserved: { d: 1 },
+          waiting: { d: 1 },
+          holders: { d: [{ id: retried.id, state: 'reserved' }], e: [{ id: running.id, state: 'running' }] },
+        },
+      },
+    });
+  });
+});
