@@ -80,6 +80,14 @@ export const kinds = [
     kind: () => ({ task: 'bench.paced_by_key', keys: 100_000 }),
   },
   {
+    id: 'ordered',
+    label: 'in order per key, 20 keys',
+    tasks: 20_000,
+    contenders: ['celeriac'],
+    kind: () => ({ task: 'bench.ordered', keys: 20 }),
+    warmsUp: true,
+  },
+  {
     id: 'scarce',
     label: "limit of half the worker's concurrency",
     tasks: 20_000,

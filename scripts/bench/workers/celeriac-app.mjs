@@ -34,6 +34,9 @@ app.task('bench.unique', { unique: { by: 'x' } }, (x, y) => x + y);
 const addForKey = (x, y, key) => (key > 0 ? x + y : null);
 app.task('bench.by_key', { limits: { concurrency: 1000, by: 'key' } }, addForKey);
 
+/** The tasks of a key run one by one, in the order of the queue. */
+app.task('bench.ordered', { limits: { concurrency: 1, by: 'key', keepOrder: true } }, addForKey);
+
 /** Each task has its own key, whose rate Redis stores for a minute. */
 app.task('bench.paced_by_key', { limits: { concurrency: 1000, rate: '1/m', by: 'key' } }, addForKey);
 
