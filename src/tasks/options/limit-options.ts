@@ -27,8 +27,8 @@ export interface LimitOptions {
   /** The name of the limit. Tasks that use the same name share one limit. @defaultValue the task's name */
   readonly name?: string;
   /**
-   * If true, a task still counts against `concurrency` while it waits for a retry, so later tasks with the same `by`
-   * value cannot overtake it. Requires `concurrency`.
+   * If true, tasks with the same `by` value start in the order of their queue, on any number of workers. A task still
+   * counts against `concurrency` while it waits for a retry, so later ones cannot overtake it. Requires `concurrency`.
    * @defaultValue false
    */
   readonly keepOrder?: boolean;
