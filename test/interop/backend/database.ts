@@ -4,8 +4,14 @@ import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ChordPart } from '../../../src/backend/chords.ts';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { storeFailure } from '../../../src/history/failures.ts';
+import { HistoryKeys } from '../../../src/history/keys.ts';
+import { SEND_RERUN } from '../../../src/history/scripts.ts';
 import { chord } from '../../../src/index.ts';
-import { Proxy, type Instant } from '../../support/proxy.ts';
+import { decodeEnvelope } from '../../../src/protocol/envelope.ts';
+import { toWireException } from '../../../src/protocol/exceptions.ts';
+import { calls, Proxy, type Instant } from '../../support/proxy.ts';
 import { until } from '../../support/until.ts';
 import { endedParts, record } from './contract.ts';
 import type { Site } from './site.ts';
@@ -36,6 +42,38 @@ export function inDatabase(site: () => Site): void {
     await backend.store(record(fresh, 'SUCCESS'));
     await cleanUp(600);
     expect(await backend.fetchMany([id, fresh])).toMatchObject([{ status: 'PENDING' }, { status: 'SUCCESS' }]);
+  });
+
+  test('a task whose result was reset by a client that then stalled can be rerun', async () => {
+    const app = site().app();
+    const backend = await app.backend();
+    const keys = new HistoryKeys(new BrokerKeys());
+    const [id, queue] = [randomUUID(), randomUUID()];
+    await app.sendTask('py.add', { args: [1, 2], taskId: id, queue });
+    const message = (await app.broker.command('RPOP', queue)) as string;
+    const extended = { name: 'py.add', args: [1, 2], kwargs: {}, worker: 'py', retries: 0, queue };
+    await backend.store({ ...record(id, 'FAILURE', toWireException(new Error('declined'))), extended });
+    // Django stores only the text of the arguments, so there the worker must have kept the message.
+    const facts = { name: 'py.add', queue, worker: 'node' };
+    if (site().kind === 'django-db')
+      await storeFailure(app.broker, keys, { seconds: 600, tasks: 10, bytes: 100_000 }, { id, facts, message });
+    const proxy = await Proxy.start(site().broker);
+    const holding = proxy.hold('command', calls(SEND_RERUN));
+    const client = site().app({ broker_url: proxy.url });
+    const stalled = client.history.rerun(id).catch(String);
+    const held = await holding;
+    expect(await backend.fetch(id)).toMatchObject({ status: 'PENDING' });
+    await app.broker.command('DEL', keys.rerunLock(id));
+    await app.history.rerun(id);
+    held.pass();
+    expect(await stalled).toContain('another client has just sent it');
+    const sent = (await app.broker.command('LRANGE', queue, 0, -1)) as string[];
+    expect(sent.map((text) => JSON.parse(atob(decodeEnvelope(text).body)) as unknown)).toMatchObject([
+      [[1, 2], {}, {}],
+    ]);
+    expect(await backend.fetch(id)).toMatchObject({ status: 'PENDING' });
+    await client.close();
+    await proxy.close();
   });
 
   test('a long name or a NUL in a traceback does not cost the result', async () => {
