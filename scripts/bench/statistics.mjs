@@ -58,7 +58,7 @@ async function fill() {
     for (let at = 0; at < NAMES; at += 1) {
       const row = writer.row(Date.now(), `shop.module_${at % 97}.tasks.task_${at}`);
       for (row.started = 0; row.started < resolution.stepMs / 300_000; row.started += 1)
-        addDuration(row.runtimes, (0.01 * (1 + (at % 200)) * Math.exp(Math.random() + Math.random())));
+        addDuration(row.runtimes, 0.01 * (1 + (at % 200)) * Math.exp(Math.random() + Math.random()));
       row.succeeded = row.waited = row.started;
       row.waitMs = Math.round(row.started * 200 * Math.random());
     }

@@ -57,7 +57,7 @@ function listCommand(): Command {
     .addHelpText('after', '\nExample:\n  $ celeriac tasks list --state failure --name "mails.*" --since 1h\n')
     .action(({ json, ...query }: ListFlags, command: Command) =>
       withApp(command, async ({ history }) => {
-        const { tasks, total, nextCursor } = await history.list(query);
+        const { tasks, total, nextCursor, withoutQueue } = await history.list(query);
         const coverage = await history.coverage();
         const gaps = coverage.gaps
           .filter(({ toMs }) => toMs >= (query.since?.getTime() ?? 0))
@@ -68,6 +68,9 @@ function listCommand(): Command {
         }
         for (const task of tasks) print(summaryOf(task));
         if (total === 0) warn('No task matches.');
+        if (total === 0 && coverage.sinceMs !== null) warn(`The recorded events begin at ${iso(coverage.sinceMs)}.`);
+        if (query.queue !== undefined && withoutQueue > 0)
+          warn(`Tasks whose queue is not known: ${withoutQueue}. Python workers need task_send_sent_event in the sender.`);
         if (nextCursor !== null) warn(`${total} match; more: --cursor ${nextCursor}`);
         for (const { from, to, reason } of gaps.slice(-3)) warn(`No events from ${from} to ${to} (${reason}).`);
         if (!coverage.isRecording) warn(NOT_RECORDED);

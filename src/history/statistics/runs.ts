@@ -24,7 +24,15 @@ const FAILURE_WEIGHT = 100;
 
 function decode(numbers: readonly number[]): Runs {
   const [started = 0, succeeded = 0, failed = 0, retried = 0, waited = 0, waitMs = 0, first = 0] = numbers;
-  return { started, succeeded, failed, retried, waited, waitMs, runtimes: { first, counts: numbers.slice(COUNTERS.length + 1) } };
+  return {
+    started,
+    succeeded,
+    failed,
+    retried,
+    waited,
+    waitMs,
+    runtimes: { first, counts: numbers.slice(COUNTERS.length + 1) },
+  };
 }
 
 export const RUNS_BY_NAME: Table<Runs> = {

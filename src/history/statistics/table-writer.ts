@@ -6,7 +6,16 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { HistoryKeys } from '../keys.ts';
 import type { Replacement } from '../scripts.ts';
 import type { Resolution } from './periods.ts';
-import { bucketAt, bucketsKept, encodeBucket, maxBucketBytes, readBucket, rowOf, type Bucket, type Table } from './table.ts';
+import {
+  bucketAt,
+  bucketsKept,
+  encodeBucket,
+  maxBucketBytes,
+  readBucket,
+  rowOf,
+  type Bucket,
+  type Table,
+} from './table.ts';
 
 /** Maximum number of rows of a bucket in memory. Further names are added to its rest. */
 const MAX_ROWS = 20_000;
@@ -57,7 +66,11 @@ export class TableWriter<Row> {
         const bucket = this.#cached.get(key) ?? (await this.#load(resolution, number));
         for (const [atMs, rows] of added) if (bucketAt(atMs, resolution) === number) this.#addTo(bucket, rows);
         cached.set(key, bucket);
-        replacements.push({ key, value: encodeBucket(table, bucket, maxBucketBytes(table, resolution, this.#bytes)), ttlMs });
+        replacements.push({
+          key,
+          value: encodeBucket(table, bucket, maxBucketBytes(table, resolution, this.#bytes)),
+          ttlMs,
+        });
         // Encoding 10,000 rows takes tens of milliseconds. Let requests and events through in between.
         await new Promise(setImmediate);
       }

@@ -93,7 +93,10 @@ export async function readBucket<Row>(
   if (bytes === null) return null;
   try {
     const [rest, ...rows] = unpack(bytes);
-    return { rows: new Map(rows.map(({ name, numbers }) => [name, table.decode(numbers)])), rest: table.decode(rest?.numbers ?? []) };
+    return {
+      rows: new Map(rows.map(({ name, numbers }) => [name, table.decode(numbers)])),
+      rest: table.decode(rest?.numbers ?? []),
+    };
   } catch {
     return null;
   }
