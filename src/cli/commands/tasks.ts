@@ -70,7 +70,9 @@ function listCommand(): Command {
         if (total === 0) warn('No task matches.');
         if (total === 0 && coverage.sinceMs !== null) warn(`The recorded events begin at ${iso(coverage.sinceMs)}.`);
         if (query.queue !== undefined && withoutQueue > 0)
-          warn(`Tasks whose queue is not known: ${withoutQueue}. Python workers need task_send_sent_event in the sender.`);
+          warn(
+            `Tasks whose queue is not known: ${withoutQueue}. Python workers need task_send_sent_event in the sender.`,
+          );
         if (nextCursor !== null) warn(`${total} match; more: --cursor ${nextCursor}`);
         for (const { from, to, reason } of gaps.slice(-3)) warn(`No events from ${from} to ${to} (${reason}).`);
         if (!coverage.isRecording) warn(NOT_RECORDED);
