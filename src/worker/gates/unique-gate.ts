@@ -289,7 +289,7 @@ function runOf(request: Request): ReleasingCall['run'] {
   if (request.startedAt === null) return null;
   const continuation = continuationOf(request);
   if (continuation !== null) return continuation.kind === 'replace' ? 'replaced' : null;
-  // A job that was canceled while it stopped for a pause has not continued, but has not finished its work either.
+  // The key is released before the job is shelved, when it is not yet known whether the job will continue.
   if (kind === 'paused') return null;
   return kind === 'revoked' ? 'terminated' : 'ended';
 }

@@ -148,6 +148,8 @@ export class JobAdmission {
       return 'away';
     }
     if (request.headers.custom[RESUMES_HEADER] !== undefined) request.continues = decision.continues;
+    // A job that is resumed while it stops for a pause is requeued under its own id, after it has given up its unique key.
+    else if (request.deliveryInfo.redelivered && stored.record?.startedAt != null) request.continues = [];
     return 'passes';
   }
 

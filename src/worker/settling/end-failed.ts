@@ -14,13 +14,23 @@ import { storeFailure } from './store.ts';
 const MAX_REASON_LENGTH = 1000;
 
 /** Stores a failure after which the task is neither retried nor redelivered, and adds it to the failure history. */
-export async function storeFinalFailure(request: Request, failure: Failure, ports: SettlementPorts): Promise<void> {
-  await ports.rerunDelay?.begin(request.delivery, request.id);
-  await storeFailure(request, failure, ports);
-  // The write is not awaited: it uses the same connection as the ack, so Redis stores it before the message is removed.
+export function storeFinalFailure(request: Request, failure: Failure, ports: SettlementPorts): Promise<void> {
+  return keepForRerun(request, failure, ports, () => storeFailure(request, failure, ports));
+}
+
+/** Calls `store`, which makes a failure visible, and adds the failure to the history. A rerun waits for both. */
+export async function keepForRerun(
+  request: Request,
+  { exception, traceback }: Failure,
+  { rerunDelay, recordFailure }: SettlementPorts,
+  store: () => Promise<void>,
+): Promise<void> {
+  await rerunDelay?.begin(request.delivery, request.id);
+  await store();
   const message = isDeadLetter(request) ? null : firstAttemptOf(request);
-  const recording = ports.recordFailure?.(request, exceptionRepr(failure.exception), message, failure.traceback);
-  if (recording !== undefined) ports.rerunDelay?.include(request.delivery, recording);
+  // The write is not awaited: it uses the same connection as the ack, so Redis stores it before the message is removed.
+  const recording = recordFailure?.(request, exceptionRepr(exception), message, traceback);
+  if (recording !== undefined) rerunDelay?.include(request.delivery, recording);
 }
 
 /**
@@ -45,8 +55,9 @@ export async function endFailed(
   });
 }
 
-function isDeadLetter({ type, isPoison }: Request): boolean {
-  return type.deadLetterQueue !== null || isPoison;
+/** A duplicate that shares another task's failure has not run, so only that task becomes a dead letter. */
+function isDeadLetter({ type, isPoison, end }: Request): boolean {
+  return (type.deadLetterQueue !== null && end?.kind !== 'joined') || isPoison;
 }
 
 function firstAttemptOf({ crashes, isRevoked, delivery }: Request): string {

@@ -295,3 +295,37 @@ test.each([...MODES.map((mode) => [mode, 'rerun']), ['after', 'resume']])(
     expect([await outcome(queued), await outcome(repeated)]).toEqual(['queued', 'old']);
   },
 );
+
+test.each(MODES)('%s: a job that is resumed while it stops for a pause is no duplicate', async (mode) => {
+  const name = `job.${mode}.done`;
+  close('old', 'stopping', 'other');
+  actions.set('old', (task) => task.pausePoint().finally(() => work(task, key, 'stopping')));
+  const id = await manager.createJob(name, { args: [key, 'old'] });
+  await started('old');
+  await manager.pauseJob(id);
+  open('old');
+  await started('stopping');
+  expect(await manager.resumeJob(id)).toBe(id);
+  // The job's message goes back to its queue, where it is overtaken by a newer call.
+  await app.control.cancelConsumer('celery', { reply: true, limit: 1 });
+  open('stopping');
+  await until('the job to be requeued', async () => (await app.broker.command('LLEN', 'celery')) === 1);
+  const other = await send(name, 'other');
+  await app.broker.command('LMOVE', 'celery', 'celery', 'LEFT', 'RIGHT');
+  await app.control.addConsumer('celery', { reply: true, limit: 1 });
+  await started('other');
+  await parked(1);
+  open('other');
+  expect([await outcome(app.asyncResult(id)), await outcome(other)]).toEqual(['old', 'other']);
+});
+
+test('a call that shares a failure can be rerun at once, with its chain', async () => {
+  await running('join.done', 'first', fails);
+  const taskId = `joined ${key}`;
+  const joined = await chain(call('join.done', 'joined').set({ taskId }), app.signature('echo')).applyAsync();
+  await parked(1);
+  open('first');
+  expect(await outcome(joined)).toBe('declined');
+  await app.history.rerun(taskId);
+  expect(await outcome(joined)).toBe('joined');
+});

@@ -194,10 +194,11 @@ end
 -- Returns the holder record for a call. `former` is the record that it takes over, if any.
 local function holder_from(call, former)
   local first = former or call
+  local is_repeated = call.origin == 'rerun' or call.origin == 'resume'
   return {
     id = call.id, tag = call.tag, queue = call.queue, by = call.instance, expires = call.expires, ahead = call.ahead,
     since = first.since, arrival = first.list and call.arrival or first.arrival, next = first.next,
-    yields = first.yields or call.origin == 'rerun' or call.origin == 'resume' or nil,
+    yields = first.yields or (is_repeated and not first.by) or nil,
   }
 end
 

@@ -81,3 +81,13 @@ describe('what is no data', () => {
     expect(back).toMatchObject({ kind: 'success' });
   });
 });
+
+test('a replacement crosses with its call, or without it if JSON cannot represent its arguments', () => {
+  const replacedWith = (...args: unknown[]): RunOutcome => ({
+    kind: 'ignored',
+    runtimeSeconds: 1,
+    replacement: { call: { task: 'next', args, kwargs: {}, queue: 'q' }, ignoresResult: false },
+  });
+  expect(there(replacedWith(1))).toEqual(replacedWith(1));
+  expect(there(replacedWith(Symbol('unsendable')))).toMatchObject({ kind: 'ignored', replacement: { call: null } });
+});
