@@ -232,6 +232,24 @@ app.conf.update(task_serializer='own', result_serializer='own', accept_content=[
   });
 });
 
+test('an interruption ends the checks, and the probes are still removed', async () => {
+  // Python interrupts the command while it stores a result, after celeriac has stored some of its own.
+  const shop = new Shop(`import os, signal
+from celery.backends.redis import RedisBackend
+class Interrupting(RedisBackend):
+    def mark_as_done(self, *args, **kwargs):
+        os.kill(os.getppid(), signal.SIGINT)
+        super().mark_as_done(*args, **kwargs)
+app = Celery('shop', broker=URL, backend='shop:Interrupting+' + URL)`);
+  const ended = await shop.adopt('--verify');
+  expect([ended.code, ended.stderr, linesOf('ok', ended).at(-1)]).toEqual([
+    1,
+    'Error: the checks were interrupted\n',
+    'the probes are removed',
+  ]);
+  expect(await shop.contentsOfRedis()).toEqual({});
+});
+
 describe('a project that does not work', () => {
   test.each<[string, (shop: Shop) => object | Promise<object>, RegExp]>([
     [

@@ -171,16 +171,17 @@ def tasks_by_queue(app, names):
 
     router.query_router = ask_safely
     calls = [(name, {}) for name in names]
-    calls += [(entry["task"], entry.get("options") or {}) for entry in app.conf.beat_schedule.values() if entry.get("task") in names]
+    calls += [(entry["task"], entry.get("options") or {}) for entry in beat_entries(app).values() if entry.get("task") in names]
     found = {}
     for name, given in calls:
         task = app.tasks[name]
         options = {option: given.get(option) or getattr(task, option, None) for option in ("queue", "exchange", "routing_key")}
         try:
             route = router.route({option: value for option, value in options.items() if value}, name, (), {}, task)
-        except celery.exceptions.QueueNotFound:
-            continue
-        for queue in queues_of(route, app):
+            queues = queues_of(route, app)
+        except Exception:
+            continue  # Python cannot send this call either, for example because its queue is not declared.
+        for queue in queues:
             found.setdefault(queue, set()).add(name)
     return {queue: sorted(found[queue]) for queue in sorted(found)}
 
@@ -206,6 +207,10 @@ def queues_of(route, app):
 # Beat
 
 
+def beat_entries(app):
+    return {name: dict(entry) for name, entry in (app.conf.beat_schedule or {}).items()}
+
+
 def describe_schedule(schedule):
     if type(schedule) is schedules.crontab:
         parts = {name: getattr(schedule, f"_orig_{name}") for name in ("minute", "hour", "day_of_week", "day_of_month", "month_of_year")}
@@ -222,7 +227,7 @@ def beat_settings(app, known):
     """Returns what the console needs to show Python's schedule. Arguments are left out, because they may be secret."""
     entries = {
         str(name): {"task": str(entry.get("task")), "schedule": describe_schedule(entry.get("schedule"))}
-        for name, entry in app.conf.beat_schedule.items()
+        for name, entry in beat_entries(app).items()
     }
     settings = {"celeriac_python_beat_schedule": entries} if entries else {}
     settings.update({name: plain(app.conf.get(name)) for name in known if name.startswith("redbeat_") and app.conf.get(name) is not None})

@@ -238,7 +238,7 @@ def django_cache_url(app, found):
 
     alias = app.conf.cache_backend or "default"
     cache, where = settings.CACHES[alias], f"CACHES['{alias}']"
-    given = {name.lower(): (name, value) for name, value in cache.get("OPTIONS", {}).items()}
+    given = {name.lower(): (name, value) for name, value in (cache.get("OPTIONS") or {}).items()}
     for group in ("connection_pool_kwargs", "redis_client_kwargs"):
         _, more = given.pop(group, (group, {}))
         given.update({name: (name, value) for name, value in more.items()})
