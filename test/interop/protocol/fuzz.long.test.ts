@@ -15,7 +15,7 @@ import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { readRecording, type EnvelopeCase, type Scenario } from '../../golden/recordings.ts';
 import { testPort } from '../../support/channel.ts';
 import { mutate, type Recording } from '../../support/mutations.ts';
-import { python, SHORT_GRACE, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { python, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { seededRandom } from '../../support/random.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -87,7 +87,7 @@ afterAll(async () => {
 
 function start(args: string[], file: string, more: NodeJS.ProcessEnv = {}): Promise<RunningWorker> {
   const app = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'fuzz.mjs');
-  const env = { ...SHORT_GRACE, FUZZ_TASKS: JSON.stringify(taskNames), FUZZ_LEDGER: file, ...more };
+  const env = { FUZZ_TASKS: JSON.stringify(taskNames), FUZZ_LEDGER: file, ...more };
   return startWorker({ broker: url }, { app, args, settings, env });
 }
 

@@ -33,7 +33,7 @@ describe('with one worker', () => {
   let worker: RunningWorker;
 
   beforeAll(async () => {
-    worker = await startWorker({ broker: url }, { env: SHORT_GRACE });
+    worker = await startWorker({ broker: url });
   });
   afterAll(async () => {
     expect(await worker.stop()).toBe(0);
@@ -86,16 +86,18 @@ except TypeError as exc:
   });
 
   test('an unknown task is NotRegistered, and its message is kept in the quarantine', async () => {
+    const own = await startWorker({ broker: url }, { args: ['-n', 'own@%h', '-Q', 'own'], env: SHORT_GRACE });
     const program = `
 from celery.exceptions import NotRegistered
 try:
-    app.send_task('tasks.nobody_knows').get(timeout=60)
+    app.send_task('tasks.nobody_knows', queue='own').get(timeout=60)
 except NotRegistered as exc:
     print(json.dumps(str(exc)))`;
     expect(await python({ broker: url }, program)).toBe("'tasks.nobody_knows'");
     // Who asked is answered first.
     await until('it is kept', async () => (await redis.command('XLEN', 'celeriac:quarantine')) === 1);
     await redis.command('DEL', 'celeriac:quarantine');
+    expect(await own.stop()).toBe(0);
   });
 
   test('an ETA is kept, by the worker and by Redis', async () => {
