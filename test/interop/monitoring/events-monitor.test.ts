@@ -54,8 +54,8 @@ test('--dump prints what Celery’s prints, and as JSON what was sent', async ()
     findPython() ?? '',
     ['-W', 'ignore', '-m', 'celery', '-A', 'interop_app', 'events', '--dump'],
   ] as const;
-  // Celery shifts each timestamp by the difference between the sender's zone and the reader's, so both read in the same zone.
-  const theirs = await launch(python[0], python[1], { ...env, TZ: 'America/Toronto' }, ready);
+  // Celery shifts each timestamp by the difference between the sender's zone and the reader's, so it reads in the sender's.
+  const theirs = await launch(python[0], python[1], { ...env, TZ: 'Asia/Tokyo' }, ready);
   await until('all hear heartbeats', () => [ours, theirs, json].every((each) => /heartbeat/u.test(each.output())));
   const added = await app.sendTask('tasks.add', { args: [2, 3] });
   expect(await added.get({ timeout: 60 })).toBe(5);
