@@ -85,6 +85,9 @@ export async function post<T>(route: string, body?: object | string): Promise<T>
   }
 }
 
+/** Sends a POST request that changes nothing, so the views do not refetch. */
+export const preview = <T>(route: string, body: object): Promise<T> => request<T>('POST', route, JSON.stringify(body));
+
 export interface Resource<T> {
   /** The latest successful response. It is kept during an outage. */
   readonly data: T | undefined;
@@ -94,8 +97,9 @@ export interface Resource<T> {
 /**
  * Hook that polls a GET route. It fetches immediately, whenever `revision` changes, and `everyMs` after each response
  * while the tab is visible. Pass null as the route to fetch nothing.
+ * @param trigger - a change of this value also fetches immediately.
  */
-export function useApi<T>(route: string | null, everyMs = 3000): Resource<T> {
+export function useApi<T>(route: string | null, everyMs = 3000, trigger?: unknown): Resource<T> {
   const [resource, setResource] = useState<Resource<T> & { route: string | null }>({
     route,
     data: undefined,
@@ -132,6 +136,6 @@ export function useApi<T>(route: string | null, everyMs = 3000): Resource<T> {
       isCurrent = false;
       clearTimeout(timer);
     };
-  }, [route, everyMs, changes]);
+  }, [route, everyMs, changes, trigger]);
   return resource.route === route ? resource : { data: undefined, error: undefined };
 }

@@ -12,8 +12,17 @@ export function duration(seconds: number | null): string {
   return seconds < 172_800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} d`;
 }
 
+export const percent = (share: number): string => `${Number((share * 100).toPrecision(share < 0.1 ? 2 : 3))}%`;
+
+export function rate(perSecond: number): string {
+  const [value, unit] = perSecond === 0 || perSecond >= 1 ? [perSecond, 's'] : [perSecond * 60, 'min'];
+  return `${count(Number(value.toPrecision(value < 10 ? 2 : 3)))}/${unit}`;
+}
+
+export const secondsSince = (time: string): number => Math.round((Date.now() - Date.parse(time)) / 1000);
+
 export function relative(time: string): string {
-  const seconds = Math.round((Date.now() - Date.parse(time)) / 1000);
+  const seconds = secondsSince(time);
   if (Math.abs(seconds) < 2) return 'now';
   return seconds > 0 ? `${duration(seconds)} ago` : `in ${duration(-seconds)}`;
 }

@@ -9,12 +9,16 @@ import type { Me } from './documents.ts';
 import { Caller, Notices, ConfirmDialog } from './parts/action.tsx';
 import { link, route, type Route } from './route.ts';
 import { DeadLetters } from './views/dead-letters.tsx';
+import { Errors } from './views/errors.tsx';
 import { Jobs, JobView } from './views/jobs.tsx';
 import { Overview } from './views/overview.tsx';
+import { QueueView } from './views/queue.tsx';
 import { Queues } from './views/queues.tsx';
 import { Schedules } from './views/schedules.tsx';
+import { Statistics } from './views/statistics.tsx';
 import { TaskView } from './views/task.tsx';
 import { Tasks } from './views/tasks.tsx';
+import { Waiting } from './views/waiting.tsx';
 import { Workers } from './views/workers.tsx';
 
 interface View {
@@ -28,11 +32,14 @@ const JOBS: View = { name: 'jobs', title: 'Jobs', list: Jobs, item: JobView };
 const VIEWS: readonly View[] = [
   { name: '', title: 'Overview', list: Overview },
   { name: 'tasks', title: 'Tasks', list: Tasks, item: TaskView },
-  JOBS,
-  { name: 'queues', title: 'Queues', list: Queues },
-  { name: 'dead-letters', title: 'Dead letters', list: DeadLetters },
-  { name: 'schedules', title: 'Schedules', list: Schedules },
+  { name: 'waiting', title: 'Waiting', list: Waiting },
+  { name: 'errors', title: 'Errors', list: Errors },
+  { name: 'statistics', title: 'Statistics', list: Statistics },
+  { name: 'queues', title: 'Queues', list: Queues, item: QueueView },
   { name: 'workers', title: 'Workers', list: Workers },
+  { name: 'schedules', title: 'Schedules', list: Schedules },
+  JOBS,
+  { name: 'dead-letters', title: 'Dead letters', list: DeadLetters },
 ];
 
 const OUTAGES = {

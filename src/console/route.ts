@@ -7,7 +7,7 @@ import { Store } from './store.ts';
 
 export interface Route {
   readonly view: string;
-  /** Id of the selected task or job. Empty in a list view. */
+  /** Id of the selected item, such as a task or a queue. Empty in a list view. */
   readonly id: string;
   readonly params: Readonly<Record<string, string | undefined>>;
 }
@@ -28,11 +28,16 @@ function safeDecode(text: string): string {
 export const route = new Store(read());
 addEventListener('hashchange', () => route.set(read()));
 
-export function link(view: string, target: string | Route['params'] = {}): string {
-  return typeof target === 'string' ? `#/${view}/${encodeURIComponent(target)}` : `#/${view}${query(target)}`;
+/** Returns the address of a list view with filters, or of one item if `target` is its id. */
+export function link(view: string, target: string | Route['params'] = {}, params: Route['params'] = {}): string {
+  return typeof target === 'string'
+    ? `#/${view}/${encodeURIComponent(target)}${query(params)}`
+    : `#/${view}${query(target)}`;
 }
 
 /** Updates the given filters of the current view and resets pagination to the first page. */
 export function setParams(changes: Route['params']): void {
-  location.hash = link(route.value.view, { ...route.value.params, cursor: undefined, ...changes });
+  const { view, id, params } = route.value;
+  const next = { ...params, cursor: undefined, ...changes };
+  location.hash = id === '' ? link(view, next) : link(view, id, next);
 }

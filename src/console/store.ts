@@ -18,13 +18,18 @@ export class Store<T> {
     for (const listener of this.#listeners) listener(value);
   }
 
+  /** Calls the listener after each change. Returns a function that unsubscribes it. */
+  subscribe(listener: (value: T) => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
   /** Hook that returns the current value and re-renders the component when the value changes. */
   use(): T {
     const [, update] = useState(this.#value);
     useEffect(() => {
-      this.#listeners.add(update);
       update(this.#value);
-      return () => void this.#listeners.delete(update);
+      return this.subscribe(update);
     }, []);
     return this.#value;
   }

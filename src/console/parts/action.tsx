@@ -6,6 +6,9 @@ import { Store } from '../store.ts';
 
 export const Caller = createContext<Me>({ user: '', role: 'viewer' });
 
+/** Called after an enclosed action has succeeded. A table uses it to clear its selection. */
+export const OnSuccess = createContext<(() => void) | null>(null);
+
 interface Notice {
   readonly isError: boolean;
   readonly lines: readonly string[];
@@ -13,11 +16,12 @@ interface Notice {
 
 interface Confirmation {
   readonly title: string;
-  readonly text: string;
+  readonly text: ComponentChildren;
   readonly verb: string;
   readonly isDangerous: boolean;
   /** Form inputs shown in the dialog. Their values are passed to `run`. */
   readonly fields: ComponentChildren;
+  /** If it rejects, the dialog stays open with the error, so that the user can correct the input. */
   readonly run: (values: Values) => Promise<void>;
 }
 
@@ -33,39 +37,36 @@ interface ActionProps {
   readonly on: string;
   readonly run: (values: Values) => Promise<ActionResult>;
   /** Text of the confirmation dialog. Set it for actions that cannot be undone. */
-  readonly asks?: string;
+  readonly asks?: ComponentChildren;
   readonly isDangerous?: boolean;
   /**
    * If true, the button is also shown to the `user` role, which can act on its own jobs. Otherwise only admins see it.
    */
   readonly isForUsers?: boolean;
+  /** Warnings and form inputs of the confirmation dialog. They are rendered only while it is open. */
   readonly children?: ComponentChildren;
 }
 
 /** Renders a button that runs an action, or nothing if the current user's role does not allow the action. */
 export function Action({ label, on, run, asks, isDangerous = false, isForUsers = false, children }: ActionProps) {
   const { role } = useContext(Caller);
+  const onSuccess = useContext(OnSuccess);
   const [isBusy, setBusy] = useState(false);
   if (role !== 'admin' && !(isForUsers && role === 'user')) return null;
 
   const perform = async (values: Values): Promise<void> => {
     setBusy(true);
     try {
-      const { message, sent = [], refused = [] } = await run(values);
-      const details = [
-        ...new Set(sent.flatMap(({ notes }) => notes)),
-        ...refused.slice(0, 3).map(({ reason }) => reason),
-      ];
-      show({ isError: refused.length > 0, lines: [message, ...details] });
-    } catch (error) {
-      show({ isError: true, lines: [(error as Error).message] });
+      const result = await run(values);
+      show({ isError: (result.refused?.length ?? 0) > 0, lines: [result.message, ...detailsOf(result)] });
+      onSuccess?.();
     } finally {
       setBusy(false);
     }
   };
   const click = (): void => {
     if (isBusy) return;
-    if (asks === undefined) void perform({});
+    if (asks === undefined) perform({}).catch((error: unknown) => show({ isError: true, lines: [messageOf(error)] }));
     else
       confirmation.set({
         title: `${label}: ${on}`,
@@ -87,6 +88,39 @@ export function Action({ label, on, run, asks, isDangerous = false, isForUsers =
     </button>
   );
 }
+
+const messageOf = (error: unknown): string => (error as Error).message;
+
+/** Returns the distinct notes of an action's result, and the first few reasons for refusals. */
+export function detailsOf({ sent = [], refused = [] }: ActionResult): string[] {
+  return [...new Set(sent.flatMap(({ notes }) => notes)), ...refused.slice(0, 3).map(({ reason }) => reason)];
+}
+
+/**
+ * Runs an action for each item, for routes that take only one. A failure does not stop the others. For a single item,
+ * the result is that of `run`.
+ * @param describe - returns the notice for the number of items that succeeded.
+ */
+export async function forEach<Item>(
+  items: readonly Item[],
+  run: (item: Item) => Promise<ActionResult>,
+  describe: (succeeded: number) => string,
+): Promise<ActionResult> {
+  const [first, second] = items;
+  if (first !== undefined && second === undefined) return run(first);
+  const refused = [];
+  for (const item of items) {
+    try {
+      await run(item);
+    } catch (error) {
+      refused.push({ id: '', reason: messageOf(error) });
+    }
+  }
+  return { message: describe(items.length - refused.length), refused };
+}
+
+/** A consequence that the user should know before confirming. */
+export const Warning = ({ children }: { children: ComponentChildren }) => <p class="hint">{children}</p>;
 
 /**
  * Displays a notice. It disappears after `NOTICE_MS`, except that errors and multi-line notices stay until they are
@@ -120,14 +154,26 @@ export function Notices() {
 
 export function ConfirmDialog() {
   const pending = confirmation.use();
+  return pending && <Dialog pending={pending} />;
+}
+
+function Dialog({ pending }: { pending: Confirmation }) {
   const dialog = useRef<HTMLDialogElement>(null);
+  const [isBusy, setBusy] = useState(false);
+  const [failure, setFailure] = useState('');
   useLayoutEffect(() => dialog.current?.showModal(), [pending]);
-  if (pending === null) return null;
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
-    const values = Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Values;
-    dialog.current?.close();
-    void pending.run(values);
+    if (isBusy) return;
+    setBusy(true);
+    pending.run(Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Values).then(
+      () => dialog.current?.close(),
+      (error: unknown) => {
+        setBusy(false);
+        if (dialog.current === null) show({ isError: true, lines: [messageOf(error)] });
+        else setFailure(messageOf(error));
+      },
+    );
   };
   return (
     <dialog
@@ -140,11 +186,14 @@ export function ConfirmDialog() {
         <h2 id="question">{pending.title}</h2>
         <p id="question-text">{pending.text}</p>
         {pending.fields}
+        <p role="alert" class="bad">
+          {failure}
+        </p>
         <div class="actions">
           <button type="button" onClick={() => dialog.current?.close()}>
             Back
           </button>
-          <button type="submit" class={pending.isDangerous ? 'primary danger' : 'primary'}>
+          <button type="submit" aria-disabled={isBusy} class={pending.isDangerous ? 'primary danger' : 'primary'}>
             {pending.verb}
           </button>
         </div>

@@ -1,9 +1,8 @@
 /** Basic UI components shared by all views. */
 import type { ComponentChildren } from 'preact';
-import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Resource } from '../api.ts';
-import { absolute, relative } from '../format.ts';
-import { setParams } from '../route.ts';
+import { absolute, count, relative } from '../format.ts';
+import { useSteady } from '../steady.ts';
 
 export function Page({
   title,
@@ -67,7 +66,11 @@ const TONES: Readonly<Record<string, string>> = {
   enabled: 'good',
   failure: 'bad',
   failed: 'bad',
-  'dead-letter': 'bad',
+  lost: 'bad',
+  overdue: 'bad',
+  stopped: 'bad',
+  unknown: 'warn',
+  silent: 'warn',
   retry: 'warn',
   paused: 'warn',
   rejected: 'warn',
@@ -85,54 +88,6 @@ export function RelativeTime({ time }: { time: string | null }) {
     <time dateTime={time} title={absolute(time)}>
       {relative(time)}
     </time>
-  );
-}
-
-export interface Column<Row> {
-  readonly title: string;
-  readonly cell: (row: Row) => ComponentChildren;
-  /**
-   * CSS classes of the column:
-   * - `number`: right-aligned.
-   * - `wide`: fills the remaining width and truncates its content.
-   * - `minor`: hidden on phones.
-   * - `end`: contains the row's buttons.
-   */
-  readonly kind?: string;
-}
-
-export function Table<Row>(props: {
-  label: string;
-  rows: readonly Row[];
-  keyOf: (row: Row) => string;
-  columns: readonly Column<Row>[];
-  empty: ComponentChildren;
-}) {
-  const { label, rows, keyOf, columns, empty } = props;
-  if (rows.length === 0) return <Empty>{empty}</Empty>;
-  return (
-    <div class="scrolls" role="group" aria-label={label} tabIndex={0}>
-      <table>
-        <thead>
-          <tr>
-            {columns.map(({ title, kind }) => (
-              <th scope="col" class={kind}>
-                <span class={kind === 'end' ? 'unseen' : undefined}>{title}</span>
-              </th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>
-          {rows.map((row) => (
-            <tr key={keyOf(row)}>
-              {columns.map(({ cell, kind }) => (
-                <td class={kind}>{cell(row)}</td>
-              ))}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
   );
 }
 
@@ -154,66 +109,35 @@ export function DetailList({ items }: { items: Readonly<Record<string, Component
 
 export const Code = ({ children }: { children: string }) => <pre>{children}</pre>;
 
-export function Pager({ cursor, next }: { cursor: string | undefined; next: string | null }) {
-  if (cursor === undefined && next === null) return null;
+/** Renders a count that links to the things that it counts. Zero is not a link. */
+export function Count({ of: value, href }: { of: number; href: string }) {
+  return value === 0 ? <span class="quiet">0</span> : <a href={href}>{count(value)}</a>;
+}
+
+/** Renders a value that is not known. `why` says what is missing. */
+export function Unknown({ why }: { why?: string }) {
   return (
-    <div class="pager actions">
-      {cursor !== undefined && <button onClick={() => setParams({})}>Latest</button>}
-      {next !== null && <button onClick={() => setParams({ cursor: next })}>Older</button>}
-    </div>
+    <span class="quiet" title={why}>
+      unknown
+    </span>
   );
 }
 
-/** Renders a drop-down filter whose value is stored in the URL. Each item of `options` is a `[value, label]` pair. */
-export function SelectFilter(props: {
-  name: string;
-  label: string;
-  value: string | undefined;
-  options: readonly (readonly [string, string])[];
-}) {
-  const { name, label, value = '', options } = props;
-  const all = options.some(([known]) => known === value) ? options : [...options, [value, value] as const];
-  return (
-    <label>
-      {label}
-      <select value={value} onChange={({ currentTarget }) => setParams({ [name]: currentTarget.value })}>
-        {all.map(([each, text]) => (
-          <option value={each}>{text}</option>
-        ))}
-      </select>
-    </label>
-  );
-}
+/** Renders content that comes and goes with the data, but not while that would move a row under the pointer. */
+export const Steady = ({ children }: { children: ComponentChildren }) => <>{useSteady(children)}</>;
 
-/**
- * Renders a text filter whose value is stored in the URL. The filter is applied on Enter or when the input loses focus.
- */
-export function TextFilter({
-  name,
-  label,
-  value = '',
-  hint,
-}: {
-  name: string;
-  label: string;
-  value: string | undefined;
-  hint?: string;
-}) {
-  const input = useRef<HTMLInputElement>(null);
-  // Write the value to the input only when it changes in the URL, instead of passing a `value` prop. The view
-  // re-renders after each poll of the API, and the prop would then overwrite what the user is typing.
-  useLayoutEffect(() => {
-    if (input.current !== null) input.current.value = value;
-  }, [value]);
-  return (
-    <label class={name === 'search' ? 'grows' : undefined}>
-      {label}
-      <input
-        ref={input}
-        type="search"
-        placeholder={hint}
-        onChange={({ currentTarget }) => setParams({ [name]: currentTarget.value.trim() })}
-      />
-    </label>
+/** A headline number. With `href`, it links to the things that it counts. */
+export function Figure({ label, href, children }: { label: string; href?: string; children: ComponentChildren }) {
+  const content = (
+    <>
+      <span>{label}</span> <strong>{children}</strong>
+    </>
+  );
+  return href === undefined ? (
+    <div class="card figure">{content}</div>
+  ) : (
+    <a class="card figure" href={href}>
+      {content}
+    </a>
   );
 }

@@ -4,36 +4,70 @@
  */
 import dagre from '@dagrejs/dagre';
 import { useMemo } from 'preact/hooks';
-import type { RelatedTask } from '../documents.ts';
-import { shortId } from '../format.ts';
+import type { Api } from '../documents.ts';
+import { pluralize, shortId } from '../format.ts';
 import { link } from '../route.ts';
 import { toneOf } from './basics.tsx';
 
-export interface CanvasTask extends Omit<RelatedTask, 'state'> {
-  /**
-   * The task's Celery state. If the history has no events for the task, this is where its message is now, such as
-   * `queued`.
-   */
-  readonly state: string;
-  /** Ids of the tasks that must finish before this task is sent. */
-  readonly waitsFor?: readonly string[];
+type Workflow = Api<'WorkflowDocument'>;
+
+interface Node {
+  /** The task's id. For the parts of a chord that cannot be identified, it is the id of their group. */
+  readonly id: string;
+  readonly title: string;
+  readonly status: string;
+  readonly tone: string;
+  readonly isBlocking: boolean;
+  readonly isTask: boolean;
+  readonly after: readonly string[];
 }
 
-const WIDTH = 176;
+const WIDTH = 190;
 const HEIGHT = 44;
-const MAX_NAME_LENGTH = 21;
+/** On a narrow screen the graph shrinks down to this scale, and then scrolls. */
+const MIN_SCALE = 0.7;
+const MAX_NAME_LENGTH = 23;
 
-/**
- * True if the task blocks the rest of the canvas, meaning that it has not succeeded and is not waiting for another
- * task.
- */
-const isBlocking = ({ state, waitsFor = [] }: CanvasTask): boolean => state !== 'SUCCESS' && waitsFor.length === 0;
+function nodesOf({ tasks, chords }: Workflow): Node[] {
+  const incomplete = chords.filter(({ unidentified }) => unidentified > 0);
+  return [
+    ...tasks.map(({ id, name, state, is_sent, is_blocking, after }) => ({
+      id,
+      title: name ?? shortId(id),
+      status: is_sent ? (state?.toLowerCase() ?? 'unknown') : 'not sent yet',
+      tone: is_sent ? toneOf(state ?? 'unknown') : 'quiet',
+      isBlocking: is_blocking,
+      isTask: true,
+      after: [...after, ...incomplete.filter(({ body_id }) => body_id === id).map(({ group_id }) => group_id)],
+    })),
+    ...incomplete.map(({ group_id, unidentified }) => ({
+      id: group_id,
+      title: pluralize(unidentified, 'more part'),
+      status: 'unknown',
+      tone: 'warn',
+      isBlocking: false,
+      isTask: false,
+      after: [],
+    })),
+  ];
+}
 
-export function Canvas({ tasks, current }: { tasks: readonly CanvasTask[]; current: string }) {
-  const { width, height, positions, arrows } = useMemo(() => computeLayout(tasks), [JSON.stringify(tasks)]);
+export function Canvas({ workflow, current }: { workflow: Workflow; current: string }) {
+  const tasks = nodesOf(workflow);
+  const { width, height, positions, arrows } = useMemo(
+    () => computeLayout(tasks),
+    [JSON.stringify(tasks.map(({ id, after }) => [id, after]))],
+  );
   return (
     <div class="scrolls canvas">
-      <svg width={width} height={height} role="group" aria-label="The tasks of this canvas">
+      <svg
+        width={width}
+        height={height}
+        viewBox={`0 0 ${width} ${height}`}
+        style={{ minWidth: `${width * MIN_SCALE}px` }}
+        role="group"
+        aria-label="The tasks of this canvas"
+      >
         <marker id="tip" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="6" markerHeight="6" orient="auto">
           <path d="M0 0 8 4 0 8z" />
         </marker>
@@ -42,8 +76,23 @@ export function Canvas({ tasks, current }: { tasks: readonly CanvasTask[]; curre
         ))}
         {tasks.map((task, index) => {
           const { x, y } = positions[index] ?? { x: 0, y: 0 };
-          const name = task.name ?? shortId(task.id);
-          const status = `${task.state.toLowerCase()}${isBlocking(task) ? ' · holds up the rest' : ''}`;
+          const { title: name, tone, isBlocking } = task;
+          const status = `${task.status}${isBlocking ? ' · holds up the rest' : ''}`;
+          const box = (
+            <g
+              class={`${tone} ${isBlocking ? 'holds-up' : ''}`}
+              transform={`translate(${x - WIDTH / 2} ${y - HEIGHT / 2})`}
+            >
+              <rect width={WIDTH} height={HEIGHT} rx="6" />
+              <text x="10" y="18">
+                {name.length > MAX_NAME_LENGTH ? `…${name.slice(1 - MAX_NAME_LENGTH)}` : name}
+              </text>{' '}
+              <text x="10" y="34" class="status">
+                {status}
+              </text>
+            </g>
+          );
+          if (!task.isTask) return box;
           return (
             <a
               key={task.id}
@@ -51,18 +100,7 @@ export function Canvas({ tasks, current }: { tasks: readonly CanvasTask[]; curre
               aria-label={`${name} ${status}`}
               aria-current={task.id === current}
             >
-              <g
-                class={`${toneOf(task.state)} ${isBlocking(task) ? 'holds-up' : ''}`}
-                transform={`translate(${x - WIDTH / 2} ${y - HEIGHT / 2})`}
-              >
-                <rect width={WIDTH} height={HEIGHT} rx="6" />
-                <text x="10" y="18">
-                  {name.length > MAX_NAME_LENGTH ? `…${name.slice(1 - MAX_NAME_LENGTH)}` : name}
-                </text>{' '}
-                <text x="10" y="34" class="status">
-                  {status}
-                </text>
-              </g>
+              {box}
             </a>
           );
         })}
@@ -76,7 +114,7 @@ interface Point {
   readonly y: number;
 }
 
-function computeLayout(tasks: readonly CanvasTask[]): {
+function computeLayout(tasks: readonly Node[]): {
   width: number;
   height: number;
   positions: Point[];
@@ -93,8 +131,8 @@ function computeLayout(tasks: readonly CanvasTask[]): {
     marginy: 12,
   });
   for (const index of indexes.values()) graph.setNode(index, { width: WIDTH, height: HEIGHT });
-  for (const [index, { parent_id: parent, waitsFor = [] }] of tasks.entries()) {
-    for (const before of [parent ?? '', ...waitsFor]) {
+  for (const [index, { after }] of tasks.entries()) {
+    for (const before of after) {
       const from = indexes.get(before);
       if (from !== undefined && from !== String(index)) graph.setEdge(from, String(index), {});
     }

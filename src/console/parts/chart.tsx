@@ -1,4 +1,4 @@
-/** Time series chart with one data point per minute. */
+/** Time series chart. Unknown values leave a gap. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 
@@ -21,6 +21,8 @@ interface ChartProps {
 
 const HEIGHT = 170;
 const FONT = '11px Inter, system-ui, sans-serif';
+const DAY = { month: 'short', day: 'numeric' } as const;
+const TIME = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
 const INTEGER_STEPS = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((power) => [1, 2, 5].map((digit) => digit * 10 ** power));
 
 export function Chart(props: ChartProps) {
@@ -47,21 +49,28 @@ export function Chart(props: ChartProps) {
   return <div ref={frame} class="chart" role="img" aria-label={props.summary} />;
 }
 
-function optionsOf({ series, format, isWhole = false }: ChartProps, element: HTMLElement): uPlot.Options {
+function optionsOf({ times, series, format, isWhole = false }: ChartProps, element: HTMLElement): uPlot.Options {
   const color =
     (name: string, alpha = '') =>
     (): string =>
       getComputedStyle(element).getPropertyValue(`--${name}`).trim() + alpha;
   const axis = { stroke: color('quiet'), font: FONT, ticks: { show: false } };
+  const spansDays = (times.at(-1) ?? 0) - (times[0] ?? 0) > 2 * 86_400;
   const formatTime = (seconds: number): string =>
-    new Date(seconds * 1000).toLocaleTimeString([], { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
+    new Date(seconds * 1000).toLocaleString([], { ...(spansDays && DAY), ...TIME });
   return {
     width: element.clientWidth,
     height: HEIGHT,
     cursor: { y: false, drag: { x: false, y: false } },
     scales: { y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] } },
     axes: [
-      { ...axis, size: 26, space: 70, grid: { show: false }, values: (_plot, ticks) => ticks.map(formatTime) },
+      {
+        ...axis,
+        size: 26,
+        space: spansDays ? 110 : 70,
+        grid: { show: false },
+        values: (_plot, ticks) => ticks.map(formatTime),
+      },
       {
         ...axis,
         size: 56,
@@ -77,9 +86,15 @@ function optionsOf({ series, format, isWhole = false }: ChartProps, element: HTM
         stroke: color(tone),
         fill: color(tone, '1c'),
         width: 1.5,
-        points: { show: !isWhole, size: 3, fill: color(tone) },
+        // A line cannot show a value whose neighbors are unknown, so such a value gets a dot.
+        points: { show: false, size: 4, fill: color(tone), filter: isolatedIndexes },
         value: (_plot, value: number | null) => (value === null ? '' : format(value)),
       })),
     ],
   };
+}
+
+function isolatedIndexes({ data }: uPlot, seriesIndex: number): number[] {
+  const isKnown = (at: number): boolean => typeof data[seriesIndex]?.[at] === 'number';
+  return Array.from(data[0], (_time, at) => at).filter((at) => isKnown(at) && !isKnown(at - 1) && !isKnown(at + 1));
 }

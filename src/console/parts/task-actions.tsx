@@ -1,20 +1,33 @@
-/** Buttons that rerun or revoke one task, or all tasks that match a filter. */
-import { post } from '../api.ts';
-import type { ActionResult } from '../documents.ts';
-import { Action, type Values } from './action.tsx';
+/** Buttons that rerun, revoke or start tasks: one, a selection, or all that match a filter. */
+import { useEffect, useState } from 'preact/hooks';
+import { path, post, preview } from '../api.ts';
+import type { ActionResult, Task } from '../documents.ts';
+import { pluralize } from '../format.ts';
+import { jsonBody } from '../json-body.ts';
+import { Action, detailsOf, forEach, Warning, type Values } from './action.tsx';
+import { argumentsOf } from './task-link.tsx';
 
 type TaskSelection = { readonly ids: readonly string[] } | { readonly filter: Values };
 
-export const isFinalState = (state: string): boolean => ['SUCCESS', 'FAILURE', 'REVOKED'].includes(state);
+export const isRevocable = (state: string): boolean =>
+  ['PENDING', 'RECEIVED', 'STARTED', 'RETRY', 'REJECTED', 'PAUSED'].includes(state);
 
-export function Rerun({ id, on }: { id: string; on: string }) {
+/** Reruns one task, optionally with other arguments. */
+export function Rerun({ task, on }: { task: Pick<Task, 'id' | 'args' | 'kwargs'>; on: string }) {
+  const choice = { ids: [task.id] };
   return (
     <Action
       label="Run again"
       on={on}
       asks="The task runs again under its id. Leave the fields empty to keep its arguments."
-      run={(values) => rerun(id, values)}
+      run={async (values) => post('history/rerun', jsonBody(choice, values))}
     >
+      <RerunWarnings choice={choice} />
+      {argumentsOf(task) !== '' && (
+        <p>
+          Its arguments: <code>{argumentsOf(task)}</code>
+        </p>
+      )}
       <label>
         Other positional arguments, as JSON
         <input name="args" placeholder="[1, 2]" spellcheck={false} />
@@ -27,22 +40,38 @@ export function Rerun({ id, on }: { id: string; on: string }) {
   );
 }
 
-/**
- * Reruns a task with the arguments that the user typed. The input is inserted into the request body verbatim, because a
- * round trip through `JSON.parse` would round large integers.
- */
-async function rerun(id: string, values: Values): Promise<ActionResult> {
-  const members = Object.entries(values).flatMap(([name, text = '']) => {
-    if (text.trim() === '') return [];
-    try {
-      JSON.parse(text);
-    } catch {
-      throw new Error(`Nothing was sent: ${name} is not JSON.`);
-    }
-    return `"${name}": ${text}`;
-  });
-  return post('history/rerun', `{${[`"ids": ${JSON.stringify([id])}`, ...members].join(', ')}}`);
+export function RerunMany({ choice, total, label }: { choice: TaskSelection; total: number; label: string }) {
+  const on = pluralize(total, 'task');
+  return (
+    <Action
+      label={label}
+      on={on}
+      asks="The tasks run again under their ids, with their arguments."
+      run={() => post('history/rerun', choice)}
+    >
+      <RerunWarnings choice={choice} />
+    </Action>
+  );
 }
+
+/** Asks the manager what a rerun would leave out or refuse. */
+function RerunWarnings({ choice }: { choice: TaskSelection }) {
+  const [warnings, setWarnings] = useState<readonly string[]>();
+  useEffect(() => {
+    preview<ActionResult>('history/rerun', { ...choice, dry_run: true }).then(
+      (result) => setWarnings(detailsOf(result)),
+      (error: unknown) => setWarnings([(error as Error).message]),
+    );
+  }, []);
+  return (
+    <div class="stack" aria-live="polite">
+      {warnings?.map((text) => <Warning>{text}</Warning>) ?? <p class="quiet loading">Checking…</p>}
+      {warnings?.length === 0 && <p class="quiet">The check found no obstacle.</p>}
+    </div>
+  );
+}
+
+const REVOKE_TEXT = 'Revoked tasks do not start. This cannot be undone.';
 
 export function Revoke({ choice, on, label = 'Revoke' }: { choice: TaskSelection; on: string; label?: string }) {
   return (
@@ -50,12 +79,37 @@ export function Revoke({ choice, on, label = 'Revoke' }: { choice: TaskSelection
       label={label}
       on={on}
       isDangerous
-      asks="Revoked tasks do not start. This cannot be undone."
+      asks={REVOKE_TEXT}
       run={({ terminate }) => post('history/revoke', { ...choice, terminate: terminate !== undefined })}
     >
       <label class="check">
         <input type="checkbox" name="terminate" /> Also terminate running tasks
       </label>
     </Action>
+  );
+}
+
+/** Revokes tasks that wait, which the history may not know. */
+export function RevokeWaiting({ tasks, on }: { tasks: readonly { id: string; queue: string | null }[]; on: string }) {
+  // With a queue, the manager searches only that one for the messages.
+  const [queue, other] = new Set(tasks.map((task) => task.queue));
+  const body = { ids: tasks.map(({ id }) => id), ...(queue && other === undefined && { queue }) };
+  return <Action label="Revoke" on={on} isDangerous asks={REVOKE_TEXT} run={() => post('waiting/revoke', body)} />;
+}
+
+export function StartNow({ tasks, on }: { tasks: readonly { id: string; queue: string }[]; on: string }) {
+  return (
+    <Action
+      label="Run now"
+      on={on}
+      asks="A task that is run now no longer waits for its scheduled time. Its limits still apply."
+      run={() =>
+        forEach(
+          tasks,
+          ({ id, queue }) => post(path`waiting/${id}/start`, { queue }),
+          (succeeded) => `${pluralize(succeeded, 'task')} released to run now.`,
+        )
+      }
+    />
   );
 }

@@ -1,72 +1,105 @@
 import { post, query, useApi } from '../api.ts';
 import type { Api, DeadLetter } from '../documents.ts';
-import { count } from '../format.ts';
+import { count, pluralize, shortId } from '../format.ts';
 import { Action } from '../parts/action.tsx';
-import { Card, Empty, DetailList, TextFilter, Loaded, Page, Pager, RelativeTime } from '../parts/basics.tsx';
+import { Loaded, Page, RelativeTime } from '../parts/basics.tsx';
+import { Pager, TextFilter, useSuggestions } from '../parts/filters.tsx';
+import { Table } from '../parts/table.tsx';
 import { link, type Route } from '../route.ts';
 
 export function DeadLetters({ params: { queue, cursor } }: Route) {
   const page = useApi<Api<'DeadLetterList'>>(`dead-letters${query({ queue, cursor, limit: '20' })}`, 10_000);
+  const suggestions = useSuggestions();
   return (
     <Page title="Dead letters">
       <div class="filters" role="search">
-        <TextFilter name="queue" label="Queue" value={queue} />
+        <TextFilter name="queue" label="Queue" value={queue} suggestions={suggestions?.queues} />
       </div>
-      <Loaded from={page}>
-        {({ dead_letters: letters, next_cursor }) => (
-          <>
-            {letters.length === 0 && (
-              <div class="card">
-                <Empty>
-                  There are no dead letters. For tasks that ran and failed, see{' '}
-                  <a href={link('tasks', { state: 'FAILURE' })}>failures</a>.
-                </Empty>
-              </div>
-            )}
-            {letters.map((letter) => (
-              <Letter key={letter.id} letter={letter} />
-            ))}
-            <Pager cursor={cursor} next={next_cursor} />
-          </>
-        )}
-      </Loaded>
+      <div class="card">
+        <Loaded from={page}>
+          {({ dead_letters: letters, next_cursor }) => (
+            <>
+              <LetterTable letters={letters} />
+              <Pager cursor={cursor} next={next_cursor} />
+            </>
+          )}
+        </Loaded>
+      </div>
     </Page>
   );
 }
 
-function Letter({ letter: { id, time, queue, reason, task, task_id, size, message } }: { letter: DeadLetter }) {
-  const on = `${task ?? 'message'} ${id}`;
-  const actions = (
+const labelOf = ({ id, task }: DeadLetter): string => `${task ?? 'message'} ${id}`;
+
+function LetterTable({ letters }: { letters: readonly DeadLetter[] }) {
+  return (
+    <Table
+      label="Dead letters"
+      rows={letters}
+      keyOf={({ id }) => id}
+      empty={
+        <>
+          There are no dead letters. For tasks that ran and failed, see <a href={link('errors')}>errors</a>.
+        </>
+      }
+      selection={{
+        labelOf,
+        actions: (selected) => <LetterActions letters={selected} on={pluralize(selected.length, 'message')} />,
+      }}
+      columns={[
+        {
+          title: 'Task',
+          kind: 'name',
+          cell: ({ task, task_id: id }) =>
+            id === null ? (
+              (task ?? 'Unreadable message')
+            ) : (
+              <a href={link('tasks', id)}>
+                {task ?? 'unknown'} <span class="id">{shortId(id)}</span>
+              </a>
+            ),
+        },
+        {
+          title: 'Reason',
+          kind: 'wide',
+          cell: ({ reason, message, size }) => (
+            <div class="lines">
+              <span class="bad">{reason}</span>
+              <details>
+                <summary>Message of {count(size)} bytes</summary>
+                <code>{message ?? 'The arguments are hidden.'}</code>
+              </details>
+            </div>
+          ),
+        },
+        {
+          title: 'Queue',
+          cell: ({ queue }) => (queue === '' ? 'unknown' : <a href={link('queues', queue)}>{queue}</a>),
+        },
+        { title: 'Arrived', kind: 'number', cell: ({ time }) => <RelativeTime time={time} /> },
+        { title: 'Actions', kind: 'end', cell: (letter) => <LetterActions letters={[letter]} on={labelOf(letter)} /> },
+      ]}
+    />
+  );
+}
+
+function LetterActions({ letters, on }: { letters: readonly DeadLetter[]; on: string }) {
+  const ids = letters.map(({ id }) => id);
+  return (
     <>
       <Action
         label="Send again"
         on={on}
         asks="Correct the cause first. A message that still cannot run comes back here."
-        run={() => post('dead-letters/requeue', { ids: [id] })}
+        run={() => post('dead-letters/requeue', { ids })}
       />
       <Action
         label="Discard"
         on={on}
         isDangerous
-        asks="This deletes the message. It cannot be undone."
-        run={() => post('dead-letters/discard', { ids: [id] })}
+        asks={`This deletes ${pluralize(ids.length, 'message')}. It cannot be undone.`}
+        run={() => post('dead-letters/discard', { ids })}
       />
     </>
-  );
-  return (
-    <Card title={task ?? 'Unreadable message'} aside={actions}>
-      <DetailList
-        items={{
-          Reason: <span class="bad">{reason}</span>,
-          Arrived: (
-            <>
-              <RelativeTime time={time} /> from {queue || 'an unknown queue'}, {count(size)} bytes
-            </>
-          ),
-          Task: task_id && <a href={link('tasks', task_id)}>{task_id}</a>,
-          Message: message && <code>{message}</code>,
-        }}
-      />
-    </Card>
   );
 }

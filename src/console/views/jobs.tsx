@@ -1,34 +1,24 @@
 import { path, post, query, useApi } from '../api.ts';
 import type { ActionResult, Api, Job } from '../documents.ts';
-import { absolute, formatValue, shortId } from '../format.ts';
-import { Action } from '../parts/action.tsx';
-import {
-  Card,
-  SelectFilter,
-  Code,
-  Empty,
-  DetailList,
-  TextFilter,
-  Loaded,
-  Page,
-  Pager,
-  State,
-  Table,
-  RelativeTime,
-} from '../parts/basics.tsx';
+import { absolute, formatValue, pluralize, shortId } from '../format.ts';
+import { Action, forEach } from '../parts/action.tsx';
+import { Card, Code, Empty, DetailList, Loaded, Page, State, RelativeTime } from '../parts/basics.tsx';
+import { optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
+import { Table } from '../parts/table.tsx';
 import { link, route, type Route } from '../route.ts';
 
 const STATUSES = ['pending', 'scheduled', 'running', 'paused', 'resumed', 'completed', 'failed', 'cancelled'];
-const STATUS_OPTIONS = [['', 'any'] as const, ...STATUSES.map((status) => [status, status] as const)];
+const STATUS_OPTIONS = optionsOf(STATUSES);
 const LIVE_MS = 1000;
 
 export function Jobs({ params: { status, task_name, cursor } }: Route) {
   const page = useApi<Api<'JobListDocument'>>(`jobs${query({ status, task_name, cursor, limit: '50' })}`, 2 * LIVE_MS);
+  const names = useApi<Api<'TasksDocument'>>('tasks', 60_000).data?.tasks;
   return (
     <Page title="Jobs">
       <div class="filters" role="search">
         <SelectFilter name="status" label="Status" value={status} options={STATUS_OPTIONS} />
-        <TextFilter name="task_name" label="Task" value={task_name} hint="the full name" />
+        <TextFilter name="task_name" label="Task" value={task_name} hint="the full name" suggestions={names} />
       </div>
       <div class="card">
         <Loaded from={page}>
@@ -44,6 +34,11 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
                     <a href="docs">the API</a>.
                   </>
                 }
+                selection={{
+                  labelOf,
+                  isForUsers: true,
+                  actions: (selected) => <JobActions jobs={selected} on={pluralize(selected.length, 'job')} />,
+                }}
                 columns={[
                   { title: 'Status', cell: (job) => <State of={job.status} /> },
                   {
@@ -56,13 +51,13 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
                     ),
                   },
                   { title: 'Progress', kind: 'wide', cell: (job) => <Progress job={job} /> },
-                  { title: 'Owner', kind: 'minor', cell: ({ user_id }) => user_id ?? '–' },
+                  { title: 'Owner', cell: ({ user_id }) => user_id ?? '–' },
                   {
                     title: 'Created',
-                    kind: 'number minor',
+                    kind: 'number',
                     cell: ({ created_at }) => <RelativeTime time={created_at} />,
                   },
-                  { title: 'Actions', kind: 'end', cell: (job) => <JobActions job={job} /> },
+                  { title: 'Actions', kind: 'end', cell: (job) => <JobActions jobs={[job]} on={labelOf(job)} /> },
                 ]}
               />
               <Pager cursor={cursor} next={next_cursor} />
@@ -81,7 +76,7 @@ export function JobView({ id }: Route) {
   return (
     <Page
       title={jobResource.data?.task_name ?? 'Job'}
-      actions={jobResource.data && <JobActions job={jobResource.data} />}
+      actions={jobResource.data && <JobActions jobs={[jobResource.data]} on={labelOf(jobResource.data)} />}
     >
       <div class="columns">
         <Card title="Details">
@@ -152,37 +147,49 @@ function Progress({ job: { progress, status } }: { job: Job }) {
   );
 }
 
-function JobActions({ job: { job_id: id, task_name, status } }: { job: Job }) {
-  const common = { on: `${task_name ?? 'job'} ${shortId(id)}`, isForUsers: true };
-  const jobAction = (verb: string, message: string) => async (): Promise<ActionResult> => {
-    const { new_job_id: next } = await post<Job>(path`jobs/${id}/${verb}`);
-    if (next !== undefined && route.value.id === id) location.hash = link('jobs', next);
-    return { message };
-  };
-  const isActive = ['pending', 'scheduled', 'running'].includes(status);
+const labelOf = ({ job_id, task_name }: Job): string => `${task_name ?? 'job'} ${shortId(job_id)}`;
+const isActive = ({ status }: Job): boolean => ['pending', 'scheduled', 'running'].includes(status);
+
+/** Offers each action that applies to all of the jobs. */
+function JobActions({ jobs, on }: { jobs: readonly Job[]; on: string }) {
+  const common = { on, isForUsers: true };
+  const run = (verb: string, done: string, message: string) => (): Promise<ActionResult> =>
+    forEach(
+      jobs,
+      async ({ job_id: id }) => {
+        const { new_job_id: next } = await post<Job>(path`jobs/${id}/${verb}`);
+        if (next !== undefined && route.value.id === id) location.hash = link('jobs', next);
+        return { message };
+      },
+      (succeeded) => `${pluralize(succeeded, 'job')} ${done}.`,
+    );
   return (
     <>
-      {isActive && (
-        <Action {...common} label="Pause" run={jobAction('pause', 'The job stops at its next pause point.')} />
+      {jobs.every(isActive) && (
+        <Action
+          {...common}
+          label="Pause"
+          run={run('pause', 'told to pause', 'The job stops at its next pause point.')}
+        />
       )}
-      {status === 'paused' && (
-        <Action {...common} label="Resume" run={jobAction('resume', 'The job resumes from its checkpoint.')} />
+      {jobs.every(({ status }) => status === 'paused') && (
+        <Action {...common} label="Resume" run={run('resume', 'resumed', 'The job resumes from its checkpoint.')} />
       )}
-      {!isActive && status !== 'resumed' && (
+      {jobs.every((job) => !isActive(job) && job.status !== 'resumed') && (
         <Action
           {...common}
           label="Restart"
-          asks="The job runs again from its start, as a new job."
-          run={jobAction('restart', 'The job was restarted.')}
+          asks="A restarted job runs again from its start, as a new job."
+          run={run('restart', 'restarted', 'The job was restarted.')}
         />
       )}
-      {(isActive || status === 'paused') && (
+      {jobs.every((job) => isActive(job) || job.status === 'paused') && (
         <Action
           {...common}
           label="Cancel"
           isDangerous
           asks="A cancelled job cannot be resumed."
-          run={jobAction('cancel', 'The job is cancelled.')}
+          run={run('cancel', 'cancelled', 'The job is cancelled.')}
         />
       )}
     </>

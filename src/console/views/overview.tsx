@@ -1,8 +1,16 @@
-import { useApi } from '../api.ts';
-import type { Api, Counts, Queue } from '../documents.ts';
-import { absolute, count, pluralize, duration } from '../format.ts';
-import { Card, SelectFilter, Empty, Loaded, Page, State, Table } from '../parts/basics.tsx';
+import { query, useApi } from '../api.ts';
+import type { Api, Counts, Queue, Worker } from '../documents.ts';
+import { count, pluralize, duration } from '../format.ts';
+import { Card, Count, Figure, Loaded, Page, RelativeTime, State } from '../parts/basics.tsx';
 import { Chart } from '../parts/chart.tsx';
+import { CoverageNotes } from '../parts/coverage.tsx';
+import { ErrorGroups } from '../parts/error-groups.tsx';
+import { SelectFilter } from '../parts/filters.tsx';
+import { QueueLink, TimeUntilEmpty, waitingIn } from '../parts/queue-parts.tsx';
+import { Sparkline } from '../parts/sparkline.tsx';
+import { Table } from '../parts/table.tsx';
+import { figureColumns } from '../parts/task-figures.tsx';
+import { Warnings } from '../parts/warnings.tsx';
 import { link, type Route } from '../route.ts';
 
 const SPANS = [
@@ -11,123 +19,122 @@ const SPANS = [
   ['360', '6 hours'],
   ['1440', '24 hours'],
 ] as const;
-const GAPS = {
-  'no-recorder': 'no manager was running',
-  disconnected: 'the manager was disconnected from Redis',
-  'fell-behind': 'the manager fell behind',
-};
+const ROWS_SHOWN = 5;
 
 export function Overview({ params }: Route) {
   const minutes = params['minutes'] ?? '60';
-  const counts = useApi<Counts>(`history/counts?minutes=${encodeURIComponent(minutes)}`, 5000);
+  const since = Number(minutes) % 60 === 0 ? `${Number(minutes) / 60}h` : `${minutes}m`;
+  // The shortest period of the statistics that covers the chosen span.
+  const period = Number(minutes) <= 60 ? '1h' : Number(minutes) <= 360 ? '6h' : '24h';
+  const counts = useApi<Counts>(`history/counts${query({ minutes })}`, 5000);
   const queues = useApi<Api<'QueueList'>>('cluster/queues', 5000);
   const workers = useApi<Api<'WorkerList'>>('cluster/workers', 10_000);
-  const warnings = useApi<Api<'WarningList'>>('cluster/warnings', 300_000);
+  const errors = useApi<Api<'ErrorGroupList'>>(`history/error-groups${query({ since })}`, 5000);
   return (
     <Page
       title="Overview"
-      actions={<SelectFilter name="minutes" label="Last" value={params['minutes']} options={SPANS} />}
+      actions={
+        <>
+          <Search />
+          <SelectFilter name="minutes" label="Last" value={params['minutes']} options={SPANS} />
+        </>
+      }
     >
-      <Loaded from={counts}>
-        {(data) => <Throughput counts={data} since={`${minutes}m`} queues={queues.data?.queues} />}
-      </Loaded>
+      <Totals counts={counts.data} since={since} queues={queues.data?.queues} />
+      <Warnings />
+      <Loaded from={counts}>{(data) => <Throughput counts={data} />}</Loaded>
       <div class="columns">
-        <Card title="Queues" aside={<a href={link('queues')}>All queues</a>}>
-          <Loaded from={queues}>{(data) => <QueueDepths queues={data.queues} />}</Loaded>
-        </Card>
-        <Card title="Workers" aside={<a href={link('workers')}>All workers</a>}>
-          <Loaded from={workers}>
-            {(data) => (
-              <Table
-                label="Workers"
-                rows={data.workers.slice(0, 8)}
-                keyOf={({ name }) => name}
-                empty={
-                  <>
-                    No workers are responding. Start one with <code>celeriac worker -E</code>.
-                  </>
-                }
-                columns={[
-                  {
-                    title: 'Worker',
-                    kind: 'wide',
-                    cell: ({ name }) => <a href={link('tasks', { worker: name })}>{name}</a>,
-                  },
-                  {
-                    title: 'Running',
-                    kind: 'number',
-                    cell: ({ active, concurrency }) => `${active.length} of ${concurrency ?? '?'}`,
-                  },
-                  { title: 'Accepted', kind: 'number', cell: ({ accepted }) => count(accepted) },
-                ]}
+        <Card title="Errors" aside={<a href={link('errors', { since })}>All errors</a>}>
+          <Loaded from={errors}>
+            {({ groups }) => (
+              <ErrorGroups
+                groups={groups.slice(0, ROWS_SHOWN)}
+                filter={{ since }}
+                empty="No failure is recorded for this period."
+                isBrief
               />
             )}
           </Loaded>
         </Card>
+        <RunTimes period={period} />
+        <Card title="Queues" aside={<a href={link('queues')}>All queues</a>}>
+          <Loaded from={queues}>{(data) => <QueueDepths queues={data.queues} period={period} />}</Loaded>
+        </Card>
+        <Card title="Workers" aside={<a href={link('workers')}>All workers</a>}>
+          <Loaded from={workers}>{(data) => <WorkerLoads workers={data.workers} />}</Loaded>
+        </Card>
       </div>
-      <Card title="Warnings of celeriac doctor">
-        <Loaded from={warnings}>
-          {(data) =>
-            data.warnings.length === 0 ? (
-              <Empty>The checks of Redis, settings and workers found nothing.</Empty>
-            ) : (
-              <ul class="rows">
-                {data.warnings.map(({ cost, text }) => (
-                  <li>
-                    <span class={`state ${cost === 'loses' ? 'bad' : 'warn'}`}>{cost}</span> {text}
-                  </li>
-                ))}
-              </ul>
-            )
-          }
-        </Loaded>
-      </Card>
     </Page>
   );
 }
 
-const waitingIn = ({ queued, limited }: Queue): number => queued + limited;
+function Search() {
+  const submit = (event: SubmitEvent): void => {
+    event.preventDefault();
+    const search = new FormData(event.currentTarget as HTMLFormElement).get('search') as string;
+    location.hash = link('tasks', { search: search.trim() });
+  };
+  return (
+    <form role="search" onSubmit={submit}>
+      <input
+        name="search"
+        type="search"
+        aria-label="Find a task"
+        placeholder="Find a task by id or argument"
+        size={30}
+      />
+    </form>
+  );
+}
 
-function Throughput({
-  counts: { minutes, gaps, is_recording },
-  since,
-  queues,
-}: {
-  counts: Counts;
-  since: string;
-  queues: Queue[] | undefined;
-}) {
-  const column = <Name extends keyof Counts['minutes'][number]>(name: Name) => minutes.map((minute) => minute[name]);
-  const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
-  const [succeeded, failed, retried] = [sum(column('succeeded')), sum(column('failed')), sum(column('retried'))];
-  const times = column('time').map((time) => Date.parse(time) / 1000);
+const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+const totalOf = ({ minutes }: Counts, name: 'succeeded' | 'failed' | 'retried'): number =>
+  sum(minutes.map((minute) => minute[name]));
+
+function Totals({ counts, since, queues }: { counts: Counts | undefined; since: string; queues: Queue[] | undefined }) {
+  const total = (name: 'succeeded' | 'failed' | 'retried'): string => (counts ? count(totalOf(counts, name)) : '–');
+  return (
+    <div class="figures">
+      <Figure label="Succeeded" href={link('tasks', { state: 'SUCCESS', since })}>
+        {total('succeeded')}
+      </Figure>
+      <Figure label="Failed" href={link('tasks', { state: 'FAILURE', since })}>
+        <span class={counts && totalOf(counts, 'failed') > 0 ? 'bad' : undefined}>{total('failed')}</span>
+      </Figure>
+      <Figure label="Retried" href={link('tasks', { retried: 'true', since })}>
+        {total('retried')}
+      </Figure>
+      <Figure label="Waiting now" href={link('waiting')}>
+        {queues ? count(sum(queues.map(waitingIn))) : '–'}
+      </Figure>
+    </div>
+  );
+}
+
+/** False for a minute without counts that lies before the history or in a gap. Its zeros would be a guess. */
+function wasWatched(
+  { time, succeeded, failed, retried, wait }: Counts['minutes'][number],
+  { since, gaps }: Counts,
+): boolean {
+  if (succeeded + failed + retried > 0 || wait !== null) return true;
+  const end = new Date(Date.parse(time) + 60_000).toISOString();
+  return since !== null && end > since && !gaps.some(({ from, to }) => from <= time && end <= to);
+}
+
+function Throughput({ counts }: { counts: Counts }) {
+  const column = (name: 'succeeded' | 'retried' | 'failed' | 'wait' | 'runtime'): (number | null)[] =>
+    counts.minutes.map((minute) => (wasWatched(minute, counts) ? minute[name] : null));
+  const latest = (name: 'wait' | 'runtime'): string => {
+    const seconds = column(name).findLast((value) => value !== null);
+    return seconds === undefined ? 'unknown' : duration(seconds);
+  };
+  const times = counts.minutes.map(({ time }) => Date.parse(time) / 1000);
   return (
     <>
-      <div class="figures">
-        <Figure label="Succeeded" value={succeeded} href={link('tasks', { state: 'SUCCESS', since })} />
-        <Figure label="Failed" value={failed} href={link('tasks', { state: 'FAILURE', since })} isBad={failed > 0} />
-        <Figure label="Retried" value={retried} href={link('tasks', { state: 'RETRY' })} />
-        <Figure label="Waiting now" value={queues && sum(queues.map(waitingIn))} href={link('queues')} />
-      </div>
-      {!is_recording && (
-        <p class="hint">
-          No manager is recording events. Check <code>celeriac_history_max_bytes</code> and the manager's log.
-        </p>
-      )}
-      {is_recording && succeeded + failed + retried === 0 && (
-        <p class="hint">
-          No task has finished in this period, or no worker sends events. Start workers with <code>-E</code>.
-        </p>
-      )}
-      {gaps.slice(-3).map(({ from, to, reason }) => (
-        <p class="hint">
-          No events from {absolute(from)} to {absolute(to)}: {GAPS[reason]}.
-        </p>
-      ))}
       <div class="columns">
         <Card title="Tasks per minute">
           <Chart
-            summary={`${pluralize(succeeded, 'task')} succeeded, ${count(failed)} failed, ${count(retried)} were retried`}
+            summary={`${pluralize(totalOf(counts, 'succeeded'), 'task')} succeeded, ${count(totalOf(counts, 'failed'))} failed, ${count(totalOf(counts, 'retried'))} were retried`}
             times={times}
             format={count}
             isWhole
@@ -140,7 +147,7 @@ function Throughput({
         </Card>
         <Card title="Mean wait and run time">
           <Chart
-            summary={`Latest wait ${duration(column('wait').findLast((value) => value !== null) ?? null)}, latest run time ${duration(column('runtime').findLast((value) => value !== null) ?? null)}`}
+            summary={`Latest wait ${latest('wait')}, latest run time ${latest('runtime')}`}
             times={times}
             format={duration}
             series={[
@@ -150,52 +157,107 @@ function Throughput({
           />
         </Card>
       </div>
+      <CoverageNotes of={counts.coverage} />
     </>
   );
 }
 
-function Figure({
-  label,
-  value,
-  href,
-  isBad = false,
-}: {
-  label: string;
-  value: number | undefined;
-  href: string;
-  isBad?: boolean;
-}) {
+/** The task names whose run time has grown the most. */
+function RunTimes({ period }: { period: string }) {
+  const selection = { period, sort: 'trend' };
+  const figures = useApi<Api<'TaskStatistics'>>(
+    `statistics/tasks${query({ ...selection, limit: String(ROWS_SHOWN) })}`,
+    10_000,
+  );
+  const { name, p95, trend } = figureColumns('name', period);
   return (
-    <a class="card figure" href={href}>
-      <span>{label}</span> <strong class={isBad ? 'bad' : undefined}>{value === undefined ? '–' : count(value)}</strong>
-    </a>
+    <Card title="Run times" aside={<a href={link('statistics', selection)}>All statistics</a>}>
+      <Loaded from={figures}>
+        {({ rows }) => (
+          <Table
+            label="Run times"
+            rows={rows}
+            keyOf={(row) => row.name}
+            empty="No finished task is recorded for this period."
+            columns={[name, p95, trend]}
+          />
+        )}
+      </Loaded>
+    </Card>
   );
 }
 
-function QueueDepths({ queues }: { queues: readonly Queue[] }) {
-  const deepest = queues.toSorted((a, b) => waitingIn(b) - waitingIn(a)).slice(0, 8);
+function QueueDepths({ queues, period }: { queues: readonly Queue[]; period: string }) {
+  const trends = useApi<Api<'QueueStatistics'>>(`statistics/queues${query({ period })}`, 5000).data?.queues;
+  const trendOf = ({ name }: Queue) => trends?.find((trend) => trend.name === name);
   return (
     <Table
       label="Queues"
-      rows={deepest}
+      rows={queues.toSorted((a, b) => waitingIn(b) - waitingIn(a))}
       keyOf={({ name }) => name}
-      empty="There is no queue yet. Send a task, or start a worker."
+      pageSize={ROWS_SHOWN}
+      empty="There is no queue yet. A queue appears when a task is sent to it, or a worker consumes it."
       columns={[
         {
           title: 'Queue',
           kind: 'wide',
-          cell: (queue) => (
-            <>
-              {queue.name} {queue.paused_since !== null && <State of="paused" />}
-            </>
-          ),
+          cell: ({ name, paused_since }) => <QueueLink name={name} isPaused={paused_since !== null} />,
         },
-        { title: 'Waiting', kind: 'number', cell: (queue) => count(waitingIn(queue)) },
-        { title: 'Oldest', kind: 'number', cell: (queue) => duration(queue.oldest_seconds) },
         {
-          title: 'Consumers',
+          title: 'Waiting',
           kind: 'number',
-          cell: ({ consumers }) => consumers.length || <span class="bad">none</span>,
+          cell: (queue) => <Count of={waitingIn(queue)} href={link('waiting', { queue: queue.name })} />,
+        },
+        {
+          title: 'Trend',
+          cell: (queue) => <Sparkline values={trendOf(queue)?.series.depth ?? []} label={`Depth of ${queue.name}`} />,
+        },
+        { title: 'Until empty', kind: 'number', cell: (queue) => <TimeUntilEmpty trend={trendOf(queue)} /> },
+      ]}
+    />
+  );
+}
+
+function WorkerLoads({ workers }: { workers: readonly Worker[] }) {
+  return (
+    <Table
+      label="Workers"
+      rows={workers.toSorted((a, b) => Number(a.lost_since === null) - Number(b.lost_since === null))}
+      keyOf={({ name }) => name}
+      pageSize={ROWS_SHOWN}
+      empty="No worker responds."
+      columns={[
+        {
+          title: 'Worker',
+          kind: 'wide',
+          cell: ({ name, lost_since, sends_events }) =>
+            lost_since === null ? (
+              <>
+                <a href={link('tasks', { worker: name })}>{name}</a>{' '}
+                {sends_events === false && <span class="warn">sends no events</span>}
+              </>
+            ) : (
+              <a href={link('workers')}>
+                {name} <State of="lost" /> <RelativeTime time={lost_since} />
+              </a>
+            ),
+        },
+        {
+          title: 'Running',
+          kind: 'number',
+          cell: ({ name, active, concurrency, lost_since }) =>
+            lost_since === null && (
+              <>
+                <Count of={active.length} href={link('tasks', { worker: name, state: 'STARTED' })} /> of{' '}
+                {concurrency ?? '?'}
+              </>
+            ),
+        },
+        {
+          title: 'Accepted',
+          kind: 'number',
+          cell: ({ name, accepted, lost_since }) =>
+            lost_since === null && <Count of={accepted} href={link('tasks', { worker: name })} />,
         },
       ]}
     />

@@ -1,133 +1,87 @@
-import { path, post, useApi } from '../api.ts';
-import type { ActionResult, Api, Limit, Queue } from '../documents.ts';
-import { count, pluralize, duration } from '../format.ts';
-import { Action, type Values } from '../parts/action.tsx';
-import { Card, Empty, Loaded, Page, State, Table } from '../parts/basics.tsx';
+import { useApi } from '../api.ts';
+import type { Api, Queue, QueueTrend } from '../documents.ts';
+import { duration, pluralize } from '../format.ts';
+import { Card, Count, Loaded, Page, Unknown } from '../parts/basics.tsx';
+import { QueueActions, QueueLink, Rate, TimeUntilEmpty } from '../parts/queue-parts.tsx';
+import { Sparkline } from '../parts/sparkline.tsx';
+import { Table, type Column } from '../parts/table.tsx';
 import { link } from '../route.ts';
-
-const amount = (value: number) => (value === 0 ? <span class="quiet">0</span> : count(value));
+import { Limits } from './limits.tsx';
 
 export function Queues() {
   const queues = useApi<Api<'QueueList'>>('cluster/queues');
-  const limits = useApi<Api<'LimitList'>>('cluster/limits', 5000);
+  const trends = useApi<Api<'QueueStatistics'>>('statistics/queues?period=1h&limit=200', 5000).data?.queues ?? [];
   return (
     <Page title="Queues and limits">
-      <Card title="Queues">
-        <Loaded from={queues}>
-          {(data) => (
-            <Table
-              label="Queues"
-              rows={data.queues}
-              keyOf={({ name }) => name}
-              empty="There is no queue yet. Send a task, or start a worker."
-              columns={[
-                {
-                  title: 'Queue',
-                  kind: 'name',
-                  cell: (queue) => (
-                    <>
-                      {queue.name} {queue.paused_since !== null && <State of="paused" />}
-                    </>
-                  ),
-                },
-                { title: 'Queued', kind: 'number', cell: ({ queued }) => amount(queued) },
-                { title: 'Limited', kind: 'number', cell: ({ limited }) => amount(limited) },
-                { title: 'Scheduled', kind: 'number minor', cell: ({ scheduled }) => amount(scheduled) },
-                { title: 'Reserved', kind: 'number minor', cell: ({ reserved }) => amount(reserved) },
-                {
-                  title: 'Dead letters',
-                  kind: 'number minor',
-                  cell: ({ name, dead_letters }) =>
-                    dead_letters === 0 ? (
-                      amount(0)
-                    ) : (
-                      <a href={link('dead-letters', { queue: name })}>{count(dead_letters)}</a>
-                    ),
-                },
-                { title: 'Oldest', kind: 'number', cell: ({ oldest_seconds }) => duration(oldest_seconds) },
-                {
-                  title: 'Consumers',
-                  kind: 'wide minor',
-                  cell: ({ consumers }) => consumers.join(', ') || <span class="bad">none</span>,
-                },
-                { title: 'Actions', kind: 'end', cell: (queue) => <QueueActions queue={queue} /> },
-              ]}
-            />
-          )}
-        </Loaded>
+      <Card title="Queues" aside={<a href={link('waiting')}>All waiting tasks</a>}>
+        <Loaded from={queues}>{(data) => <QueueTable queues={data.queues} trends={trends} />}</Loaded>
       </Card>
-      <Loaded from={limits}>
-        {(data) =>
-          data.limits.length > 0 ? (
-            data.limits.map((limit) => <LimitCard key={limit.name} limit={limit} />)
-          ) : (
-            <Card title="Limits">
-              <Empty>
-                No running worker has a limit. The task option <code>limits</code> sets one across all workers.
-              </Empty>
-            </Card>
-          )
-        }
-      </Loaded>
+      <Limits />
     </Page>
   );
 }
 
-function QueueActions({ queue: { name, paused_since, queued, limited } }: { queue: Queue }) {
-  const run = (verb: string) => () => post<ActionResult>(path`cluster/queues/${name}/${verb}`);
-  const asks = `This deletes the messages that are queued or limited, now ${pluralize(queued + limited, 'message')}. It cannot be undone.`;
+function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: readonly QueueTrend[] }) {
+  const trendOf = ({ name }: Queue) => trends.find((trend) => trend.name === name);
+  const waiting = (title: string, state: 'queued' | 'limited' | 'scheduled' | 'reserved'): Column<Queue> => ({
+    title,
+    kind: 'number',
+    cell: (queue) => <Count of={queue[state]} href={link('waiting', { queue: queue.name, state })} />,
+    sortBy: (queue) => queue[state],
+  });
   return (
-    <>
-      {paused_since === null ? (
-        <Action label="Pause" on={name} run={run('pause')} />
-      ) : (
-        <Action label="Resume" on={name} run={run('resume')} />
-      )}
-      <Action label="Purge" on={name} isDangerous asks={asks} run={run('purge')} />
-    </>
-  );
-}
-
-function LimitCard({ limit: { name, concurrency, rate, keys } }: { limit: Limit }) {
-  const change = ({ what, value = '' }: Values) =>
-    post<ActionResult>(path`cluster/limits/${name}`, { what, value: value.trim() || null });
-  const aside = (
-    <>
-      <span class="quiet">{[concurrency !== null && `${concurrency} at once`, rate].filter(Boolean).join(' · ')}</span>
-      <Action
-        label="Change"
-        on={name}
-        asks="The change applies to all workers and persists across restarts."
-        run={change}
-      >
-        <label>
-          What
-          <select name="what">
-            <option value="concurrency">concurrency</option>
-            <option value="rate">rate</option>
-            <option value="reset">reset to the code's values</option>
-          </select>
-        </label>
-        <label>
-          Value; empty for no limit
-          <input name="value" placeholder="5, or 100/m" />
-        </label>
-      </Action>
-    </>
-  );
-  return (
-    <Card title={`Limit ${name}`} aside={aside}>
-      <Table
-        label={`Keys of ${name}`}
-        rows={keys.slice(0, 20)}
-        keyOf={({ key }) => key}
-        empty="No task runs or waits under this limit."
-        columns={[
-          { title: 'Key', kind: 'wide', cell: ({ key }) => (key === '*' ? 'all tasks' : <code>{key}</code>) },
-          { title: 'Running', kind: 'number', cell: ({ running }) => amount(running) },
-          { title: 'Waiting', kind: 'number', cell: ({ waiting }) => amount(waiting) },
-        ]}
-      />
-    </Card>
+    <Table
+      label="Queues"
+      rows={queues}
+      keyOf={({ name }) => name}
+      empty="There is no queue yet. A queue appears when a task is sent to it, or a worker consumes it."
+      pageSize={100}
+      selection={{
+        labelOf: ({ name }) => name,
+        actions: (selected) => <QueueActions queues={selected} on={pluralize(selected.length, 'queue')} />,
+      }}
+      columns={[
+        {
+          title: 'Queue',
+          kind: 'wide',
+          cell: ({ name, paused_since, consumers }) => (
+            <>
+              <QueueLink name={name} isPaused={paused_since !== null} />{' '}
+              {consumers.length === 0 && <span class="bad">no consumer</span>}
+            </>
+          ),
+          sortBy: ({ name }) => name,
+        },
+        waiting('Queued', 'queued'),
+        waiting('Limited', 'limited'),
+        waiting('Scheduled', 'scheduled'),
+        waiting('Reserved', 'reserved'),
+        {
+          title: 'Dead letters',
+          kind: 'number',
+          cell: ({ name, dead_letters }) => <Count of={dead_letters} href={link('dead-letters', { queue: name })} />,
+          sortBy: ({ dead_letters }) => dead_letters,
+        },
+        {
+          title: 'Oldest',
+          kind: 'number',
+          cell: ({ oldest_seconds, queued }) =>
+            oldest_seconds === null && queued > 0 ? (
+              <Unknown why="The message does not say when it was sent" />
+            ) : (
+              duration(oldest_seconds)
+            ),
+          sortBy: ({ oldest_seconds }) => oldest_seconds,
+        },
+        {
+          title: 'Last hour',
+          cell: (queue) => <Sparkline values={trendOf(queue)?.series.depth ?? []} label={`Depth of ${queue.name}`} />,
+        },
+        { title: 'In', kind: 'number', cell: (queue) => <Rate trend={trendOf(queue)} of="in" /> },
+        { title: 'Out', kind: 'number', cell: (queue) => <Rate trend={trendOf(queue)} of="out" /> },
+        { title: 'Until empty', kind: 'number', cell: (queue) => <TimeUntilEmpty trend={trendOf(queue)} /> },
+        { title: 'Actions', kind: 'end', cell: (queue) => <QueueActions queues={[queue]} on={queue.name} /> },
+      ]}
+    />
   );
 }

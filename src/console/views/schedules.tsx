@@ -1,65 +1,127 @@
 import { path, post, useApi } from '../api.ts';
 import type { ActionResult, Api, Schedule } from '../documents.ts';
-import { Action } from '../parts/action.tsx';
-import { Loaded, Page, State, Table, RelativeTime } from '../parts/basics.tsx';
+import { duration, pluralize } from '../format.ts';
+import { Action, forEach } from '../parts/action.tsx';
+import { Card, Loaded, Page, RelativeTime, State, Unknown } from '../parts/basics.tsx';
+import { Sentence } from '../parts/sentence.tsx';
+import { Table } from '../parts/table.tsx';
 import { link } from '../route.ts';
+
+const BEAT = {
+  running: 'A beat is running',
+  stopped: 'No beat is running',
+  unknown: 'It is unknown if a beat is running',
+};
 
 export function Schedules() {
   const entries = useApi<Api<'ScheduleList'>>('schedules', 5000);
   return (
     <Page title="Schedules">
-      <div class="card">
-        <Loaded from={entries}>
-          {({ schedules }) => (
-            <Table
-              label="Schedules"
-              rows={schedules}
-              keyOf={({ name }) => name}
-              empty={
-                <>
-                  There are no periodic tasks. Add entries to <code>beat_schedule</code>, and give the manager the same
-                  settings as the beat.
-                </>
-              }
-              columns={[
-                { title: 'State', cell: ({ enabled }) => <State of={enabled ? 'enabled' : 'disabled'} /> },
-                { title: 'Entry', kind: 'name', cell: ({ name }) => name },
-                {
-                  title: 'Task',
-                  kind: 'name minor',
-                  cell: ({ task }) => (task === null ? '–' : <a href={link('tasks', { name: task })}>{task}</a>),
-                },
-                {
-                  title: 'Schedule',
-                  kind: 'wide minor',
-                  cell: ({ schedule }) => <code>{schedule.replace(/^<|>$/gu, '')}</code>,
-                },
-                { title: 'Last run', kind: 'number', cell: ({ last_run }) => <RelativeTime time={last_run} /> },
-                { title: 'Next run', kind: 'number', cell: ({ next_run }) => <RelativeTime time={next_run} /> },
-                { title: 'Actions', kind: 'end', cell: (entry) => <EntryActions entry={entry} /> },
-              ]}
-            />
-          )}
-        </Loaded>
-      </div>
+      <Loaded from={entries}>
+        {({ schedules, beat }) => (
+          <>
+            <Card title={BEAT[beat.state]} aside={<State of={beat.state} />}>
+              <p class="prose">
+                <Sentence>{beat.detail}</Sentence>
+              </p>
+            </Card>
+            <div class="card">
+              <ScheduleTable schedules={schedules} />
+            </div>
+          </>
+        )}
+      </Loaded>
     </Page>
   );
 }
 
-function EntryActions({ entry: { name, task, enabled, can_disable } }: { entry: Schedule }) {
-  const run = (verb: string) => () => post<ActionResult>(path`schedules/${name}/${verb}`);
+const stateOf = ({ enabled, overdue_seconds }: Schedule): string =>
+  overdue_seconds === null ? (enabled ? 'enabled' : 'disabled') : 'overdue';
+
+function ScheduleTable({ schedules }: { schedules: readonly Schedule[] }) {
+  return (
+    <Table
+      label="Schedules"
+      rows={schedules.toSorted((a, b) => (b.overdue_seconds ?? 0) - (a.overdue_seconds ?? 0))}
+      keyOf={({ name }) => name}
+      pageSize={100}
+      empty={
+        <>
+          The manager knows no periodic tasks. It reads them from redbeat, or from the settings{' '}
+          <code>beat_schedule</code> and <code>celeriac_python_beat_schedule</code>.
+        </>
+      }
+      selection={{
+        labelOf: ({ name }) => name,
+        actions: (selected) => <EntryActions entries={selected} on={pluralize(selected.length, 'schedule')} />,
+      }}
+      columns={[
+        { title: 'State', cell: (entry) => <State of={stateOf(entry)} /> },
+        { title: 'Entry', kind: 'name', cell: ({ name }) => name, sortBy: ({ name }) => name },
+        {
+          title: 'Task',
+          kind: 'name',
+          cell: ({ task }) => (task === null ? '–' : <a href={link('tasks', { name: task })}>{task}</a>),
+          sortBy: ({ task }) => task,
+        },
+        {
+          title: 'Schedule',
+          kind: 'wide',
+          cell: ({ schedule, source }) => (
+            <>
+              <code>{schedule.replace(/^<|>$/gu, '')}</code>{' '}
+              {source === 'python' && <span class="quiet">sent by Python's beat</span>}
+            </>
+          ),
+        },
+        {
+          title: 'Last run',
+          kind: 'number',
+          cell: ({ last_run }) =>
+            last_run === null ? <Unknown why="No run of this entry is recorded" /> : <RelativeTime time={last_run} />,
+          sortBy: ({ last_run }) => last_run,
+        },
+        {
+          title: 'Next run',
+          kind: 'number',
+          cell: ({ next_run, overdue_seconds }) =>
+            overdue_seconds === null ? (
+              <RelativeTime time={next_run} />
+            ) : (
+              <span class="bad">{duration(overdue_seconds)} late</span>
+            ),
+          sortBy: ({ next_run }) => next_run,
+        },
+        { title: 'Actions', kind: 'end', cell: (entry) => <EntryActions entries={[entry]} on={entry.name} /> },
+      ]}
+    />
+  );
+}
+
+/** Offers each action that applies to all of the entries. */
+function EntryActions({ entries, on }: { entries: readonly Schedule[]; on: string }) {
+  const run = (verb: string, done: string) => (): Promise<ActionResult> =>
+    forEach(
+      entries,
+      ({ name }) => post(path`schedules/${name}/${verb}`),
+      (succeeded) => `${pluralize(succeeded, 'schedule')} ${done}.`,
+    );
+  const canDisable = entries.every(({ can_disable }) => can_disable);
   return (
     <>
-      {task !== null && (
+      {entries.every(({ can_run }) => can_run) && (
         <Action
           label="Run now"
-          on={name}
-          asks={`This sends ${task} now. The schedule stays as it is.`}
-          run={run('run')}
+          on={on}
+          asks={`This sends ${entries.map(({ task }) => task).join(', ')} now. The schedule stays as it is.`}
+          run={run('run', 'sent')}
         />
       )}
-      {can_disable && (
-        <Action label={enabled ? 'Disable' : 'Enable'} on={name} run={run(enabled ? 'disable' : 'enable')} />
+      {canDisable && entries.some(({ enabled }) => enabled) && (
+        <Action label="Disable" on={on} run={run('disable', 'disabled')} />
+      )}
+      {canDisable && entries.some(({ enabled }) => !enabled) && (
+        <Action label="Enable" on={on} run={run('enable', 'enabled')} />
       )}
     </>
   );

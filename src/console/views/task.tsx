@@ -1,80 +1,73 @@
-import { path, useApi } from '../api.ts';
-import type { Api, RelatedTask, Step, Whereabouts } from '../documents.ts';
-import { absolute, duration } from '../format.ts';
-import { Card, Code, DetailList, Loaded, Page, State, toneOf } from '../parts/basics.tsx';
-import { Canvas, type CanvasTask } from '../parts/canvas.tsx';
-import { isFinalState, Rerun, Revoke } from '../parts/task-actions.tsx';
+import type { ComponentChildren } from 'preact';
+import { path, post, useApi } from '../api.ts';
+import type { Api, Step, Task, Whereabouts } from '../documents.ts';
+import { absolute, duration, pluralize } from '../format.ts';
+import { Action } from '../parts/action.tsx';
+import { Card, Code, DetailList, Loaded, Page, State, toneOf, Unknown } from '../parts/basics.tsx';
+import { Canvas } from '../parts/canvas.tsx';
+import { Unknowns } from '../parts/coverage.tsx';
+import { QueueLink } from '../parts/queue-parts.tsx';
+import { Sentence } from '../parts/sentence.tsx';
+import { isRevocable, Rerun, Revoke, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
+import { TaskLink } from '../parts/task-link.tsx';
 import { link, type Route } from '../route.ts';
 
+/** The routes `why` and `workflow` scan the queues in Redis for messages, so they are polled rarely. */
+const SEARCH_EVERY_MS = 15_000;
+const MAX_BLOCKING_SHOWN = 10;
+
 export function TaskView({ id }: Route) {
-  const taskHistory = useApi<Api<'PastTaskDocument'>>(path`history/tasks/${id}`);
-  // Poll the `why` route (where the task is, and what it waits for) only every 15 seconds. It scans the queues in Redis
-  // for the task's message, which is expensive.
-  const why = useApi<Whereabouts>(path`tasks/${id}/why`, 15_000);
-  const task = taskHistory.data?.task;
-  const name = task?.name ?? why.data?.task_name ?? 'Task';
-  const state = task?.state ?? why.data?.state ?? 'PENDING';
-  const awaited = awaitedIn(why.data);
-  // The graph of related tasks comes from recorded events. A task that has not been sent yet, such as a chord's
-  // callback, has no events. Use the history of the first task that it waits for, which is in the same canvas.
-  const awaitedHistory = useApi<Api<'PastTaskDocument'>>(
-    task === undefined && awaited[0] ? path`history/tasks/${awaited[0].task_id}` : null,
-  );
-  const canvas = canvasOf(id, name, (taskHistory.data ?? awaitedHistory.data)?.relatives ?? [], awaited);
-  const isKnown = task !== undefined || (why.data !== undefined && why.data.place !== 'unknown');
+  const recorded = useApi<Api<'PastTaskDocument'>>(path`history/tasks/${id}`);
+  const task = recorded.data?.task;
+  // A change of the recorded state makes both searches run again at once.
+  const why = useApi<Whereabouts>(path`tasks/${id}/why`, SEARCH_EVERY_MS, task?.state);
+  const workflow = useApi<Api<'WorkflowDocument'>>(path`tasks/${id}/workflow`, SEARCH_EVERY_MS, task?.state).data;
+  const name = task?.name ?? why.data?.task_name ?? workflow?.tasks.find((each) => each.id === id)?.name ?? 'Task';
+  const state = why.data?.task_state ?? task?.state ?? null;
   return (
     <Page
       title={name}
       actions={
-        isKnown &&
-        (state === 'FAILURE' ? (
-          <Rerun id={id} on={name} />
+        state === 'FAILURE' ? (
+          <Rerun task={task ?? { id, args: null, kwargs: null }} on={name} />
         ) : (
-          !isFinalState(state) && <Revoke choice={{ ids: [id] }} on={name} />
-        ))
+          state !== null &&
+          isRevocable(state) &&
+          (task === undefined ? (
+            <RevokeWaiting tasks={[{ id, queue: why.data?.queue ?? null }]} on={name} />
+          ) : (
+            <Revoke choice={{ ids: [id] }} on={name} />
+          ))
+        )
       }
     >
-      <Card title="Where it is" aside={why.data && <State of={why.data.place} />}>
+      <Card title="Where it is" aside={state !== null && <State of={state} />}>
         <Loaded from={why}>
-          {({ summary, advice }) => (
+          {(data) => (
             <p class="prose">
-              {summary} {advice !== null && <strong>{advice}</strong>}
+              <Sentence>{data.summary}</Sentence> {nextStepOf(data)}
             </p>
           )}
         </Loaded>
       </Card>
+      {workflow !== undefined && (workflow.tasks.length > 1 || workflow.chords.length > 0) && (
+        <Workflow workflow={workflow} current={id} />
+      )}
       <div class="columns">
         <Card title="Details">
-          <DetailList
-            items={{
-              Id: <code>{id}</code>,
-              State: <State of={state} />,
-              Queue: task?.queue,
-              Worker: task?.worker && <a href={link('tasks', { worker: task.worker })}>{task.worker}</a>,
-              Arguments: task?.args && <code>{task.args}</code>,
-              Keywords: task?.kwargs && <code>{task.kwargs}</code>,
-              Result: task?.result && <code>{task.result}</code>,
-              Error: task?.exception && <code class="bad">{task.exception}</code>,
-              Ran: typeof task?.runtime === 'number' ? duration(task.runtime) : null,
-            }}
-          />
+          <Details id={id} task={task} why={why.data} />
         </Card>
         <Card title="Attempts">
-          {taskHistory.error?.status === 404 ? (
+          {recorded.error?.status === 404 || task?.steps.length === 0 ? (
             <p class="empty">
-              No event of this task is recorded. No worker has received it yet, or its worker runs without{' '}
-              <code>-E</code>.
+              No event of this task is recorded. No worker has received it yet, its{' '}
+              <a href={link('workers')}>worker sends no events</a>, or it is older than the history.
             </p>
           ) : (
-            <Loaded from={taskHistory}>{(data) => <Timeline steps={data.task.steps} />}</Loaded>
+            <Loaded from={recorded}>{(data) => <Timeline steps={data.task.steps} />}</Loaded>
           )}
         </Card>
       </div>
-      {canvas.length > 1 && (
-        <Card title="Canvas">
-          <Canvas tasks={canvas} current={id} />
-        </Card>
-      )}
       {task?.traceback && (
         <Card title="Traceback">
           <Code>{task.traceback}</Code>
@@ -84,13 +77,113 @@ export function TaskView({ id }: Route) {
   );
 }
 
+function Details({ id, task, why }: { id: string; task: Task | undefined; why: Whereabouts | undefined }) {
+  const queue = task?.queue ?? why?.queue ?? null;
+  const exception = task?.exception ?? why?.exception;
+  return (
+    <DetailList
+      items={{
+        Id: <code>{id}</code>,
+        Queue:
+          queue === null ? (
+            <Unknown why="Python reports the queue only if the sender sets task_send_sent_event" />
+          ) : (
+            <QueueLink name={queue} />
+          ),
+        Worker: task?.worker && <a href={link('tasks', { worker: task.worker })}>{task.worker}</a>,
+        Arguments: task?.args && <code>{task.args}</code>,
+        Keywords: task?.kwargs && <code>{task.kwargs}</code>,
+        Result: task?.result && <code>{task.result}</code>,
+        Error: exception && <code class="bad">{exception}</code>,
+        Ran: typeof task?.runtime === 'number' ? duration(task.runtime) : null,
+        Note: task?.note ?? why?.note,
+      }}
+    />
+  );
+}
+
+/** Returns the button or link that corresponds to the advice of `celeriac why`. */
+function nextStepOf(why: Whereabouts): ComponentChildren {
+  const { task_id: id, task_name: name, waits_for: waitsFor, queue, place, worker, dead_letter, resumed_as } = why;
+  if (why.will_be_discarded !== null) return null;
+  if (resumed_as !== null) return <a href={link('jobs', resumed_as)}>Open the resumed job</a>;
+  if (dead_letter !== null) return <a href={link('dead-letters', { queue: queue ?? '' })}>Open the dead letters</a>;
+  if (worker?.is_alive === false) return <a href={link('workers')}>Open the workers</a>;
+  switch (waitsFor?.kind) {
+    case 'queue-resume':
+      return (
+        queue !== null && (
+          <Action label="Resume the queue" on={queue} run={() => post(path`cluster/queues/${queue}/resume`)} />
+        )
+      );
+    case 'job-resume':
+      return <a href={link('jobs', id)}>Open the job</a>;
+    case 'time':
+      if (worker !== null) return `${worker.name} keeps it in memory, so it cannot be run now.`;
+      return place === 'scheduled' && queue !== null && <StartNow tasks={[{ id, queue }]} on={name ?? id} />;
+    case 'limit': {
+      const holder = waitsFor.holders.find(({ task_id }) => task_id !== null)?.task_id;
+      return (
+        <>
+          {holder && <a href={link('tasks', holder)}>Open a task that has a permit</a>}{' '}
+          <a href={link('queues')}>Open the limits</a>
+        </>
+      );
+    }
+    case 'unique':
+      return waitsFor.holder !== null && <a href={link('tasks', waitsFor.holder)}>Open the task that has the key</a>;
+    case 'task':
+      return <a href={link('tasks', waitsFor.task_id)}>Open that task</a>;
+    case 'recovery':
+      return <a href={link('workers')}>Open the workers</a>;
+    case 'chord':
+    case undefined:
+      return null;
+    default:
+      return queue !== null && <a href={link('queues', queue)}>Open the queue</a>;
+  }
+}
+
+function Workflow({ workflow, current }: { workflow: Api<'WorkflowDocument'>; current: string }) {
+  const blocking = workflow.tasks.filter(({ is_blocking }) => is_blocking);
+  return (
+    <Card title="Canvas">
+      <p class="prose">
+        <Sentence>{workflow.summary}</Sentence>{' '}
+        {workflow.is_truncated &&
+          `Only ${pluralize(workflow.tasks.length, 'task')} are drawn, the blocking ones first.`}
+      </p>
+      {blocking.length > 0 && (
+        <ul class="rows bordered" aria-label="Blocking tasks">
+          {blocking.slice(0, MAX_BLOCKING_SHOWN).map(({ id, name, state, worker, queue, exception, note }) => (
+            <li key={id}>
+              <State of={state ?? 'unknown'} /> <TaskLink id={id} name={name} />{' '}
+              <span class="quiet">
+                {queue !== null && `in queue ${queue}`} {worker !== null && `on ${worker}`} {note}
+              </span>{' '}
+              {exception !== null && <code class="bad">{exception}</code>}
+            </li>
+          ))}
+          {blocking.length > MAX_BLOCKING_SHOWN && (
+            <li class="quiet">and {blocking.length - MAX_BLOCKING_SHOWN} more</li>
+          )}
+        </ul>
+      )}
+      <Canvas workflow={workflow} current={current} />
+      <Unknowns items={workflow.unknowns} />
+    </Card>
+  );
+}
+
 function Timeline({ steps }: { steps: readonly Step[] }) {
   const start = Date.parse(steps[0]?.time ?? '');
+  // The steps are in causal order, but their times come from the clocks of different machines.
+  const elapsed = (time: string): string => `+${duration(Math.max(0, Date.parse(time) - start) / 1000)}`;
   return (
     <ol class="timeline">
       {steps.map(({ state, time, worker, exception }, at) => (
         <li class={toneOf(state)}>
-          <time dateTime={time}>{at === 0 ? absolute(time) : `+${duration((Date.parse(time) - start) / 1000)}`}</time>
+          <time dateTime={time}>{at === 0 ? absolute(time) : elapsed(time)}</time>
           <span>
             <strong>{state === 'PENDING' ? 'sent' : state.toLowerCase()}</strong> <span class="quiet">{worker}</span>{' '}
             {exception !== null && <code>{exception}</code>}
@@ -99,27 +192,4 @@ function Timeline({ steps }: { steps: readonly Step[] }) {
       ))}
     </ol>
   );
-}
-
-function awaitedIn(why: Whereabouts | undefined): { task_id: string; place: string }[] {
-  const waitsFor = why?.waits_for;
-  if (waitsFor?.kind === 'task') return [{ task_id: waitsFor.task_id, place: 'pending' }];
-  return waitsFor?.kind === 'chord' ? waitsFor.missing : [];
-}
-
-/**
- * Returns the tasks for the canvas graph. It merges the tasks that were already sent (`relatives`, from the event
- * history) with the tasks that this task is waiting for (`awaited`, from `GET /tasks/{id}/why`).
- */
-function canvasOf(
-  id: string,
-  name: string,
-  relatives: readonly RelatedTask[],
-  awaited: ReturnType<typeof awaitedIn>,
-): CanvasTask[] {
-  const tasks = new Map<string, CanvasTask>(relatives.map((task) => [task.id, task]));
-  for (const { task_id, place } of awaited)
-    if (!tasks.has(task_id)) tasks.set(task_id, { id: task_id, name: null, state: place, parent_id: null });
-  const own = tasks.get(id) ?? { id, name, state: 'PENDING', parent_id: null };
-  return [...tasks.set(id, { ...own, waitsFor: awaited.map(({ task_id }) => task_id) }).values()];
 }

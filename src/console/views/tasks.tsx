@@ -1,69 +1,75 @@
-import { post, query, useApi } from '../api.ts';
+import { query, useApi } from '../api.ts';
 import type { Api, Task } from '../documents.ts';
-import { count, pluralize, duration, shortId } from '../format.ts';
-import { Action } from '../parts/action.tsx';
-import { Card, SelectFilter, TextFilter, Loaded, Page, Pager, State, Table, RelativeTime } from '../parts/basics.tsx';
-import { isFinalState, Rerun, Revoke } from '../parts/task-actions.tsx';
-import { link, setParams, type Route } from '../route.ts';
+import { pluralize, duration } from '../format.ts';
+import { Card, Loaded, Page, State, RelativeTime } from '../parts/basics.tsx';
+import { CoverageNotes, reachOf } from '../parts/coverage.tsx';
+import { HistoryFilters, LinkedFilter, optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
+import { SendTask } from '../parts/send-task.tsx';
+import { Table } from '../parts/table.tsx';
+import { isRevocable, Rerun, RerunMany, Revoke } from '../parts/task-actions.tsx';
+import { argumentsOf, labelOfTask, TaskLink } from '../parts/task-link.tsx';
+import { WaitingTasks } from '../parts/waiting-tasks.tsx';
+import { link, type Route } from '../route.ts';
 
-const STATES = ['FAILURE', 'SUCCESS', 'STARTED', 'RECEIVED', 'PENDING', 'RETRY', 'REVOKED', 'REJECTED'];
-const STATE_OPTIONS = [['', 'any'] as const, ...STATES.map((state) => [state, state.toLowerCase()] as const)];
-const SINCE = [
-  ['', 'any time'],
-  ['5m', '5 minutes'],
-  ['1h', '1 hour'],
-  ['24h', '24 hours'],
-  ['7d', '7 days'],
-] as const;
+// prettier-ignore
+const STATES = optionsOf([
+  'FAILURE', 'SUCCESS', 'FINISHED', 'STARTED', 'RECEIVED', 'PENDING', 'RETRY', 'REVOKED', 'REJECTED', 'IGNORED', 'PAUSED',
+  'RESUMED', 'LOST', 'UNKNOWN',
+]);
 
 export function Tasks({ params }: Route) {
-  const { cursor, search, name, queue, worker, since, error } = params;
+  const { cursor, search, name, queue, worker, since, error, group, min_runtime, retried } = params;
   const state = params['state']?.toUpperCase();
-  const filter = { search, state, name, queue, worker, since, error };
+  const filter = { search, state, name, queue, worker, since, error, group, min_runtime, retried };
   const page = useApi<Api<'PastTaskList'>>(`history/tasks${query({ ...filter, cursor, limit: '50' })}`);
-  const isFiltered = Object.values(filter).some(Boolean);
   return (
-    <Page title="Tasks">
+    <Page title="Tasks" actions={<SendTask />}>
       <div class="filters" role="search">
         <TextFilter name="search" label="Search" value={search} hint="id, argument, result or error" />
-        <SelectFilter name="state" label="State" value={state} options={STATE_OPTIONS} />
-        <SelectFilter name="since" label="Last" value={since} options={SINCE} />
-        <TextFilter name="name" label="Name" value={name} hint="mails.*" />
-        <TextFilter name="queue" label="Queue" value={queue} />
-        <TextFilter name="worker" label="Worker" value={worker} />
+        <SelectFilter name="state" label="State" value={state} options={STATES} />
+        <HistoryFilters params={params} />
       </div>
-      {error !== undefined && (
-        <p class="hint">
-          Only failures with the error <code>{error}</code>{' '}
-          <button onClick={() => setParams({ error: undefined })}>Show all</button>
-        </p>
+      {(error ?? group) !== undefined && (
+        <LinkedFilter names={['error', 'group']}>Only the failures with one error.</LinkedFilter>
       )}
-      {state === 'FAILURE' && error === undefined && <Errors filter={filter} />}
+      {min_runtime !== undefined && (
+        <LinkedFilter names={['min_runtime']}>
+          Only tasks that ran for {duration(Number(min_runtime))} or longer.
+        </LinkedFilter>
+      )}
+      {retried !== undefined && <LinkedFilter names={['retried']}>Only tasks that were retried.</LinkedFilter>}
+      {/* A task that no worker has received has no events, so a search also looks in the queues. */}
+      {search !== undefined && state === undefined && worker === undefined && cursor === undefined && (
+        <WaitingTasks title="Waiting" filter={{ search, name, queue }} />
+      )}
       <Loaded from={page}>
-        {({ tasks, total, next_cursor }) => {
+        {({ tasks, total, next_cursor, coverage }) => {
           // On the first page, set `until` to the time of the newest task shown. Bulk actions then exclude tasks that
           // changed after the page was loaded, which the user has not seen.
-          const bulkFilter = { ...filter, until: cursor === undefined ? tasks[0]?.time : undefined };
+          const choice = { filter: { ...filter, until: cursor === undefined ? tasks[0]?.time : undefined } };
           const all = pluralize(total, 'task');
-          const aside =
-            total > 0 &&
-            state !== undefined &&
-            (state === 'FAILURE' || !isFinalState(state)) &&
-            (state === 'FAILURE' ? (
-              <Action
-                label="Run all again"
-                on={all}
-                asks={`The ${all} that match run again under their ids.`}
-                run={() => post('history/rerun', { filter: bulkFilter })}
-              />
-            ) : (
-              <Revoke label="Revoke all" on={all} choice={{ filter: bulkFilter }} />
-            ));
+          const aside = total > 0 && state !== undefined && (
+            <>
+              {state === 'FAILURE' && (
+                <a href={link('errors', { search, name, queue, worker, since })}>Group by error</a>
+              )}
+              {state === 'FAILURE' && <RerunMany label="Run all again" total={total} choice={choice} />}
+              {isRevocable(state) && <Revoke label="Revoke all" on={all} choice={choice} />}
+            </>
+          );
           return (
-            <Card title={all} aside={aside}>
-              <TaskTable tasks={tasks} isFiltered={isFiltered} />
-              <Pager cursor={cursor} next={next_cursor} />
-            </Card>
+            <>
+              <CoverageNotes of={coverage} />
+              <Card title={`${all} in the history`} aside={aside}>
+                <TaskTable tasks={tasks} filter={filter} />
+                <div class="card-foot">
+                  <p class="prose quiet">
+                    {reachOf((state === 'FAILURE' ? coverage.failures_since : null) ?? coverage.since)}
+                  </p>
+                  <Pager cursor={cursor} next={next_cursor} />
+                </div>
+              </Card>
+            </>
           );
         }}
       </Loaded>
@@ -71,55 +77,55 @@ export function Tasks({ params }: Route) {
   );
 }
 
-function TaskTable({ tasks, isFiltered }: { tasks: readonly Task[]; isFiltered: boolean }) {
-  const labelOf = ({ id, name }: Task): string => `${name ?? 'task'} ${shortId(id)}`;
+function TaskTable({ tasks, filter }: { tasks: readonly Task[]; filter: Route['params'] }) {
+  const { search = '' } = filter;
   return (
     <Table
       label="Tasks"
       rows={tasks}
       keyOf={({ id }) => id}
       empty={
-        isFiltered ? (
+        Object.values(filter).some(Boolean) ? (
           <>
-            No task matches. <a href={link('tasks')}>Clear the filters</a>.
+            No task matches in the history. <a href={link('tasks')}>Clear the filters</a>
+            {/^\S+$/u.test(search) && (
+              <>
+                , or <a href={link('tasks', search)}>look up this text as a task id</a>
+              </>
+            )}
+            .
           </>
         ) : (
           <>
-            No task is known yet. Start workers with <code>-E</code>, and send a task.
+            No worker has reported a task yet. <a href={link('waiting')}>See the waiting tasks</a>.
           </>
         )
       }
+      selection={{ labelOf: labelOfTask, actions: (selected) => <SelectionActions tasks={selected} /> }}
       columns={[
         { title: 'State', cell: ({ state }) => <State of={state} /> },
+        { title: 'Task', kind: 'name', cell: ({ id, name }) => <TaskLink id={id} name={name} /> },
         {
-          title: 'Task',
-          kind: 'name',
-          cell: ({ id, name }) => (
-            <a href={link('tasks', id)}>
-              {name ?? 'unknown'} <span class="id">{shortId(id)}</span>
-            </a>
+          title: 'Error and arguments',
+          kind: 'wide',
+          cell: (task) => (
+            <>
+              {task.exception === null ? task.note : <code class="bad">{task.exception}</code>}{' '}
+              <code class="quiet">{argumentsOf(task)}</code>
+            </>
           ),
         },
-        {
-          title: 'Error or arguments',
-          kind: 'wide minor',
-          cell: ({ exception, args, kwargs }) => (
-            <code class={exception === null ? 'quiet' : 'bad'}>
-              {exception ?? [args, kwargs].filter((text) => text !== '()' && text !== '{}').join(' ')}
-            </code>
-          ),
-        },
-        { title: 'Worker', kind: 'minor', cell: ({ worker }) => worker ?? '–' },
-        { title: 'Ran', kind: 'number minor', cell: ({ runtime }) => duration(runtime) },
+        { title: 'Worker', cell: ({ worker }) => worker ?? '–' },
+        { title: 'Ran', kind: 'number', cell: ({ runtime }) => duration(runtime) },
         { title: 'Changed', kind: 'number', cell: ({ time }) => <RelativeTime time={time} /> },
         {
           title: 'Actions',
           kind: 'end',
           cell: (task) =>
             task.state === 'FAILURE' ? (
-              <Rerun id={task.id} on={labelOf(task)} />
+              <Rerun task={task} on={labelOfTask(task)} />
             ) : (
-              !isFinalState(task.state) && <Revoke choice={{ ids: [task.id] }} on={labelOf(task)} />
+              isRevocable(task.state) && <Revoke choice={{ ids: [task.id] }} on={labelOfTask(task)} />
             ),
         },
       ]}
@@ -127,31 +133,15 @@ function TaskTable({ tasks, isFiltered }: { tasks: readonly Task[]; isFiltered: 
   );
 }
 
-function Errors({ filter }: { filter: Route['params'] }) {
-  const { errors = [] } = useApi<Api<'ErrorList'>>(`history/errors${query(filter)}`, 5000).data ?? {};
-  if (errors.length === 0) return null;
+/** Each button acts on those of the selected tasks that it applies to, and its dialog counts them. */
+function SelectionActions({ tasks }: { tasks: readonly Task[] }) {
+  const failed = tasks.filter(({ state }) => state === 'FAILURE').map(({ id }) => id);
+  const open = tasks.filter(({ state }) => isRevocable(state)).map(({ id }) => id);
   return (
-    <Card title="Failures by error">
-      <Table
-        label="Failures by error"
-        rows={errors.slice(0, 10)}
-        keyOf={({ error }) => error}
-        empty=""
-        columns={[
-          { title: 'Tasks', kind: 'number', cell: (group) => count(group.count) },
-          {
-            title: 'Error',
-            kind: 'wide',
-            cell: ({ error }) => (
-              <a href={link('tasks', { ...filter, error })}>
-                <code>{error}</code>
-              </a>
-            ),
-          },
-          { title: 'Names', kind: 'name minor', cell: ({ names }) => names.join(', ') },
-          { title: 'Latest', kind: 'number', cell: ({ last }) => <RelativeTime time={last} /> },
-        ]}
-      />
-    </Card>
+    <>
+      {failed.length > 0 && <RerunMany label="Run again" total={failed.length} choice={{ ids: failed }} />}
+      {open.length > 0 && <Revoke on={pluralize(open.length, 'task')} choice={{ ids: open }} />}
+      {failed.length + open.length === 0 && <span class="quiet">These tasks have ended, and none has failed.</span>}
+    </>
   );
 }

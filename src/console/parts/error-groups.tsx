@@ -1,0 +1,95 @@
+/** Lists failures, grouped by the type of the error and the line that raised it. */
+import type { ErrorGroup } from '../documents.ts';
+import { count } from '../format.ts';
+import { link, type Route } from '../route.ts';
+import { Count, RelativeTime } from './basics.tsx';
+import { Table, type Column } from './table.tsx';
+import { RerunMany } from './task-actions.tsx';
+
+/** Shows the line that raised the error, with the last two segments of its file's path. */
+function Origin({ group: { origin } }: { group: ErrorGroup }) {
+  if (origin === null) return <span class="quiet">origin unknown</span>;
+  const { file, line, function: name } = origin;
+  return (
+    <code class="quiet" title={file}>
+      {file.replace(/^.+(\/[^/]+\/[^/]+)$/u, '…$1')}:{line}
+      {name !== null && ` in ${name}`}
+    </code>
+  );
+}
+
+export function ErrorGroups(props: {
+  groups: readonly ErrorGroup[];
+  filter: Route['params'];
+  empty: string;
+  /** If true, only the error, its count and its last time are shown. */
+  isBrief?: boolean;
+}) {
+  const { groups, filter, empty, isBrief = false } = props;
+  const filterOf = ({ id }: ErrorGroup): Route['params'] => ({ ...filter, state: 'FAILURE', group: id });
+  const error: Column<ErrorGroup> = {
+    title: 'Error',
+    kind: 'wide',
+    cell: (group) => (
+      <>
+        <a href={link('tasks', filterOf(group))}>
+          <code class="bad">{group.exception}</code>
+        </a>
+        <br />
+        <Origin group={group} />
+      </>
+    ),
+  };
+  const tasks: Column<ErrorGroup> = {
+    title: 'Tasks',
+    kind: 'number',
+    cell: (group) => <Count of={group.count} href={link('tasks', filterOf(group))} />,
+    sortBy: (group) => group.count,
+  };
+  const names: Column<ErrorGroup> = {
+    title: 'Names',
+    cell: (group) => (
+      <>
+        {group.names.map(({ name }) => (
+          <span class="line">
+            <a href={link('tasks', { ...filterOf(group), name })}>{name}</a>{' '}
+          </span>
+        ))}
+        {group.name_count > group.names.length && (
+          <span class="quiet">and {count(group.name_count - group.names.length)} more</span>
+        )}
+      </>
+    ),
+  };
+  const time = (title: string, field: 'first_seen' | 'last_seen'): Column<ErrorGroup> => ({
+    title,
+    kind: 'number',
+    cell: (group) => <RelativeTime time={group[field]} />,
+    sortBy: (group) => group[field],
+  });
+  const actions: Column<ErrorGroup> = {
+    title: 'Actions',
+    kind: 'end',
+    // `until` excludes tasks that fail after the list was loaded, which the user has not seen.
+    cell: (group) => (
+      <RerunMany
+        label="Run all again"
+        total={group.count}
+        choice={{ filter: { ...filterOf(group), until: group.last_seen } }}
+      />
+    ),
+  };
+  const lastSeen = time('Last seen', 'last_seen');
+  return (
+    <Table
+      label="Errors"
+      rows={groups}
+      keyOf={({ id }) => id}
+      empty={empty}
+      pageSize={50}
+      columns={
+        isBrief ? [error, tasks, lastSeen] : [error, names, tasks, time('First seen', 'first_seen'), lastSeen, actions]
+      }
+    />
+  );
+}

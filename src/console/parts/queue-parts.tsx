@@ -1,0 +1,86 @@
+/** Links, figures and buttons of queues, which several views show. */
+import { path, post, useApi } from '../api.ts';
+import type { ActionResult, Api, Queue, QueueTrend } from '../documents.ts';
+import { duration, pluralize, rate } from '../format.ts';
+import { link } from '../route.ts';
+import { Action, forEach, Warning } from './action.tsx';
+import { State, Unknown } from './basics.tsx';
+
+export const waitingIn = ({ queued, limited }: Queue): number => queued + limited;
+
+export function QueueLink({ name, isPaused = false }: { name: string; isPaused?: boolean }) {
+  return (
+    <>
+      <a href={link('queues', name)}>{name}</a> {isPaused && <State of="paused" />}
+    </>
+  );
+}
+
+export function TimeUntilEmpty({ trend }: { trend: QueueTrend | undefined }) {
+  const { seconds_until_empty: seconds = null, growth = null } = trend ?? {};
+  if (seconds === 0) return <span class="quiet">empty</span>;
+  if (seconds !== null) return <>{duration(seconds)}</>;
+  if (growth === null) return <Unknown why="The manager has too few samples of this queue" />;
+  return growth > 0 ? <span class="bad">grows by {rate(growth)}</span> : <span class="warn">does not shrink</span>;
+}
+
+export function Rate({ trend, of: direction }: { trend: QueueTrend | undefined; of: 'in' | 'out' }) {
+  const value = trend?.rates[direction] ?? null;
+  if (value === null) return <Unknown why="The queue has no backlog to measure, and no events name it" />;
+  return trend?.rates.source === 'events' && value > 0 ? (
+    <span title="Derived from the events that name this queue">≥ {rate(value)}</span>
+  ) : (
+    <>{rate(value)}</>
+  );
+}
+
+export function QueueActions({ queues, on }: { queues: readonly Queue[]; on: string }) {
+  const run = (verb: string, chosen: readonly Queue[]) => (): Promise<ActionResult> =>
+    forEach(
+      chosen,
+      ({ name }) => post(path`cluster/queues/${name}/${verb}`),
+      (succeeded) => `${pluralize(succeeded, 'queue')} ${verb}d.`,
+    );
+  const paused = queues.filter(({ paused_since }) => paused_since !== null);
+  const active = queues.filter(({ paused_since }) => paused_since === null);
+  const messages = queues.reduce((sum, queue) => sum + waitingIn(queue), 0);
+  return (
+    <>
+      {active.length > 0 && (
+        <Action
+          label="Pause"
+          on={on}
+          asks="Workers take no more tasks from a paused queue until you resume it. Running tasks finish."
+          run={run('pause', active)}
+        >
+          <PythonConsumers queues={active} />
+        </Action>
+      )}
+      {paused.length > 0 && <Action label="Resume" on={on} run={run('resume', paused)} />}
+      <Action
+        label="Purge"
+        on={on}
+        isDangerous
+        asks={`This deletes the messages that are queued or limited, now ${pluralize(messages, 'message')}. It cannot be undone.`}
+        run={run('purge', queues)}
+      />
+    </>
+  );
+}
+
+function PythonConsumers({ queues }: { queues: readonly Queue[] }) {
+  const { workers = [] } = useApi<Api<'WorkerList'>>('cluster/workers', 60_000).data ?? {};
+  const names = workers
+    .filter(({ name, language }) => language !== 'node' && queues.some(({ consumers }) => consumers.includes(name)))
+    .map(({ name }) => name);
+  return (
+    <div aria-live="polite">
+      {names.length > 0 && (
+        <Warning>
+          Python workers may still run prefetched tasks, and consume the queue again after a restart: {names.join(', ')}
+          .
+        </Warning>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,83 @@
+/** Columns of the statistics by task name or queue. Each number links to the tasks that it counts. */
+import type { TaskFigures } from '../documents.ts';
+import { duration, percent } from '../format.ts';
+import { link, type Route } from '../route.ts';
+import { Count, Unknown } from './basics.tsx';
+import { Sparkline } from './sparkline.tsx';
+import type { Column } from './table.tsx';
+
+/** Changes of p95 below this factor are within the noise and the accuracy of the histograms. */
+const NOTABLE_FACTOR = 1.25;
+
+export function figureColumns(by: 'name' | 'queue', since: string) {
+  const tasksOf = ({ name }: TaskFigures, more: Route['params'] = {}): string =>
+    link('tasks', { [by]: name, state: 'FINISHED', since, ...more });
+  const percentile = (field: 'p50' | 'p95'): Column<TaskFigures> => ({
+    title: field,
+    kind: 'number',
+    cell(row) {
+      const seconds = row[field];
+      if (row.succeeded === 0) return <span class="quiet">–</span>;
+      // A percentile is accurate to 5%, so the link starts a little lower to include the task that it stands for.
+      return seconds === null ? (
+        <Unknown why="No event reported a run time" />
+      ) : (
+        <a href={tasksOf(row, { min_runtime: String(Number((seconds * 0.94).toPrecision(3))) })}>{duration(seconds)}</a>
+      );
+    },
+  });
+  return {
+    name: {
+      title: by === 'name' ? 'Task' : 'Queue',
+      kind: 'wide',
+      cell: (row) => <a href={tasksOf(row, { state: undefined })}>{row.name}</a>,
+    },
+    count: { title: 'Count', kind: 'number', cell: (row) => <Count of={row.count} href={tasksOf(row)} /> },
+    failed: {
+      title: 'Failed',
+      kind: 'number',
+      cell: (row) => <Count of={row.failed} href={tasksOf(row, { state: 'FAILURE' })} />,
+    },
+    failure_rate: {
+      title: 'Failure rate',
+      kind: 'number',
+      cell: (row) =>
+        row.failure_rate ? (
+          <a class="bad" href={link('errors', { [by]: row.name, since })}>
+            {percent(row.failure_rate)}
+          </a>
+        ) : (
+          <span class="quiet">{row.failure_rate === null ? '–' : '0%'}</span>
+        ),
+    },
+    wait: {
+      title: 'Mean wait',
+      kind: 'number',
+      cell: ({ wait }) => (wait === null ? <Unknown why="No event says when these tasks were sent" /> : duration(wait)),
+    },
+    p50: percentile('p50'),
+    p95: percentile('p95'),
+    trend: { title: 'Trend of p95', kind: 'number', cell: (row) => <Trend row={row} /> },
+  } satisfies Record<string, Column<TaskFigures>>;
+}
+
+function Trend({ row: { name, p95, previous, series } }: { row: TaskFigures }) {
+  const factor = p95 !== null && previous?.p95 ? p95 / previous.p95 : null;
+  const times = (value: number): string => `${Number(value.toPrecision(2))}×`;
+  return (
+    <span class="trend">
+      <span title={factor === null ? undefined : `p95 was ${duration(previous?.p95 ?? null)} in the period before`}>
+        {factor === null ? (
+          <span class="quiet">no earlier runs</span>
+        ) : factor >= NOTABLE_FACTOR ? (
+          <span class="bad">{times(factor)} slower</span>
+        ) : factor <= 1 / NOTABLE_FACTOR ? (
+          <span class="good">{times(1 / factor)} faster</span>
+        ) : (
+          <span class="quiet">steady</span>
+        )}
+      </span>
+      <Sparkline values={series.p95} label={`p95 of ${name} over time`} />
+    </span>
+  );
+}

@@ -1,0 +1,22 @@
+import { shortId } from '../format.ts';
+import { link } from '../route.ts';
+
+interface Named {
+  readonly id: string;
+  readonly name: string | null;
+}
+
+/** Names a task in the title of a dialog, and for screen readers. */
+export const labelOfTask = ({ id, name }: Named): string => `${name ?? 'task'} ${shortId(id)}`;
+
+export function TaskLink({ id, name }: Named) {
+  return (
+    <a href={link('tasks', id)}>
+      {name ?? 'task'} <span class="id">{shortId(id)}</span>
+    </a>
+  );
+}
+
+/** Returns a call's arguments as one line, without the empty parts. */
+export const argumentsOf = ({ args, kwargs }: { args: string | null; kwargs: string | null }): string =>
+  [args, kwargs].filter((text) => !['()', '[]', '{}'].includes(text ?? '()')).join(' ');

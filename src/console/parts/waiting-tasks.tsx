@@ -1,0 +1,140 @@
+/** Lists the tasks that wait in Redis or in a worker. */
+import { useState } from 'preact/hooks';
+import { query, useApi } from '../api.ts';
+import type { Api, WaitingTask } from '../documents.ts';
+import { count, pluralize } from '../format.ts';
+import type { Route } from '../route.ts';
+import { Card, Loaded, RelativeTime, State, Unknown } from './basics.tsx';
+import { QueueLink } from './queue-parts.tsx';
+import { Table } from './table.tsx';
+import { RevokeWaiting, StartNow } from './task-actions.tsx';
+import { argumentsOf, labelOfTask, TaskLink } from './task-link.tsx';
+
+/** A search reads whole queues, so it is repeated less often than a plain page. */
+const PAGE_EVERY_MS = 5000;
+const SEARCH_EVERY_MS = 60_000;
+
+export function WaitingTasks({ filter, title }: { filter: Route['params']; title: string }) {
+  return (
+    <Card title={title}>
+      <Pages key={query(filter)} filter={filter} />
+    </Card>
+  );
+}
+
+function Pages({ filter }: { filter: Route['params'] }) {
+  const [cursors, setCursors] = useState<readonly string[]>([]);
+  const isSearch = Boolean(filter['search']) || Boolean(filter['name']);
+  const page = useApi<Api<'WaitingTaskList'>>(
+    `waiting${query({ ...filter, cursor: cursors.at(-1), limit: '50' })}`,
+    isSearch ? SEARCH_EVERY_MS : PAGE_EVERY_MS,
+  );
+  return (
+    <Loaded from={page}>
+      {({ tasks, next_cursor: next, scanned, stopped_early, silent_workers }) => (
+        <>
+          <WaitingTable
+            tasks={tasks}
+            empty={
+              stopped_early
+                ? 'No match so far.'
+                : `No${cursors.length > 0 ? ' further' : ''} ${isSearch ? 'waiting task matches' : 'task waits'}.`
+            }
+          />
+          {silent_workers.length > 0 && (
+            <p class="prose quiet">
+              The tasks that these workers keep in memory are not listed, because they did not reply:{' '}
+              {silent_workers.join(', ')}.
+            </p>
+          )}
+          {(cursors.length > 0 || next !== null) && (
+            <div class="pager actions">
+              {stopped_early && (
+                <span class="warn">The search stopped early, after {pluralize(scanned, 'message')}.</span>
+              )}
+              {cursors.length > 0 && <button onClick={() => setCursors(cursors.slice(0, -1))}>Previous page</button>}
+              {next !== null && (
+                <button onClick={() => setCursors([...cursors, next])}>
+                  {stopped_early ? 'Search further' : 'Next page'}
+                </button>
+              )}
+            </div>
+          )}
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: string }) {
+  // Several messages can have the same task id, and an unreadable message has none.
+  const seen = new Map<string | null, number>();
+  const rows = tasks.map((task) => {
+    seen.set(task.id, (seen.get(task.id) ?? 0) + 1);
+    return { ...task, key: `${seen.get(task.id)}:${task.id}` };
+  });
+  const labelOf = ({ id, name }: WaitingTask): string => labelOfTask({ id: id ?? '', name });
+  return (
+    <Table
+      label="Waiting tasks"
+      rows={rows}
+      keyOf={({ key }) => key}
+      empty={empty}
+      selection={{
+        labelOf,
+        actions: (selected) => <WaitingActions tasks={selected} on={pluralize(selected.length, 'task')} />,
+      }}
+      columns={[
+        { title: 'State', cell: ({ state, is_revoked }) => <State of={is_revoked ? 'revoked' : state} /> },
+        {
+          title: 'Task',
+          kind: 'name',
+          cell: ({ id, name }) => (id === null ? 'Unreadable message' : <TaskLink id={id} name={name} />),
+        },
+        {
+          title: 'Arguments',
+          kind: 'wide',
+          cell: (task) =>
+            task.args === null && task.kwargs === null ? (
+              <Unknown why="The arguments are hidden, or cannot be read" />
+            ) : (
+              <>
+                {task.is_truncated && <span class="quiet">(truncated) </span>}
+                <code class="quiet">{argumentsOf(task)}</code>
+              </>
+            ),
+        },
+        { title: 'Queue', cell: ({ queue }) => <QueueLink name={queue} /> },
+        { title: 'Waits for', cell: (task) => <WaitsFor task={task} /> },
+        { title: 'Actions', kind: 'end', cell: (task) => <WaitingActions tasks={[task]} on={labelOf(task)} /> },
+      ]}
+    />
+  );
+}
+
+function WaitsFor({ task: { state, eta, ahead, worker, is_in_worker, is_revoked } }: { task: WaitingTask }) {
+  if (is_revoked) return <>a worker to discard it</>;
+  if (state === 'limited') return <>a limit</>;
+  if (state === 'reserved') return <>a slot of {worker ?? 'its worker'}</>;
+  if (state === 'queued') return <>{ahead === 0 || ahead === null ? 'a worker' : `${count(ahead)} ahead of it`}</>;
+  return (
+    <>
+      its time, <RelativeTime time={eta} />
+      {is_in_worker && (
+        <div class="quiet">{worker ?? 'a Python worker'} keeps it in memory, so it cannot be run now</div>
+      )}
+    </>
+  );
+}
+
+/** Offers each action that applies to all of the tasks. */
+function WaitingActions({ tasks, on }: { tasks: readonly WaitingTask[]; on: string }) {
+  const open = tasks.flatMap(({ id, queue, is_revoked }) => (id === null || is_revoked ? [] : [{ id, queue }]));
+  if (open.length === 0) return null;
+  return (
+    <>
+      {tasks.every(({ can_start }) => can_start) && <StartNow tasks={open} on={on} />}
+      <RevokeWaiting tasks={open} on={on} />
+    </>
+  );
+}

@@ -1,0 +1,29 @@
+/**
+ * Keeps the page from shifting under the pointer. Views poll the API, so a row could otherwise be replaced by another
+ * one just before the user clicks it.
+ */
+import { useRef } from 'preact/hooks';
+import { revision } from './api.ts';
+import { Store } from './store.ts';
+
+/** True while the pointer rests on a row of a list. */
+const isPointing = new Store(false);
+
+function setPointing(value: boolean): void {
+  if (isPointing.value !== value) isPointing.set(value);
+}
+
+addEventListener('pointermove', ({ target, pointerType }) =>
+  setPointing(pointerType !== 'touch' && target instanceof Element && target.closest('tbody tr, .rows li') !== null),
+);
+document.documentElement.addEventListener('pointerleave', () => setPointing(false));
+// After navigating or acting, the user expects to see the change.
+addEventListener('hashchange', () => setPointing(false));
+revision.subscribe(() => setPointing(false));
+
+/** Hook that returns `value`, or its earlier value while the pointer rests on a row or `isHeld` is true. */
+export function useSteady<T>(value: T, isHeld = false): T {
+  const shown = useRef(value);
+  if (!isPointing.use() && !isHeld) shown.current = value;
+  return shown.current;
+}

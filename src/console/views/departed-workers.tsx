@@ -1,0 +1,86 @@
+/** Shows the workers that are gone, and what became of their tasks. */
+import { path, post } from '../api.ts';
+import type { DepartedWorker } from '../documents.ts';
+import { absolute, pluralize } from '../format.ts';
+import { Action } from '../parts/action.tsx';
+import { Card, RelativeTime, State } from '../parts/basics.tsx';
+import { Unknowns } from '../parts/coverage.tsx';
+import { Table } from '../parts/table.tsx';
+import { TaskLink } from '../parts/task-link.tsx';
+import { link } from '../route.ts';
+
+const EXPLANATIONS = {
+  lost: 'It stopped responding without shutting down.',
+  silent: 'It does not respond. It may be dead, or blocked by a task.',
+  stopped: 'It shut down.',
+  gone: 'It left while no manager was watching.',
+};
+
+export const needsAttention = ({ status, tasks }: DepartedWorker): boolean =>
+  status === 'lost' || status === 'silent' || tasks.some(({ state }) => state === 'LOST');
+
+export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
+  const { id, name, status, since, is_back, active, tasks, unknowns } = worker;
+  const aside = (
+    <>
+      <State of={status} />
+      <Action
+        label="Dismiss"
+        on={name}
+        asks="This removes the report and its warning. The tasks stay in the history."
+        run={() => post(path`history/workers/${id}/dismiss`)}
+      />
+    </>
+  );
+  return (
+    <Card title={name} aside={aside}>
+      <p class="prose">
+        {EXPLANATIONS[status]} It was last seen <RelativeTime time={since} />, at {absolute(since)}
+        {active !== null && active > tasks.length && `, and reported ${pluralize(active, 'running task')}`}.{' '}
+        {is_back && 'A worker of this name runs again.'}
+      </p>
+      <Table
+        label={`Tasks of ${name}`}
+        rows={tasks}
+        keyOf={(task) => task.id}
+        pageSize={20}
+        empty="No event shows that it had a task."
+        columns={[
+          { title: 'Task', kind: 'name', cell: (task) => <TaskLink id={task.id} name={task.name} /> },
+          { title: 'Then', cell: ({ was_running }) => (was_running ? 'running' : 'prefetched') },
+          { title: 'Now', cell: ({ state }) => <State of={state} /> },
+          {
+            title: 'What became of it',
+            kind: 'wide',
+            cell: ({ note, worker: successor }) => (
+              <div class="lines">
+                {note ?? (successor !== null && successor !== name && `Worker ${successor} took it over.`)}
+              </div>
+            ),
+          },
+        ]}
+      />
+      <Unknowns items={unknowns} />
+    </Card>
+  );
+}
+
+export function StoppedWorkers({ workers }: { workers: readonly DepartedWorker[] }) {
+  if (workers.length === 0) return null;
+  return (
+    <Card title="Workers that left">
+      <Table
+        label="Workers that left"
+        rows={workers}
+        keyOf={({ id }) => id}
+        pageSize={10}
+        empty=""
+        columns={[
+          { title: 'Worker', kind: 'name', cell: ({ name }) => <a href={link('tasks', { worker: name })}>{name}</a> },
+          { title: 'How', kind: 'wide', cell: ({ status }) => EXPLANATIONS[status] },
+          { title: 'Last seen', kind: 'number', cell: ({ since }) => <RelativeTime time={since} /> },
+        ]}
+      />
+    </Card>
+  );
+}

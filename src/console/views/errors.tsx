@@ -1,0 +1,39 @@
+import { query, useApi } from '../api.ts';
+import type { Api } from '../documents.ts';
+import { count, pluralize } from '../format.ts';
+import { Card, Loaded, Page } from '../parts/basics.tsx';
+import { CoverageNotes, reachOf } from '../parts/coverage.tsx';
+import { ErrorGroups } from '../parts/error-groups.tsx';
+import { HistoryFilters, TextFilter } from '../parts/filters.tsx';
+import { link, type Route } from '../route.ts';
+
+export function Errors({ params }: Route) {
+  const { search, name, queue, worker, since } = params;
+  const filter = { search, name, queue, worker, since };
+  const list = useApi<Api<'ErrorGroupList'>>(`history/error-groups${query(filter)}`, 5000);
+  return (
+    <Page title="Errors">
+      <div class="filters" role="search">
+        <TextFilter name="search" label="Search" value={search} hint="id, argument or error" />
+        <HistoryFilters params={params} />
+      </div>
+      <Loaded from={list}>
+        {({ groups, total, coverage }) => (
+          <>
+            <CoverageNotes of={coverage} />
+            <Card
+              title={pluralize(total, 'distinct error')}
+              aside={<a href={link('tasks', { ...filter, state: 'FAILURE' })}>All failed tasks</a>}
+            >
+              <ErrorGroups groups={groups} filter={filter} empty="No failure matches." />
+              <p class="prose quiet">
+                {total > groups.length && `These are the first ${count(groups.length)}. `}
+                {reachOf(coverage.failures_since ?? coverage.since)} An error may be older than that.
+              </p>
+            </Card>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}

@@ -1,0 +1,175 @@
+import { path, query, useApi } from '../api.ts';
+import type { Api, QueueTrend } from '../documents.ts';
+import { count, percent, rate } from '../format.ts';
+import { Card, DetailList, Count, Empty, Figure, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
+import { Chart } from '../parts/chart.tsx';
+import { CoverageNotes } from '../parts/coverage.tsx';
+import { SelectFilter } from '../parts/filters.tsx';
+import { QueueActions, Rate, TimeUntilEmpty, waitingIn } from '../parts/queue-parts.tsx';
+import { SendTask } from '../parts/send-task.tsx';
+import { Table } from '../parts/table.tsx';
+import { link, type Route } from '../route.ts';
+import { FilteredWaitingTasks } from './waiting.tsx';
+
+const PERIODS = [
+  ['15m', '15 minutes'],
+  ['', '1 hour'],
+  ['6h', '6 hours'],
+  ['24h', '24 hours'],
+  ['7d', '7 days'],
+  ['30d', '30 days'],
+] as const;
+
+export function QueueView({ id: name, params }: Route) {
+  const { period = '1h' } = params;
+  const queues = useApi<Api<'QueueList'>>('cluster/queues', 5000);
+  const statistics = useApi<Api<'QueueStatistics'>>(`statistics/queues${query({ queue: name, period })}`, 5000);
+  const queue = queues.data?.queues.find((each) => each.name === name);
+  const trend = statistics.data?.queues[0];
+  const actions = (
+    <>
+      <SelectFilter name="period" label="Last" value={params['period']} options={PERIODS} />
+      <SendTask queue={name} />
+      {queue && <QueueActions queues={[queue]} on={name} />}
+    </>
+  );
+  return (
+    <Page title={`Queue ${name}`} actions={actions}>
+      <div class="figures">
+        <Figure label="Waiting now" href={link('waiting', { queue: name })}>
+          {queue === undefined ? '–' : count(waitingIn(queue))}
+        </Figure>
+        <Figure label="In" href={link('waiting', { queue: name })}>
+          <Rate trend={trend} of="in" />
+        </Figure>
+        <Figure label="Out" href={link('tasks', { queue: name })}>
+          <Rate trend={trend} of="out" />
+        </Figure>
+        <Figure label="Until empty">
+          <TimeUntilEmpty trend={trend} />
+        </Figure>
+      </div>
+      <Loaded from={statistics}>
+        {({ from, step, coverage }) => (
+          <>
+            <CoverageNotes of={coverage} />
+            {trend && <Charts key={period} trend={trend} start={Date.parse(from) / 1000} step={step} />}
+          </>
+        )}
+      </Loaded>
+      <div class="columns">
+        <Composition queue={name} />
+        <Card title="Details">
+          <Loaded from={queues}>
+            {() =>
+              queue === undefined ? (
+                <Empty>No message waits in this queue, and no responding worker consumes it.</Empty>
+              ) : (
+                <DetailList
+                  items={{
+                    Consumers: (
+                      <a href={link('workers')} class={queue.consumers.length === 0 ? 'bad' : undefined}>
+                        {queue.consumers.join(', ') || 'none'}
+                      </a>
+                    ),
+                    Paused: queue.paused_since && <RelativeTime time={queue.paused_since} />,
+                    Queued: <Count of={queue.queued} href={link('queues', name, { state: 'queued' })} />,
+                    Limited: <Count of={queue.limited} href={link('queues', name, { state: 'limited' })} />,
+                    Scheduled: <Count of={queue.scheduled} href={link('queues', name, { state: 'scheduled' })} />,
+                    'Dead letters': <Count of={queue.dead_letters} href={link('dead-letters', { queue: name })} />,
+                  }}
+                />
+              )
+            }
+          </Loaded>
+        </Card>
+      </div>
+      <FilteredWaitingTasks params={params} ofQueue={name} />
+    </Page>
+  );
+}
+
+function Charts({ trend: { series, rates }, start, step }: { trend: QueueTrend; start: number; step: number }) {
+  const times = series.depth.map((_depth, at) => start + at * step);
+  const depths = series.depth.filter((depth) => depth !== null);
+  const latest = (value: number | null): string => (value === null ? 'unknown' : rate(value));
+  return (
+    <div class="columns">
+      <Card title="Waiting tasks over time">
+        <Chart
+          summary={`The depth went from ${count(depths[0] ?? 0)} to ${count(depths.at(-1) ?? 0)}`}
+          times={times}
+          format={count}
+          isWhole
+          series={[{ label: 'waiting', tone: 'warn', values: series.depth }]}
+        />
+      </Card>
+      <Card title="Rates in and out">
+        <Chart
+          summary={`In ${latest(rates.in)}, out ${latest(rates.out)}`}
+          times={times}
+          format={rate}
+          series={[
+            { label: 'in', tone: 'busy', values: series.in },
+            { label: 'out', tone: 'good', values: series.out },
+          ]}
+        />
+      </Card>
+    </div>
+  );
+}
+
+function Composition({ queue }: { queue: string }) {
+  const sample = useApi<Api<'QueueSample'>>(path`cluster/queues/${queue}/sample`, 5000);
+  const { is_sample: isSample = false, sampled = 0, total = 0 } = sample.data ?? {};
+  return (
+    <Card
+      title="Tasks that fill it"
+      aside={
+        isSample && (
+          <span class="quiet">
+            estimated from {count(sampled)} of {count(total)}
+          </span>
+        )
+      }
+    >
+      <Loaded from={sample}>
+        {({ names }) => (
+          <Table
+            label="Tasks that fill the queue"
+            rows={names}
+            keyOf={({ name }) => name ?? ''}
+            pageSize={5}
+            empty="The queue is empty."
+            columns={[
+              {
+                title: 'Task',
+                kind: 'wide',
+                cell: ({ name }) =>
+                  name === null ? 'Unreadable messages' : <a href={link('queues', queue, { name })}>{name}</a>,
+              },
+              {
+                title: 'Share',
+                cell: ({ share }) => (
+                  <span class="progress">
+                    <progress max={1} value={share} aria-label="Share" /> {percent(share)}
+                  </span>
+                ),
+              },
+              {
+                title: 'Waiting',
+                kind: 'number',
+                cell: ({ name, share }) => (
+                  <>
+                    {isSample && '≈ '}
+                    <Count of={Math.round(share * total)} href={link('queues', queue, { name: name ?? '' })} />
+                  </>
+                ),
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,341 @@
+/**
+ * Eight common incidents, each answered in Chromium within three clicks from the overview, for a celeriac worker and a
+ * Python worker. The manager has no app module, and Python sends all tasks.
+ */
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Celeriac, RedBeat } from '../../../src/index.ts';
+import { hasChromium, Operator, yes } from '../../support/console.ts';
+import {
+  killLeftovers,
+  launch,
+  python,
+  startPythonBeat,
+  startPythonWorker,
+  startWorker,
+} from '../../support/processes.ts';
+import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const root = join(import.meta.dirname, '..', '..', '..');
+const shop = join(root, 'test', 'fixtures', 'apps', 'console.mjs');
+const REDBEAT = 'redbeat.RedBeatScheduler';
+/** The queues of the celeriac worker and of the Python worker. */
+const QUEUES = ['node', 'python'];
+
+let redis: TestRedis;
+let broker: string;
+let app: Celeriac;
+let operator: Operator;
+let folder: string;
+let pythonSettings: Record<string, unknown>;
+
+async function start(settings: Record<string, unknown>, managerEnv: NodeJS.ProcessEnv): Promise<void> {
+  [redis, folder, pythonSettings] = [await testRedis(), mkdtempSync(join(tmpdir(), 'incidents-')), settings];
+  broker = redis.freshDb();
+  app = new Celeriac('client', { brokerUrl: broker, resultBackend: broker, beatScheduler: REDBEAT });
+  const port = String(await freePort());
+  const command = ['-b', broker, '--result-backend', broker, 'manager', '--open-access', '--port', port];
+  [operator] = await Promise.all([
+    Operator.start(`http://127.0.0.1:${port}`),
+    launch(process.execPath, [join(root, 'dist', 'cli', 'main.js'), ...command], managerEnv, /manager ready/u),
+  ]);
+  await until('the manager to record', async () => (await app.history.coverage()).isRecording);
+}
+
+async function stop(): Promise<void> {
+  await Promise.all([operator.browser.close(), killLeftovers(), app.close()]);
+  await redis.stop();
+  rmSync(folder, { recursive: true });
+}
+
+const nodeWorker = (name: string, queue: string, more: Parameters<typeof startWorker>[1] = {}) =>
+  startWorker({ broker }, { app: shop, args: ['-E', '-n', name, '-Q', queue], ...more });
+
+const pythonWorker = (name: string, queue: string, args = ['-E', '-P', 'threads', '-c', '4']) =>
+  startPythonWorker(
+    { broker },
+    { app: 'shop_app', settings: pythonSettings, args: ['-n', name, '-Q', queue, ...args] },
+  );
+
+/** Evaluates a Python expression in which `send(name, queue, *args, **options)` sends a task and returns its id. */
+async function inPython<T = string[]>(expression: string): Promise<T> {
+  const program = `from celery import chord
+def send(name, queue, *args, **options): return app.send_task(name, args, queue=queue, **options).id
+QUEUES = ${JSON.stringify(QUEUES)}
+print(json.dumps(${expression}))`;
+  return (await python({ broker }, program, pythonSettings)) as T;
+}
+
+/** A chord of three parts in `queue`, of which the last goes to a queue that no worker consumes. */
+const hangingChord = (queue: string) =>
+  inPython<{ body: string; parts: string[] }>(
+    `(lambda body: {'body': body.id, 'parts': [part.id for part in body.parent.results]})(chord(
+      [app.signature('reports.part', (region,), queue=to) for region, to in (('north', '${queue}'), ('south', '${queue}'), ('west', 'reports'))]
+    )(app.signature('reports.join', queue='${queue}')))`,
+  );
+
+const reach = (state: string, ids: readonly string[]): Promise<void> =>
+  until(`${ids.length} tasks to be ${state}`, async () =>
+    (await Promise.all(ids.map((id) => app.history.get(id)))).every((task) => task?.state === state),
+  );
+
+(hasChromium ? describe : describe.skip)('with result_extended, task_send_sent_event and redbeat', () => {
+  beforeAll(async () => {
+    await start({ result_extended: true, task_send_sent_event: true }, { CELERY_BEAT_SCHEDULER: REDBEAT });
+    await Promise.all([nodeWorker('celeriac@shop-1', 'node'), pythonWorker('python@shop-2', 'python')]);
+  });
+  afterEach(() => {
+    expect(operator.clicks).toBeLessThanOrEqual(3);
+    expect(operator.troubles).toEqual([]);
+  });
+  afterAll(stop);
+
+  test('orders fail since the last deploy: errors by type and origin; all or a selection run again', async () => {
+    const gate = join(folder, 'fixed');
+    const orders = await inPython(
+      `[send('orders.ship', queue, order, '${gate}') for queue in QUEUES for order in range(4)]`,
+    );
+    await reach('FAILURE', [...orders, ...(await inPython(`[send('orders.charge', queue, 7) for queue in QUEUES]`))]);
+    await operator.open();
+    await operator.follow('All errors');
+    await operator.sees('4 distinct errors');
+    expect(await operator.row('Errors', 'RangeError').innerText()).toMatch(/console\.mjs:\d+[^]*orders\.ship\s+4\s/u);
+    expect(await operator.row('Errors', 'LookupError').innerText()).toMatch(
+      /shop_app\.py:\d+ in ship\s+orders\.ship\s+4\s/u,
+    );
+    expect(await operator.row('Errors', 'LookupError').locator('time').count()).toBe(2);
+    await operator.inspect('incident-errors');
+
+    writeFileSync(gate, '');
+    await operator.act(operator.row('Errors', 'RangeError').getByRole('button'), '4 tasks sent again.', yes);
+    await reach('SUCCESS', orders.slice(0, 4));
+    await operator.follow(/LookupError/u);
+    await operator.sees('4 tasks in the history');
+    for (const order of [1, 2]) await operator.row('Tasks', `order ${order} `).getByRole('checkbox').check();
+    await operator.inspect('incident-selection');
+    await operator.act('Run again: 2 tasks', '2 tasks sent again.', yes);
+    await reach('SUCCESS', orders.slice(5, 7));
+    expect((await app.history.list({ name: 'orders.ship', state: 'FAILURE' })).total).toBe(2);
+  });
+
+  test('a task type became slow: statistics sort by p95, which links to the slow tasks', async () => {
+    const types = "(('thumbnails.make', 'node'), ('invoices.print', 'python'))";
+    await reach(
+      'SUCCESS',
+      await inPython(`[send(name, queue, seconds) for name, queue in ${types} for seconds in [0] * 8 + [3] * 2]`),
+    );
+    await operator.open();
+    await operator.follow('All statistics');
+    await operator.button('p95').click();
+    operator.clicks += 1;
+    const rows = operator.table('Statistics').locator('tbody tr');
+    await until('both types to come first', async () => {
+      const slowest = (await rows.allInnerTexts()).slice(0, 2).toSorted();
+      return /^invoices\.print\s+10\s+0\s+0%.* ms\s+[\d.]+ s\s.*,thumbnails\.make\s+10\s+0\s+0%.* ms\s+[\d.]+ s\s/su.test(
+        slowest.join(','),
+      );
+    });
+    expect(await operator.row('Statistics', 'orders.charge').innerText()).toMatch(/\s2\s+2\s+100%/u);
+    await operator.inspect('incident-statistics');
+    await operator.row('Statistics', 'invoices.print').locator('[data-title=p95] a').click();
+    operator.clicks += 1;
+    await operator.sees('2 tasks in the history');
+  });
+
+  test("a customer's task never ran: a search finds waiting and scheduled tasks, and says why", async () => {
+    const [, , misrouted = ''] = await inPython(
+      `[*(send('mails.send', queue, 'ann@acme.example', countdown=1800) for queue in QUEUES), send('mails.send', 'mials', 'ann@acme.example')]`,
+    );
+    await until(
+      'both workers to schedule theirs',
+      async () => (await app.history.list({ search: 'ann@acme', state: 'RECEIVED' })).total === 2,
+    );
+    await operator.open();
+    await operator.type('Find a task', 'ann@acme');
+    await operator.row('Waiting tasks', /scheduled.*node/su).waitFor();
+    await operator.row('Waiting tasks', /scheduled.*python/su).waitFor();
+    await operator.inspect('incident-search');
+    await operator.follow('mails.send', operator.row('Waiting tasks', 'mials'));
+    await operator.sees('no responding worker consumes this queue');
+    expect(operator.page.url()).toContain(misrouted);
+    await operator.inspect('incident-why');
+  });
+
+  test('a queue grows: its depth, rates, time until empty, and the tasks that fill it', async () => {
+    await operator.open();
+    let isFeeding = true;
+    const feeding = until(
+      'the end of the test',
+      async () => {
+        for (const name of ['archive.pack', 'archive.pack', 'archive.pack', 'archive.index'])
+          await app.sendTask(name, { queue: 'archive' });
+        return !isFeeding;
+      },
+      200_000,
+    );
+    try {
+      await operator.follow('archive', operator.table('Queues'));
+      await operator.sees(/grows by [\d,.]+\/s/u);
+    } finally {
+      isFeeding = false;
+      await feeding;
+    }
+    expect(await operator.page.locator('.figures').innerText()).toMatch(/In\s+[1-9][\d,.]*\/s\s+Out\s+0\/s/u);
+    await operator.page.getByRole('img', { name: /^The depth went from [\d,]+ to [1-9]/u }).waitFor();
+    await operator.row('Tasks that fill the queue', /archive\.pack\s*[678]\d(?:\.\d)?%/u).waitFor();
+    await operator.inspect('incident-queue');
+    await operator.act('Purge: archive', 'deleted from archive', yes);
+  });
+
+  test('a waiting task must go, or run now: pages of a queue, revoke, and run now where that is possible', async () => {
+    const backlog = await inPython(`[send('mails.send', 'backlog', f'user{at}@example.com') for at in range(60)]`);
+    const later = await inPython(`[send('mails.send', queue, 'bob@example.com', countdown=1800) for queue in QUEUES]`);
+    await reach('RECEIVED', later);
+    await operator.open();
+    await operator.follow('backlog', operator.table('Queues'));
+    await operator.button('Next page').click();
+    await operator.row('Waiting tasks', 'user55@').waitFor();
+    await operator.act(`Revoke: mails.send ${backlog[55]?.slice(0, 8)}`, '1 task revoked', yes);
+    await operator.row('Waiting tasks', /revoked.*user55@/su).waitFor();
+    const worker = await nodeWorker('celeriac@backlog', 'backlog');
+    await reach('SUCCESS', backlog.toSpliced(55, 1));
+    await reach('REVOKED', backlog.slice(55, 56));
+    await worker.stop();
+
+    await operator.open();
+    await operator.follow('Waiting now');
+    await operator.row('Waiting tasks', /bob@.*python@shop-2 keeps it in memory, so it cannot be run now/su).waitFor();
+    await operator.inspect('incident-waiting');
+    await operator.act(`Run now: mails.send ${later[0]?.slice(0, 8)}`, /now/u, yes);
+    await reach('SUCCESS', later.slice(0, 1));
+  });
+
+  test.each(QUEUES)(
+    'a chord hangs on a %s worker: each part shows the whole graph and what blocks it',
+    async (queue) => {
+      const { body, parts } = await hangingChord(queue);
+      await reach('SUCCESS', parts.slice(0, 2));
+      for (const id of [parts[0] ?? '', parts[2] ?? '', body]) {
+        await operator.open();
+        await operator.type('Find a task', id);
+        await operator.follow(id === body ? 'look up this text as a task id' : 'reports.part');
+        const graph = operator.page.getByRole('group', { name: 'The tasks of this canvas' });
+        await graph.getByRole('link', { name: 'reports.join not sent yet' }).waitFor();
+        expect(await graph.getByRole('link', { name: 'reports.part success' }).count()).toBe(2);
+        expect(await graph.getByRole('link', { name: 'holds up the rest' }).getAttribute('href')).toContain(parts[2]);
+        await operator.sees('in queue reports', operator.page.getByRole('list', { name: 'Blocking tasks' }));
+      }
+      await operator.inspect(`incident-chord-${queue}`);
+    },
+  );
+
+  test('a worker died: the lost worker, since when, and what became of each task', async () => {
+    const doomed = await Promise.all([
+      nodeWorker('celeriac@doomed', 'videos', { env: { SHOP_HANGS: '1' } }),
+      pythonWorker('python@doomed', 'films'),
+    ]);
+    const ids = await inPython(
+      `[send('videos.encode', 'videos', 1), send('videos.encode', 'films', 2), send('videos.upload', 'videos', 3)]`,
+    );
+    await reach('STARTED', ids);
+    await Promise.all(doomed.map((worker) => worker.kill()));
+    await app.control.addConsumer('videos', { destination: ['celeriac@shop-1'], reply: true });
+    await Promise.all([reach('LOST', ids.slice(0, 2)), reach('SUCCESS', ids.slice(2))]);
+    await operator.open();
+    await operator.sees(/python@doomed/u, operator.page.getByRole('listitem'));
+    await operator.inspect('incident-overview');
+    await operator.follow('See its tasks');
+    await operator.sees('It stopped responding without shutting down. It was last seen');
+    for (const name of ['celeriac@doomed', 'python@doomed'])
+      await operator.row(`Tasks of ${name}`, /videos\.encode.*running\s*lost/su).waitFor();
+    await operator.row('Tasks of celeriac@doomed', /videos\.upload.*success.*celeriac@shop-1/su).waitFor();
+    await operator.inspect('incident-workers');
+    await operator.act('Dismiss: python@doomed', 'is no longer listed', yes);
+    await operator.table('Tasks of python@doomed').waitFor({ state: 'hidden' });
+  });
+
+  test("a periodic task did not run: the entry is overdue, and no beat is running until Python's starts", async () => {
+    const redbeat = new RedBeat(app);
+    await redbeat.save({
+      name: 'digest',
+      task: 'mails.send',
+      args: ['all'],
+      schedule: 3600,
+      options: { queue: 'node' },
+    });
+    await redbeat.reschedule('digest', new Date(Date.now() - 2 * 3_600_000));
+    await redbeat.close();
+    // This is what a beat leaves if it sends the entry and then dies.
+    const meta = JSON.parse((await app.broker.command('HGET', 'redbeat:digest', 'meta')) as string) as object;
+    await app.broker.command('HSET', 'redbeat:digest', 'meta', JSON.stringify({ ...meta, total_run_count: 1 }));
+    await app.broker.command('ZADD', 'redbeat::schedule', Date.now() / 1000 - 3600, 'redbeat:digest');
+    await operator.open();
+    await operator.page.reload();
+    await operator.follow('Open the schedules');
+    await operator.sees('No beat is running');
+    await operator.row('Schedules', /overdue.*digest.*6\d min late/su).waitFor();
+    await operator.inspect('incident-schedules');
+    await startPythonBeat({ broker }, { settings: { redbeat_redis_url: broker } });
+    await operator.sees('A beat is running');
+    await operator.row('Schedules', /enabled.*digest/su).waitFor();
+  });
+});
+
+(hasChromium ? describe : describe.skip)("with Python's default settings, the pages name what is missing", () => {
+  beforeAll(async () => {
+    const schedule = { digest: { task: 'mails.send', schedule: 60 } };
+    await start({}, { CELERIAC_PYTHON_BEAT_SCHEDULE: JSON.stringify(schedule) });
+    await pythonWorker('python@plain', 'python', ['-P', 'prefork', '-c', '1']);
+  });
+  afterAll(stop);
+
+  test('a worker sends no events, and an admin turns them on and resizes its pool', async () => {
+    await operator.open('workers');
+    // A Python worker cannot be asked whether it sends events. That shows only once it has run a task.
+    await operator.row('Workers', /python@plain.*unknown/su).waitFor();
+    await inPython(`send('mails.send', 'python', 'ann@example.com')`);
+    await operator.row('Workers', /python@plain.*sends no events/su).waitFor();
+    await operator.act('Turn on events: python@plain', /python@plain/u);
+    await operator.row('Workers', 'sends no events').waitFor({ state: 'hidden' });
+    await operator.act('Resize: python@plain', /python@plain/u, async (dialog) => {
+      expect(await dialog.getByLabel('Pool size').inputValue()).toBe('1');
+      await dialog.getByLabel('Pool size').fill('2');
+    });
+    await operator.row('Workers', '0 of 2').waitFor();
+  });
+
+  test('queues and waits need task_send_sent_event, and a rerun needs result_extended', async () => {
+    const [id = ''] = await inPython(`[send('orders.charge', 'python', 7)]`);
+    await reach('FAILURE', [id]);
+    const missing = operator.page.getByRole('list', { name: 'What is missing' });
+    await operator.open('tasks?queue=python');
+    await operator.sees('task_send_sent_event', missing);
+    await operator.sees('The history reaches back');
+    await operator.open();
+    await operator.sees('task_send_sent_event', missing);
+    await operator.page.getByRole('img', { name: /^Latest wait unknown/u }).waitFor();
+    await operator.open(`tasks/${id}`);
+    await operator.button('Run again').click();
+    await operator.sees('result_extended', operator.page.getByRole('dialog'));
+    await operator.page.keyboard.press('Escape');
+  });
+
+  test('a hanging chord still shows the part that blocks it', async () => {
+    const { parts } = await hangingChord('python');
+    await reach('SUCCESS', parts.slice(0, 2));
+    await operator.open(`tasks/${parts[0]}`);
+    await operator.sees('in queue reports', operator.page.getByRole('list', { name: 'Blocking tasks' }));
+    await operator.inspect('plain-chord');
+  });
+
+  test('without redbeat, an entry is never overdue, and the state of the beat is unknown', async () => {
+    await operator.open('schedules');
+    await operator.sees('It is unknown if a beat is running');
+    await operator.sees('redbeat');
+    await operator.row('Schedules', /enabled.*digest.*sent by Python's beat\s*unknown/su).waitFor();
+    expect(operator.troubles).toEqual([]);
+  });
+});

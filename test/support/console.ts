@@ -1,0 +1,141 @@
+/** Drives the console in Chromium as an operator does, and checks each page for accessibility and clipped content. */
+import { expect } from '@jest/globals';
+import axe from 'axe-core';
+import { join } from 'node:path';
+import { chromium, type Browser, type Locator, type Page } from 'playwright-core';
+import { script } from './scripts.ts';
+import { until } from './until.ts';
+
+const { which } = await script('bootstrap/run');
+const executablePath: string | undefined = which('chromium', 'chromium-browser', 'google-chrome');
+
+/** Without a Chromium on the PATH, the console's tests count as skipped. */
+export const hasChromium = executablePath !== undefined;
+
+/** The folder in which `npm run screenshots` wants the pictures. */
+export const SCREENSHOTS = process.env['CELERIAC_TEST_SCREENSHOTS'];
+
+/** Lists what overflows the screen or its own box. Only the graph of a canvas may scroll sideways. */
+const CLIPPED = `[...document.querySelectorAll('header *, main *')]
+  .filter((each) => each.checkVisibility() && each.clientWidth > 1 && !each.closest('.canvas, .chart, input, select, thead'))
+  .filter((each) => each.getBoundingClientRect().right > innerWidth + 1 || each.scrollWidth > each.clientWidth + 1)
+  .map((each) => each.outerHTML.slice(0, 150))`;
+
+export class Operator {
+  /** Script errors, injected scripts, and requests to other addresses. */
+  readonly troubles: string[] = [];
+  /** Links followed since the last `open`. */
+  clicks = 0;
+
+  readonly browser: Browser;
+  readonly page: Page;
+  readonly home: string;
+
+  private constructor(browser: Browser, page: Page, home: string) {
+    [this.browser, this.page, this.home] = [browser, page, home];
+    page.setDefaultTimeout(60_000);
+    const note = (text: string): void => void this.troubles.push(text);
+    page.on('pageerror', ({ message }) => note(message));
+    page.on('dialog', (dialog) => note(`a script has run: ${dialog.message()}`));
+    page.on('console', (message) => /Content Security|Trusted/u.test(message.text()) && note(message.text()));
+    page.on('request', (request) => request.url().startsWith(home) || note(`a request left: ${request.url()}`));
+  }
+
+  static async start(home: string): Promise<Operator> {
+    const args = ['--disable-background-networking', '--disable-component-update'];
+    const browser = await chromium.launch({ executablePath: executablePath ?? '', args });
+    return new Operator(browser, await browser.newPage({ viewport: { width: 1280, height: 800 } }), home);
+  }
+
+  async open(fragment = ''): Promise<void> {
+    this.clicks = 0;
+    await this.moveAway();
+    await this.page.goto(`${this.home}/#/${fragment}`);
+  }
+
+  /** Takes the pointer off the rows, which do not change while it rests on them. */
+  moveAway(): Promise<void> {
+    return this.page.mouse.move(0, 0);
+  }
+
+  async follow(name: string | RegExp, within: Locator | Page = this.page): Promise<void> {
+    this.clicks += 1;
+    await within.getByRole('link', { name }).first().click();
+    await this.moveAway();
+  }
+
+  async type(label: string, text: string): Promise<void> {
+    this.clicks += 1;
+    await this.page.getByLabel(label, { exact: true }).fill(text);
+    await this.page.keyboard.press('Enter');
+  }
+
+  sees(text: string | RegExp, within: Locator | Page = this.page): Promise<void> {
+    return within.getByText(text).filter({ visible: true }).first().waitFor();
+  }
+
+  button(name: string | RegExp): Locator {
+    return this.page.getByRole('button', { name }).first();
+  }
+
+  table(label: string): Locator {
+    return this.page.getByRole('group', { name: label, exact: true });
+  }
+
+  row(table: string, text: string | RegExp): Locator {
+    return this.table(table).locator('tbody tr').filter({ hasText: text });
+  }
+
+  /** Clicks a button, answers its dialog if it has one, and waits for the notice. */
+  async act(
+    button: string | RegExp | Locator,
+    notice: string | RegExp,
+    answer?: (dialog: Locator) => unknown,
+  ): Promise<void> {
+    await (typeof button === 'string' || button instanceof RegExp ? this.button(button) : button).click();
+    if (answer !== undefined) {
+      const dialog = this.page.getByRole('dialog');
+      await dialog.waitFor();
+      await dialog.locator('.loading').waitFor({ state: 'hidden' });
+      await answer(dialog);
+      await dialog.locator('[type=submit]').click();
+    }
+    await this.page.getByRole('status').getByText(notice).waitFor();
+    // A notice also closes by itself, so a click could find no button.
+    await this.page.evaluate('document.querySelector(".notice button")?.click()');
+    await this.moveAway();
+  }
+
+  async accessibilityFindings(): Promise<string[]> {
+    if (!(await this.page.evaluate('"axe" in window'))) await this.page.evaluate(axe.source);
+    const { violations } = await this.page.evaluate<axe.AxeResults>(
+      'axe.run({ preload: false, resultTypes: ["violations"] })',
+    );
+    return violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${id}: ${html}`));
+  }
+
+  /** Checks the page on a dark phone and on a light desktop. `name` names its screenshots. */
+  async inspect(name: string): Promise<void> {
+    const { page } = this;
+    await until('all parts to be loaded', async () => (await page.locator('.loading').count()) === 0);
+    for (const [look, colorScheme, width] of [
+      ['phone', 'dark', 390],
+      ['light', 'light', 1280],
+    ] as const) {
+      await page.emulateMedia({ colorScheme });
+      await page.setViewportSize({ width, height: 800 });
+      const findings = await this.accessibilityFindings();
+      if (SCREENSHOTS !== undefined)
+        await page.screenshot({ path: join(SCREENSHOTS, `${name}-${look}.png`), fullPage: true });
+      expect(findings).toEqual([]);
+      expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width);
+      if (look === 'phone') expect(await page.evaluate(CLIPPED)).toEqual([]);
+    }
+    expect(await page.locator('main').innerText()).not.toMatch(
+      /\bceler(?:y|iac) (?:worker|beat|why|recover|control|queues)\b/u,
+    );
+  }
+}
+
+/** Confirms a dialog as it is. */
+export const yes = (): void => undefined;
