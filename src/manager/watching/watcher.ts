@@ -86,7 +86,8 @@ export class Watcher {
         this.#isUnsubscribed = true;
         signal.removeEventListener('abort', stop);
         stop();
-        onError(error);
+        // The API's own subscription to these events fails too, and warns of it.
+        this.#ports.operations.logger.debug('Workers are tracked without their events', { error });
       }
       await sleep(LOCK_MS, signal);
     }
