@@ -24,6 +24,7 @@ const OF_THE_RUN: Readonly<Record<string, 'gone' | 'there'>> = {
   utcoffset: 'gone',
   celeriac_group: 'gone',
   celeriac_chord_body: 'gone',
+  celeriac_sent_at: 'gone',
   runtime: 'there',
   traceback: 'there',
   expiration: 'there',
@@ -58,9 +59,17 @@ export function normalised(seen: Seen): Normalised {
       .toSorted()
       .map((text) => JSON.parse(text) as Fields),
     states: sorted(rest(seen.states)),
-    events: sorted(rest(Object.fromEntries(Object.entries(events).map(([id, list]) => [id, inAnyOrder(list)])))),
+    events: sorted(
+      rest(Object.fromEntries(Object.entries(events).map(([id, list]) => [id, inAnyOrder(list.map(withoutQueue))]))),
+    ),
     left: sorted(rest(Object.fromEntries(Object.entries(seen.left).filter(([key]) => !COUNTING.test(key))))),
   };
+}
+
+/** Only a celeriac worker reports the queue in `task-received`. */
+function withoutQueue(event: Fields): Fields {
+  const { queue: _queue, ...rest } = event;
+  return event['type'] === 'task-received' ? rest : event;
 }
 
 /** A result as a result, in the language of the task. */

@@ -174,6 +174,9 @@ print(json.dumps(seen))`,
           .map(([id, list]) => [id.slice(prefix.length), list.map(maskedEvent)]),
       );
     expect(Object.keys(told('js-') as object)).toHaveLength(6);
+    // Only a celeriac worker reports the queue.
+    const [received] = events['js-tasks.add-2-'] ?? [];
+    expect(received).toMatchObject({ type: 'task-received', queue: 'js' });
     expect(told('js-')).toEqual(told('py-'));
   });
 
@@ -229,6 +232,7 @@ function maskedEvent(event: Record<string, unknown>): unknown {
   const fixed = ['type', 'name', 'args', 'kwargs', 'result', 'exception', 'retries', 'terminated', 'signum', 'expired'];
   return Object.fromEntries(
     Object.entries(event)
+      .filter(([name]) => name !== 'queue')
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, value]) => [
         name,
