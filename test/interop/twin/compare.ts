@@ -67,9 +67,9 @@ export function normalised(seen: Seen): Normalised {
 }
 
 /** Only a celeriac worker reports the queue in `task-received`. */
-function withoutQueue(event: Fields): Fields {
-  const { queue: _queue, ...rest } = event;
-  return event['type'] === 'task-received' ? rest : event;
+function withoutQueue(event: unknown): unknown {
+  const { queue: _queue, ...rest } = event as Fields;
+  return rest['type'] === 'task-received' ? rest : event;
 }
 
 /** A result as a result, in the language of the task. */
