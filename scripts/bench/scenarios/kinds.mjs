@@ -83,7 +83,7 @@ export const kinds = [
     id: 'ordered',
     label: 'in order per key, 20 keys',
     tasks: 20_000,
-    contenders: ['celeriac'],
+    contenders: ['celeriac', 'a1af68a'],
     kind: () => ({ task: 'bench.ordered', keys: 20 }),
     warmsUp: true,
   },
