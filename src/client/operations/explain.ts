@@ -104,7 +104,7 @@ function reason({ waitsFor, consumers }: Facts): string {
 }
 
 function limit({ reason, name, key, concurrency, running, reserved, holders, rate }: Of<'limit'>): string {
-  if (reason === 'token') return 'its rate_limit';
+  if (reason === 'token') return 'a worker with a free slot whose rate_limit lets it start';
   if (reason === 'unsorted') return 'an earlier message that a worker has taken, and that may have the same key';
   const named = (state: 'running' | 'reserved', total: number): string => {
     const ids = holders.flatMap((holder) => (holder.state === state && holder.taskId !== null ? [holder.taskId] : []));

@@ -71,7 +71,9 @@ test('a task that is revoked while it waits for a slot does not start', async ()
 });
 
 test('a request counts as asking while a gate waits for Redis, and leaves if that gate fails', async () => {
-  const { gates, steps } = rig({ limits: () => ({ admit: () => Promise.reject(new Error('refused')) }) as never });
+  const { gates, steps } = rig({
+    limits: () => ({ appliesTo: () => false, admit: () => Promise.reject(new Error('refused')) }) as never,
+  });
   const admitted = gates.admit(makeRequest().request);
   expect(gates.pending).toBe(1);
   await expect(admitted).rejects.toThrow('refused');
