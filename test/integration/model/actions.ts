@@ -3,6 +3,7 @@ import { noteWhoAwaitsTurn } from './limits.ts';
 import {
   callsIn,
   end,
+  fail,
   isAttended,
   isInWorker,
   isServed,
@@ -15,6 +16,7 @@ import {
   type Call,
   type Ending,
   type Model,
+  type Queue,
 } from './model.ts';
 
 export function apply(model: Model, action: Action): void {
@@ -27,9 +29,8 @@ export function apply(model: Model, action: Action): void {
     call.diedUnseen ||= hasDied && !isAttended(model, call);
   }
   // Two workers that take from one list at once may exchange its calls.
-  const listed = callsIn(model, 'queued');
-  if (model.workers.length > 1 && isServed(model) && listed.length > 1)
-    for (const call of listed) call.isInOrder = false;
+  const listed = callsIn(model, 'queued').filter((call) => isServed(model, call));
+  if (model.workers.length > 1 && listed.length > 1) for (const call of listed) call.isInOrder = false;
 }
 
 function act(model: Model, action: Action): void {
@@ -46,21 +47,26 @@ function act(model: Model, action: Action): void {
       revoke(model, call);
       break;
     case 'resume job':
-      Object.assign(call, sentAgain, { isResumed: true, needsNoKey: false });
+      Object.assign(call, sentAgain, { isResumed: true, isRerun: false, needsNoKey: false });
       break;
     case 'requeue':
-      Object.assign(call, sentAgain, { outcome: null, isResumed: false, needsNoKey: false });
+    case 'rerun':
+      Object.assign(call, sentAgain, { outcome: null, hasFailed: false, isResumed: false, needsNoKey: false });
+      Object.assign(call, { isRerun: action.do === 'rerun', position: model.clock });
       break;
     case 'debounce again':
-      // The new call waits only a moment.
-      Object.assign(call, { place: 'parked', isForLater: false });
+      move(call, 'parked');
+      Object.assign(call, { queue: action.queue, isForLater: action.timing === 'debounced for later' });
       break;
     case 'pause queue':
-      model.isPaused = true;
-      for (const each of callsIn(model, 'reserved')) putBack(model, each);
+      model.paused = [...model.paused, action.queue];
+      for (const each of callsIn(model, 'reserved')) if (each.queue === action.queue) putBack(model, each);
       break;
     case 'resume queue':
-      model.isPaused = false;
+      model.paused = model.paused.filter((queue) => queue !== action.queue);
+      break;
+    case 'python takes over':
+      runInPython(model, action.queue);
       break;
     case 'purge':
       purge(model);
@@ -84,27 +90,33 @@ function act(model: Model, action: Action): void {
   }
 }
 
-function send(model: Model, { label, kind, key, timing, inChord }: Extract<Action, { do: 'send' }>): void {
-  const isDebounced = timing === 'debounced';
+function send(model: Model, { label, kind, key, queue, timing, inChord }: Extract<Action, { do: 'send' }>): void {
+  const isDebounced = timing.startsWith('debounced');
+  const isAtOnce = timing === 'now' || timing === 'time-limited';
   const call: Call = {
     label,
     kind,
     key,
+    queue,
     place: isDebounced ? 'parked' : 'queued',
     worker: null,
     runs: 0,
     outcome: null,
+    hasFailed: false,
     body: inChord ? 'PENDING' : null,
     sentAt: model.clock,
     listedAt: model.clock,
-    isForLater: timing === 'later' || isDebounced,
+    isForLater: timing.endsWith('later'),
     isForSoon: timing === 'soon',
     isDebounced,
-    isInOrder: timing === 'now',
+    isTimeLimited: timing === 'time-limited',
+    position: isAtOnce ? model.clock : null,
+    isInOrder: isAtOnce,
     hasKey: false,
     waitsForKey: false,
     needsNoKey: false,
     isResumed: false,
+    isRerun: false,
     keepsPlace: false,
     hasToken: false,
     passedBy: null,
@@ -123,16 +135,19 @@ function endRun(model: Model, call: Call, ending: Ending): void {
       end(model, call, { state: 'SUCCESS', value: call.label });
       break;
     case 'fail':
-      end(model, call, { state: 'FAILURE' });
-      call.place = 'dead-letter';
+      fail(model, call);
       break;
     case 'pause':
       leave(model, call, 'paused');
+      call.keepsPlace = kindOf(model, call).limit === 'ordered';
       break;
+    // Each of these continues the call.
+    case 'replace':
+    case 'replace with another key':
     case 'retry':
     case 'retry later':
     case 'retry with another key':
-      if (ending === 'retry with another key') call.key = `${call.key}-${call.label}`;
+      if (ending.endsWith('another key')) call.key = `${call.key}-${call.label}`;
       move(call, 'queued');
       call.keepsPlace = kindOf(model, call).limit === 'ordered';
       Object.assign(call, { isForLater: ending === 'retry later', isInOrder: false, listedAt: model.clock });
@@ -143,8 +158,16 @@ function endRun(model: Model, call: Call, ending: Ending): void {
 function revoke(model: Model, call: Call): void {
   // A duplicate may have ended since it was last seen.
   if (call.place === 'ended') return;
-  call.lingers = isInWorker(call) || (isServed(model) && call.place !== 'queued') ? false : 'waiting';
+  call.lingers = isInWorker(call) || (isServed(model, call) && call.place !== 'queued') ? false : 'waiting';
   end(model, call, REVOKED);
+}
+
+/** Python knows no limit and no unique key, and releases neither. For them, the calls are gone as after a purge. */
+function runInPython(model: Model, queue: Queue): void {
+  for (const call of callsIn(model, 'queued').filter((each) => each.queue === queue)) {
+    call.runs += 1;
+    end(model, call, { state: 'SUCCESS', value: call.label });
+  }
 }
 
 function purge(model: Model): void {

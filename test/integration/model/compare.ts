@@ -1,10 +1,11 @@
 /** Compares what a user can see of the calls with one state of the model. */
 import { lacksToken } from './gates.ts';
-import { isOpen } from './limits.ts';
+import { isOpen, isOutOfTokens } from './limits.ts';
 import {
   callsIn,
   hasFreeSlot,
   isAttended,
+  isFair,
   isInWorker,
   isServed,
   isThrottled,
@@ -55,6 +56,8 @@ function differencesOf(model: Model, call: Call, sight: Sight, sights: Sights): 
     } else if (!lacksToken(model, call)) check("the number of its worker's runs", busy, model.setup.slots);
   }
   if (call.outcome !== null) check("the caller's state", state, call.outcome.state);
+  else if (call.isRerun && call.place !== 'gone')
+    check("the caller's wait", ['SUCCESS', 'FAILURE'].includes(state), false);
   if (call.outcome?.state === 'SUCCESS') check("the caller's value", value, call.outcome.value);
   // The body needs a slot too, and a full worker may have reserved it.
   const mayWait = call.body === 'SUCCESS' && callsIn(model, 'running').length >= model.setup.slots;
@@ -80,18 +83,21 @@ function reasonsOf(model: Model, call: Call): string[] {
   if (call.place !== 'queued' && call.place !== 'parked' && call.place !== 'limited') return [];
   if (call.waitsForKey) return isAttended(model, call) ? ['unique'] : [];
   if (call.isForLater) return ['time'];
-  if (model.isPaused) return ['queue-resume'];
-  if (!isServed(model)) return ['consumer'];
+  if (model.paused.includes(call.queue)) return ['queue-resume'];
+  if (!isServed(model, call)) return ['consumer'];
   if (call.place === 'queued') return ['slot'];
   if (call.place === 'parked') return ['time'];
   // A call stays in the line of its turn, or of a limit that has opened, until a slot is free.
-  const { isFair } = model.setup;
-  const turn = isFair ? ['turn'] : [];
-  // `why` does not work out whether a rate would allow a start.
-  const rate = model.hasRates && kindOf(model, call).hasRate ? ['limit'] : [];
+  if (isOutOfTokens(model, call)) return [];
+  const turn = isFair(model, call) ? ['turn'] : [];
+  // `why` does not work out whether a rate would allow a start, or whether a `rate_limit` has been lifted.
+  const { hasRate, rateLimit } = kindOf(model, call);
+  const rate = (model.hasRates && hasRate) || (!model.hasRates && rateLimit === 'hourly') ? ['limit'] : [];
   if (isOpen(model, call)) return ['slot', ...turn, ...rate];
   // The call that keeps the place of this key may lack only a slot itself.
   if (siblings(model, call).some(({ place, keepsPlace }) => place === 'limited' && keepsPlace))
     return ['limit', 'slot', ...turn];
-  return isFair && (!hasFreeSlot(model) || isThrottled(model, call)) ? ['limit', 'slot', 'turn'] : ['limit'];
+  return isFair(model, call) && (!hasFreeSlot(model) || isThrottled(model, call))
+    ? ['limit', 'slot', 'turn']
+    : ['limit'];
 }

@@ -2,7 +2,9 @@
 import { hasLimits, nextInLines, noteTurn } from './limits.ts';
 import {
   callsIn,
+  fail,
   hasFreeSlot,
+  isFair,
   isServed,
   isThrottled,
   kindOf,
@@ -24,7 +26,7 @@ export interface Move {
 /** So many calls of a task wait in the worker for `rate_limit`. It takes more when half of them have left. */
 const ROOM = 4;
 
-const GATES = { receive, admit, token, start };
+const GATES = { receive, admit, token, start, timeOut: fail };
 
 export function makeMove(model: Model, { gate, label }: Move, choose: Choose): void {
   GATES[gate](model, model.calls.find((call) => call.label === label) as Call, choose);
@@ -32,20 +34,24 @@ export function makeMove(model: Model, { gate, label }: Move, choose: Choose): v
 
 /** What may happen next, in the order of the gates. */
 export function movesOf(model: Model): Move[] {
-  if (!isServed(model)) return [];
   const isFree = hasFreeSlot(model);
-  const isWanted = (call: Call): boolean => awaitingToken(model, call).length <= ROOM / 2;
+  const isWanted = (call: Call): boolean => hasLimits(model, call) || awaitingToken(model, call).length <= ROOM / 2;
   // A queue with turns is emptied into its lines, whether a slot is free or not.
-  const isFetched = (call: Call): boolean => isFree || (model.setup.isFair && call.place === 'queued');
+  const isFetched = (call: Call): boolean => isFree || (isFair(model, call) && call.place === 'queued');
   // One of two workers may be full, and keep what it has reserved. compare.ts checks that it is.
   const mustStart = callsIn(model, 'running').length < model.setup.slots;
   const moves = (gate: Move['gate'], calls: Call[], isCertain: (call: Call) => boolean): Move[] =>
     calls.map((call) => ({ gate, label: call.label, isCertain: isCertain(call) }));
   return [
     ...moves('receive', nextToReceive(model), (call) => isFetched(call) && isWanted(call)),
-    ...moves('admit', nextInLines(model), (call) => isFree && isWanted(call)),
+    ...moves('admit', nextInLines(model), () => isFree),
     ...moves('token', nextForToken(model), () => true),
     ...moves('start', isFree ? nextToStart(model) : [], () => mustStart),
+    ...moves(
+      'timeOut',
+      callsIn(model, 'running').filter(({ isTimeLimited }) => isTimeLimited),
+      () => true,
+    ),
   ];
 }
 
@@ -61,7 +67,9 @@ function awaitingToken(model: Model, { kind }: Call): Call[] {
 function nextToReceive(model: Model): Call[] {
   // A worker looks past the calls that wait for `rate_limit`.
   const isBehind = (call: Call, other: Call): boolean =>
-    (other.listedAt ?? Infinity) < (call.listedAt ?? 0) && (other.kind === call.kind || !isThrottled(model, other));
+    other.queue === call.queue &&
+    (other.listedAt ?? Infinity) < (call.listedAt ?? 0) &&
+    (other.kind === call.kind || !isThrottled(model, other));
   // Calls for which another gate is asking Redis are not counted yet, so only the others have an exact bound.
   const hasNoRoom = (call: Call): boolean =>
     awaitingToken(model, call).length >= ROOM &&
@@ -70,7 +78,9 @@ function nextToReceive(model: Model): Call[] {
   return [
     ...listed.filter((call) => !hasNoRoom(call) && !listed.some((other) => isBehind(call, other))),
     ...callsIn(model, 'parked').filter((call) => call.waitsForKey || !call.isForLater),
-  ].toSorted((a, b) => a.sentAt - b.sentAt);
+  ]
+    .filter((call) => isServed(model, call))
+    .toSorted((a, b) => a.sentAt - b.sentAt);
 }
 
 function nextForToken(model: Model): Call[] {
@@ -88,7 +98,14 @@ function isAfter(model: Model, call: Call, other: Call): boolean {
   const isPlain = (each: Call): boolean =>
     each.isInOrder && !hasLimits(model, each) && kindOf(model, each).unique === 'none';
   const areAlike = call.kind === other.kind || model.setup.kinds.every(({ rateLimit }) => rateLimit === 'none');
-  return model.setup.workers === 1 && areAlike && isPlain(call) && isPlain(other) && other.sentAt < call.sentAt;
+  return (
+    model.setup.workers === 1 &&
+    call.queue === other.queue &&
+    areAlike &&
+    isPlain(call) &&
+    isPlain(other) &&
+    other.sentAt < call.sentAt
+  );
 }
 
 function receive(model: Model, call: Call, choose: Choose): void {
@@ -103,6 +120,7 @@ function admit(model: Model, call: Call): void {
   move(call, 'reserved');
   call.keepsPlace = false;
   noteTurn(model, call);
+  if (isThrottled(model, call)) token(model, call);
 }
 
 function token(model: Model, call: Call): void {

@@ -1,27 +1,48 @@
 /** The model's rules for limits and turns. A call that is reserved or runs has its place in each of its limits. */
-import { callsIn, FAIR_CONCURRENCY, isInWorker, kindOf, siblings, type Call, type Model } from './model.ts';
+import {
+  callsIn,
+  FAIR_CONCURRENCY,
+  isFair,
+  isInWorker,
+  isServed,
+  isThrottled,
+  isWaiting,
+  kindOf,
+  siblings,
+  type Call,
+  type Model,
+} from './model.ts';
 
 export function hasLimits(model: Model, call: Call): boolean {
   const { limit, hasRate } = kindOf(model, call);
-  return limit !== 'none' || hasRate || model.setup.isFair;
+  return limit !== 'none' || hasRate || isFair(model, call);
 }
 
 /** Whether the limits of its task and its queue would let one more call like this one start. */
 export function isOpen(model: Model, call: Call): boolean {
-  const isQueueFull = model.setup.isFair && model.calls.filter(isInWorker).length >= FAIR_CONCURRENCY;
+  const inWorkers = model.calls.filter((each) => isInWorker(each) && each.queue === call.queue);
+  const isQueueFull = isFair(model, call) && inWorkers.length >= FAIR_CONCURRENCY;
   return !isQueueFull && isOpenForTask(model, call);
+}
+
+/** Permits are taken last: a call without a token of `rate_limit` stays in Redis, and holds up no other. */
+export function isOutOfTokens(model: Model, call: Call): boolean {
+  return isThrottled(model, call) && model.usedTokens.includes(call.kind);
 }
 
 /** The calls that may be the next to leave their lines. */
 export function nextInLines(model: Model): Call[] {
-  const ready = callsIn(model, 'limited').filter((call) => isOpen(model, call) && !overtakes(model, call));
+  const ready = callsIn(model, 'limited').filter(
+    (call) => isServed(model, call) && isOpen(model, call) && !isOutOfTokens(model, call) && !overtakes(model, call),
+  );
   const hadTurn = (call: Call): boolean => ready.some(({ passedBy }) => passedBy?.includes(call.key) === true);
   const fair = ready.filter((call) => !call.isInOrder || !hadTurn(call));
   return fair.length > 0 ? fair : ready;
 }
 
 /** No key has two turns while another key waits for nothing but its turn. */
-export function noteTurn(model: Model, { key }: Call): void {
+export function noteTurn(model: Model, { key, queue }: Call): void {
+  if (!isFair(model, { queue })) return;
   for (const call of model.calls)
     if (call.passedBy !== null) call.passedBy = call.key === key ? [] : [...call.passedBy, key];
 }
@@ -29,7 +50,7 @@ export function noteTurn(model: Model, { key }: Call): void {
 /** A key with a call that its task's limit holds up may lose a turn, so only the other keys count. */
 export function noteWhoAwaitsTurn(model: Model): void {
   if (!model.setup.isFair) return;
-  const waiting = callsIn(model, 'limited');
+  const waiting = callsIn(model, 'limited').filter((call) => isFair(model, call));
   const isHeldUp = (call: Call): boolean => !isOpenForTask(model, call) || kindOf(model, call).rateLimit === 'hourly';
   for (const call of waiting)
     call.passedBy = waiting.some((each) => each.key === call.key && isHeldUp(each)) ? null : (call.passedBy ?? []);
@@ -46,11 +67,15 @@ function isOpenForTask(model: Model, call: Call): boolean {
 }
 
 function overtakes(model: Model, call: Call): boolean {
-  const { limit, hasRate } = kindOf(model, call);
+  const { limit, hasRate, unique } = kindOf(model, call);
+  const others = siblings(model, call).filter(({ queue }) => queue === call.queue);
+  // With `keepOrder`, nothing but the position counts: not the worker, and not the way that a message has taken.
+  if (limit === 'ordered' && unique === 'none') {
+    const isAhead = (other: Call): boolean => isWaiting(other) && (other.position ?? Infinity) < (call.position ?? 0);
+    return !call.keepsPlace && others.some(isAhead);
+  }
   // Without `keepOrder`, a task that waits for two limits can be overtaken.
-  const hasTwoLimits = model.setup.isFair && (limit === 'one' || (limit === 'none' && hasRate));
+  const hasTwoLimits = isFair(model, call) && (limit === 'one' || (limit === 'none' && hasRate));
   if (!call.isInOrder || hasTwoLimits) return false;
-  return siblings(model, call).some(
-    ({ place, isInOrder, sentAt }) => place === 'limited' && isInOrder && sentAt < call.sentAt,
-  );
+  return others.some(({ place, isInOrder, sentAt }) => place === 'limited' && isInOrder && sentAt < call.sentAt);
 }

@@ -1,5 +1,5 @@
 /**
- * The state of the model: one queue, one or two workers, and calls that run until a step ends them. Its rules are in
+ * The state of the model: two queues, one or two workers, and calls that run until a step ends them. Its rules are in
  * actions.ts, gates.ts and unique.ts. Where the product promises no order they ask `choose`, and every answer is legal.
  */
 
@@ -22,18 +22,39 @@ export interface Setup {
   /** Of each worker. */
   readonly slots: number;
   readonly prefetchMultiplier: number;
-  /** The queue has `fairBy` the key, under a `concurrency` of FAIR_CONCURRENCY. */
+  /** The first queue has `fairBy` the key, under a `concurrency` of FAIR_CONCURRENCY. */
   readonly isFair: boolean;
+  /** A failed call becomes a dead letter. Otherwise only the history of failures has its message. */
+  readonly hasDeadLetters: boolean;
+  /** What happens to Redis' replies (relay.ts). The rules are the same in each case. */
+  readonly replies: 'prompt' | 'delayed' | 'dropped';
+  /** Decides which replies. */
+  readonly seed: number;
 }
+
+export const QUEUES = ['celery', 'other'] as const;
+export type Queue = (typeof QUEUES)[number];
 
 export const FAIR_CONCURRENCY = 2;
 /** More than a scenario has calls. */
 export const AMPLE_SLOTS = 50;
 
-export type Ending = 'succeed' | 'fail' | 'retry' | 'retry later' | 'retry with another key' | 'pause';
+export type Ending =
+  | 'succeed'
+  | 'fail'
+  | 'retry'
+  | 'retry later'
+  | 'retry with another key'
+  | 'replace'
+  | 'replace with another key'
+  | 'pause';
 
-/** `later` is a day ahead, so it never comes. A `brief` call expires while it waits. A `debounced` one waits a day. */
-export type Timing = 'now' | 'soon' | 'later' | 'expired' | 'brief' | 'debounced';
+/**
+ * `later` is a day ahead, so it never comes. A `brief` call expires while it waits. Each run of a `time-limited` one
+ * exceeds its hard time limit.
+ */
+export type Timing = 'now' | 'soon' | 'later' | 'expired' | 'brief' | 'time-limited' | DebounceTiming;
+export type DebounceTiming = 'debounced' | 'debounced for later';
 
 export type Action =
   | {
@@ -41,14 +62,26 @@ export type Action =
       readonly label: string;
       readonly kind: number;
       readonly key: string;
+      readonly queue: Queue;
       readonly timing: Timing;
       readonly inChord: boolean;
     }
   | { readonly do: 'end'; readonly label: string; readonly ending: Ending }
   | { readonly do: 'revoke'; readonly label: string; readonly by: 'id' | 'stamp' }
-  | { readonly do: 'resume job' | 'requeue' | 'debounce again'; readonly label: string }
+  | {
+      readonly do: 'debounce again';
+      readonly label: string;
+      readonly queue: Queue;
+      readonly timing: DebounceTiming;
+      /** An older call, whose reply was lost, is sent again after this one. */
+      readonly isRaced: boolean;
+    }
+  | { readonly do: 'resume job' | 'requeue' | 'rerun'; readonly label: string }
+  | { readonly do: 'pause queue' | 'resume queue'; readonly queue: Queue }
+  /** A Python worker runs these calls, which are all that the queue's list has. */
+  | { readonly do: 'python takes over'; readonly queue: Queue; readonly labels: readonly string[] }
   | { readonly do: 'start' | 'stop' | 'kill' | 'kill and start'; readonly worker: number }
-  | { readonly do: 'pause queue' | 'resume queue' | 'purge' | 'lift rates' };
+  | { readonly do: 'purge' | 'lift rates' };
 
 export type Outcome = { readonly state: 'SUCCESS'; readonly value: string } | { readonly state: 'FAILURE' | 'REVOKED' };
 
@@ -56,12 +89,15 @@ export interface Call {
   readonly label: string;
   readonly kind: number;
   key: string;
+  queue: Queue;
   /** `gone`: purged, or lost with its worker. */
   place: 'queued' | 'parked' | 'limited' | 'reserved' | 'running' | 'paused' | 'dead-letter' | 'ended' | 'gone';
   /** Any worker may take a call, so the model does not choose one: this is the worker that was seen to have it. */
   worker: number | null;
   runs: number;
   outcome: Outcome | null;
+  /** Its last run failed, so it can be rerun. A duplicate that shares a failure has had no run. */
+  hasFailed: boolean;
   /** The state of its chord's body; null outside a chord. */
   body: 'PENDING' | 'SUCCESS' | 'FAILURE' | null;
   sentAt: number;
@@ -71,6 +107,9 @@ export interface Call {
   /** Its ETA may not have come when a worker first receives it. */
   isForSoon: boolean;
   readonly isDebounced: boolean;
+  readonly isTimeLimited: boolean;
+  /** Its rank under `keepOrder`. Null if an ETA decides that, which the model cannot compare with a list. */
+  position: number | null;
   /** It came straight from its list, so it keeps its order with others that did. */
   isInOrder: boolean;
   hasKey: boolean;
@@ -79,7 +118,9 @@ export interface Call {
   needsNoKey: boolean;
   /** A resumed job is no duplicate. */
   isResumed: boolean;
-  /** `keepOrder`, between two attempts. */
+  /** A rerun is no duplicate either, but it continues nothing. */
+  isRerun: boolean;
+  /** `keepOrder`, between two attempts or while paused. */
   keepsPlace: boolean;
   /** It is reserved, and its hourly `rate_limit` has let it pass. */
   hasToken: boolean;
@@ -109,7 +150,7 @@ export interface Model {
   hasRates: boolean;
   /** The workers that live. */
   workers: readonly number[];
-  isPaused: boolean;
+  paused: readonly Queue[];
   clock: number;
 }
 
@@ -126,12 +167,15 @@ export function newModel(setup: Setup): Model {
     usedTokens: [],
     hasRates: setup.kinds.some(({ hasRate, rateLimit }) => hasRate || rateLimit === 'hourly'),
     workers: Array.from({ length: setup.workers }, (_, worker) => worker),
-    isPaused: false,
+    paused: [],
     clock: 0,
   };
 }
 
-export const isServed = ({ workers, isPaused }: Model): boolean => workers.length > 0 && !isPaused;
+export const isServed = ({ workers, paused }: Model, { queue }: Pick<Call, 'queue'>): boolean =>
+  workers.length > 0 && !paused.includes(queue);
+export const isFair = ({ setup }: Model, { queue }: Pick<Call, 'queue'>): boolean =>
+  setup.isFair && queue === QUEUES[0];
 export const isWaiting = ({ place }: Call): boolean => ['queued', 'parked', 'limited', 'reserved'].includes(place);
 export const isInWorker = ({ place }: Call): boolean => place === 'reserved' || place === 'running';
 export const kindOf = ({ setup }: Model, { kind }: Pick<Call, 'kind'>): Kind => setup.kinds[kind] as Kind;
@@ -146,8 +190,8 @@ export function isThrottled(model: Model, call: Pick<Call, 'kind'>): boolean {
 }
 
 /** Whether a worker must receive a call of this kind as soon as it is in the list. */
-export function isAttended(model: Model, call: Pick<Call, 'kind'>): boolean {
-  return isServed(model) && hasFreeSlot(model) && !isThrottled(model, call);
+export function isAttended(model: Model, call: Pick<Call, 'kind' | 'queue'>): boolean {
+  return isServed(model, call) && hasFreeSlot(model) && !isThrottled(model, call);
 }
 
 /** The calls of the same task with the same key, the earliest first. */
@@ -179,6 +223,12 @@ export function end(model: Model, call: Call, outcome: Outcome): void {
   leave(model, call, 'ended');
   call.outcome = outcome;
   if (call.body === 'PENDING') call.body = outcome.state === 'SUCCESS' ? 'SUCCESS' : 'FAILURE';
+}
+
+export function fail(model: Model, call: Call): void {
+  end(model, call, { state: 'FAILURE' });
+  call.hasFailed = true;
+  if (model.setup.hasDeadLetters) call.place = 'dead-letter';
 }
 
 /** A running call gives up its unique key. */

@@ -1,13 +1,20 @@
 /** Finds all states in which the model may come to rest, by trying each order of moves and each answer of `choose`. */
 import { apply } from './actions.ts';
 import { makeMove, movesOf, type Move } from './gates.ts';
-import { AMPLE_SLOTS, isThrottled, type Action, type Choose, type Model } from './model.ts';
+import { AMPLE_SLOTS, isThrottled, isWaiting, type Action, type Call, type Choose, type Model } from './model.ts';
 
-/** `before` are the states that fit what was last seen. A worker may have prefetched more since then. */
-export function statesAfter(before: readonly Model[], action: Action): Model[] {
-  const drifted = reachable(before, ({ gate }) => gate !== 'start').map(({ model }) => copyOf(model));
-  for (const model of drifted) apply(model, action);
-  return reachable(drifted, () => true).flatMap(({ model, isAtRest }) => (isAtRest ? [model] : []));
+/**
+ * `before` are the states that fit what was last seen. A worker may have prefetched more since then. The actions follow
+ * each other without a pause, so the system may make any number of moves between two of them.
+ */
+export function statesAfter(before: readonly Model[], actions: readonly Action[]): Model[] {
+  let found = reachable(before, ({ gate }) => gate !== 'start');
+  for (const action of actions) {
+    const models = found.map(({ model }) => copyOf(model));
+    for (const model of models) apply(model, action);
+    found = reachable(models, () => true);
+  }
+  return found.flatMap(({ model, isAtRest }) => (isAtRest ? [model] : []));
 }
 
 function reachable(from: readonly Model[], isTried: (move: Move) => boolean): { model: Model; isAtRest: boolean }[] {
@@ -28,7 +35,10 @@ function reachable(from: readonly Model[], isTried: (move: Move) => boolean): { 
 
 /** Then only the order in a line matters, and trying one order of the other moves is enough. */
 function competesForNothing(model: Model): boolean {
-  return model.setup.slots === AMPLE_SLOTS && !model.calls.some((call) => isThrottled(model, call));
+  const endsByItself = (call: Call): boolean => call.isTimeLimited && (isWaiting(call) || call.place === 'running');
+  const competes = (call: Call): boolean =>
+    isThrottled(model, call) || endsByItself(call) || (call.isRerun && isWaiting(call));
+  return model.setup.slots === AMPLE_SLOTS && !model.calls.some(competes);
 }
 
 function outcomesOf(before: Model, move: Move): Model[] {

@@ -22,12 +22,14 @@ export function passesUnique(model: Model, call: Call, choose: Choose): boolean 
     call.needsNoKey = !call.hasKey;
     return true;
   }
-  const outcome = call.isResumed ? undefined : outcomeAsDuplicate(model, call, others, choose);
+  const outcome = call.isResumed || call.isRerun ? undefined : outcomeAsDuplicate(model, call, others, choose);
   if (outcome !== undefined && outcome !== null) {
     end(model, call, outcome);
     return false;
   }
-  if (outcome === null || others.some(({ hasKey }) => hasKey)) {
+  const isBehindNext =
+    unique === 'after' && call.isRerun && others.some((other) => other.waitsForKey && !other.isRerun);
+  if (outcome === null || isBehindNext || others.some(({ hasKey }) => hasKey)) {
     Object.assign(call, { place: 'parked', waitsForKey: true, isInOrder: false });
     return false;
   }
@@ -45,7 +47,7 @@ function outcomeAsDuplicate(model: Model, call: Call, others: Call[], choose: Ch
   if (unique === 'join') return ran?.outcome;
   if (unique === 'skip') return ran !== undefined || others.some(({ hasKey }) => hasKey) ? REVOKED : undefined;
   // A call replaces older ones that wait as soon as a worker receives it.
-  const newer = others.filter(({ sentAt }) => sentAt > call.sentAt);
+  const newer = others.filter(({ sentAt, isRerun }) => sentAt > call.sentAt && !isRerun);
   const isListed = (other: Call): boolean => other.place === 'queued' && !other.hasKey && !other.waitsForKey;
   if (newer.some((other) => other.place === 'running' || (isWaiting(other) && !isListed(other)))) return REVOKED;
   // Only one worker that takes both from the list is sure to receive the older one first.

@@ -20,13 +20,22 @@ let server: TestRedis;
 let world: World;
 
 async function send(label: string, kind: number, place: string): Promise<void> {
-  await world.do({ do: 'send', label, kind, key: 'a', timing: 'now', inChord: false });
+  await world.do({ do: 'send', label, kind, key: 'a', queue: 'celery', timing: 'now', inChord: false });
   await until(`${label} to be ${place}`, async () => (await world.see(label)).why.place === place);
 }
 
 beforeAll(async () => {
   server = await testRedis();
-  world = new World(server.freshDb(), { kinds, workers: 1, slots: 1, prefetchMultiplier: 0, isFair: false });
+  world = await World.open(server.freshDb(), {
+    kinds,
+    workers: 1,
+    slots: 1,
+    prefetchMultiplier: 0,
+    isFair: false,
+    hasDeadLetters: true,
+    replies: 'prompt',
+    seed: 0,
+  });
   await world.do({ do: 'start', worker: 0 });
   await send('first', 2, 'running');
 });
@@ -37,7 +46,7 @@ afterAll(async () => {
 });
 
 test('a task that expires in the prefetch will be discarded', async () => {
-  await world.do({ do: 'send', label: 'brief', kind: 0, key: 'a', timing: 'brief', inChord: false });
+  await world.do({ do: 'send', label: 'brief', kind: 0, key: 'a', queue: 'celery', timing: 'brief', inChord: false });
   // On a busy machine it expires before the worker takes it, and ends at once.
   await until('it to leave its list', async () => (await world.see('brief')).why.place !== 'queued');
   await until('it to be dead', async () => {
@@ -54,7 +63,7 @@ test('a task whose limit was lifted waits for a slot, not for a turn', async () 
 });
 
 test('a task whose limit has room waits for a slot', async () => {
-  await world.do({ do: 'send', label: 'third', kind: 1, key: 'a', timing: 'now', inChord: false });
+  await world.do({ do: 'send', label: 'third', kind: 1, key: 'a', queue: 'celery', timing: 'now', inChord: false });
   await until('it to leave its list', async () => (await world.see('third')).why.place !== 'queued');
   await until('it to wait for a slot', async () => (await world.see('third')).why.waitsFor?.kind === 'slot');
 });

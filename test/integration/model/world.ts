@@ -6,10 +6,19 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac, chord, JobManager, type TaskOptions, type Whereabouts } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { startWorker, type RunningWorker } from '../../support/processes.ts';
+import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
-import { FAIR_CONCURRENCY, type Action, type Kind, type Setup } from './model.ts';
+import {
+  FAIR_CONCURRENCY,
+  QUEUES,
+  type Action,
+  type DebounceTiming,
+  type Kind,
+  type Queue,
+  type Setup,
+} from './model.ts';
+import { Relay } from './relay.ts';
 
 export interface Sight {
   readonly why: Whereabouts;
@@ -31,12 +40,14 @@ interface Ids {
   readonly body: string | null;
 }
 
-const QUEUE = 'celery';
+const ALL_QUEUES = [...QUEUES, 'bodies'];
+const DEBOUNCE_SECONDS = { debounced: 0.001, 'debounced for later': 86_400 };
+const REVOKE_SECONDS = 1;
 const BRIEF_MS = 150;
 const keys = new BrokerKeys();
 const SETTINGS = {
-  task_dead_letter_queue: 'failed',
-  celeriac_lease_seconds: 60,
+  task_queues: Object.fromEntries(QUEUES.map((queue) => [queue, {}])),
+  worker_revoke_expires: REVOKE_SECONDS,
   celeriac_recovery_interval: 0.2,
   // Else tasks that were redelivered after a kill would run one at a time.
   celeriac_max_crashes: 0,
@@ -48,22 +59,32 @@ export class World {
   readonly #folder = mkdtempSync(join(tmpdir(), 'celeriac-model-'));
   readonly #tasks: Record<string, TaskOptions>;
   readonly #app: Celeriac;
-  /** An app that knows no task and only the one queue, as the command line is. */
+  /** An app that knows no task and only the model's queues, as the command line is. */
   readonly #operator: Celeriac;
   readonly #manager: JobManager;
   readonly #redis: RedisPort;
   readonly #ids = new Map<string, Ids>();
-  /** Repeats a debounced call with this many seconds to wait, and returns its id. */
-  readonly #debounced = new Map<string, (wait: number) => Promise<string>>();
+  /** Makes a debounced call with the same key again, and returns its id. A stale call is one that must not run. */
+  readonly #debounced = new Map<string, (queue: Queue, timing: DebounceTiming, isStale?: boolean) => Promise<string>>();
+  readonly #relay: Relay;
+  /** Its connection is cut to make it send a call again. */
+  readonly #staleSender: Celeriac;
+  #revokedAtMs = 0;
   /** The last process of each worker. */
   readonly #workers = new Map<number, RunningWorker>();
   readonly #processes: RunningWorker[] = [];
 
-  constructor(url: string, setup: Setup) {
+  static async open(url: string, setup: Setup): Promise<World> {
+    return new World(url, setup, await Relay.start(url, setup));
+  }
+
+  private constructor(url: string, setup: Setup, relay: Relay) {
+    this.#relay = relay;
     this.#url = url;
     this.#setup = setup;
     this.#redis = testPort(url);
-    [this.#app, this.#operator] = [appOf(url), appOf(url)];
+    [this.#app, this.#operator] = [appOf(relay.url, setup), appOf(url, setup)];
+    this.#staleSender = appOf(relay.url, setup);
     this.#manager = new JobManager(this.#app);
     this.#tasks = Object.fromEntries(setup.kinds.map((kind, i) => [`model.kind${i}`, optionsOf(kind)]));
     for (const [name, options] of Object.entries(this.#tasks))
@@ -78,6 +99,11 @@ export class World {
 
   async do(action: Action): Promise<void> {
     const { control, deadLetters } = this.#operator;
+    // A worker that has lost a connection recovers no other worker for the time of a lease.
+    if (!action.do.startsWith('kill')) this.#relay.arm();
+    // A revoke must hold for a waiting message even if it has expired by the time that a worker takes the message.
+    if (action.do === 'resume queue' || action.do === 'start')
+      await until('the revokes to expire', () => Date.now() > this.#revokedAtMs + REVOKE_SECONDS * 1000);
     switch (action.do) {
       case 'send':
         return this.#send(action);
@@ -91,15 +117,21 @@ export class World {
       case 'revoke':
         if (action.by === 'id') await control.revoke(this.#idOf(action.label), { terminate: true });
         else await control.revokeByStampedHeaders({ label: action.label }, { terminate: true });
+        this.#revokedAtMs = Date.now();
         return;
       case 'resume job':
         (this.#ids.get(action.label) as Ids).current = await this.#manager.resumeJob(this.#idOf(action.label));
         return;
-      case 'debounce again': {
-        const id = await this.#debounced.get(action.label)?.(0.001);
-        if (id !== this.#idOf(action.label)) throw new Error(`the second call of ${action.label} got another id`);
+      case 'debounce again':
+        return this.#debounceAgain(action);
+      case 'rerun': {
+        const id = this.#idOf(action.label);
+        await this.#app.asyncResult(id).get({ timeout: 60, propagate: false });
+        await this.#app.history.rerun(id);
         return;
       }
+      case 'python takes over':
+        return this.#runPython(action);
       case 'requeue': {
         const letters = (await deadLetters.list()).filter(({ taskId }) => taskId === this.#idOf(action.label));
         await deadLetters.requeue(letters.map(({ id }) => id));
@@ -107,9 +139,12 @@ export class World {
       }
       case 'pause queue':
       case 'resume queue': {
-        const { unconfirmed } = await control[action.do === 'pause queue' ? 'pauseQueue' : 'resumeQueue'](QUEUE, {
-          timeout: 60,
-        });
+        const { unconfirmed } = await control[action.do === 'pause queue' ? 'pauseQueue' : 'resumeQueue'](
+          action.queue,
+          {
+            timeout: 60,
+          },
+        );
         if (unconfirmed.length > 0) throw new Error(`${unconfirmed.join()} did not confirm`);
         return;
       }
@@ -159,32 +194,66 @@ export class World {
     await Promise.all(this.#processes.map((worker) => worker.kill()));
     await this.#manager.close();
     await this.#redis.command('FLUSHDB');
-    await Promise.all([this.#app.close(), this.#operator.close(), this.#redis.close()]);
+    await Promise.all([this.#app.close(), this.#operator.close(), this.#staleSender.close(), this.#redis.close()]);
+    await this.#relay.close();
     rmSync(this.#folder, { recursive: true });
   }
 
-  async #send({ label, kind, key, timing, inChord }: Extract<Action, { do: 'send' }>): Promise<void> {
-    if (timing === 'debounced') {
-      const call = async (wait: number): Promise<string> =>
-        (await this.#app.sendTask(`model.kind${kind}`, { args: [label, key], debounce: { key: label, wait } })).id;
-      const id = await call(86_400);
+  async #send({ label, kind, key, queue, timing, inChord }: Extract<Action, { do: 'send' }>): Promise<void> {
+    if (timing === 'debounced' || timing === 'debounced for later') {
+      const call = async (to: Queue, when: DebounceTiming, isStale = false): Promise<string> => {
+        const debounce = { key: label, wait: DEBOUNCE_SECONDS[when] };
+        const args = [isStale ? `${label} stale` : label, key];
+        return (
+          await (isStale ? this.#staleSender : this.#app).sendTask(`model.kind${kind}`, { args, queue: to, debounce })
+        ).id;
+      };
+      const id = await call(queue, timing);
       this.#debounced.set(label, call);
       this.#ids.set(label, { first: id, current: id, body: null });
       return;
     }
     const expiresAt = Date.now() + (timing === 'brief' ? BRIEF_MS : -60_000);
     const expires = { expires: new Date(expiresAt) };
-    const when = { now: {}, soon: { countdown: 0.1 }, later: { countdown: 86_400 }, expired: expires, brief: expires }[
-      timing
-    ];
+    const when = {
+      now: {},
+      soon: { countdown: 0.1 },
+      later: { countdown: 86_400 },
+      expired: expires,
+      brief: expires,
+      'time-limited': { timeLimit: 0.05 },
+    }[timing];
     const first = `id-of-${label}`;
-    const signature = this.#app.signature(`model.kind${kind}`, { args: [label, key], taskId: first, ...when });
+    const signature = this.#app.signature(`model.kind${kind}`, { args: [label, key], taskId: first, queue, ...when });
     signature.stamp({ label });
     const body = this.#app.signature('model.body', { queue: 'bodies' });
     const result = await (inChord ? chord([signature], body) : signature).applyAsync();
     this.#ids.set(label, { first, current: first, body: inChord ? result.id : null });
     const passed = Date.now() + 100;
     await until('the time to come', () => Date.now() > (timing === 'soon' ? passed : expiresAt));
+  }
+
+  async #debounceAgain({ label, queue, timing, isRaced }: Extract<Action, { do: 'debounce again' }>): Promise<void> {
+    const call = this.#debounced.get(label) ?? ((): Promise<string> => Promise.resolve(''));
+    const lost = isRaced ? this.#relay.holdReplyTo(`${label} stale`) : undefined;
+    const stale = isRaced ? [call(queue, 'debounced for later', true)] : [];
+    const held = await lost;
+    const id = await call(queue, timing);
+    held?.cut();
+    if ([id, ...(await Promise.all(stale))].some((each) => each !== this.#idOf(label)))
+      throw new Error(`${label}: a later debounced call got another id`);
+  }
+
+  async #runPython({ queue, labels }: Extract<Action, { do: 'python takes over' }>): Promise<void> {
+    const python = await startPythonWorker(
+      { broker: this.#url },
+      { app: 'model_app', args: ['-P', 'solo', '-Q', queue], env: { MODEL_FOLDER: this.#folder } },
+    );
+    this.#processes.push(python);
+    await until('Python to run the calls', () =>
+      labels.every((label) => python.output().includes(`[${this.#idOf(label)}] succeeded`)),
+    );
+    await python.stop();
   }
 
   async #liftRates(): Promise<void> {
@@ -200,14 +269,14 @@ export class World {
   async #start(worker: number): Promise<void> {
     const { slots, prefetchMultiplier, isFair } = this.#setup;
     const started = await startWorker(
-      { broker: this.#url },
+      { broker: this.#relay.url },
       {
         app: join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'model.mjs'),
-        args: ['-n', `model@${worker}`, '-c', String(slots), '-Q', `${QUEUE},bodies`, '--without-mingle'],
+        args: ['-n', `model@${worker}`, '-c', String(slots), '-Q', ALL_QUEUES.join(), '--without-mingle'],
         settings: {
-          ...SETTINGS,
+          ...settingsOf(this.#setup),
           worker_prefetch_multiplier: prefetchMultiplier,
-          celeriac_queue_limits: isFair ? { [QUEUE]: { fairBy: 'key', concurrency: FAIR_CONCURRENCY } } : {},
+          celeriac_queue_limits: isFair ? { [QUEUES[0]]: { fairBy: 'key', concurrency: FAIR_CONCURRENCY } } : {},
         },
         env: { MODEL_FOLDER: this.#folder, MODEL_TASKS: JSON.stringify(this.#tasks), MODEL_WORKER: String(worker) },
       },
@@ -221,7 +290,7 @@ export class World {
     await this.#workers.get(worker)?.kill();
     for (const instance of (await this.#redis.command('ZRANGE', keys.members, 0, -1)) as string[]) {
       if ((await this.#redis.command('HGET', keys.member(instance), 'node')) !== `model@${worker}`) continue;
-      for (const key of [keys.members, keys.consumers(QUEUE), keys.consumers('bodies')])
+      for (const key of [keys.members, ...ALL_QUEUES.map((queue) => keys.consumers(queue))])
         await this.#redis.command('ZADD', key, 'XX', 1, instance);
     }
   }
@@ -239,8 +308,17 @@ export class World {
   }
 }
 
-function appOf(url: string): Celeriac {
-  const app = new Celeriac('model', { brokerUrl: url, resultBackend: url, ...SETTINGS });
+function settingsOf({ hasDeadLetters, replies }: Setup): Record<string, unknown> {
+  return {
+    ...SETTINGS,
+    ...(hasDeadLetters ? { task_dead_letter_queue: 'failed' } : {}),
+    // After a cut connection, a worker trusts no lease for this long, and the test must be able to wait for that.
+    celeriac_lease_seconds: replies === 'dropped' ? 15 : 60,
+  };
+}
+
+function appOf(url: string, setup: Setup): Celeriac {
+  const app = new Celeriac('model', { brokerUrl: url, resultBackend: url, ...settingsOf(setup) });
   app.configure({ logger: keepingLogger() });
   return app;
 }

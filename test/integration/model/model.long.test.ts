@@ -1,0 +1,62 @@
+/**
+ * Random sequences of sends, debounces, revokes, expiries, retries, replacements, reruns, time limits, pauses, purges,
+ * restarts, kills and takeovers by Python, over tasks with any mix of options in two queues, while Redis' replies are
+ * delayed and dropped. After each step real workers must come to rest in a state that the model (model.ts) allows: the
+ * same runs in the same order, the same outcomes for callers and chords, and the right answer of `why`. At the end Redis
+ * must be clean. A scenario that fails is shrunk.
+ *
+ * `npm run soak` sets CELERIAC_TEST_MODEL_RUNS and CELERIAC_TEST_MODEL_SEED. Each scenario has its own seed, counted up
+ * from that one, so a failure names the seed that repeats it alone. CELERIAC_TEST_MODEL_SHRINK_SECONDS bounds the
+ * shrinking, which is faster with a lower CELERIAC_TEST_MODEL_PATIENCE_SECONDS.
+ */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { killLeftovers } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { play, type Failure } from './play.ts';
+import { shrink } from './shrink.ts';
+import { scenarioOf, type Scenario } from './steps.ts';
+
+const { CELERIAC_TEST_MODEL_RUNS: runs, CELERIAC_TEST_MODEL_SEED: firstSeed } = process.env;
+/** Between them, the scenarios of these seeds reach each kind of step, two workers, and delayed and dropped replies. */
+const CHOSEN_SEEDS = [8, 33, 254];
+const SEEDS =
+  firstSeed === undefined ? CHOSEN_SEEDS : Array.from({ length: Number(runs ?? 1) }, (_, i) => Number(firstSeed) + i);
+/** Longer than the slowest check for a waiting task. */
+const PATIENCE_MS = Number(process.env['CELERIAC_TEST_MODEL_PATIENCE_SECONDS'] ?? 30) * 1000;
+const SHRINK_MS = Number(process.env['CELERIAC_TEST_MODEL_SHRINK_SECONDS'] ?? 300) * 1000;
+
+let server: TestRedis;
+let url: string;
+
+beforeAll(async () => {
+  server = await testRedis();
+  url = server.freshDb();
+});
+afterAll(async () => {
+  await killLeftovers();
+  await server.stop();
+});
+
+test.each(SEEDS)(
+  'real workers do what the model does in the scenario of seed %d',
+  async (seed) => {
+    const failure = await play(url, scenarioOf(seed), PATIENCE_MS);
+    if (failure !== null) throw new Error(await explain(failure, seed));
+    expect(failure).toBeNull();
+  },
+  SHRINK_MS + 600_000,
+);
+
+async function explain(first: Failure, seed: number): Promise<string> {
+  const deadline = Date.now() + SHRINK_MS;
+  let smallest = first;
+  const retry = async (candidate: Scenario): Promise<Scenario | null> => {
+    const failure = await play(url, candidate, PATIENCE_MS);
+    if (failure?.kind !== first.kind) return null;
+    smallest = failure;
+    return failure.scenario;
+  };
+  await shrink(first.scenario, retry, () => Date.now() > deadline);
+  const sizes = `${first.scenario.steps.length} steps to ${smallest.scenario.steps.length}`;
+  return `${smallest.report}\nShrunk from ${sizes}. To repeat it: npm run soak -- --model 1 --seed ${seed}`;
+}

@@ -1,0 +1,115 @@
+/** Plays one scenario with real workers, and compares them with the model after each step. */
+import { until } from '../../support/until.ts';
+import { differences, type Sights } from './compare.ts';
+import { isInWorker, newModel, type Action, type Call, type Model } from './model.ts';
+import { statesAfter } from './states.ts';
+import { actionsOf, closingAction, type Scenario, type Step } from './steps.ts';
+import { World } from './world.ts';
+
+export interface Failure {
+  /** The scenario without the steps that did not apply or were not reached. */
+  readonly scenario: Scenario;
+  /** The first difference without its particulars, to recognize the same failure in another scenario. */
+  readonly kind: string;
+  readonly report: string;
+}
+
+/** Keys that may outlast all tasks and workers. Each expires, or has a bounded size (docs/reference/redis-keys.md). */
+const LASTING = [
+  /^(_kombu\.|celery-task(set)?-meta-|job:|checkpoint:|unacked_mutex$)|\.reply\.celery\.pidbox$/u,
+  /^celeriac:(answers|chord|debounce|history|jobs?|rate|rerun-sent|revoke-search|tasks|tasks-asked|unique|workers):/u,
+  /^celeriac:(expiry|failed|failed-index|limits|position|quarantine|revoke-(checks|log)|revoked(-messages|-stamps)?)$/u,
+];
+/** Keys of a running worker. */
+const OF_WORKER = /^celeriac:(members$|member:|consumers:|slot-owners$|asker:)/u;
+
+type States = readonly [Model, ...Model[]];
+
+/** Returns null if the workers did what the model does. @param patienceMs - how long they may take to come to rest */
+export async function play(url: string, { setup, steps }: Scenario, patienceMs: number): Promise<Failure | null> {
+  const world = await World.open(url, setup);
+  const played: Step[] = [];
+  const history: string[] = [];
+  // Several states may fit what was seen. They agree on what runs, so the first one decides which steps apply.
+  let states: States = [newModel(setup)];
+  const act = async (actions: readonly Action[]): Promise<void> => {
+    history.push(actions.map((action) => Object.values(action).join(' ')).join(', and at once '));
+    const expected = statesAfter(states, actions);
+    for (const action of actions) await world.do(action);
+    states = await agreed(world, expected, unfinishedIn(states, actions), patienceMs);
+  };
+  try {
+    await Promise.all(states[0].workers.map((worker) => world.do({ do: 'start', worker })));
+    for (const step of steps) {
+      const actions = actionsOf(states[0], step);
+      if (actions.length === 0) continue;
+      played.push({ ...step, labels: actions.flatMap((action) => ('label' in action ? [action.label] : [])) });
+      await act(actions);
+    }
+    for (let action; (action = closingAction(states[0])) !== null;) await act([action]);
+    // No line is left in which a dead task could linger.
+    for (const call of states.flatMap(({ calls }) => calls)) if (call.lingers === 'waiting') call.lingers = false;
+    await agreed(world, states, () => true, patienceMs);
+    await world.discardDeadLetters();
+    await expectNoKeysBut(world, patienceMs, ...LASTING, OF_WORKER);
+    await Promise.all(states[0].workers.map((worker) => world.do({ do: 'stop', worker })));
+    await expectNoKeysBut(world, patienceMs, ...LASTING);
+    return null;
+  } catch (cause) {
+    const problem = cause instanceof Error ? cause.message : String(cause);
+    const log = world.log.split('\n').slice(-15).join('\n');
+    return {
+      scenario: { setup, steps: played },
+      kind: problem.replace(/^t\d+: /u, '').replace(/( is |[:\n]).*/su, ''),
+      report: `${problem}\nsetup: ${JSON.stringify(setup)}\nactions:\n  ${history.join('\n  ')}\nend of the log:\n${log}`,
+    };
+  } finally {
+    await world.close();
+  }
+}
+
+/** Leaves out the calls that were seen to end, and that these actions do not touch. They are looked at again at the end. */
+function unfinishedIn(states: States, actions: readonly Action[]): (label: string) => boolean {
+  if (actions.some((action) => action.do === 'requeue' || action.do === 'rerun') || states[0].workers.length === 0)
+    return () => true;
+  const isOver = ({ place, lingers }: Call): boolean =>
+    ['ended', 'gone', 'dead-letter'].includes(place) && lingers === false;
+  return (label) => !states.every(({ calls }) => calls.some((call) => call.label === label && isOver(call)));
+}
+
+/** Waits until the real system is in one of these states, and returns all that fit. */
+async function agreed(
+  world: World,
+  states: readonly Model[],
+  isLookedAt: (label: string) => boolean,
+  patienceMs: number,
+): Promise<States> {
+  const labels = (states[0]?.calls ?? []).map(({ label }) => label).filter(isLookedAt);
+  let sights: Sights = new Map();
+  let compared: string[][] = [];
+  const hasAgreed = async (): Promise<boolean> => {
+    sights = new Map(await Promise.all(labels.map(async (label) => [label, await world.see(label)] as const)));
+    compared = states.map((state) => differences(state, sights));
+    // A run cannot be taken back, so there is no point in waiting.
+    if (states.every(({ calls }) => calls.some(({ label, runs }) => (sights.get(label)?.runs ?? 0) > runs)))
+      throw new Error('a call has run that should not have');
+    return compared.some(({ length }) => length === 0);
+  };
+  await until('agreement', hasAgreed, patienceMs).catch((error: unknown) => {
+    const [nearest = []] = compared.toSorted((a, b) => a.length - b.length);
+    const places = [...sights].map(([label, { why }]) => `${label} ${why.place}`).join(', ');
+    throw nearest.length === 0 ? error : new Error(`${nearest.join('\n')}\nseen: ${places}`);
+  });
+  const fitting = states.filter((_, i) => compared[i]?.length === 0);
+  for (const call of fitting.flatMap(({ calls }) => calls.filter(isInWorker)))
+    call.worker = sights.get(call.label)?.worker ?? null;
+  return fitting as [Model, ...Model[]];
+}
+
+async function expectNoKeysBut(world: World, patienceMs: number, ...allowed: RegExp[]): Promise<void> {
+  const left = async (): Promise<string[]> =>
+    (await world.keys()).filter((key) => !allowed.some((pattern) => pattern.test(key)));
+  await until('Redis to be clean', async () => (await left()).length === 0, patienceMs).catch(async () => {
+    throw new Error(`these keys are left in Redis: ${(await left()).join(', ')}`);
+  });
+}

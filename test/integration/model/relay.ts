@@ -1,0 +1,58 @@
+/**
+ * Stands between Redis and the workers and senders, and delays and drops Redis' replies. A seed decides which ones. The
+ * order in which the connections get their replies is not repeatable, so a seed repeats a fault often but not always.
+ */
+import { Proxy, type Held } from '../../support/proxy.ts';
+import { seededRandom, type Random } from '../../support/random.ts';
+import type { Setup } from './model.ts';
+
+const DELAYED_SHARE = 0.2;
+const MAX_DELAY_MS = 40;
+/**
+ * Only replies to a worker's calls on its own messages and permits are dropped. A task that is sent again after a lost
+ * reply may run twice, as the manual says, and the model would have to allow that for every call.
+ */
+const DROPPABLE = /^celeriac:(answers|held|slots):/u;
+
+export class Relay {
+  readonly #proxy: Proxy;
+  readonly #random: Random;
+  readonly #drops: boolean;
+  /** The number of droppable replies until one is dropped. */
+  #countdown = Infinity;
+
+  private constructor(proxy: Proxy, { replies, seed }: Setup) {
+    this.#proxy = proxy;
+    this.#random = seededRandom(seed);
+    this.#drops = replies === 'dropped';
+    if (replies !== 'prompt') proxy.interceptReplies((held) => this.#disturb(held));
+  }
+
+  static async start(url: string, setup: Setup): Promise<Relay> {
+    return new Relay(await Proxy.start(url), setup);
+  }
+
+  get url(): string {
+    return this.#proxy.url;
+  }
+
+  /** Called before each action. For every third one, one of the next replies is lost with its connection. */
+  arm(): void {
+    if (this.#drops && this.#random.below(3) === 0) this.#countdown = this.#random.below(4);
+  }
+
+  /** Holds the reply to the next command that contains `text`. */
+  holdReplyTo(text: string): Promise<Held> {
+    return this.#proxy.hold('reply', (command) => command.some((word) => word.includes(text)));
+  }
+
+  close(): Promise<void> {
+    return this.#proxy.close();
+  }
+
+  #disturb(held: Held): void {
+    if (held.command.some((word) => DROPPABLE.test(word)) && (this.#countdown -= 1) === -1) held.cut();
+    else if (this.#random.next() < DELAYED_SHARE) setTimeout(() => held.pass(), this.#random.below(MAX_DELAY_MS));
+    else queueMicrotask(() => held.pass());
+  }
+}

@@ -1,0 +1,22 @@
+/** The shrinker of the model-based test, with a made-up fault instead of real workers. */
+import { expect, test } from '@jest/globals';
+import { shrink } from './shrink.ts';
+import { scenarioOf, type Scenario } from './steps.ts';
+
+const sample = scenarioOf(1);
+const failing: Scenario = { ...sample, setup: { ...sample.setup, workers: 2, isFair: true } };
+const needed = failing.steps.filter((_, i) => i === 3 || i === 17);
+
+async function retry(candidate: Scenario): Promise<Scenario | null> {
+  return candidate.setup.workers === 2 && needed.every((step) => candidate.steps.includes(step)) ? candidate : null;
+}
+
+test('only the steps and options that the fault needs are left', async () => {
+  const { steps, setup } = await shrink(failing, retry, () => false);
+  expect(steps).toEqual(needed);
+  expect(setup).toMatchObject({ workers: 2, isFair: false, replies: 'prompt' });
+});
+
+test('no try is made after the deadline', async () => {
+  expect(await shrink(failing, retry, () => true)).toBe(failing);
+});
