@@ -9,6 +9,8 @@ import { Store } from './store.ts';
 const STORAGE_KEY = `celeriac.key:${location.pathname}`;
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 2000;
+/** The pause after a response is at least this multiple of its duration, so that a costly route is polled less often. */
+const MIN_PAUSE_FACTOR = 3;
 
 export class ApiError extends Error {
   /** HTTP status code, or 0 if the manager did not respond. */
@@ -112,9 +114,11 @@ export function useApi<T>(route: string | null, everyMs = 3000, trigger?: unknow
     let timer: number | undefined;
     const load = async (): Promise<void> => {
       let pauseMs = everyMs;
+      const startedAt = performance.now();
       try {
         const data = await request<T>('GET', route);
         if (isCurrent) setResource({ route, data, error: undefined });
+        pauseMs = Math.max(everyMs, MIN_PAUSE_FACTOR * (performance.now() - startedAt));
       } catch (thrown) {
         const error = thrown as ApiError;
         const isOutage = error.status === 0 || error.status === 503;

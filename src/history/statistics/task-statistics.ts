@@ -147,7 +147,7 @@ function comparatorOf(
   };
   return (a, b) => {
     const [left, right] = [valueOf(a), valueOf(b)];
-    if (left === right) return byName(a, b);
+    if (left === right) return (sort === 'trend' ? (b.p95 ?? -1) - (a.p95 ?? -1) : 0) || byName(a, b);
     return left === null ? 1 : right === null ? -1 : sign * (left - right);
   };
 }
