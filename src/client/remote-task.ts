@@ -21,10 +21,12 @@ export interface RemoteTaskApp extends CanvasApp {
  */
 export interface RemoteKeywordTask<Args extends readonly unknown[], Result, Kwargs extends AnyKwargs> {
   readonly name: string;
-  applyAsync(options: ApplyOptions<Args, Kwargs> & { readonly kwargs: Kwargs }): Promise<AsyncResult<Result>>;
+  applyAsync(
+    options: ApplyOptions<Args, Kwargs> & { readonly kwargs: Kwargs },
+  ): ReturnType<RemoteTask<Args, Result, Kwargs>['applyAsync']>;
   signature(
     options: TaskSignatureOptions<Args, Kwargs> & { readonly kwargs: Kwargs },
-  ): TaskSignature<readonly unknown[], Result>;
+  ): ReturnType<RemoteTask<Args, Result, Kwargs>['signature']>;
 }
 
 export class RemoteTask<
