@@ -1,5 +1,5 @@
 /**
- * docs/settings.md, made from the table of settings; `gen-settings.ts` writes it, and a test compares. The checks of released
+ * docs/settings.md, made from the table of settings; `npm run docs` writes it, and a test compares. The checks of released
  * versions read this page, so its path and the form of its rows stay as they are.
  */
 import {
@@ -13,7 +13,7 @@ import {
 
 const HEAD = `# Settings
 
-<!-- Made by \`npx tsx scripts/docs/gen-settings.ts\` from the rows in src/config/settings: change them there. -->
+<!-- Made by \`npm run docs\` from the rows in src/config/settings: change them there. -->
 
 [Configuration](run/configuration.md) shows where to write settings, and which value wins.
 `;

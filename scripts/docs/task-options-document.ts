@@ -1,10 +1,10 @@
-/** docs/reference/task-options.md, made from the comments in src/tasks/options/options.ts; `gen-task-options.ts` writes it, a test compares. */
+/** docs/reference/task-options.md, made from the comments in src/tasks/options/options.ts; `npm run docs` writes it, a test compares. */
 import { readFileSync } from 'node:fs';
 import ts from 'typescript';
 
 const HEAD = `# Task options
 
-<!-- Made by \`npx tsx scripts/docs/gen-task-options.ts\` from src/tasks/options/options.ts: change it there. -->
+<!-- Made by \`npm run docs\` from src/tasks/options/options.ts: change it there. -->
 
 \`app.task(name, { acksLate: true }, handler)\`: these are Celery's task attributes, in camelCase. celeriac checks them when the
 task is registered. If the default is a setting, it applies to all tasks ([settings](../settings.md)). The page [writing

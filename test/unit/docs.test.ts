@@ -26,17 +26,26 @@ const documents = [
 /** The text without code, whose brackets are no links. */
 const withoutCode = (text: string): string => text.replace(/^```[^]*?^```$/gm, '').replace(/`[^`\n]*`/g, '');
 
+const anchors = new Map<string, Set<string>>();
+
 /** As GitHub makes them of headings. */
 function anchorsOf(path: string): Set<string> {
-  const headings = [...read(path).matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) => heading);
-  return new Set(
-    headings.map((text) =>
-      text
-        .toLowerCase()
-        .replace(/[^\p{L}\p{N} _-]/gu, '')
-        .replaceAll(' ', '-'),
-    ),
-  );
+  const known = anchors.get(path);
+  if (known !== undefined) return known;
+  const text = read(path);
+  const found = new Set([...text.matchAll(/<a id="([^"]+)"/g)].map(([, id = '']) => id));
+  const repeats = new Map<string, number>();
+  for (const [, heading = ''] of text.matchAll(/^#+ (.+)$/gm)) {
+    const slug = heading
+      .toLowerCase()
+      .replace(/[^\p{L}\p{N} _-]/gu, '')
+      .replaceAll(' ', '-');
+    const count = repeats.get(slug) ?? 0;
+    repeats.set(slug, count + 1);
+    found.add(count === 0 ? slug : `${slug}-${count}`);
+  }
+  anchors.set(path, found);
+  return found;
 }
 
 describe.each(documents)('%s', (path) => {
@@ -61,7 +70,7 @@ describe.each(documents)('%s', (path) => {
 });
 
 test('the README lists each page of the manual', () => {
-  const pages = filesBelow('docs', /^(start|write|run|reference)\/.+\.md$/);
+  const pages = filesBelow('docs', /^(start|write|run|reference)\/(?:[^/]+|api\/README)\.md$/);
   expect(pages.length).toBeGreaterThan(20);
   expect(pages.filter((page) => !read('README.md').includes(`](${page})`))).toEqual([]);
 });

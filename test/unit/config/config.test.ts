@@ -602,7 +602,7 @@ describe('the table', () => {
     expect(names.toSorted()).toEqual(SETTING_NAMES.toSorted());
   });
 
-  test('docs/settings.md is what the table says (npx tsx scripts/docs/gen-settings.ts)', () => {
+  test('docs/settings.md is what the table says (npm run docs)', () => {
     expect(readFileSync(new URL('../../../docs/settings.md', import.meta.url), 'utf8')).toBe(settingsDocument());
   });
 });
